@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
@@ -16,6 +18,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
 )
+
+// removeObjectsTimeout limits the deletion of a replaced state's objects, which a shutdown waits for.
+const removeObjectsTimeout = 20 * time.Second
 
 var (
 	errStopped = error(&rest.Problem{Status: http.StatusServiceUnavailable,
@@ -96,7 +101,8 @@ type resettable struct{ b *Broker }
 
 func (r resettable) Shared() reset.Shared {
 	b := r.b
-	shared := reset.Shared{History: b.options.History, Clock: b.options.Clock, Control: b.control}
+	shared := reset.Shared{History: b.options.History, Clock: b.options.Clock, Control: b.control,
+		TieredStore: b.options.TieredStore}
 	if c := b.options.Cluster; c != nil {
 		for _, f := range c.Founders {
 			shared.NodeIDs = append(shared.NodeIDs, f.NodeID)
@@ -128,7 +134,7 @@ func (r resettable) Lock(ctx context.Context) (func(), error) {
 
 func (r resettable) Pause() reset.Swap {
 	b := r.b
-	s := &swap{b: b, pause: b.server.Pause(), old: b.current.Load()}
+	s := &swap{b: b, pause: b.server.Pause(), old: b.current.Load(), inherited: b.options.History.Inherited.Load()}
 	hold := func(request *wire.Request) {
 		if s.pause.Hold(request) {
 			b.handle(request)
@@ -145,6 +151,8 @@ type swap struct {
 	old, next  *state
 	endOffsets map[storage.TopicPartition]int64
 	stash      reset.Stash // has the old state's files while the new one starts in empty directories
+	// inherited is reset.History.Inherited for the old state. emptied is set if the new state doesn't have its data.
+	inherited, emptied bool
 }
 
 func (s *swap) AwaitHandlers(ctx context.Context) { s.pause.AwaitHandlers(ctx) }
@@ -198,7 +206,7 @@ func (s *swap) ResetLoggers() {
 
 func (s *swap) Start(ctx context.Context, where reset.Location) error {
 	s.next = newState(s.b)
-	s.next.replaces = true
+	s.next.replaces, s.emptied = true, where == reset.NoData
 	if err := s.locate(where); err != nil {
 		return err
 	}
@@ -247,6 +255,9 @@ func (s *swap) Activate() {
 	}
 	next.propagateFailure()
 	b.current.Store(next)
+	if s.emptied {
+		s.removeOldObjects()
+	}
 	if s.stash.Dirs == nil {
 		return
 	}
@@ -256,6 +267,27 @@ func (s *swap) Activate() {
 		}
 		return nil
 	})
+}
+
+// removeOldObjects deletes the old state's directory in tiered storage, in the background.
+func (s *swap) removeOldObjects() {
+	b, id := s.b, s.old.node.Image().RemoteStoreID()
+	b.options.History.Inherited.Store(false)
+	switch {
+	case id == "" || b.options.TieredStore == nil:
+	case s.inherited:
+		b.log.Warn("the reset keeps the previous objects in tiered storage, because a copy of the data directory may use "+
+			"them; delete them otherwise", "directory", id)
+	default:
+		b.parts.Go(func() error {
+			ctx, cancel := context.WithTimeout(context.Background(), removeObjectsTimeout)
+			defer cancel()
+			if err := tier.RemoveAll(ctx, b.options.TieredStore, id); err != nil {
+				b.log.Warn("failed to delete the objects from before a reset", "directory", id, "error", err)
+			}
+			return nil
+		})
+	}
 }
 
 func (s *swap) Fail(err error) {

@@ -110,6 +110,7 @@ func (b *state) putContents() error {
 	if c != nil {
 		b.resumes = true
 	} else if !b.replaces {
+		b.noteInheritedData()
 		var err error
 		if c, err = b.startingContents(); err != nil {
 			return err
@@ -120,7 +121,20 @@ func (b *state) putContents() error {
 		return nil
 	}
 	b.takeIncarnation(c.Image)
+	if err := c.Upload(b.options.TieredStore); err != nil {
+		return err
+	}
 	return c.Write(b.fs, b.dirs, b.metadataFS, b.metadataDir)
+}
+
+// noteInheritedData sets reset.History.Inherited for a broker with tiered storage that starts with data on disk.
+func (b *state) noteInheritedData() {
+	if b.options.TieredStore == nil || b.cfg.InMemory() {
+		return
+	}
+	if has, err := b.hasData(); has || err != nil {
+		b.options.History.Inherited.Store(true)
+	}
 }
 
 // startingContents returns the snapshot of --restore, or nil if that isn't set or the broker already has data.

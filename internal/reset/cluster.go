@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
@@ -39,6 +40,8 @@ type Shared struct {
 	History *History
 	Clock   *clock.Clock
 	Control *control.Control
+	// TieredStore is nil without tiered storage.
+	TieredStore objectstore.Store
 	// NodeIDs lists all brokers of the cluster, running or not. It is nil for a standalone broker.
 	NodeIDs []int32
 }

@@ -23,6 +23,10 @@ const (
 // History is what clients remember of replaced states. All brokers of a cluster share it, and it outlives them. The
 // zero History is ready for use.
 type History struct {
+	// Inherited is set while the data are those that a broker found in its directories at startup. They may be a copy,
+	// whose objects in tiered storage belong to the original.
+	Inherited atomic.Bool
+
 	// SchemaIDs has the schema IDs that clients may have cached.
 	SchemaIDs registry.IDHistory
 

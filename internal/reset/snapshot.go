@@ -23,6 +23,8 @@ var errSnapshot = errors.New("the snapshot can't be restored")
 type Contents struct {
 	Image *metadata.Image // the same for all brokers of a cluster
 	files []dirs.StoredFile
+	// objects are those of tiered storage, which are the same for all brokers too.
+	objects []dirs.StoredFile
 }
 
 // Write puts the contents into empty directories.
@@ -41,6 +43,7 @@ func (c *Contents) Write(dataFS vfs.FS, dataDirs []string, metadataFS vfs.FS, me
 type snapshot struct {
 	brokers   []statefile.Broker
 	image     *metadata.Image
+	objects   []dirs.StoredFile
 	clusterID string // of the brokers that it is restored to; "" keeps the snapshot's
 }
 
@@ -69,6 +72,12 @@ func (t Target) read(file []byte) (s snapshot, err error) {
 	}
 	if err == nil && len(s.brokers) != t.Brokers {
 		err = fmt.Errorf("it has the data of %d brokers instead of %d", len(s.brokers), t.Brokers)
+	}
+	if err == nil && s.image.NumTieredPartitions() > 0 && t.Config.TieredStorage.Location == "" {
+		err = errNeedsTier
+	}
+	if err == nil {
+		s.objects, err = listedObjects(s.image, s.brokers[0].Objects)
 	}
 	for _, b := range s.brokers {
 		if size := b.Size(); err == nil && t.Config.InMemory() && size > t.MemoryBudget {
@@ -107,12 +116,15 @@ func (s snapshot) contents(brokers []metadata.BrokerInfo, p *Past) (map[int32]*C
 		r.LeaderEpoch = func(topic string) int32 { return p.topic(topic).LeaderEpoch }
 	}
 	img, err := s.image.Renewed(r)
+	if err == nil {
+		img, err = withNewStoreID(img)
+	}
 	if err != nil {
 		return nil, err
 	}
 	all := map[int32]*Contents{}
 	for i, b := range brokers {
-		all[b.ID] = &Contents{img, s.brokers[i].Files}
+		all[b.ID] = &Contents{img, s.brokers[i].Files, s.objects}
 	}
 	return all, nil
 }
@@ -129,7 +141,8 @@ func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 }
 
 func (c *Cluster) encodeSnapshot(all swaps) ([]byte, error) {
-	img, remaining := all.latestImage().EncodeSnapshot(), int64(statefile.MaxBytes)
+	latest := all.latestImage()
+	img, remaining := latest.EncodeSnapshot(), int64(statefile.MaxBytes)
 	var brokers []statefile.Broker
 	for i, s := range all {
 		files, err := s.ReadFiles(remaining)
@@ -140,6 +153,11 @@ func (c *Cluster) encodeSnapshot(all swaps) ([]byte, error) {
 		remaining -= b.Size()
 		brokers = append(brokers, b)
 	}
+	objects, err := downloadObjects(c.shared().TieredStore, latest, remaining)
+	if err != nil {
+		return nil, err
+	}
+	brokers[0].Objects = objects
 	return statefile.Encode(brokers, c.shared().Config.Version)
 }
 

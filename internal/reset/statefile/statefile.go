@@ -6,11 +6,12 @@
 //	1/metadata               broker 1: the cluster's metadata, as metadata.Image.EncodeSnapshot writes them
 //	1/logs/orders-0/...      its partitions' folders, in Kafka's formats
 //	1/logs/...-checkpoint    its checkpoints, in Kafka's formats
+//	1/remote/...             the cluster's objects in tiered storage, only with the first broker
 //	2/metadata               the same for the cluster's other brokers
 //
 // The JSON document is padded with spaces:
 //
-//	{"version": 1,           other versions are refused
+//	{"version": 1,           2 if it has objects; other versions are rejected
 //	 "bytes": 10485760,      the file's size
 //	 "crc32c": 3735928559,   CRC-32C of everything behind the first 1024 bytes
 //	 "program": "1.4.0"}     the version of kbroker that has written it
@@ -36,14 +37,15 @@ import (
 const (
 	// MaxBytes is the size of the largest snapshot.
 	MaxBytes = 1 << 30
-	// version is the version of the format.
-	version = 1
+	// A snapshot has baseVersion, which all releases read, unless it has objects.
+	baseVersion, version = 1, 2
 
 	aboutName  = "kbroker-snapshot.json"
 	aboutBytes = 512 // of the document with its padding
 	restBegins = 2 * aboutBytes
 	metadata   = "metadata"
 	logs       = "logs/"
+	remote     = "remote/"
 )
 
 // Errors of Decode.
@@ -60,6 +62,8 @@ type Broker struct {
 	// Metadata is an encoded metadata.Image.
 	Metadata []byte
 	Files    []dirs.StoredFile
+	// Objects are in tiered storage.
+	Objects []dirs.StoredFile
 }
 
 // Size returns how many bytes the broker's files have together.
@@ -81,11 +85,14 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Encode returns the file. program is the version of the program that writes it.
 func Encode(brokers []Broker, program string) ([]byte, error) {
-	size := int64(restBegins + 2*aboutBytes)
+	size, format := int64(restBegins+2*aboutBytes), baseVersion
 	for _, b := range brokers {
 		size += int64(len(b.Metadata)) + 3*512
 		for _, f := range b.Files {
 			size += int64(len(f.Bytes)) + 2*512
+		}
+		for _, f := range b.Objects {
+			size, format = size+int64(len(f.Bytes))+4*512, version // a long name needs an extended header
 		}
 	}
 	if size > MaxBytes {
@@ -113,12 +120,17 @@ func Encode(brokers []Broker, program string) ([]byte, error) {
 				return nil, err
 			}
 		}
+		for _, f := range b.Objects {
+			if err := add(node+remote+f.Name, f.Bytes); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if err := w.Close(); err != nil {
 		return nil, err
 	}
 	file := out.Bytes()
-	document, err := json.Marshal(about{version, int64(len(file)), crc32.Checksum(file[restBegins:], castagnoli), program})
+	document, err := json.Marshal(about{format, int64(len(file)), crc32.Checksum(file[restBegins:], castagnoli), program})
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +165,7 @@ func Decode(file []byte) ([]Broker, error) {
 	switch {
 	case a.Version > version:
 		return nil, fmt.Errorf("%w: %q has format %d, this one reads up to %d", ErrNewer, a.Program, a.Version, version)
-	case a.Version < 1:
+	case a.Version < baseVersion:
 		return nil, fmt.Errorf("%w: it has format %d", ErrDamaged, a.Version)
 	case a.Bytes != int64(len(file)):
 		return nil, fmt.Errorf("%w: it has %d bytes instead of %d", ErrDamaged, len(file), a.Bytes)
@@ -188,11 +200,16 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 			continue
 		}
 		name, isLog := strings.CutPrefix(name, logs)
-		if !isLog || len(brokers) == 0 || brokers[len(brokers)-1].NodeID != int32(id) || !plain(name) {
+		object, isObject := strings.CutPrefix(h.Name, node+"/"+remote)
+		if len(brokers) == 0 || brokers[len(brokers)-1].NodeID != int32(id) || !isObject && (!isLog || !plain(name)) {
 			return nil, fmt.Errorf("%w: the entry %q", ErrDamaged, h.Name)
 		}
 		b := &brokers[len(brokers)-1]
-		b.Files = append(b.Files, dirs.StoredFile{Name: name, Bytes: contents})
+		if isObject {
+			b.Objects = append(b.Objects, dirs.StoredFile{Name: object, Bytes: contents})
+		} else {
+			b.Files = append(b.Files, dirs.StoredFile{Name: name, Bytes: contents})
+		}
 	}
 	if len(brokers) == 0 {
 		return nil, fmt.Errorf("%w: it has no broker", ErrDamaged)

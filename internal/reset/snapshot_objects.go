@@ -1,0 +1,112 @@
+package reset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/reset/statefile"
+	"github.com/kbroker/kbroker/storage/dirs"
+)
+
+// A snapshot carries the objects of tiered storage, because the brokers delete theirs later. Each restore uploads them
+// under a new store ID, so that brokers which start from one snapshot never share objects.
+
+// objectsTimeout limits the download or upload of a snapshot's objects.
+const objectsTimeout = 5 * time.Minute
+
+var errNeedsTier = errors.New("it has tiered topics, so the broker needs --tiered-storage")
+
+// remoteObject is an object that a metadata image lists. name is relative to the directory of the store ID.
+type remoteObject struct {
+	name  string
+	bytes int64
+}
+
+func remoteObjects(img *metadata.Image) (all []remoteObject) {
+	for _, name := range img.TopicNames() {
+		t := img.Topic(name)
+		for n, p := range t.Partitions {
+			for _, s := range p.Remote.From(0) {
+				all = append(all, remoteObject{strings.TrimPrefix(s.Key("", t.ID, int32(n)), "/"), s.ObjectBytes})
+			}
+		}
+	}
+	return all
+}
+
+// downloadObjects returns the objects that an image lists, if they have at most maxBytes.
+func downloadObjects(store objectstore.Store, img *metadata.Image, maxBytes int64) ([]dirs.StoredFile, error) {
+	objects := remoteObjects(img)
+	for _, o := range objects {
+		maxBytes -= o.bytes
+	}
+	if maxBytes < 0 {
+		return nil, fmt.Errorf("with its tiered records, the snapshot would be larger than %d bytes", statefile.MaxBytes)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), objectsTimeout)
+	defer cancel()
+	var files []dirs.StoredFile
+	for _, o := range objects {
+		data, err := store.GetRange(ctx, img.RemoteStoreID()+"/"+o.name, 0, o.bytes)
+		if err != nil {
+			return nil, fmt.Errorf("reading from tiered storage: %w", err)
+		}
+		files = append(files, dirs.StoredFile{Name: o.name, Bytes: data})
+	}
+	return files, nil
+}
+
+// listedObjects returns those of a snapshot's objects that its image lists, or an error if one is missing.
+func listedObjects(img *metadata.Image, files []dirs.StoredFile) (listed []dirs.StoredFile, err error) {
+	byName := map[string][]byte{}
+	for _, f := range files {
+		byName[f.Name] = f.Bytes
+	}
+	for _, o := range remoteObjects(img) {
+		if int64(len(byName[o.name])) != o.bytes {
+			return nil, fmt.Errorf("%w: the object %s is missing", statefile.ErrDamaged, o.name)
+		}
+		listed = append(listed, dirs.StoredFile{Name: o.name, Bytes: byName[o.name]})
+	}
+	return listed, nil
+}
+
+// withNewStoreID returns an image that doesn't refer to the objects of the brokers that it came from.
+func withNewStoreID(img *metadata.Image) (*metadata.Image, error) {
+	if img.RemoteStoreID() == "" {
+		return img, nil
+	}
+	id := ""
+	if img.NumRemoteSegments() > 0 {
+		id = tier.NewStoreID()
+	}
+	renewed, _, err := (&metadata.Image{}).Apply(img.Index, append(img.Records(), metadata.RemoteStoreIDRecord(id)))
+	return renewed, err
+}
+
+// Upload puts the contents' objects into tiered storage. Each broker of a cluster does that, so that none starts before
+// they exist.
+func (c *Contents) Upload(store objectstore.Store) error {
+	id := c.Image.RemoteStoreID()
+	if id == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), objectsTimeout)
+	defer cancel()
+	err := tier.WriteMarker(ctx, store, id)
+	for _, o := range c.objects {
+		if err == nil {
+			err = store.Put(ctx, id+"/"+o.Name, o.Bytes)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("writing the snapshot's objects to tiered storage: %w", err)
+	}
+	return nil
+}
