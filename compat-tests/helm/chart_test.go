@@ -153,6 +153,9 @@ func TestChart_refuses_values_that_cannot_work(t *testing.T) {
 		"external.enabled=true,external.insecure=true":              "external.domain",
 		"backup.enabled=true":                         "backup.location",
 		"restore.enabled=true,backup.location=s3://b": "restore.backup",
+		"tieredStorage.location=memory:":              "location",
+		"tieredStorage.location=/data/tier":           "none of extraVolumeMounts",
+		"tieredStorage.existingSecret=s":              "nothing would be tiered",
 		"tls.existingSecret=s":                        "nothing would be encrypted",
 		"prometheusRule.enabled=true":                 "serviceMonitor.enabled",
 		"settings.log.retention.hours=1":              "settings", // Helm makes maps of dots that aren't escaped
@@ -173,7 +176,7 @@ func TestChart_rejects_production_yaml_as_it_is(t *testing.T) {
 // helm upgrade --reuse-values does not add the defaults of values that the installed chart did not have.
 func TestChart_renders_without_the_values_of_later_versions(t *testing.T) {
 	r := render(t, "-f", production, realUser, "--set", "external=null,backup=null,restore=null,readinessPath=null,"+
-		"podLabels=null,topologySpreadConstraints=null,extraVolumes=null,extraVolumeMounts=null")
+		"tieredStorage=null,podLabels=null,topologySpreadConstraints=null,extraVolumes=null,extraVolumeMounts=null")
 	if path := r.pod.Containers[0].Readiness.Get.Path; path != "/caught-up" || r.replicas != 3 {
 		t.Errorf("%d replicas, readiness probe at %q", r.replicas, path)
 	}

@@ -1,4 +1,4 @@
-# 1, or at least 3. Two brokers stop when either of them fails.
+# 1, or at least 3. A cluster of two brokers is unavailable when either of them fails.
 replicas: 1
 
 image:
@@ -11,6 +11,12 @@ image:
 storage:
   size: 10Gi
   className: "" # the cluster's default
+
+# Lets topics with remote.storage.enable=true keep their older records in a bucket.
+tieredStorage:
+  location: "" # s3://BUCKET/PATH, or a path in one of extraVolumeMounts that all brokers share
+  # A Secret with environment variables, such as AWS_ACCESS_KEY_ID. For an IAM role, set serviceAccountName instead.
+  existingSecret: ""
 
 # Encrypts the Kafka port, HTTP and the registry.
 tls:
@@ -56,7 +62,7 @@ backup:
   extraArgs: []
   # The restore Jobs use the location and these settings too.
   existingSecret: "" # a Secret with environment variables, such as AWS_ACCESS_KEY_ID
-  serviceAccountName: "" # by default the brokers'
+  serviceAccountName: "" # by default, the brokers' service account
   extraVolumes: []
   extraVolumeMounts: []
   resources: {}
@@ -71,11 +77,11 @@ restore:
 # A rolling update and the disruption budget wait for this probe. /ready does not wait for replicas to catch up.
 readinessPath: /caught-up
 
-# Lets Kubernetes evict one broker at a time. A single broker has no budget, which would block draining its node.
+# Lets Kubernetes evict one broker at a time. A single broker gets no budget, because it would block node drains.
 disruptionBudget:
   enabled: true
 
-# These two need the Prometheus operator. labels are those that your Prometheus selects by.
+# These two need the Prometheus operator. Set labels to match the selectors of your Prometheus.
 serviceMonitor:
   enabled: false
   interval: 15s
@@ -84,7 +90,7 @@ prometheusRule:
   enabled: false
   labels: {}
 
-# As in a pod. Without an affinity, brokers prefer different nodes.
+# The same as in a pod spec. Without an affinity, brokers prefer different nodes.
 resources: {}
 nodeSelector: {}
 tolerations: []

@@ -1,6 +1,7 @@
 replicas: 5
 image: {repository: example.com/kbroker, tag: "1.0", pullSecrets: [own-pull]}
 storage: {size: 1.5Ti, className: fast}
+tieredStorage: {location: "s3://history/kbroker", existingSecret: own-s3}
 tls: {enabled: true, existingSecret: own-tls}
 existingUsersSecret: own-users
 existingClusterKeySecret: own-key

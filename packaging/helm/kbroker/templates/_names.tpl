@@ -5,12 +5,12 @@
 {{- $name | replace "." "-" | trunc 52 | trimSuffix "-" -}}
 {{- end }}
 
-{{/* The service's name in DNS, from any namespace. Each pod's name is below it. */}}
+{{/* The DNS name of the Service, valid in any namespace. Each pod's name is a subdomain of it. */}}
 {{- define "kbroker.host" -}}
 {{ include "kbroker.name" . }}.{{ .Release.Namespace }}.svc
 {{- end }}
 
-{{/* Prometheus' job, by which the rules and the dashboard tell clusters apart. */}}
+{{/* The Prometheus job name, which identifies the cluster in the rules and the dashboard. */}}
 {{- define "kbroker.job" -}}
 kbroker/{{ .Release.Namespace }}/{{ include "kbroker.name" . }}
 {{- end }}

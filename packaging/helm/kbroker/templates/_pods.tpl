@@ -1,4 +1,4 @@
-{{/* Where a pod runs, and as whom. Brokers and jobs share it. */}}
+{{/* The scheduling and security settings that broker pods and job pods share. */}}
 {{- define "kbroker.podSettings" -}}
 enableServiceLinks: false
 automountServiceAccountToken: false

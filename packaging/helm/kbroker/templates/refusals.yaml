@@ -30,3 +30,17 @@
 {{- if and (.Values.restore).enabled (not .Values.restore.backup) }}
 {{- fail "restore.backup is empty, but all brokers must restore the same backup. kbroker restore LOCATION --list shows the names" }}
 {{- end }}
+{{- with .Values.tieredStorage }}
+{{- if and .existingSecret (not .location) }}
+{{- fail "tieredStorage.existingSecret is set, but nothing would be tiered. Set tieredStorage.location too" }}
+{{- end }}
+{{- if hasPrefix "/" (.location | default "") }}
+{{- $mounted := false }}
+{{- range $.Values.extraVolumeMounts }}
+{{- $mounted = or $mounted (hasPrefix (print (trimSuffix "/" .mountPath) "/") (print $.Values.tieredStorage.location "/")) }}
+{{- end }}
+{{- if not $mounted }}
+{{- fail (printf "tieredStorage.location %s is in none of extraVolumeMounts. Mount a volume there that all brokers share, or use s3://BUCKET/PATH" .location) }}
+{{- end }}
+{{- end }}
+{{- end }}

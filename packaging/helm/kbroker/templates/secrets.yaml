@@ -6,7 +6,7 @@ kind: Secret
 metadata:
   name: {{ $name }}-key
   labels: {{- include "kbroker.labels" . | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep} # as the volumes are kept
+  annotations: {helm.sh/resource-policy: keep} # kept on uninstall, like the volumes
 data:
   key: {{ dig "data" "key" (randAlphaNum 43 | b64enc) (lookup "v1" "Secret" .Release.Namespace (print $name "-key")) | quote }}
 {{- end }}

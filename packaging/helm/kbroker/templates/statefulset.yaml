@@ -51,6 +51,9 @@ spec:
       containers:
         - name: kbroker
           {{- include "kbroker.container" . | nindent 10 }}
+          {{- with (.Values.tieredStorage).existingSecret }}
+          envFrom: [{secretRef: {name: {{ quote . }}}}]
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -82,6 +85,9 @@ spec:
             {{- include "kbroker.accessEnv" . | nindent 12 }}
             {{- if (.Values.backup).enabled }}
             - {name: KBROKER_BACKUPS, value: "on"}
+            {{- end }}
+            {{- with (.Values.tieredStorage).location }}
+            - {name: KBROKER_TIERED_STORAGE, value: {{ quote . }}}
             {{- end }}
             {{- if .Values.registry.enabled }}
             - {name: KBROKER_REGISTRY, value: "on"} # the image gives it port 8081
