@@ -44,9 +44,9 @@ func (p program) backupCommand() *cobra.Command {
 		Use: "backup DIR|-|s3://BUCKET/PATH", Short: "Back up a running broker or cluster", Args: oneLocation,
 		Long: "Take a consistent point-in-time backup of the cluster that the broker at --http belongs to. It includes " +
 			"topics, configs, users, ACLs, quotas, records, committed offsets and schemas. The broker must have been started " +
-			"with --backups on or --user.\\n\\nBackups in one location share files, so only new records are copied. If the " +
+			"with --backups on or --user.\n\nBackups in one location share files, so only new records are copied. If the " +
 			"location is -, a tar archive is written to standard output. The exit code is 0 only if the backup is " +
-			"complete.\\n\\n" + s3Help,
+			"complete.\n\n" + s3Help,
 		Example: "  kbroker backup /var/backups/kbroker --keep 7\n" +
 			"  kbroker backup s3://my-bucket/kbroker --http broker-1:9644 --user-file users.txt\n" +
 			"  kbroker backup - | gzip > kbroker.tar.gz",

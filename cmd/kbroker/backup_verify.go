@@ -20,7 +20,7 @@ func (p program) verifyBackupCommand() *cobra.Command {
 		Use: "verify DIR|-|s3://BUCKET/PATH", Short: "Check that backups are complete and intact", Args: oneLocation,
 		Long: "Verify the checksum of every file of every backup in a location. The command is read-only and needs no " +
 			"broker. The exit code is 1 if a backup is corrupt or incomplete, or if the location has no " +
-			"backups.\\n\\n" + s3Help,
+			"backups.\n\n" + s3Help,
 		Example: "  kbroker backup verify /var/backups/kbroker\n  gunzip < kbroker.tar.gz | kbroker backup verify -",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.From, err = openBackups(cmd.Context(), args[0], s3); err != nil {

@@ -36,8 +36,8 @@ func (p program) restoreCommand() *cobra.Command {
 		Use: "restore DIR|-|s3://BUCKET/PATH", Short: "Create a broker's data directory from a backup", Args: oneLocation,
 		Long: "Restore the latest backup in a location into an empty --data-dir. You can then start a broker with that " +
 			"directory. For a cluster, stop all brokers and restore each one with its --node-id, the same backup and the " +
-			"same options.\\n\\nIf records would be missing, or would expire when the broker starts, the command lists them, " +
-			"restores nothing and exits with 1. An interrupted restore can be run again.\\n\\n" + s3Help,
+			"same options.\n\nIf records would be missing, or would expire when the broker starts, the command lists them, " +
+			"restores nothing and exits with 1. An interrupted restore can be run again.\n\n" + s3Help,
 		Example: "  kbroker restore /var/backups/kbroker --list\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir old --alone --only-topic orders --keep-expired\n" +

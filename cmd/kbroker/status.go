@@ -34,9 +34,9 @@ func (p program) statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status [HOST:PORT]", Short: "Check a broker's health and suggest fixes", Args: oneAddress,
 		Long: "Print a health summary, of at most ten lines, for the broker at the HTTP address HOST:PORT or --http. It " +
-			"covers client connections, cluster state, disk usage, last backup and certificates. Without flags, the command " +
-			"checks the local kbroker systemd service, if one is installed.\\n\\nThe exit code is 0 if the broker is healthy, " +
-			"and 1 otherwise.",
+			"covers client connections, cluster state, disk usage, tiered storage, last backup and certificates. Without " +
+			"flags, the command checks the local kbroker systemd service, if one is installed.\n\nThe exit code is 0 if the " +
+			"broker is healthy, and 1 otherwise.",
 		Example: "  kbroker status\n  kbroker status broker-2:9644",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())
@@ -112,6 +112,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 	}
 	r.ofCluster(cluster)
 	r.ofDisks(self.Rooms)
+	r.ofTier(self.Tier)
 	if !cluster.LastBackup.IsZero() && known {
 		r.fact("backup", "%s ago (%s)", roughly(max(self.Now.Sub(cluster.LastBackup), 0)),
 			cluster.LastBackup.Format(time.RFC3339))
@@ -209,6 +210,34 @@ func (r *report) ofDisks(rooms []httpapi.Room) {
 	}
 	if fullest != nil {
 		r.fact("disk", "%s: %d%% used, %s free", fullest.Name, used(fullest), inUnits(fullest.FreeBytes))
+	}
+}
+
+func (r *report) ofTier(s *httpapi.TierStatus) {
+	if s == nil {
+		return
+	}
+	var lag int64
+	var unreadable, failing []string
+	for _, t := range s.Topics {
+		lag += t.CopyLagBytes
+		if t.UnreadableSegments > 0 {
+			unreadable = append(unreadable, t.Name)
+		}
+		if t.Error != "" {
+			failing = append(failing, t.Name+" ("+t.Error+")")
+		}
+	}
+	r.fact("tier", "%s of %s in the object store, %s to copy from this broker", inUnits(s.Bytes),
+		text.Counted(s.Partitions, "partition"), inUnits(lag))
+	if len(unreadable) > 0 {
+		r.problem("objects of "+text.Some(unreadable, 3)+" are missing or corrupt", "their records cannot be read; "+r.log+
+			" names them. Restore the objects, or delete those records")
+	}
+	if s.Error != "" {
+		r.problem("tiered storage fails ("+s.Error+")", "records stay on disk until they are copied; see "+r.log)
+	} else if len(failing) > 0 {
+		r.problem("copying to tiered storage fails for "+text.Some(failing, 1), "see "+r.log)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"math/big"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -35,6 +36,7 @@ var faults = map[string]func(*testing.T, *monitor){
 	"certificate":   certificateEnds,
 	"source_away":   sourceIsAway,
 	"link":          linkStopsAndHasLateRecords,
+	"tier":          tieredObjectIsMissing,
 }
 
 type client struct {
@@ -245,6 +247,30 @@ func certificateEnds(t *testing.T, m *monitor) {
 	issue(13)
 	w.expect("KbrokerCertificateEnds")
 	w.says("KbrokerCertificateEnds", "expires in 12d 23h")
+}
+
+func tieredObjectIsMissing(t *testing.T, m *monitor) {
+	store := t.TempDir()
+	b := proc.Start(t, "--tiered-storage", store, "--topic", "orders:1", "--set", "remote.log.manager.task.interval.ms=100",
+		"--set", "log.retention.check.interval.ms=100")
+	cl := connect(t, b)
+	cl.set("orders", "remote.storage.enable", "true")
+	cl.set("orders", "local.retention.ms", "1")
+	cl.write("orders", 5, 1)
+	testkit.Await(t, patience, "local retention", func() bool {
+		listed, _ := cl.admin.ListLocalLogStartOffsets(t.Context(), "orders")
+		return listed["orders"][0].Offset == 5
+	})
+	w := m.watch(t, b)
+	check(os.Remove(testkit.Must(filepath.Glob(store + "/*/*/*/*.segment"))[0]))
+	consumer := connect(t, b, kgo.ConsumeTopics("orders"))
+	w.expect("KbrokerTierObjectUnreadable")
+	w.says("KbrokerTierObjectUnreadable", "orders")
+	consumer.Close()
+	var all kadm.Offsets
+	all.AddOffset("orders", 0, 5, -1)
+	check(testkit.Must(cl.admin.DeleteRecords(t.Context(), all)).Error())
+	w.expect()
 }
 
 func follow(t *testing.T, b *proc.Broker, line string) {

@@ -31,6 +31,7 @@ func (s self) Status() httpapi.BrokerStatus {
 	if live == nil {
 		return status
 	}
+	status.Tier = tierStatus(live.node)
 	budget := func(name string, used, limit int64) {
 		status.Rooms = append(status.Rooms, httpapi.Room{Name: name, TotalBytes: limit, FreeBytes: max(0, limit-used)})
 	}

@@ -160,6 +160,10 @@ func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) 
 	defer cancel()
 	var mu sync.Mutex
 	found := make(map[partitionID]int64, len(ids))
+	version := int16(7)
+	if millis == earliestLocal {
+		version = 8
+	}
 	onEach(k.byLeader(ids), func(node int32, topics map[string][]int32) error {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.ReplicaID = -1
@@ -172,7 +176,7 @@ func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) 
 			}
 			req.Topics = append(req.Topics, t)
 		}
-		resp, err := ask[*kmsg.ListOffsetsResponse](ctx, k, node, 7, req)
+		resp, err := ask[*kmsg.ListOffsetsResponse](ctx, k, node, version, req)
 		if err != nil {
 			return err
 		}

@@ -20,6 +20,9 @@ const readersTime = 10 * time.Millisecond
 // maxNameBytes is Kafka's limit for the name of a topic.
 const maxNameBytes = 249
 
+// earliestLocal is the ListOffsets timestamp for the local log start offset.
+const earliestLocal = -4
+
 // unknown represents a figure that a broker did not report.
 const unknown = -1
 
@@ -40,7 +43,10 @@ type topicRow struct {
 	Troubled int `json:"troubled,omitempty"`
 	// Records counts offsets, including those of markers and of records that compaction has removed.
 	Records int64 `json:"records"`
-	Bytes   int64 `json:"bytes"`
+	// Bytes is the size on the leaders' disks.
+	Bytes int64 `json:"bytes"`
+	// Remote is nil unless the topic is tiered.
+	Remote *remotePart `json:"remote,omitempty"`
 	// Readers counts the groups that read the topic, and Lag is that of the slowest.
 	Readers int   `json:"readers"`
 	Lag     int64 `json:"lag"`
@@ -54,6 +60,35 @@ type partitionRow struct {
 	Start     int64   `json:"start"`
 	End       int64   `json:"end"`
 	Bytes     int64   `json:"bytes"`
+	// Remote and LocalStart, the first offset on the leader's disk, are nil unless the topic is tiered.
+	Remote     *remotePart `json:"remote,omitempty"`
+	LocalStart *int64      `json:"localStart,omitempty"`
+}
+
+// remotePart is what a topic or a partition has in tiered storage. Some of it may also be on disk.
+type remotePart struct {
+	Records int64 `json:"records"`
+	Bytes   int64 `json:"bytes"`
+}
+
+// remotePartOf returns nil for a partition that isn't tiered.
+func remotePartOf(log *metadata.RemoteLog) *remotePart {
+	if !log.Active() {
+		return nil
+	}
+	part := &remotePart{Bytes: log.Bytes}
+	if !log.Empty() {
+		part.Records = log.End - log.Start
+	}
+	return part
+}
+
+// totalBytes is what the topic list shows as the size, and sorts by.
+func (r topicRow) totalBytes() int64 {
+	if r.Remote == nil {
+		return r.Bytes
+	}
+	return add(r.Bytes, r.Remote.Bytes)
 }
 
 // figures are the offsets and sizes of partitions.
@@ -73,7 +108,8 @@ func (c *call) measure(topics ...*metadata.TopicInfo) (f figures) {
 
 func (f figures) partition(t *metadata.TopicInfo, n int) partitionRow {
 	p, id := t.Partitions[n], partitionID{t.Name, int32(n)}
-	row := partitionRow{id.Partition, p.Leader, p.Replicas, append([]int32{}, p.ISR...), unknown, unknown, unknown}
+	row := partitionRow{Partition: id.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...),
+		Start: unknown, End: unknown, Bytes: unknown, Remote: remotePartOf(p.Remote)}
 	if s, ok := f.spans[id]; ok {
 		row.Start, row.End = s.start, s.end
 	}
@@ -92,6 +128,10 @@ func (c *call) summarize(t *metadata.TopicInfo, f figures) topicRow {
 			records = unknown
 		}
 		row.Records, row.Bytes = add(row.Records, records), add(row.Bytes, p.Bytes)
+		if p.Remote != nil {
+			sum := cmp.Or(row.Remote, &remotePart{})
+			row.Remote = &remotePart{sum.Records + p.Remote.Records, sum.Bytes + p.Remote.Bytes}
+		}
 		row.Replicas = max(row.Replicas, len(p.Replicas))
 		if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
 			row.Troubled++
@@ -116,7 +156,7 @@ func (c *call) listTopics() (any, error) {
 	case "records":
 		by = func(r topicRow) int64 { return r.Records }
 	case "bytes":
-		by = func(r topicRow) int64 { return r.Bytes }
+		by = topicRow.totalBytes
 	case "lag":
 		by = func(r topicRow) int64 { return r.Lag }
 	}
@@ -185,6 +225,11 @@ func (c *call) showTopic() (any, error) {
 	rows := make([]partitionRow, len(t.Partitions))
 	for n := range rows {
 		rows[n] = f.partition(t, n)
+	}
+	if t.Partitions[0].Remote.Active() {
+		for id, offset := range c.offsetsAt(c.ctx, partitionsOf(t), earliestLocal) {
+			rows[id.Partition].LocalStart = &offset
+		}
 	}
 	return struct {
 		topicRow

@@ -42,6 +42,7 @@ var referenceSections = []struct {
 		"kbroker_un"}},
 	{"Disks, compaction and backups", []string{"kbroker_disk_", "kbroker_data_dir_", "kbroker_log_cleaner_",
 		"kbroker_backup_"}},
+	{"Tiered storage", []string{"kbroker_tier_"}},
 	{"Cluster links", []string{"kbroker_follow_"}},
 	{"Schema registry", []string{"kbroker_registry_", "kbroker_schema_"}},
 	{"Process and Go runtime", []string{"process_", "go_"}},
@@ -50,7 +51,8 @@ var referenceSections = []struct {
 type fullSelf struct{ Self }
 
 func (fullSelf) Status() BrokerStatus {
-	return BrokerStatus{Rooms: []Room{{Name: "/data", TotalBytes: 2, FreeBytes: 1}}}
+	return BrokerStatus{Rooms: []Room{{Name: "/data", TotalBytes: 2, FreeBytes: 1}},
+		Tier: &TierStatus{Topics: []TierTopic{{Name: "t"}}}}
 }
 
 func (fullSelf) Certificates() []Certificate { return []Certificate{{Listener: "SSL"}} }

@@ -38,6 +38,8 @@ type BrokerStatus struct {
 	Certificates []Certificate `json:"certificates"`
 	// Warnings counts the warnings about settings.
 	Warnings int `json:"settingsWarnings"`
+	// Tier is nil without tiered storage.
+	Tier *TierStatus `json:"tieredStorage,omitempty"`
 }
 
 // Room is the disk of a data directory, or a budget.
@@ -106,14 +108,18 @@ func (s *Server) settings(w http.ResponseWriter, r *http.Request) {
 	answerJSON(w, document, err)
 }
 
-// collectSelf exports the capacity of the data directories and the expiry of the certificates.
+// collectSelf exports tiered storage, the capacity of the data directories and the expiry of the certificates.
 func (s *Server) collectSelf(page *prom.Page) {
 	if s.deps.Self == nil {
 		return
 	}
 	size := prom.New("kbroker_data_dir_size_bytes", "Size of the file system that a data directory is on.", "dir")
 	free := prom.New("kbroker_data_dir_free_bytes", "Free space of the file system that a data directory is on.", "dir")
-	for _, r := range s.deps.Self.Status().Rooms {
+	status := s.deps.Self.Status()
+	if status.Tier != nil {
+		status.Tier.collect(metricWriter{page})
+	}
+	for _, r := range status.Rooms {
 		if r.Name != RoomDiskBudget && r.Name != RoomMemoryBudget && r.TotalBytes > 0 && r.FreeBytes >= 0 {
 			page.Gauge(size, float64(r.TotalBytes), r.Name)
 			page.Gauge(free, float64(r.FreeBytes), r.Name)

@@ -144,3 +144,32 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS)', eval_time: 4m, exp_samples: []}
       - {expr: 'count(ALERTS{alertstate="firing", alertname="KbrokerBackupTooOld"})', eval_time: 12m, exp_samples: [{value: 1}]}
+
+  - name: the object store fails, a copy lag stays or grows, and an object is missing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x40}
+      - {series: 'kbroker_tier_store_failing{job="kbroker", instance="a"}', values: 0x5 1x35}
+      - {series: 'kbroker_tier_copy_lag_bytes{job="kbroker", topic="grows"}', values: 0x5 1000+1000x35}
+      - {series: 'kbroker_tier_copy_lag_bytes{job="kbroker", topic="stuck"}', values: 0x5 1000x35}
+      - {series: 'kbroker_tier_unreadable_segments{job="kbroker", instance="a", topic="t"}', values: 0x20 1x20}
+      - {series: 'kbroker_tier_unreadable_segments{job="kbroker", instance="b", topic="t"}', values: 0x20 2x20}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="KbrokerTierFailing"}', value: 1}
+          - {labels: '{alertname="KbrokerTierCopyLag"}', value: 2}
+          - {labels: '{alertname="KbrokerTierObjectUnreadable"}', value: 1}
+
+  - name: a short outage of the object store, a backlog that shrinks and a busy topic fire nothing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x40}
+      - {series: 'kbroker_tier_store_failing{job="kbroker", instance="a"}', values: 0x5 1x8 0x25}
+      - {series: 'kbroker_tier_copy_lag_bytes{job="kbroker", topic="backlog"}', values: 90000-1000x40}
+      - series: kbroker_tier_copy_lag_bytes{job="kbroker", topic="busy"}
+        values: 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 40m, exp_samples: []}

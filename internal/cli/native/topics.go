@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -32,6 +33,10 @@ type partition struct {
 	InSync    []int32 `json:"inSync"`
 	Start     int64   `json:"startOffset"`
 	End       int64   `json:"endOffset"`
+	// LocalStart is the first offset on the leader's disk, and RemoteEnd the one after the last in tiered storage. They
+	// are set only for a tiered topic.
+	LocalStart *int64 `json:"localStartOffset,omitempty"`
+	RemoteEnd  *int64 `json:"remoteEndOffset,omitempty"`
 }
 
 func (s *Session) topicCommand() *cobra.Command {
@@ -161,7 +166,7 @@ func (s *Session) describeTopic(ctx context.Context, args []string) error {
 	for _, p := range t.Partitions.Sorted() {
 		start, end, records := partitionOffsets(starts, ends, t.Topic, p.Partition)
 		shown.Records = addCounts(shown.Records, records)
-		shown.Rows = append(shown.Rows, partition{p.Partition, p.Leader, p.Replicas, p.ISR, start, end})
+		shown.Rows = append(shown.Rows, partition{p.Partition, p.Leader, p.Replicas, p.ISR, start, end, nil, nil})
 		rows = append(rows, []string{strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)), kafkaclient.IDs(p.Replicas),
 			kafkaclient.IDs(p.ISR), formatCount(start), formatCount(end)})
 	}
@@ -172,6 +177,9 @@ func (s *Session) describeTopic(ctx context.Context, args []string) error {
 	for _, c := range own {
 		shown.Settings[c.Key] = c.MaybeValue()
 	}
+	if strings.EqualFold(shown.Settings["remote.storage.enable"], "true") {
+		s.addTierOffsets(ctx, &shown, rows)
+	}
 	if err := s.show(shown, rows); err != nil || s.asJSON {
 		return err
 	}
@@ -179,6 +187,25 @@ func (s *Session) describeTopic(ctx context.Context, args []string) error {
 		s.say("%s=%s", c.Key, c.MaybeValue())
 	}
 	return nil
+}
+
+// addTierOffsets adds to each partition and its row where the local log starts and the remote log ends. An offset is
+// unknown if the broker is too old to report it, or if nothing has been copied.
+func (s *Session) addTierOffsets(ctx context.Context, t *topic, rows [][]string) {
+	locals, _ := s.admin.ListLocalLogStartOffsets(ctx, t.Name)
+	remotes, _ := s.admin.ListLatestRemoteOffsets(ctx, t.Name)
+	offset := func(listed kadm.ListedOffsets, partition int32, add int64) int64 {
+		if o, ok := listed.Lookup(t.Name, partition); ok && o.Err == nil && o.Offset >= 0 {
+			return o.Offset + add
+		}
+		return unknown
+	}
+	rows[0] = append(rows[0], "LOCAL START", "REMOTE END")
+	for i := range t.Rows {
+		p := &t.Rows[i]
+		p.LocalStart, p.RemoteEnd = new(offset(locals, p.Partition, 0)), new(offset(remotes, p.Partition, 1))
+		rows[i+1] = append(rows[i+1], formatCount(*p.LocalStart), formatCount(*p.RemoteEnd))
+	}
 }
 
 // newTopic holds the flags of kbroker topic create.

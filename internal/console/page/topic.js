@@ -14,7 +14,7 @@ import { topicBadges } from "./topics.js";
 /** @typedef {import("./page.js").Page} Page */
 /**
  * @typedef {{partition: number, leader: number, replicas: number[], isr: number[], start: number, end: number, bytes:
- *   number}} Partition
+ *   number, remote?: import("./topics.js").Remote, localStart?: number}} Partition
  */
 /** @typedef {import("./topics.js").Topic & {list: import("./api.js").List<Partition>}} Topic */
 /** @typedef {{name: string, value: string, own: boolean, doc: string}} Setting */
@@ -51,7 +51,7 @@ export function show(page) {
       facts(
         [
           ["Records", number(t.records)],
-          ["Size", bytes(t.bytes)],
+          ["Size", size(t)],
           ["Partitions", number(t.partitions)],
           ["Replicas", t.replicas],
         ],
@@ -75,6 +75,23 @@ export function show(page) {
     if (tab === "partitions") patch(partitions, partitionTable(page, t));
   });
 }
+
+/** @param {Topic} t */
+const size = (t) =>
+  t.remote
+    ? `${bytes(t.bytes)} local, ${bytes(t.remote.bytes)} remote (${count(t.remote.records, "record")})`
+    : bytes(t.bytes);
+
+/** @type {import("./lists.js").Column<Partition>} */
+const sizeColumn = { head: "Size", look: "num s minor", cell: (p) => bytes(p.bytes) };
+
+/** @type {import("./lists.js").Column<Partition>[]} */
+const tierColumns = [
+  { head: "Local start", look: "num m minor", cell: (p) => number(p.localStart ?? -1) },
+  { head: "Local size", look: "num s minor", cell: (p) => bytes(p.bytes) },
+  { head: "Remote records", look: "num m minor", cell: (p) => number(p.remote?.records ?? -1) },
+  { head: "Remote size", look: "num m minor", cell: (p) => bytes(p.remote?.bytes ?? -1) },
+];
 
 /** @param {Page} page @param {string} topic */
 function readers(page, topic) {
@@ -112,7 +129,7 @@ const partitionTable = (page, t) =>
         },
         { head: "Start offset", look: "num m minor", cell: (p) => number(p.start) },
         { head: "End offset", look: "num m", cell: (p) => number(p.end) },
-        { head: "Size", look: "num s minor", cell: (p) => bytes(p.bytes) },
+        ...(t.remote ? tierColumns : [sizeColumn]),
       ],
     },
     t.list,

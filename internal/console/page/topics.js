@@ -6,10 +6,14 @@ import { bytes, count, number } from "./format.js";
 import { filterBox, pagedTable, searchField } from "./lists.js";
 import { about, firstAnswers, href, painted } from "./page.js";
 
+/** @typedef {{records: number, bytes: number}} Remote What is in tiered storage. */
 /**
  * @typedef {{name: string, internal?: boolean, partitions: number, replicas: number, troubled?: number, records:
- *   number, bytes: number, readers: number, lag: number}} Topic
+ *   number, bytes: number, remote?: Remote, readers: number, lag: number}} Topic
  */
+
+/** The size on disk and in tiered storage; -1 if it is unknown. @param {Topic} t */
+const totalBytes = (t) => (t.bytes < 0 ? t.bytes : t.bytes + (t.remote?.bytes ?? 0));
 
 const manyTopics = 1000;
 /** The first frame has only the rows that fit on the screen; reading the window's height would force a layout. */
@@ -18,6 +22,7 @@ const rowPixels = 36;
 /** @param {Topic} t */
 export const topicBadges = (t) => [
   t.internal && badge("internal"),
+  t.remote && badge("tiered"),
   t.troubled ? badge(count(t.troubled, "unhealthy partition"), "bad") : null,
 ];
 
@@ -57,7 +62,7 @@ export function show(page) {
               head: "Size",
               sort: "bytes",
               look: "num s minor",
-              cell: (t) => (t.bytes ? bytes(t.bytes) : muted("0 B")),
+              cell: (t) => (totalBytes(t) ? bytes(totalBytes(t)) : muted("0 B")),
             },
             { head: "Consumers", look: "num m minor", cell: (t) => t.readers > 0 && count(t.readers, "group") },
             {

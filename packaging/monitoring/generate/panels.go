@@ -73,6 +73,21 @@ var rows = []row{
 		{"Topics", "bytes", "The 20 largest, with all their replicas.",
 			[]line{{"{{topic}}", largest("sum by (topic) (kbroker_log_size_bytes" + job + ")")}}},
 	}},
+	{"Tiered storage", []graph{
+		{"Remote size", "bytes", "The 20 largest topics in the object store. Empty without tiered storage.",
+			[]line{{"{{topic}}", largest("sum by (topic) (kbroker_tier_remote_bytes" + job + ")")}}},
+		{"Copy lag", "bytes", "Records that wait to be copied, and stay on disk until then.",
+			[]line{{"{{topic}}", largest("sum by (topic) (kbroker_tier_copy_lag_bytes" + job + ")")}}},
+		{"Object store traffic", "Bps", "Of all brokers.", []line{
+			{"copied", "sum(" + rate("kbroker_tier_copied_bytes_total") + ")"},
+			{"downloaded", "sum(" + rate("kbroker_tier_downloaded_bytes_total") + ")"}}},
+		{"Object store requests", "reqps", "By operation.",
+			[]line{{"{{operation}}", "sum by (operation) (" + rate("kbroker_tier_requests_total") + ")"}}},
+		{"Object store errors", "reqps", "By operation. Failed requests are retried.",
+			[]line{{"{{operation}}", "sum by (operation) (" + rate("kbroker_tier_request_errors_total") + ")"}}},
+		{"Unreadable segments", "short", "Objects that are missing or corrupt.",
+			[]line{{"{{topic}}", largest("max by (topic) (kbroker_tier_unreadable_segments" + job + ")")}}},
+	}},
 	{"Replication", []graph{
 		{"Leaders", "short", "Partitions that each broker leads.", byBroker("kbroker_partition_leaders" + job)},
 		{"Follower lag", "short", "The largest lag of each follower, in records.",

@@ -75,7 +75,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.job }} are under-replicated."
-          action: kbroker cluster status shows whether a broker is missing or full. Do not stop another one until then.
+          action: kbroker cluster status shows whether a broker is missing or full. Do not stop another broker until it recovers.
       - alert: KbrokerUncleanElection
         expr: max by (job) (increase(kbroker_unclean_leader_elections_total{job=~"kbroker.*"}[5m])) > 0
         labels: {severity: critical}
@@ -93,7 +93,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.dir }} at {{ $labels.instance }} has {{ humanizePercentage $value }} free."
           action: Enlarge the disk, lower the retention of topics, or move partitions to other brokers.
-      # Between --disk-budget-soft (85 %), where a busy broker stays, and the reserve, which begins at 93.75 % or later.
+      # The threshold is above --disk-budget-soft (85%), where a busy broker stays, and below the hard limit (93.75% or more).
       - alert: KbrokerDiskBudgetNearlyUsed
         expr: kbroker_disk_used_bytes{job=~"kbroker.*"} / (kbroker_disk_budget_bytes{job=~"kbroker.*"} > 0) > 0.9
         for: 5m
@@ -125,7 +125,7 @@ groups:
 
   - name: kbroker-clients
     rules:
-      # Without the instance, so that a group's history continues when its coordinator changes.
+      # Drops the instance label, so that a group's history continues when its coordinator changes.
       - record: consumergroup_topic:kbroker_lag:max
         expr: max by (job, consumergroup, topic) (kafka_consumergroup_lag_sum{job=~"kbroker.*"})
       # Compares the lowest points: lag that rises and falls with each commit or burst doesn't count.
@@ -141,7 +141,7 @@ groups:
             Group {{ $labels.consumergroup }} is {{ humanize $value }} records behind in {{ $labels.topic }}, and its lag
             is growing.
           action: Check kbroker group describe. Start or add consumers, or delete the group if it is unused.
-      # For each partition, so that one that is stuck counts while others advance. A lag of 1 does not count: it is the
+      # Evaluated per partition, to detect one stuck partition while others advance. A lag of 1 does not count: it is the
       # marker at the end of a transaction, which many consumers never commit.
       - alert: KbrokerConsumerStalled
         expr: >-
@@ -170,6 +170,39 @@ groups:
             read_committed wait for it.
           action: kafka-transactions list shows it. Restart its producer, which aborts it.
 
+  - name: kbroker-tiered-storage
+    rules:
+      - alert: KbrokerTierFailing
+        expr: kbroker_tier_store_failing{job=~"kbroker.*"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot copy to its object store, or cannot delete from it."
+          action: kbroker status shows the error. Records stay on disk until they are copied.
+      # Compares the lowest points, so that a backlog that is being worked off doesn't count.
+      - alert: KbrokerTierCopyLag
+        expr: >-
+          min_over_time(kbroker_tier_copy_lag_bytes{job=~"kbroker.*"}[5m])
+          > 0
+          >= min_over_time(kbroker_tier_copy_lag_bytes{job=~"kbroker.*"}[5m] offset 5m)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has {{ humanize1024 $value }}B of {{ $labels.topic }} to copy to tiered storage, and is
+            not catching up.
+          action: >-
+            Check kbroker status, and remote.log.manager.copy.max.bytes.per.second. The disk fills until the records are
+            copied.
+      - alert: KbrokerTierObjectUnreadable
+        expr: max by (job, topic) (kbroker_tier_unreadable_segments{job=~"kbroker.*"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Objects of {{ $labels.topic }} are missing or corrupt. Consumers that reach them are stuck."
+          action: >-
+            The brokers' logs name the objects. Restore them, or delete their records with kafka-delete-records. Remove
+            lifecycle rules from the bucket.
+
   - name: kbroker-links
     rules:
       - alert: KbrokerLinkBehind
@@ -193,4 +226,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The source of link {{ $labels.link }} has received records in {{ $labels.topic }} after the promotion."
-          action: A producer still writes there. Move it; kbroker follow status shows the offsets that are missing here.
+          action: A producer still writes there. Move it; kbroker follow recover copies the records that are missing here.
