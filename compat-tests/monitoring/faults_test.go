@@ -251,8 +251,8 @@ func certificateEnds(t *testing.T, m *monitor) {
 
 func tieredObjectIsMissing(t *testing.T, m *monitor) {
 	store := t.TempDir()
-	b := proc.Start(t, "--tiered-storage", store, "--topic", "orders:1", "--set", "remote.log.manager.task.interval.ms=100",
-		"--set", "log.retention.check.interval.ms=100")
+	b := proc.Start(t, "--tiered-storage", store, "--topic", "orders:1",
+		"--set", "remote.log.manager.task.interval.ms=100", "--set", "log.retention.check.interval.ms=100")
 	cl := connect(t, b)
 	cl.set("orders", "remote.storage.enable", "true")
 	cl.set("orders", "local.retention.ms", "1")

@@ -42,11 +42,14 @@ type TierRequests struct{ Total, Failed int64 }
 
 func (s *TierStatus) collect(m metricWriter) {
 	c := s.Counters
-	m.gauge("kbroker_tier_store_failing", "1 while this broker can't copy to the object store or delete from it.", boolValue(s.Error != ""))
-	requests := m.counters("kbroker_tier_requests_total", "Requests to the object store. operation is copy, read, delete, "+
-		"or state for a new replica's producer state.", "operation")
+	m.gauge("kbroker_tier_store_failing", "1 while this broker can't copy to the object store or delete from it.",
+		boolValue(s.Error != ""))
+	requests := m.counters("kbroker_tier_requests_total",
+		"Requests to the object store. operation is copy, read, delete, or state for a new replica's producer state.",
+		"operation")
 	errors := m.counters("kbroker_tier_request_errors_total", "Requests to the object store that failed.", "operation")
-	for operation, r := range map[string]TierRequests{"copy": c.Copy, "read": c.Read, "delete": c.Delete, "state": c.State} {
+	byOperation := map[string]TierRequests{"copy": c.Copy, "read": c.Read, "delete": c.Delete, "state": c.State}
+	for operation, r := range byOperation {
 		requests(float64(r.Total), operation)
 		errors(float64(r.Failed), operation)
 	}

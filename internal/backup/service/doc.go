@@ -18,9 +18,9 @@
 //
 // # Reading
 //
-// Batches are read below the high watermark and validated by the broker that has them. If the leader replica is corrupt,
-// the other in-sync replicas are tried. Pausing compaction is best effort as well: each response describes the state
-// of the log's cleaner, and the client decides from that whether its copy is consistent.
+// Batches are read below the high watermark and validated by the broker that has them. If the leader replica is
+// corrupt, the other in-sync replicas are tried. Pausing compaction is best effort as well: each response describes the
+// state of the log's cleaner, and the client decides from that whether its copy is consistent.
 //
 // # Protocol
 //

@@ -132,8 +132,8 @@ func ReadIntactReplica(leader int32, isr []int32, read func(broker int32) (Respo
 		}
 	}
 	if first.Corrupt != "" && unreachable != nil {
-		return Response{}, fmt.Errorf("the leader replica is corrupt (%s), and no other replica can be read: %w", first.Corrupt,
-			unreachable)
+		return Response{}, fmt.Errorf("the leader replica is corrupt (%s), and no other replica can be read: %w",
+			first.Corrupt, unreachable)
 	}
 	return first, nil
 }

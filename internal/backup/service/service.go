@@ -205,7 +205,7 @@ func (s *Service) readLocal(c call) (Response, error) {
 	if !tiered {
 		resp, err = ReadLog(l, s.Node.NodeID(), r, readBytes)
 	}
-	if tiered || p.RemoteLog() != nil { // also if the topic has just been tiered: the local log start offset may have moved
+	if tiered || p.RemoteLog() != nil { // it may have been tiered during the read
 		resp, err = s.readTiered(p, l, r)
 	}
 	if err == nil && resp.Corrupt != "" && !c.Salvage {
