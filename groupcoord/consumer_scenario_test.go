@@ -140,7 +140,7 @@ func (d *driver) describeConsumer(group string) {
 }
 
 // These strings are in record keys, where a length has two bytes.
-func TestConsumerGroupHeartbeat_refuses_ids_beyond_32767_bytes(t *testing.T) {
+func TestConsumerGroupHeartbeat_rejects_IDs_longer_than_32767_bytes(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		long := strings.Repeat("x", 1<<15)
 		for _, ids := range [][3]string{{long, "m", ""}, {"g", long, ""}, {"g", "m", "[" + long + "]"}} {
@@ -157,7 +157,7 @@ func TestConsumerGroupHeartbeat_refuses_ids_beyond_32767_bytes(t *testing.T) {
 	})
 }
 
-func TestConsumerGroupHeartbeat_NGRP_02_version_0_gets_an_id(t *testing.T) {
+func TestConsumerGroupHeartbeat_NGRP_02_version_0_is_assigned_a_member_ID(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		r.Group, r.SubscribedTopicNames = "g", []string{"t"}
@@ -179,7 +179,7 @@ func TestConsumerGroupHeartbeat_NGRP_02_version_0_gets_an_id(t *testing.T) {
 	})
 }
 
-func TestConsumerGroupHeartbeat_refused_joins_leave_no_groups(t *testing.T) {
+func TestConsumerGroupHeartbeat_rejected_joins_leave_no_groups(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		for i := range 100 {
 			r := kmsg.NewPtrConsumerGroupHeartbeatRequest()

@@ -39,7 +39,7 @@ func fetchAll(w *world, group string) (offsets []int64) {
 
 // If a topic was deleted while its offsets weren't loaded anywhere, they must be deleted later. Others stay
 // (OFFS-18).
-func TestLoad_OFFS_18_topics_that_went_meanwhile(t *testing.T) {
+func TestLoad_OFFS_18_topics_deleted_while_unloaded(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
 	for _, c := range []struct {
@@ -68,7 +68,7 @@ func TestLoad_OFFS_18_topics_that_went_meanwhile(t *testing.T) {
 
 // Offsets may be taken over from another cluster before their topics are. They must survive loads and cleanups, until
 // another topic gets the name.
-func TestLoad_OFFS_18_topics_that_are_yet_to_come(t *testing.T) {
+func TestLoad_OFFS_18_keeps_offsets_of_expected_topics(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		was := topicTable{"later-id": 9}.id("later-id")
 		records := batch.NewBuilder()
@@ -105,7 +105,7 @@ func TestLoad_OFFS_18_topics_that_are_yet_to_come(t *testing.T) {
 }
 
 // DeletedTopics is called for every metadata change, so it must not wait for a load.
-func TestDeletedTopics_waits_for_no_load(t *testing.T) {
+func TestDeletedTopics_does_not_wait_for_loading_shards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(1)
 		defer func() { w.Close() }()
@@ -131,7 +131,7 @@ func TestDeletedTopics_waits_for_no_load(t *testing.T) {
 
 // The coordinator moves while a member waits for the others. The member is told to look for the new one, which knows
 // the last generation that had an assignment, and no later one.
-func TestMoved_CGRP_41_CGRP_40_parked_joins_go_to_the_next_coordinator(t *testing.T) {
+func TestMoved_CGRP_41_CGRP_40_delayed_joins_move_to_the_new_coordinator(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
 	first := w.alone(t, "g")
@@ -155,7 +155,7 @@ func TestMoved_CGRP_41_CGRP_40_parked_joins_go_to_the_next_coordinator(t *testin
 
 // Another broker may already have accepted newer offsets. So this broker responds only once it knows that it is still
 // the coordinator, and never with offsets that it read earlier.
-func TestOffsetFetch_OFFS_01_asks_whether_another_one_coordinates(t *testing.T) {
+func TestOffsetFetch_OFFS_01_waits_for_the_read_barrier(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		var asked []func(error)
 		w.ReadNewest(func(done func(error)) { asked = append(asked, done) })
@@ -194,7 +194,7 @@ func TestOffsetFetch_OFFS_01_asks_whether_another_one_coordinates(t *testing.T) 
 
 // A broker that is cut off may be the last to learn who coordinates now, so it must not keep requests waiting. If it
 // remains the coordinator, its groups continue with the members that come back.
-func TestLeaseEnded_sends_who_is_parked_to_look_for_the_coordinator(t *testing.T) {
+func TestLeaseEnded_fails_delayed_requests_with_NOT_COORDINATOR(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		first := w.alone(t, "g")
 		parked := make(chan int16, 1)

@@ -29,7 +29,7 @@ func FuzzDecodeRecord(f *testing.F) {
 	})
 }
 
-func TestRecords_OFFS_19_have_Kafka_s_versions(t *testing.T) {
+func TestRecords_OFFS_19_use_the_same_versions_as_Kafka(t *testing.T) {
 	for name, c := range map[string]struct {
 		r          coord.Record
 		key, value int

@@ -102,7 +102,7 @@ func TestOffsetFetch_OFFS_10_errors_are_per_group(t *testing.T) {
 
 // If a topic was deleted and re-created, its old offsets must not be returned for any form of request, even if they
 // couldn't be deleted yet.
-func TestOffsetFetch_OFFS_07_OFFS_18_offsets_of_a_topic_that_was_made_again(t *testing.T) {
+func TestOffsetFetch_OFFS_07_OFFS_18_offsets_of_a_recreated_topic(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		w.commit(t, "g", "t", 0, 7)
 		w.commit(t, "g", "t", 1, 7)
@@ -147,7 +147,7 @@ func (t remadeTopics) TopicByID(id [16]byte) (string, bool) {
 	return name, ok
 }
 
-func TestOffsetCommit_OFFS_06_a_topic_is_made_again_meanwhile(t *testing.T) {
+func TestOffsetCommit_OFFS_06_topic_is_recreated_concurrently(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		old := w.topics.id("t")
 		w.Service.topics = remadeTopics{w.topics}
@@ -226,7 +226,7 @@ func TestOffsetCommit_OFFS_01_fails_after_the_commit_timeout(t *testing.T) {
 
 // If there is no capacity for a commit, it gets a retriable error. It leaves no state behind, and succeeds once there
 // is capacity.
-func TestOffsetCommit_OFFS_01_LOG_02_a_full_disk(t *testing.T) {
+func TestOffsetCommit_OFFS_01_LOG_02_disk_is_full(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		w.commit(t, "g", "t", 0, 1)
 		for _, full := range []error{storage.ErrNoSpace, storage.ErrMemoryBudget} {

@@ -169,7 +169,7 @@ func inBubble(t *testing.T, partitions int32, test func(t *testing.T, w *world))
 	})
 }
 
-func TestJoinGroup_a_group_of_ten_forms_at_once(t *testing.T) {
+func TestJoinGroup_group_of_ten_forms_in_one_rebalance(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		const members = 10
 		start := time.Now()
@@ -204,7 +204,7 @@ func TestJoinGroup_a_group_of_ten_forms_at_once(t *testing.T) {
 	})
 }
 
-func TestJoinGroup_is_refused_before_any_group(t *testing.T) {
+func TestJoinGroup_is_validated_before_the_group_is_looked_up(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		for name, c := range map[string]struct {
 			change func(*kmsg.JoinGroupRequest)
@@ -309,7 +309,7 @@ func TestService_CGRP_39_while_its_shard_loads(t *testing.T) {
 	})
 }
 
-func TestService_CGRP_38_other_shards_are_not_here(t *testing.T) {
+func TestService_CGRP_38_returns_NOT_COORDINATOR_for_other_shards(t *testing.T) {
 	inBubble(t, 2, func(t *testing.T, w *world) {
 		var ours, theirs string
 		for i := 0; ours == "" || theirs == ""; i++ {
@@ -338,7 +338,7 @@ func TestService_CGRP_38_other_shards_are_not_here(t *testing.T) {
 	})
 }
 
-func TestService_CGRP_40_goes_on_after_a_restart(t *testing.T) {
+func TestService_CGRP_40_resumes_after_a_restart(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, w *world) {
 		type member struct {
 			id         string
@@ -385,7 +385,7 @@ func TestService_CGRP_40_goes_on_after_a_restart(t *testing.T) {
 	})
 }
 
-func TestDeleteGroups_CGRP_44_answers_in_the_request_s_order(t *testing.T) {
+func TestDeleteGroups_CGRP_44_responds_in_request_order(t *testing.T) {
 	inBubble(t, 4, func(t *testing.T, w *world) {
 		r := kmsg.NewPtrDeleteGroupsRequest()
 		for i := range 8 {
@@ -414,7 +414,7 @@ func TestDeleteGroups_CGRP_44_answers_in_the_request_s_order(t *testing.T) {
 	})
 }
 
-func TestSelectProtocol_CGRP_13_ties_go_as_in_Kafka(t *testing.T) {
+func TestSelectProtocol_CGRP_13_breaks_ties_as_Kafka_does(t *testing.T) {
 	of := func(names ...string) *member {
 		m := &member{}
 		for _, n := range names {
@@ -439,7 +439,7 @@ func TestSelectProtocol_CGRP_13_ties_go_as_in_Kafka(t *testing.T) {
 	}
 }
 
-func TestJoinGroup_refuses_client_ids_that_leave_no_room_for_a_member_id(t *testing.T) {
+func TestJoinGroup_rejects_client_IDs_too_long_for_a_member_ID(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		for length, want := range map[int]int16{
 			1<<15 - 38: kerr.MemberIDRequired.Code, 1<<15 - 37: kerr.InvalidRequest.Code} {

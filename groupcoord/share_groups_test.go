@@ -284,8 +284,8 @@ func TestDeleteShareGroupOffsets_SHARE_22(t *testing.T) {
 	}
 }
 
-// TestModernGroups_no_room: a broker that has reached its limit of groups reports that, not that the group is missing.
-func TestModernGroups_no_room(t *testing.T) {
+// TestModernGroups_shard_is_full: a broker that has reached its limit of groups reports that, not that the group is missing.
+func TestModernGroups_shard_is_full(t *testing.T) {
 	w, states := newShareWorld()
 	w.cfg.Limits.GroupsPerShard = 1
 	w.restart()
@@ -309,8 +309,8 @@ func TestModernGroups_no_room(t *testing.T) {
 	})
 }
 
-// TestModernGroups_describe_others: a description distinguishes a missing group from one of another type.
-func TestModernGroups_describe_others(t *testing.T) {
+// TestModernGroups_describe_a_group_of_another_type: a description distinguishes a missing group from one of another type.
+func TestModernGroups_describe_a_group_of_another_type(t *testing.T) {
 	w, _ := newShareWorld()
 	defer w.Close()
 	call(w.ShareGroupHeartbeat, shareBeat("a", 0, "t"))

@@ -19,7 +19,7 @@ func FuzzSubscription(f *testing.F) {
 	})
 }
 
-func TestSubscription_CGRP_34_reads_every_version_and_refuses_garbage(t *testing.T) {
+func TestSubscription_CGRP_34_reads_every_version_and_rejects_garbage(t *testing.T) {
 	for v := int16(0); v <= 3; v++ {
 		m := kmsg.NewConsumerMemberMetadata()
 		m.Version, m.Topics = v, []string{"a", "b"}

@@ -13,7 +13,7 @@ func (someTopics) TopicNames() []string  { return []string{"a", "b"} }
 func (someTopics) TopicsVersion() uint64 { return 1 }
 
 // An invalid expression of other members doesn't fail any heartbeat.
-func TestMatch_NGRP_19_fails_only_for_the_client_s_own_expression(t *testing.T) {
+func TestMatch_NGRP_19_fails_only_for_the_requested_expression(t *testing.T) {
 	for _, asked := range []*string{nil, new("a.*")} {
 		m, err := Match([]string{"(", "a.*"}, asked, someTopics{}, nil, 5)
 		if err != nil || !slices.Equal(m["a.*"].Topics, []string{"a"}) || m["("] == nil || len(m["("].Topics) > 0 {

@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// TestRecords_are_Kafkas reads records that Kafka wrote, and writes the same bytes.
-func TestRecords_are_Kafkas(t *testing.T) {
+// TestRecords_match_Kafka_byte_for_byte reads records that Kafka wrote, and writes the same bytes.
+func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
 	moderntest.Rewrite(t, "testdata/kafka-4.4.0.txt", 6, func(kind int16, _ string, b []byte) (schema.Record, error) {
 		value := map[int16]schema.Record{
 			modern.ConsumerMetadata: &groupValue{}, modern.ConsumerMember: &memberValue{}, modern.ConsumerRegex: &matchesValue{},
@@ -21,7 +21,7 @@ func TestRecords_are_Kafkas(t *testing.T) {
 }
 
 // The number of partitions is such that a sort in quadratic time would not end.
-func TestPartitions_are_put_in_order(t *testing.T) {
+func TestPartitions_are_sorted(t *testing.T) {
 	const n = 1 << 17
 	g := New("g", modern.Host{Topics: oneTopic{}})
 	var named []topicPartitions

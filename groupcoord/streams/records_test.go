@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// TestRecords_are_Kafkas has a group replay records that Kafka wrote, and writes the same bytes.
-func TestRecords_are_Kafkas(t *testing.T) {
+// TestRecords_match_Kafka_byte_for_byte has a group replay records that Kafka wrote, and writes the same bytes.
+func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
 	moderntest.Rewrite(t, "testdata/kafka-4.4.0.hex", 6, func(kind int16, about string, b []byte) (schema.Record, error) {
 		g := New("g", modern.Host{})
 		if err := g.Replay(kind, about, b); err != nil {

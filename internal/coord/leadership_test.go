@@ -101,7 +101,7 @@ func notHere(err error) bool {
 	return coord.ResponseCode(err) == coord.ResponseCode(coord.ErrNotCoordinator)
 }
 
-func TestFollow_CGRP_38_the_shard_is_where_the_leader_is(t *testing.T) {
+func TestApplyDelta_CGRP_38_loads_the_shard_on_the_leader(t *testing.T) {
 	j := newJournals(t, 3)
 	var want []string
 	for i, node := range []int32{0, 1, 2, 0, 0, 2} {
@@ -130,7 +130,7 @@ func TestFollow_CGRP_38_the_shard_is_where_the_leader_is(t *testing.T) {
 }
 
 // What a broker loaded under an earlier epoch, or still loads, must not be used under the next one.
-func TestFollow_a_change_that_skips_leaderships(t *testing.T) {
+func TestApplyDelta_handles_merged_leader_changes(t *testing.T) {
 	j := newJournals(t, 3)
 	testkit.Check(t, j.write(0, "a"))
 	// Broker 0 is cut off and learns only of the last of three changes. Meanwhile another broker has written.
@@ -156,7 +156,7 @@ func TestFollow_a_change_that_skips_leaderships(t *testing.T) {
 
 // An old leader that doesn't know about its successor must neither acknowledge writes nor return state that it couldn't
 // have committed.
-func TestFollow_OFFS_01_TXN_24_an_old_leader_acknowledges_nothing(t *testing.T) {
+func TestApplyDelta_OFFS_01_TXN_24_old_leader_acknowledges_nothing(t *testing.T) {
 	j := newJournals(t, 3)
 	testkit.Check(t, j.write(0, "a"))
 	j.Isolate(0)
@@ -187,7 +187,7 @@ func TestFollow_OFFS_01_TXN_24_an_old_leader_acknowledges_nothing(t *testing.T) 
 }
 
 // The partition may know about a new epoch before the shard does. In between, the shard must neither append nor answer.
-func TestFollow_nothing_is_written_or_told_under_another_epoch(t *testing.T) {
+func TestApplyDelta_no_writes_or_responses_in_a_stale_epoch(t *testing.T) {
 	j := newJournals(t, 2)
 	testkit.Check(t, j.write(0, "a"))
 	p, _ := j.Partition(0, journalTopic, 0)
@@ -204,7 +204,7 @@ func TestFollow_nothing_is_written_or_told_under_another_epoch(t *testing.T) {
 	}
 }
 
-func TestFollow_other_topics_deletions_and_what_cannot_be_opened(t *testing.T) {
+func TestApplyDelta_other_topics_deletions_and_unopenable_logs(t *testing.T) {
 	r, l := newRuntime(t), &coordtest.Log{}
 	var failed []int32
 	opens := 0
@@ -244,7 +244,7 @@ func TestFollow_other_topics_deletions_and_what_cannot_be_opened(t *testing.T) {
 
 // A log that can't be opened for lack of room must not be taken for an empty one. Requests are answered only after it
 // was replayed, when there is room again.
-func TestFollow_a_log_that_has_no_room_to_be_opened(t *testing.T) {
+func TestApplyDelta_log_cannot_be_opened_for_lack_of_space(t *testing.T) {
 	for _, roomless := range []error{storage.ErrNoSpace, storage.ErrMemoryBudget} {
 		synctest.Test(t, func(t *testing.T) {
 			now := func() int64 { return time.Now().UnixMilli() }
@@ -297,9 +297,9 @@ func TestFollow_a_log_that_has_no_room_to_be_opened(t *testing.T) {
 	}
 }
 
-// TestFollow_loads_and_unloads_race changes leaders while loads run and records are written, in many different orders.
+// TestApplyDelta_loads_and_unloads_race changes leaders while loads run and records are written, in many different orders.
 // In the end, every acknowledged record must be there exactly once.
-func TestFollow_loads_and_unloads_race(t *testing.T) {
+func TestApplyDelta_loads_and_unloads_race(t *testing.T) {
 	j := newJournals(t, 3)
 	acks := make(chan string) // a writer blocks until its acknowledged key is taken
 	var acknowledged []string

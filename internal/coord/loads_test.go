@@ -15,7 +15,7 @@ type sized struct {
 
 func (s sized) Size() int64 { return s.bytes }
 
-func TestLoadLines_short_logs_do_not_wait_for_long_ones(t *testing.T) {
+func TestLoadQueues_short_logs_do_not_wait_for_long_ones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLoadQueues(1)
 		var begun []string

@@ -169,7 +169,7 @@ func TestWrite_fails_after_the_commit_timeout(t *testing.T) {
 	})
 }
 
-func TestWrite_fails_when_its_commit_is_refused(t *testing.T) {
+func TestWrite_fails_when_its_commit_fails(t *testing.T) {
 	r, l := loadedRuntime(t)
 	l.Hold()
 	var results answers
@@ -191,7 +191,7 @@ func TestWrite_commits_that_are_reported_from_within_an_append(t *testing.T) {
 	wantAll(t, "results", sorted, "a: <nil>", "b: <nil>")
 }
 
-func TestWrite_is_split_only_where_it_may_be(t *testing.T) {
+func TestWrite_is_split_only_if_allowed(t *testing.T) {
 	r, l := loadedRuntime(t)
 	l.SetMaxBatchBytes(1000)
 	big := strings.Repeat("x", 300)
@@ -241,7 +241,7 @@ func TestLoad_replays_the_log(t *testing.T) {
 }
 
 // Compaction leaves gaps, even at the log's end.
-func TestLoad_COMPACT_10_over_gaps(t *testing.T) {
+func TestLoad_COMPACT_10_skips_offset_gaps(t *testing.T) {
 	l := &coordtest.Log{}
 	l.Skip(3)
 	l.Put(batch.NewBuilder().Append(1, []byte("a"), []byte("1")).Build())
@@ -257,7 +257,7 @@ func TestLoad_COMPACT_10_over_gaps(t *testing.T) {
 	wantAll(t, "goes on behind the gap", replayed(t, r)[2:], "12:c=v")
 }
 
-func TestLoad_CGRP_39_answers_loading_meanwhile(t *testing.T) {
+func TestLoad_CGRP_39_returns_ErrLoading_until_done(t *testing.T) {
 	l := &coordtest.Log{}
 	l.Put(batch.NewBuilder().Append(1, []byte("a"), []byte("1")).Build())
 	open := l.GateReads()
@@ -275,7 +275,7 @@ func TestLoad_CGRP_39_answers_loading_meanwhile(t *testing.T) {
 	wantAll(t, "replayed", replayed(t, r), "0:a=1")
 }
 
-func TestLoad_begins_when_somebody_asks(t *testing.T) {
+func TestLoad_starts_on_the_first_request(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := coord.Config{Logger: slog.New(slog.DiscardHandler), ParallelLoads: 1}
 		r := coord.New(cfg, func(_, _ int32) *journal { return &journal{} })
@@ -305,7 +305,7 @@ func TestLoad_begins_when_somebody_asks(t *testing.T) {
 	})
 }
 
-func TestLoad_that_fails_is_tried_again(t *testing.T) {
+func TestLoad_is_retried_after_a_failure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &coordtest.Log{}
 		l.Put(batch.NewBuilder().Append(1, []byte("a"), []byte("1")).Build())
@@ -342,7 +342,7 @@ func TestUnload_races_a_load(t *testing.T) {
 	}
 }
 
-func TestUnload_fails_what_waits(t *testing.T) {
+func TestUnload_fails_pending_writes(t *testing.T) {
 	r, l := newRuntime(t), &coordtest.Log{}
 	r.LoadEmpty(0, 0, l)
 	l.Hold()
@@ -362,7 +362,7 @@ func TestUnload_fails_what_waits(t *testing.T) {
 	r.Close()
 }
 
-func TestLoad_over_a_shard_that_is_active(t *testing.T) {
+func TestLoad_replaces_an_active_shard(t *testing.T) {
 	r, l := loadedRuntime(t)
 	var results answers
 	put(t, r, &results, "a")
@@ -425,7 +425,7 @@ func TestReplies_are_delivered_without_the_shard_s_mutex(t *testing.T) {
 }
 
 // A request that panics ends its client's connection. The shard goes on for the others.
-func TestDo_goes_on_after_a_panic(t *testing.T) {
+func TestDo_shard_stays_usable_after_a_panic(t *testing.T) {
 	r := newRuntime(t)
 	r.LoadEmpty(0, 0, &coordtest.Log{})
 	panics := func(op func(*journal, *coord.Output)) {
@@ -445,7 +445,7 @@ func TestDo_goes_on_after_a_panic(t *testing.T) {
 	wantAll(t, "results", results.all(), "a: <nil>")
 }
 
-func TestPartitionFor_CGRP_38_is_Kafka_s(t *testing.T) {
+func TestPartitionFor_CGRP_38_matches_Kafka(t *testing.T) {
 	for _, c := range []struct {
 		key  string
 		n    int32
@@ -470,7 +470,7 @@ func TestPartitionFor_CGRP_38_is_Kafka_s(t *testing.T) {
 
 // A broker that is cut off doesn't hear that another one coordinates now. Its partition knows that it may no longer
 // lead, so requests are refused, because the shard's state may be outdated. The shard's own operations continue.
-func TestDo_answers_nobody_while_another_broker_may_coordinate(t *testing.T) {
+func TestDo_rejects_requests_while_leadership_is_uncertain(t *testing.T) {
 	r, l := newRuntime(t), &coordtest.Log{}
 	r.LoadEmpty(0, 1, l)
 	ran := 0

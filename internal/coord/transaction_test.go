@@ -83,7 +83,7 @@ func TestWrite_OFFS_12_TXN_28_records_of_a_transaction_and_its_marker(t *testing
 	wantAll(t, "ended by a load", ended(), "7 true", "8 false")
 }
 
-func TestWrite_keeps_room_for_what_comes_later(t *testing.T) {
+func TestWrite_reserves_headroom_for_later_records(t *testing.T) {
 	log := &coordtest.Log{}
 	log.SetMaxBatchBytes(200)
 	r := newRuntime(t)
@@ -101,7 +101,7 @@ func TestWrite_keeps_room_for_what_comes_later(t *testing.T) {
 	}
 }
 
-func TestWrite_that_nobody_waits_for(t *testing.T) {
+func TestWrite_without_a_waiter(t *testing.T) {
 	log := &sentLog{}
 	log.Hold()
 	r := newRuntime(t)

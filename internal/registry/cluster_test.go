@@ -9,7 +9,7 @@ import (
 
 // A partitioned leader believes for a while that it still leads. It must acknowledge nothing, and what it has appended
 // must not take effect later.
-func TestCluster_leader_that_is_cut_off(t *testing.T) {
+func TestCluster_leader_is_partitioned(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, withHTTP()...)
 	register := func(broker int, subject string, n int) response {

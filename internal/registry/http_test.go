@@ -103,7 +103,7 @@ func TestDelete_of_more_versions_than_fit_into_a_batch(t *testing.T) {
 	send(t, "GET", urlOf(b)+"/subjects?deleted=true", "").expect(t, 200, `[]`)
 }
 
-func TestTopic_that_is_emptied_or_deleted_takes_the_schemas_along(t *testing.T) {
+func TestTopic_emptying_or_deleting_it_removes_the_schemas(t *testing.T) {
 	b := kbrokertest.Start(t, withHTTP(kbrokertest.Flag("registry-topic", "contracts"),
 		kbrokertest.Flag("registry-compatibility", "none"))...)
 	register := urlOf(b) + "/subjects/a/versions"

@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-func TestRecords_show_what_can_be_read_and_are_found_by_their_characters(t *testing.T) {
+func TestRecords_are_partly_decoded_and_searchable_despite_escapes(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, withHTTP(kbrokertest.Schema("t-value", `{"type":"object","required":["id"]}`))...)
 	b.Produce(t, "t", kbrokertest.NewRecord{Key: []byte(`"\uc8fc"`), Value: []byte(`{"what": "\uc8fc\ubb38 1"}`)},

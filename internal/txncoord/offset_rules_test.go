@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-func TestOffsetRules_TXN_15_16_a_transactions_first_offsets_need_its_coordinator(t *testing.T) {
+func TestOffsetRules_TXN_15_16_first_offset_commit_of_a_transaction_is_verified(t *testing.T) {
 	for _, c := range []struct {
 		rules                 OffsetRules
 		ongoing               bool
@@ -32,7 +32,7 @@ func TestOffsetRules_TXN_15_16_a_transactions_first_offsets_need_its_coordinator
 	}
 }
 
-func TestOffsetRules_TXN_07_16_what_the_coordinators_answer_means(t *testing.T) {
+func TestOffsetRules_TXN_07_16_maps_coordinator_errors(t *testing.T) {
 	for _, c := range []struct{ said, v3, v4 *kerr.Error }{
 		{kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch},
 		{kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch},

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-func TestProduceRules_apply_unless_turned_off(t *testing.T) {
+func TestProduceRules_apply_unless_disabled(t *testing.T) {
 	for _, c := range []struct {
 		rules ProduceRules
 		want  bool
@@ -20,7 +20,7 @@ func TestProduceRules_apply_unless_turned_off(t *testing.T) {
 	}
 }
 
-func TestProduceRules_TXN_15_16_a_producers_first_record_needs_its_coordinator(t *testing.T) {
+func TestProduceRules_TXN_15_16_first_record_of_a_transaction_is_verified(t *testing.T) {
 	for _, v2 := range []bool{false, true} {
 		for _, ongoing := range []bool{false, true} {
 			v := ProduceRules{V2: v2, Verify: true}.Verification()
@@ -32,7 +32,7 @@ func TestProduceRules_TXN_15_16_a_producers_first_record_needs_its_coordinator(t
 	}
 }
 
-func TestProduceRules_TXN_16_17_what_the_coordinators_answer_means(t *testing.T) {
+func TestProduceRules_TXN_16_17_map_coordinator_errors(t *testing.T) {
 	for _, c := range []struct {
 		said, old, newer *kerr.Error
 		message          string // part of what older clients are told

@@ -131,7 +131,7 @@ func (k *markersKit) want(t *testing.T, want ...string) {
 	k.results = nil
 }
 
-func TestClusterMarkers_TXN_23_go_to_the_leaders_together(t *testing.T) {
+func TestClusterMarkers_TXN_23_are_batched_per_leader(t *testing.T) {
 	k := newMarkersKit(t)
 	for p, node := range map[int32]int32{0: 1, 1: 2, 2: 3, 3: 2, 4: -1} {
 		k.leaders[TopicPartition{Topic: "t", Partition: p}] = node
@@ -170,7 +170,7 @@ func TestClusterMarkers_TXN_23_go_to_the_leaders_together(t *testing.T) {
 
 // An earlier transaction's marker that still waits can't share a request with the next transaction's: the answer
 // couldn't tell them apart.
-func TestClusterMarkers_TXN_24_two_transactions_of_a_producer_are_told_apart(t *testing.T) {
+func TestClusterMarkers_TXN_24_distinguishes_two_transactions_of_a_producer(t *testing.T) {
 	k := newMarkersKit(t)
 	for p := range int32(3) {
 		k.leaders[TopicPartition{Topic: "t", Partition: p}] = 2
@@ -203,7 +203,7 @@ func TestClusterMarkers_TXN_24_two_transactions_of_a_producer_are_told_apart(t *
 
 // A leader that doesn't know a partition may have outdated metadata. Only the broker that wrote the decision can know
 // that the partition was deleted.
-func TestClusterMarkers_TXN_23_a_partition_that_its_leader_does_not_know(t *testing.T) {
+func TestClusterMarkers_TXN_23_partition_is_unknown_to_its_leader(t *testing.T) {
 	k := newMarkersKit(t)
 	tp := TopicPartition{Topic: "t"}
 	k.leaders[tp] = 2
@@ -391,7 +391,7 @@ func every(e *kerr.Error) func(string, int32) *kerr.Error {
 	return func(string, int32) *kerr.Error { return e }
 }
 
-func TestAdmission_TXN_15_TXN_16_asks_the_coordinator_where_it_is(t *testing.T) {
+func TestAdmission_TXN_15_TXN_16_queries_the_current_coordinator(t *testing.T) {
 	k := newAdmissionKit(t, 2)
 	k.ask("x", false, 0, 1)
 	k.ask("y", true, 2)
@@ -422,7 +422,7 @@ func TestAdmission_TXN_15_TXN_16_asks_the_coordinator_where_it_is(t *testing.T) 
 	}
 }
 
-func TestAdmission_goes_on_while_the_coordinator_moves(t *testing.T) {
+func TestAdmission_retries_while_the_coordinator_moves(t *testing.T) {
 	k := newAdmissionKit(t, 2)
 	k.ask("x", true, 0)
 	answerAdmission(k.peers.next(), every(kerr.CoordinatorLoadInProgress))
@@ -472,14 +472,14 @@ func TestAdmission_patience(t *testing.T) {
 	}
 }
 
-func TestAdmission_where_no_transaction_was_ever_begun(t *testing.T) {
+func TestAdmission_before_the_state_topic_exists(t *testing.T) {
 	k := newAdmissionKit(t, -1)
 	k.none, k.own.code = true, kerr.NotCoordinator.Code
 	k.ask("x", true, 0)
 	k.want(t, "x: NOT_COORDINATOR")
 }
 
-func TestAdmission_is_bounded_and_ends(t *testing.T) {
+func TestAdmission_is_bounded_and_times_out(t *testing.T) {
 	k := newAdmissionKit(t, -1)
 	for range maxAdmissions {
 		k.ask("x", false, 0)
@@ -497,7 +497,7 @@ func TestAdmission_is_bounded_and_ends(t *testing.T) {
 }
 
 // A question from another broker doesn't wait for markers: it would delay the other questions in the same request.
-func TestVerify_NoWait_CONCURRENT_TRANSACTIONS_at_once(t *testing.T) {
+func TestVerify_NoWait_returns_CONCURRENT_TRANSACTIONS_immediately(t *testing.T) {
 	d := newDriver(t)
 	for _, line := range []string{"init a x", "add b x 1000/0 t:0", "commit c x 1000/0 v1"} {
 		d.run(strings.Fields(line))

@@ -151,7 +151,7 @@ func state(t *testing.T, s *Service) State {
 	return d.State
 }
 
-func TestService_IDEM_02_no_producer_id_can_be_given_out(t *testing.T) {
+func TestService_IDEM_02_producer_ID_allocation_fails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &surroundings{idErr: errors.New("the controller is away")}
 		s, _ := newService(x)
@@ -168,7 +168,7 @@ func TestService_IDEM_02_no_producer_id_can_be_given_out(t *testing.T) {
 	})
 }
 
-func TestService_closed_while_an_id_is_asked_for(t *testing.T) {
+func TestService_is_closed_during_producer_ID_allocation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &surroundings{idWait: make(chan struct{})}
 		s, _ := newService(x)
@@ -186,7 +186,7 @@ func TestService_closed_while_an_id_is_asked_for(t *testing.T) {
 	})
 }
 
-func TestMarkers_TXN_23_are_tried_until_they_are_written(t *testing.T) {
+func TestMarkers_TXN_23_are_retried_until_written(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &surroundings{}
 		s, _ := newService(x)
@@ -232,7 +232,7 @@ func TestMarkers_TXN_23_are_tried_until_they_are_written(t *testing.T) {
 	})
 }
 
-func TestMarkers_TXN_23_needless_ones(t *testing.T) {
+func TestMarkers_TXN_23_that_are_not_needed_are_skipped(t *testing.T) {
 	for _, err := range []error{ErrGone, fmt.Errorf("%w: topic", ErrGone),
 		&storage.AppendError{Err: storage.ErrInvalidProducerEpoch}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -270,7 +270,7 @@ func TestMarkers_stop_with_the_service(t *testing.T) {
 	})
 }
 
-func TestMarkers_of_an_earlier_life_touch_nothing(t *testing.T) {
+func TestMarkers_of_an_earlier_shard_incarnation_are_ignored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &surroundings{}
 		s, log := newService(x)
@@ -298,7 +298,7 @@ func TestMarkers_of_an_earlier_life_touch_nothing(t *testing.T) {
 	})
 }
 
-func TestService_who_waits_is_answered_when_the_shard_goes(t *testing.T) {
+func TestService_fails_delayed_requests_when_the_shard_is_unloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &surroundings{hold: true}
 		s, _ := newService(x)

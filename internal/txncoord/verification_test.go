@@ -11,7 +11,7 @@ import (
 )
 
 // Each step of a case is what the shell finds in the partition before a question, or after a yes.
-func TestVerification_TXN_20_a_yes_counts_for_the_point_before_its_question(t *testing.T) {
+func TestVerification_TXN_20_confirmation_applies_to_the_point_read_before_the_query(t *testing.T) {
 	type step struct {
 		point   storage.TxnPoint
 		ongoing bool

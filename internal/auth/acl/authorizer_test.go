@@ -229,7 +229,7 @@ func TestAllowedOnAny_ACL_07(t *testing.T) {
 	}
 }
 
-func TestFollow_ACL_10_a_change_counts_at_once(t *testing.T) {
+func TestApplyDelta_ACL_10_takes_effect_immediately(t *testing.T) {
 	a := follow(t, Config{}, "allow User:alice from * write topic payments")
 	alice := client("alice", "::1")
 	if a.Allowed(alice, write, topic, "orders") || !a.AllowedOnAny(alice, write, topic) {
@@ -289,7 +289,7 @@ func hostMatches(pattern string, host netip.Addr) bool {
 }
 
 // Many small names, so that entries meet. Changes come one by one and together.
-func TestAllowed_is_what_a_look_at_every_entry_finds(t *testing.T) {
+func TestAllowed_matches_a_linear_scan_of_all_entries(t *testing.T) {
 	names := []string{"a", "aa", "aaa", "aab", "ab", "abc", "b", "ba", "*", "*a", "c"}
 	hosts := []string{"*", "10.0.0.1", "10.0.0.0/8", "10.0.0.0/31", "0.0.0.0/0", "::1", "::/0", "host"}
 	users := []string{"User:*", "User:x", "User:y", "Team:x"}

@@ -27,7 +27,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParse_refuses_what_makes_no_user_and_shows_no_password(t *testing.T) {
+func TestParse_rejects_invalid_users_without_revealing_passwords(t *testing.T) {
 	for text, want := range map[string]string{
 		"PLAIN=[name=a,password=hush]":                            "use SCRAM-SHA-256",
 		"SCRAM-SHA-256=name=a,password=hush":                      "as in SCRAM-SHA-256=[name",

@@ -162,7 +162,7 @@ func TestSigned_SASL_10(t *testing.T) {
 	}
 }
 
-func TestKeys_SASL_10_a_key_that_is_new(t *testing.T) {
+func TestKeys_SASL_10_fetches_an_unknown_key(t *testing.T) {
 	p := newProvider(t)
 	c := p.checker(t)
 	p.add(t, "new", jose.ES256)
@@ -185,7 +185,7 @@ func TestKeys_SASL_10_a_key_that_is_new(t *testing.T) {
 	}
 }
 
-func TestExchange_SASL_10_the_clients_message(t *testing.T) {
+func TestExchange_SASL_10_parses_the_initial_client_response(t *testing.T) {
 	p := newProvider(t)
 	c := p.checker(t)
 	token := p.sign(t, "ec", good(nil))

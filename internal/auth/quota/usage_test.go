@@ -27,7 +27,7 @@ func entity(user, id, ip string) metadata.QuotaEntity {
 	return metadata.QuotaEntity{User: part(user), ClientID: part(id), IP: part(ip)}
 }
 
-func TestBook_QUOTA_02_the_most_particular_quota_holds(t *testing.T) {
+func TestTracker_QUOTA_02_most_specific_quota_applies(t *testing.T) {
 	order := []metadata.QuotaEntity{entity("alice", "app", ""), entity("alice", "*", ""), entity("alice", "", ""),
 		entity("*", "app", ""), entity("*", "*", ""), entity("*", "", ""), entity("", "app", ""), entity("", "*", "")}
 	b := newBook()
@@ -49,7 +49,7 @@ func TestBook_QUOTA_02_the_most_particular_quota_holds(t *testing.T) {
 	}
 }
 
-func TestBook_QUOTA_02_who_shares_a_quota(t *testing.T) {
+func TestTracker_QUOTA_02_which_clients_share_a_quota(t *testing.T) {
 	for _, c := range []struct {
 		metadata.QuotaEntity
 		together string // of alice/app, alice/other and bob/app, those that count with alice/app
@@ -75,7 +75,7 @@ func TestBook_QUOTA_02_who_shares_a_quota(t *testing.T) {
 }
 
 // The times are those that Apache Kafka answers.
-func TestBook_QUOTA_05_rates_are_measured_over_the_windows(t *testing.T) {
+func TestTracker_QUOTA_05_rates_are_measured_over_the_windows(t *testing.T) {
 	type use struct {
 		at    time.Duration
 		bytes float64
@@ -101,7 +101,7 @@ func TestBook_QUOTA_05_rates_are_measured_over_the_windows(t *testing.T) {
 }
 
 // A client that keeps to its pauses gets about its rate, whatever it sends and however the windows are set.
-func TestBook_QUOTA_05_clients_get_their_rate_in_the_long_run(t *testing.T) {
+func TestTracker_QUOTA_05_clients_get_their_rate_in_the_long_run(t *testing.T) {
 	const perSecond, during = 50_000, 10 * time.Minute
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, w := range []rate.Windows{{Number: 11, Size: time.Second}, {Number: 2, Size: 10 * time.Second},
@@ -120,7 +120,7 @@ func TestBook_QUOTA_05_clients_get_their_rate_in_the_long_run(t *testing.T) {
 	}
 }
 
-func TestBook_QUOTA_08_pauses_for_time_end_with_a_window(t *testing.T) {
+func TestTracker_QUOTA_08_request_time_throttling_is_capped_at_one_window(t *testing.T) {
 	b := newBook()
 	b.Set(entity("", "*", ""), map[string]float64{metadata.RequestPercentage: 1})
 	if got := b.use(Time, Client{ID: "app"}, 5000, 0); got != time.Second {
@@ -128,7 +128,7 @@ func TestBook_QUOTA_08_pauses_for_time_end_with_a_window(t *testing.T) {
 	}
 }
 
-func TestBook_QUOTA_09_mutations_go_on_while_there_is_credit(t *testing.T) {
+func TestTracker_QUOTA_09_mutations_are_allowed_while_tokens_remain(t *testing.T) {
 	b, alice := newBook(), Client{User: "alice"}
 	b.Set(entity("alice", "", ""), map[string]float64{metadata.ControllerMutationRate: 2})
 	if wait := b.mutate(alice, 100, 0); wait != 0 { // of a credit of 22
@@ -145,7 +145,7 @@ func TestBook_QUOTA_09_mutations_go_on_while_there_is_credit(t *testing.T) {
 	}
 }
 
-func TestBook_QUOTA_11_a_change_holds_at_once(t *testing.T) {
+func TestTracker_QUOTA_11_changes_take_effect_immediately(t *testing.T) {
 	b, app := newBook(), Client{ID: "app"}
 	e := entity("", "app", "")
 	b.Set(e, map[string]float64{metadata.ProducerByteRate: 1000})
@@ -161,7 +161,7 @@ func TestBook_QUOTA_11_a_change_holds_at_once(t *testing.T) {
 	}
 }
 
-func TestBook_remembers_a_bounded_number_of_clients(t *testing.T) {
+func TestTracker_tracks_a_bounded_number_of_clients(t *testing.T) {
 	b := newBook()
 	b.maxAccounts = 10
 	b.Set(entity("", "*", ""), map[string]float64{metadata.ProducerByteRate: 1})
@@ -186,7 +186,7 @@ func TestBook_remembers_a_bounded_number_of_clients(t *testing.T) {
 	}
 }
 
-func TestQuotas_cost_nothing_without_quotas(t *testing.T) {
+func TestQuotas_have_no_overhead_when_none_is_set(t *testing.T) {
 	w := rate.Windows{Number: 11, Size: time.Second}
 	q := New(w, w, time.Now)
 	n := testing.AllocsPerRun(100, func() { q.Use(Produced, Client{ID: "app"}, 1) })

@@ -29,7 +29,7 @@ func logIn(t *testing.T, p Password, m Mechanism) (*Login, error) {
 	}
 }
 
-func TestPassword_logs_in_by_every_mechanism(t *testing.T) {
+func TestPassword_authenticates_with_every_mechanism(t *testing.T) {
 	const user, secret = "al,i=ce", "pass wörd\u00aa" // stringprep would change the last letter
 	users := passwords{user: secret}
 	for _, m := range []Mechanism{NewPlain(map[string]string{user: secret}), NewScram(ScramSHA256, users),
@@ -44,7 +44,7 @@ func TestPassword_logs_in_by_every_mechanism(t *testing.T) {
 	}
 }
 
-func TestPassword_SCRAM_server_that_does_not_know_the_password(t *testing.T) {
+func TestPassword_SCRAM_rejects_an_invalid_server_signature(t *testing.T) {
 	for _, answers := range [][]string{
 		{"r=other,s=c2FsdA==,i=4096"}, {"r=NONCE,s=?,i=4096"}, {"r=NONCE,s=c2FsdA==,i=4095"},
 		{"r=NONCE,s=c2FsdA==,i=2000000000"}, {"e=unknown-user"}, {"r=NONCE,s=c2FsdA==,i=4096", "v=AAAA"},

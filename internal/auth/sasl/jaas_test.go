@@ -35,7 +35,7 @@ func TestParseJAAS(t *testing.T) {
 	}
 }
 
-func TestParseJAAS_refuses(t *testing.T) {
+func TestParseJAAS_rejects_invalid_input(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                    "is empty",
 		"// nothing":                          "is empty",

@@ -100,7 +100,7 @@ func TestScram_DTOK_a_token_is_no_user(t *testing.T) {
 	}
 }
 
-func TestScram_unknown_users_have_a_salt_that_stays(t *testing.T) {
+func TestScram_unknown_users_have_a_stable_salt(t *testing.T) {
 	key := NewSaltKey("x")
 	bob := fakeCredential(key, ScramSHA256, "bob")
 	if again := fakeCredential(NewSaltKey("x"), ScramSHA256, "bob"); string(again.Salt) != string(bob.Salt) {
@@ -115,7 +115,7 @@ func TestScram_unknown_users_have_a_salt_that_stays(t *testing.T) {
 }
 
 // RFC 7677 has this login. The server's part of the nonce is random otherwise.
-func TestScram_as_in_the_RFC(t *testing.T) {
+func TestScram_matches_the_RFC_example(t *testing.T) {
 	const first, last = "n,,n=user,r=rOprNGfwEbeRWgbNEkqO",
 		"c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
 	salt, err := base64.StdEncoding.DecodeString("W22ZaJ0SNY7soEsUEjb6gQ==")
@@ -131,7 +131,7 @@ func TestScram_as_in_the_RFC(t *testing.T) {
 	}
 }
 
-func TestScram_refuses_what_is_no_login(t *testing.T) {
+func TestScram_rejects_invalid_messages(t *testing.T) {
 	m := NewScram(ScramSHA256, passwords{"alice": "secret"})
 	for _, first := range []string{
 		"", "n,,n=alice", "n,,r=x,n=alice", "n,,n=,r=x", "n,,n=alice,r=", "n,,m=x,n=alice,r=x", "n,,n=al=ice,r=x",
@@ -170,7 +170,7 @@ func FuzzScram(f *testing.F) {
 	})
 }
 
-func TestScram_takes_the_nonce_as_older_librdkafka_repeats_it(t *testing.T) {
+func TestScram_accepts_the_repeated_nonce_of_older_librdkafka(t *testing.T) {
 	for before, good := range map[string]bool{"": true, "mine": true, "other": false} {
 		e := NewScram(ScramSHA256, passwords{"alice": "secret"}).Begin()
 		answer, _, err := e.Next([]byte("n,,n=alice,r=mine"), time.Time{})

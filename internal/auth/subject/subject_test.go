@@ -23,7 +23,7 @@ func golden(t testing.TB, name string) (rows [][]string) {
 	return rows
 }
 
-func TestName_TLS_03_is_what_Java_writes(t *testing.T) {
+func TestName_TLS_03_matches_Java(t *testing.T) {
 	for _, row := range golden(t, "names.tsv") {
 		der, err := hex.DecodeString(row[0])
 		if err != nil {
@@ -45,7 +45,7 @@ func TestName_TLS_03_is_what_Java_writes(t *testing.T) {
 	}
 }
 
-func TestRules_TLS_03_give_the_users_that_Kafka_gives(t *testing.T) {
+func TestRules_TLS_03_match_Kafka(t *testing.T) {
 	for _, row := range golden(t, "rules.tsv") {
 		rules, err := ParseRules(row[0])
 		got := "refused"
@@ -88,7 +88,7 @@ func FuzzRules(f *testing.F) {
 	})
 }
 
-func TestRules_refuse_patterns_that_mean_something_else_in_Java(t *testing.T) {
+func TestRules_reject_patterns_that_mean_something_else_in_Java(t *testing.T) {
 	for pattern, refused := range map[string]bool{
 		`[a-z&&[^x]]+`: true, `[a-z&&b-c]`: true, `[a-d[m-p]]`: true, `[[:alpha:]]`: true, `[]&&a]`: true, `(?iU)\w+`: true,
 		`(a)\12`: true, `[a&b]&&`: false, `[\[\]]`: false, `\Q[&&[\E[a]`: false, `(?i)OU=U`: false, `\\1[^]]&&`: false,

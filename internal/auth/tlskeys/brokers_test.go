@@ -15,7 +15,7 @@ func named(name string, usage x509.ExtKeyUsage, hosts ...string) *x509.Certifica
 		DNSNames: hosts, ExtKeyUsage: []x509.ExtKeyUsage{usage}}
 }
 
-func TestBrokers_tell_brokers_from_clients(t *testing.T) {
+func TestBrokers_distinguishes_brokers_from_clients(t *testing.T) {
 	const server, client = x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth
 	own := named("one", server, "kafka-1.example.com")
 	names, hosts := Brokers{Names: []string{"Kafka-*.example.com", "old"}}, Brokers{Hosts: []string{"kafka-2.example.com"}}
@@ -45,7 +45,7 @@ func TestBrokers_tell_brokers_from_clients(t *testing.T) {
 	}
 }
 
-func TestAuthorities_TLS_02_one_that_has_ended_counts_as_in_Java(t *testing.T) {
+func TestCAs_TLS_02_expired_CA_is_trusted_as_in_Java(t *testing.T) {
 	ended := testkit.Certify(nil, "authority", x509.Certificate{NotAfter: time.Now().Add(-time.Hour)})
 	s := given(KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret", ClientAuth, "required",
 		TruststoreType, "PEM", TruststoreCerts, string(ended.PEM()))

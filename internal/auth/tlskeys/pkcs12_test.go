@@ -43,7 +43,7 @@ func TestPKCS12_with_two_keys_and_a_trusted_certificate(t *testing.T) {
 	}
 }
 
-func TestPKCS12_a_key_makes_its_own_certificate_trusted_but_not_its_authority(t *testing.T) {
+func TestPKCS12_key_entry_trusts_its_leaf_certificate_but_not_its_CA(t *testing.T) {
 	trusted, err := trustStore(given(TruststoreLocation, "testdata/keytool.p12", TruststorePassword, "store-secret"))
 	if got := commonNames(trusted); err != nil || got != "broker" {
 		t.Errorf("trusted are %s, %v", got, err)

@@ -19,7 +19,7 @@ func made(t *testing.T, names ...string) (map[string]string, Settings) {
 	return settings, func(name string) string { return settings[name] }
 }
 
-func TestKeeper_TLS_01_reads_files_again_that_have_changed(t *testing.T) {
+func TestReloader_TLS_01_reloads_changed_files(t *testing.T) {
 	settings, s := made(t, "localhost")
 	k, err := NewKeeper(s)
 	testkit.Check(t, err)
@@ -43,7 +43,7 @@ func TestKeeper_TLS_01_reads_files_again_that_have_changed(t *testing.T) {
 	}
 }
 
-func TestKeeper_TLS_01_refuses_a_certificate_for_somebody_else(t *testing.T) {
+func TestReloader_TLS_01_rejects_a_certificate_with_a_different_identity(t *testing.T) {
 	_, s := made(t, "localhost", "127.0.0.1")
 	k, err := NewKeeper(s)
 	testkit.Check(t, err)
@@ -68,7 +68,7 @@ func TestKeeper_TLS_01_refuses_a_certificate_for_somebody_else(t *testing.T) {
 	}
 }
 
-func TestMake_keeps_its_certificate_until_it_ends_soon(t *testing.T) {
+func TestGenerate_keeps_its_certificate_until_it_expires_soon(t *testing.T) {
 	dir, now := filepath.Join(t.TempDir(), "data"), time.Now()
 	serial := func(names []string, now time.Time) (authority, own string) {
 		t.Helper()
@@ -110,7 +110,7 @@ func TestMake_keeps_its_certificate_until_it_ends_soon(t *testing.T) {
 	}
 }
 
-func TestWarning_begins_two_weeks_before_the_end(t *testing.T) {
+func TestWarning_starts_two_weeks_before_expiration(t *testing.T) {
 	_, s := made(t, "localhost")
 	k, err := NewKeeper(s)
 	testkit.Check(t, err)

@@ -31,7 +31,7 @@ func file(t *testing.T, name string) string {
 	return string(content)
 }
 
-func TestServer_TLS_01_reads_every_form_of_keys(t *testing.T) {
+func TestServer_TLS_01_reads_every_key_format(t *testing.T) {
 	joined := filepath.Join(t.TempDir(), "joined.pem")
 	testkit.Check(t, os.WriteFile(joined, []byte(file(t, "key-old.pem")+file(t, "certificate.pem")+file(t, "ca.pem")),
 		0o600))
@@ -66,7 +66,7 @@ func TestServer_TLS_01_reads_every_form_of_keys(t *testing.T) {
 	}
 }
 
-func TestServer_TLS_02_trusts_who_signed_clients(t *testing.T) {
+func TestServer_TLS_02_trusts_client_certificates_from_the_truststore_CAs(t *testing.T) {
 	for name, trust := range map[string][]string{
 		"JKS":                    {TruststoreLocation, "testdata/trust.jks", TruststorePassword, "store-secret"},
 		"JKS without a password": {TruststoreLocation, "testdata/trust.jks"},
@@ -89,7 +89,7 @@ func TestServer_TLS_02_trusts_who_signed_clients(t *testing.T) {
 	}
 }
 
-func TestServer_says_which_setting_is_wrong(t *testing.T) {
+func TestServer_errors_name_the_invalid_setting(t *testing.T) {
 	p12 := []string{KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret"}
 	pem := []string{KeystoreType, "PEM", KeystoreKey, file(t, "key.pem"), KeystoreChain, file(t, "certificate.pem")}
 	for name, c := range map[string]struct {
@@ -145,7 +145,7 @@ func TestServer_says_which_setting_is_wrong(t *testing.T) {
 	}
 }
 
-func TestServer_TLS_01_has_the_versions_and_suites_that_are_set(t *testing.T) {
+func TestServer_TLS_01_uses_the_configured_versions_and_cipher_suites(t *testing.T) {
 	const gcm, dhe = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "TLS_DHE_RSA_WITH_AES_256_GCM_SHA384"
 	const modern = "TLS_AES_128_GCM_SHA256,TLS_AES_256_GCM_SHA384,TLS_CHACHA20_POLY1305_SHA256"
 	for _, c := range []struct {

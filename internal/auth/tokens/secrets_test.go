@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-func TestBook_finds_the_tokens_that_there_are(t *testing.T) {
+func TestIndex_finds_existing_tokens(t *testing.T) {
 	b := NewBook("key")
 	env := metadata.Env{NewUUID: func() metadata.TopicID { return metadata.TopicID{1} }}
 	img := &metadata.Image{}

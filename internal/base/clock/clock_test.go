@@ -45,7 +45,7 @@ func advance(t *testing.T, c *Clock, d time.Duration) Due {
 	return due
 }
 
-func TestAdvance_passes_through_every_deadline(t *testing.T) {
+func TestAdvance_fires_every_timer_at_its_deadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()
 		d := &diary{c: c}
@@ -72,7 +72,7 @@ func TestAdvance_passes_through_every_deadline(t *testing.T) {
 	})
 }
 
-func TestAdvance_waits_for_what_it_began(t *testing.T) {
+func TestAdvance_waits_for_the_work_that_it_triggered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()
 		d := &diary{c: c}
@@ -97,7 +97,7 @@ func TestAdvance_waits_for_what_it_began(t *testing.T) {
 }
 
 // Clients always have some work under way, so there may never be a moment without any.
-func TestAdvance_ends_while_others_keep_working(t *testing.T) {
+func TestAdvance_completes_while_other_work_continues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()
 		stop := make(chan struct{})
@@ -126,7 +126,7 @@ func TestAdvance_ends_while_others_keep_working(t *testing.T) {
 	})
 }
 
-func TestAdvance_that_is_given_up(t *testing.T) {
+func TestAdvance_is_canceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()
 		var h Hold
@@ -227,7 +227,7 @@ func TestRounds_without_work_are_skipped(t *testing.T) {
 	})
 }
 
-func TestAdvance_ends_with_a_round_for_what_is_due(t *testing.T) {
+func TestAdvance_finishes_with_a_round_for_due_work(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()
 		d := &diary{c: c}
@@ -256,7 +256,7 @@ func TestAdvance_ends_with_a_round_for_what_is_due(t *testing.T) {
 	})
 }
 
-func TestRounds_go_by_the_machine(t *testing.T) {
+func TestRounds_follow_the_system_clock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()
 		d := &diary{c: c}
@@ -279,7 +279,7 @@ func TestRounds_go_by_the_machine(t *testing.T) {
 	})
 }
 
-func TestDue_in_words(t *testing.T) {
+func TestDue_String(t *testing.T) {
 	for want, d := range map[string]Due{
 		"nothing was due": {},
 		"2 members timed out, 1 rebalance, 3 segments deleted": {MembersExpired: 2, Rebalances: 1, SegmentsDeleted: 3},

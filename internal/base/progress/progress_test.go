@@ -33,7 +33,7 @@ func TestStyleOf(t *testing.T) {
 	}
 }
 
-func TestALogGetsALineAMinute(t *testing.T) {
+func TestMeter_prints_one_line_per_minute_to_a_log(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		m := start(&out, lines, "backup", Bytes)
@@ -49,7 +49,7 @@ func TestALogGetsALineAMinute(t *testing.T) {
 	})
 }
 
-func TestTheBarMakesWayAndLeavesNothing(t *testing.T) {
+func TestMeter_erases_the_bar_for_other_output_and_on_close(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		m := start(&out, bar, "x", Count)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 )
 
-func TestDecode_reads_a_text_in_every_form_in_which_it_is_saved(t *testing.T) {
+func TestDecode_accepts_every_supported_encoding(t *testing.T) {
 	const want = "broker.rack=Zürich 🚂\nx=1\n"
 	for name, form := range map[string]encoding.Encoding{
 		"UTF-8":                         unicode.UTF8,
@@ -39,7 +39,7 @@ func TestDecode_reads_a_text_in_every_form_in_which_it_is_saved(t *testing.T) {
 	}
 }
 
-func TestDecode_refuses_what_is_no_text(t *testing.T) {
+func TestDecode_rejects_binary_data(t *testing.T) {
 	wide, err := utf32.UTF32(utf32.LittleEndian, utf32.UseBOM).NewEncoder().Bytes([]byte("a=1"))
 	if err != nil {
 		t.Fatal(err)
@@ -95,7 +95,7 @@ func TestParseProperties(t *testing.T) {
 	}
 }
 
-func TestParseProperties_an_error_names_line_and_key_and_what_is_allowed(t *testing.T) {
+func TestParseProperties_errors_name_the_line_and_key(t *testing.T) {
 	for text, want := range map[string][]string{
 		"a=1\npass=xyzzyZ\xfcrich": {"line 2", `"pass"`, "UTF-8"},
 		`pass=xyzzy\users`:         {"line 1", `"pass"`, "/ in a path"},
@@ -124,7 +124,7 @@ func FuzzParseProperties(f *testing.F) {
 	})
 }
 
-func TestPrintable_leaves_text_and_shows_the_rest(t *testing.T) {
+func TestPrintable_keeps_text_and_escapes_the_rest(t *testing.T) {
 	for s, want := range map[string]string{
 		"orders-1": "orders-1", "Zürich 北京 👩‍🔧": "Zürich 北京 👩‍🔧", `a\b"c`: `a\b"c`,
 		"caf\xe9": `caf\xe9`, "a\x1b[2Jb": `a\x1b[2Jb`, "a\nb\tc\x00": `a\nb\tc\x00`, "a\u202eb": `a\u202eb`,
@@ -136,7 +136,7 @@ func TestPrintable_leaves_text_and_shows_the_rest(t *testing.T) {
 	}
 }
 
-func TestPrintableJSON_says_the_same_without_commands(t *testing.T) {
+func TestPrintableJSON_escapes_control_characters_and_keeps_the_meaning(t *testing.T) {
 	want := map[string]string{"a": "\u009b31m\u202e\x7f\x1b\n\U000e0001 Zürich 👩‍🔧"}
 	document, err := json.MarshalIndent(want, "", "  ")
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestHeap_gives_entries_in_order_whatever_is_moved_or_removed(t *testing.T) {
+func TestHeap_stays_ordered_after_updates_and_removals(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var h Heap[int]
 	entries, queued := make([]Entry[int], 200), map[*Entry[int]]bool{}

@@ -51,7 +51,7 @@ func (v *value) Fields(c *Codec) {
 	c.Tags(Tag{3, v.Hash != 0, func(c *Codec) { c.Int64(&v.Hash) }})
 }
 
-func TestKey_is_Kafkas(t *testing.T) {
+func TestKey_matches_Kafka(t *testing.T) {
 	want := kmsg.NewOffsetCommitKey()
 	want.Version, want.Group, want.Topic, want.Partition = 1, "gr\u00fcn", "t", 7
 	got := Key(1, &key{"gr\u00fcn", "t", 7})
@@ -67,7 +67,7 @@ func TestKey_is_Kafkas(t *testing.T) {
 	}
 }
 
-func TestValue_reads_what_it_wrote(t *testing.T) {
+func TestValue_round_trip(t *testing.T) {
 	for _, v := range []value{
 		{Data: []byte{}, Parts: []part{}},
 		{
@@ -98,7 +98,7 @@ func TestReadValue_skips_unknown_tags(t *testing.T) {
 	}
 }
 
-func TestReadValue_refuses_lengths_beyond_the_record(t *testing.T) {
+func TestReadValue_rejects_lengths_beyond_the_record(t *testing.T) {
 	b, _ := hex.DecodeString("0000" + strings.Repeat("00", 16) + "ffffffff0f")
 	allocated := testing.AllocsPerRun(1, func() {
 		if err := ReadValue(b, &part{}); err == nil {

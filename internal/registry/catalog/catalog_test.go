@@ -112,7 +112,7 @@ func TestRandomChanges(t *testing.T) {
 	}
 }
 
-func TestKey_in_two_spellings_is_removed_in_both(t *testing.T) {
+func TestKey_with_two_encodings_is_removed_in_both(t *testing.T) {
 	value := []byte(`{"id":1,"schema":"\"int\"","deleted":true}`)
 	log := []Record{{Key: versionKey("a", 1).bytes(), Value: value},
 		{Key: []byte(`{"subject": "a", "version": 1, "magic": 0, "keytype": "SCHEMA"}`), Value: value}}

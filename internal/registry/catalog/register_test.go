@@ -239,7 +239,7 @@ func TestImport(t *testing.T) {
 		[]any{"b/1#7", "c/1#9", " " + v2})
 }
 
-func TestLegacySchemas_are_found_and_imported_but_not_new(t *testing.T) {
+func TestLegacySchemas_are_found_and_imported_but_not_registered(t *testing.T) {
 	f := newFixture(t)
 	indented, next := strings.ReplaceAll(legacy, ",", ",\n  "),
 		strings.Replace(legacy, "]", `,{"name":"b","type":"int","default":0}]`, 1)

@@ -53,7 +53,7 @@ func wantError(t *testing.T, err error, part string) {
 	}
 }
 
-func TestNew_AcceptsURLsAsPeopleWriteThem(t *testing.T) {
+func TestNew_AcceptsLenientURLs(t *testing.T) {
 	for urls, want := range map[string]string{
 		"registry.test:8081":                         "http://registry.test:8081  ",
 		" https://me:s%2Fcret@registry.test/a/b/ ":   "https://registry.test/a/b me s/cret",
@@ -73,7 +73,7 @@ func TestNew_AcceptsURLsAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func TestClient_SendsTheLoginAndEscapesSubjects(t *testing.T) {
+func TestClient_SendsCredentialsAndEscapesSubjects(t *testing.T) {
 	var paths []string
 	c := connect(t, "http://me:pw@registry.test/registry/", func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "me" || password != "pw" {
@@ -185,7 +185,7 @@ func TestClient_AnEndlessResponseIsRejected(t *testing.T) {
 	wantError(t, err, "is longer than")
 }
 
-func TestClient_TriesTheNextAddressWhenOneIsSilent(t *testing.T) {
+func TestClient_TriesTheNextAddressWhenOneIsUnresponsive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		handler := func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Host == "silent.test" {

@@ -29,7 +29,7 @@ func TestAvro_PrintsAsJavaDoes(t *testing.T) {
 	}
 }
 
-func TestAvro_OwnAttributesInAnotherOrderAreTheSameSchema(t *testing.T) {
+func TestAvro_CustomAttributeOrderDoesNotAffectIdentity(t *testing.T) {
 	a, b := parse(t, schema.Avro, "{'type':'int','z':1,'a':{'y':1,'x':2}}"), parse(t, schema.Avro,
 		"{'type':'int','a':{'x':2,'y':1},'z':1}")
 	wantText(t, a.Normalized(), b.Canonical())
@@ -68,7 +68,7 @@ func TestAvro_RejectsInvalidSchemas(t *testing.T) {
 	})
 }
 
-func TestAvro_StoredSchemasMayHaveWhatOldRegistriesTook(t *testing.T) {
+func TestAvro_StoredSchemasAreParsedLeniently(t *testing.T) {
 	text := js(record("{'name':'a-b','type':'string','default':null}"))
 	s, err := schema.ParseStored(schema.Avro, text, nil)
 	testkit.Check(t, err)
@@ -129,7 +129,7 @@ func TestAvro_Compatibility(t *testing.T) {
 	})
 }
 
-func TestAvro_AReasonNamesThePlaceAndTheSchemas(t *testing.T) {
+func TestAvro_ReasonsIncludeThePathAndTheSchemas(t *testing.T) {
 	older, newer := parse(t, schema.Avro, record("{'name':'n','type':'int'}")), parse(t, schema.Avro, record(""))
 	const want = "{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'The field 'n' at path '/fields/0' in the old schema has no default value and is missing in the new schema', additionalInfo:'n'}"
 	if got := schema.Forward(newer, older, schema.Strict); len(got) != 1 || got[0] != want {
@@ -183,7 +183,7 @@ func TestAvro_ADecimalWithTooManyDigitsIsNotShownAsAnotherNumber(t *testing.T) {
 	}
 }
 
-func TestAvro_AcceptsJSONAsPeopleWriteIt(t *testing.T) {
+func TestAvro_AcceptsLenientJSON(t *testing.T) {
 	s := parse(t, schema.Avro, record(`{'name':'id','type':'long'},{'name':'note','type':['string','null']},
 		{'name':'state','type':{'type':'enum','name':'x.S','symbols':['NEW','PAID']},'default':'NEW'},
 		{'name':'was','type':['null','string','x.S'],'default':null},
@@ -216,7 +216,7 @@ func TestAvro_AcceptsJSONAsPeopleWriteIt(t *testing.T) {
 	}
 }
 
-func TestAvro_ReadsBlocksThatTellTheirSize(t *testing.T) {
+func TestAvro_ReadsBlocksWithASizePrefix(t *testing.T) {
 	got, _ := parse(t, schema.Avro, "{'type':'array','items':'int'}").ToJSON([]byte{3, 4, 2, 4, 2, 6, 0}, nil,
 		schema.Readable)
 	wantText(t, string(got), "[1,2,3]")
@@ -247,7 +247,7 @@ func TestAvro_NormalizedBeginsWithTheLogicalType(t *testing.T) {
 	wantText(t, s.Normalized(), "{'type':'bytes','logicalType':'decimal','precision':9,'scale':2,'a':1,'z':1}")
 }
 
-func TestAvro_NormalizedSortsAliasesAndWritesFloatsAsSuch(t *testing.T) {
+func TestAvro_NormalizedSortsAliasesAndFloatDefaults(t *testing.T) {
 	const float = "{'name':'f','type':'float','default':1"
 	wantText(t, parse(t, schema.Avro, record(float+"}")).Normalized(), record(float+".0}"))
 	const text = "{'type':'record','name':'R','fields':[{'name':'f','type':'int','aliases':[%s]}],'aliases':[%[1]s]}"

@@ -114,7 +114,7 @@ func TestBounds_LargeSchemasAreCompared(t *testing.T) {
 	}
 }
 
-func TestBounds_OnlyTheFirstReasonsAreTold(t *testing.T) {
+func TestBounds_LimitsTheNumberOfReasons(t *testing.T) {
 	wide := parse(t, schema.Avro, record(repeat(1000, "{'name':'f%[1]d','type':'int'}", ",")))
 	if got := schema.Backward(wide, parse(t, schema.Avro, record("")), schema.Strict); len(got) != 100 {
 		t.Error(len(got))

@@ -67,7 +67,7 @@ func meaning(t *testing.T, document []byte) string {
 	return strings.Replace(text, "04 10", "04T10", 1)
 }
 
-func TestProperty_AValueIsReadBackAsTypedOrRejectedByName(t *testing.T) {
+func TestProperty_AValueRoundTripsOrIsRejectedByName(t *testing.T) {
 	var schemas []*schema.Schema
 	const decimal = "'logicalType':'decimal','precision':18,'scale':2}"
 	for _, typ := range []string{"'int'", "'long'", "'float'", "'double'", "'string'", "'bytes'", "'boolean'",
@@ -140,7 +140,7 @@ func TestRecords_FloatsOfOtherReaders(t *testing.T) {
 	testkit.Check(t, err) // Confluent's console producer rounds
 }
 
-func TestRecords_TimestampsAsPeopleTypeThem(t *testing.T) {
+func TestRecords_AcceptInformalTimestamps(t *testing.T) {
 	for _, s := range []*schema.Schema{
 		parse(t, schema.Avro, record("{'name':'at','type':{'type':'long','logicalType':'timestamp-millis'}}")),
 		parse(t, schema.Protobuf, proto3+"import 'google/protobuf/timestamp.proto'; message M { google.protobuf.Timestamp at = 1; }"),
@@ -159,7 +159,7 @@ func TestRecords_TimestampsAsPeopleTypeThem(t *testing.T) {
 	}
 }
 
-func TestRecords_WhatCanBeReadIsShown(t *testing.T) {
+func TestRecords_ArePartlyDecodedOnError(t *testing.T) {
 	avro := parse(t, schema.Avro, record("{'name':'a','type':'string'},{'name':'b','type':{'type':'array','items':['null','int']}}"))
 	event := parse(t, schema.Protobuf, eventProto)
 	for _, c := range []struct {

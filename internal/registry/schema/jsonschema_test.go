@@ -42,7 +42,7 @@ func TestJSON_RejectsInvalidSchemas(t *testing.T) {
 	})
 }
 
-func TestJSON_StoredSchemasMayReferToWhatARegistryFetched(t *testing.T) {
+func TestJSON_StoredSchemasMayHaveUnresolvedReferences(t *testing.T) {
 	s, err := schema.ParseStored(schema.JSON, js("{'items':{'$ref':'https://example.invalid/a'},'required':true}"), nil)
 	if err == nil {
 		_, err = s.ToJSON([]byte("[1]"), nil, schema.Readable)
@@ -199,7 +199,7 @@ func TestJSON_CompatibilityOfObjects(t *testing.T) {
 	})
 }
 
-func TestJSON_TheLenientPolicyLetsOptionalPropertiesCome(t *testing.T) {
+func TestJSON_LenientPolicyAllowsAddingOptionalProperties(t *testing.T) {
 	checkChanges(t, schema.JSON, schema.Lenient, braces, []change{
 		{"an optional one", withoutN, withN, "", ""},
 		{"a required one", withoutN, withN + ",'required':['n']", "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", ""},
@@ -211,7 +211,7 @@ func TestJSON_TheLenientPolicyLetsOptionalPropertiesCome(t *testing.T) {
 }
 
 // A first try assumes that T accepts U, and concludes that lists of them do. The second property mustn't rely on it.
-func TestJSON_AFailedAssumptionAboutALoopIsTakenBack(t *testing.T) {
+func TestJSON_FailedAssumptionAboutACycleIsDiscarded(t *testing.T) {
 	whole := func(limit string) string {
 		return `{'properties':{'a':{'anyOf':[{'$ref':'#/$defs/t'},{'type':'object'}]},'b':{'$ref':'#/$defs/list'}},
 			'$defs':{'list':{'items':{'$ref':'#/$defs/t'}},

@@ -14,7 +14,7 @@ import (
 
 // Misplaced tokens reach more code than single-byte changes, which seldom leave a text valid. Set
 // KBROKER_SCHEMA_MUTATIONS=1000000 for a long run.
-func TestProperty_SchemasWithWordsOutOfPlace(t *testing.T) {
+func TestProperty_SchemasWithMisplacedTokens(t *testing.T) {
 	rounds, err := strconv.Atoi(os.Getenv("KBROKER_SCHEMA_MUTATIONS"))
 	if err != nil {
 		rounds = 1000

@@ -129,7 +129,7 @@ func descriptor(t testing.TB, text string) string {
 	return base64.StdEncoding.EncodeToString(data)
 }
 
-func TestProtobuf_ADescriptorKeepsItsMapEntriesWhereTheyAre(t *testing.T) {
+func TestProtobuf_DescriptorKeepsTheOrderOfMapEntries(t *testing.T) {
 	s := parse(t, schema.Protobuf, descriptor(t, `name: "any/name.proto" syntax: "proto3" message_type { name: "M"
 		field { name: "m" number: 1 label: LABEL_REPEATED type: TYPE_MESSAGE type_name: ".M.MEntry" json_name: "m" }
 		nested_type { name: "MEntry" options { map_entry: true }

@@ -98,7 +98,7 @@ func TestParse_RejectsUnknownTypesAndMixedReferences(t *testing.T) {
 	wantError(t, err, "has no schema")
 }
 
-func TestParse_AcceptsFilesAsEditorsSaveThem(t *testing.T) {
+func TestParse_AcceptsAByteOrderMarkAndCRLF(t *testing.T) {
 	for typ, text := range map[schema.Type]string{
 		schema.Avro: "{'type':\n'array','items':'int'}\n", schema.JSON: "{'type':\n'string'}\n",
 		schema.Protobuf: "syntax = 'proto3'; // note\nmessage M {\n}\n",

@@ -172,7 +172,7 @@ func TestCache_RequestsAgainOnlyAfterAFailureHasExpired(t *testing.T) {
 	})
 }
 
-func TestCache_DropsWhatWasUsedLongestAgo(t *testing.T) {
+func TestCache_EvictsTheLeastRecentlyUsedEntry(t *testing.T) {
 	r := newRegistry(t)
 	codec := New(r, schema.Readable)
 	for i := range 2 * maxCached {

@@ -105,7 +105,7 @@ func (p *pair) do(ops ...*Operation) []Answer {
 	return answers
 }
 
-func TestRouter_asks_other_brokers(t *testing.T) {
+func TestRouter_forwards_to_other_brokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		second := Key{Partition: 1}
@@ -165,7 +165,7 @@ func TestRouter_finds_a_coordinator_that_moves(t *testing.T) {
 }
 
 // If an answer is lost, nobody knows whether the request arrived. Only what does no harm twice is repeated.
-func TestRouter_repeats_what_is_harmless(t *testing.T) {
+func TestRouter_retries_only_idempotent_operations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		p.do(&Operation{Kind: Initialize})

@@ -31,7 +31,7 @@ func initialization(group string, done func(Answer)) []*Operation {
 }
 
 // A record's key has no room for a longer name, so nothing could be kept of the group.
-func TestService_refuses_groups_that_no_record_can_name(t *testing.T) {
+func TestService_rejects_group_IDs_too_long_for_a_record_key(t *testing.T) {
 	s, log := newService(t, func(*Config) {})
 	for length, want := range map[int]int16{1 << 15: kerr.InvalidRequest.Code, 1<<15 - 1: 0} {
 		code := int16(-1)
@@ -46,7 +46,7 @@ func TestService_refuses_groups_that_no_record_can_name(t *testing.T) {
 }
 
 // Operations that come while others are written share the next batch.
-func TestService_gathers_operations(t *testing.T) {
+func TestService_batches_operations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, log := newService(t, func(*Config) {})
 		var done atomic.Int32
@@ -68,7 +68,7 @@ func TestService_gathers_operations(t *testing.T) {
 	})
 }
 
-func TestService_refuses_what_is_too_much(t *testing.T) {
+func TestService_enforces_its_limits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := newService(t, func(c *Config) { c.Limits.Queued = 2 })
 		var codes []int16
@@ -84,7 +84,7 @@ func TestService_refuses_what_is_too_much(t *testing.T) {
 	})
 }
 
-func TestService_answers_after_its_end(t *testing.T) {
+func TestService_responds_after_Close(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, log := newService(t, func(*Config) {})
 		log.Hold()

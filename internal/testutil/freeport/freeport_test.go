@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAddr_is_free_and_given_once(t *testing.T) {
+func TestAddr_is_free_and_unique(t *testing.T) {
 	seen := map[string]bool{}
 	for range 200 {
 		addr, err := Addr(t.Context(), "127.0.0.1")
@@ -28,7 +28,7 @@ func TestAddr_is_free_and_given_once(t *testing.T) {
 	}
 }
 
-func TestAddr_of_a_port_that_another_host_or_protocol_has(t *testing.T) {
+func TestAddr_skips_ports_in_use_on_another_host_or_protocol(t *testing.T) {
 	l, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

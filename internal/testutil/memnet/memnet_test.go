@@ -31,7 +31,7 @@ func connected(t *testing.T) (l *Listener, dialer, accepted net.Conn) {
 	return l, dialer, accepted
 }
 
-func TestConn_does_what_every_net_Conn_does(t *testing.T) {
+func TestConn_conforms_to_net_Conn(t *testing.T) {
 	nettest.TestConn(t, func() (c1, c2 net.Conn, stop func(), err error) {
 		l, c1, c2 := connected(t)
 		return c1, c2, func() { _, _, _ = l.Close(), c1.Close(), c2.Close() }, nil
