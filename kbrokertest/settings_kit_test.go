@@ -49,13 +49,17 @@ func newSettingsBroker(t *testing.T, opts ...kbrokertest.Option) *settingsBroker
 	return k
 }
 
-// connect makes a client for versions that name topics in Produce and Fetch, and that ask for the offsets of only one
-// group at a time.
-func (k *settingsBroker) connect(t *testing.T) {
-	t.Helper()
+// namedTopicVersions are versions that name topics in Produce and Fetch, and that ask for the offsets of only one group
+// at a time.
+func namedTopicVersions() *kversion.Versions {
 	versions := kversion.V3_0_0()
 	versions.SetMaxKeyVersion(9, 7)
-	k.cl = client(t, k.b, kgo.MaxVersions(versions))
+	return versions
+}
+
+func (k *settingsBroker) connect(t *testing.T) {
+	t.Helper()
+	k.cl = client(t, k.b, kgo.MaxVersions(namedTopicVersions()))
 }
 
 // restart starts the broker again on its data, with other options.

@@ -99,8 +99,8 @@ var configurationSettings = []ownSetting{
 		doc: "Configuration file: a Kafka server.properties, or YAML with these flags as keys and Kafka's properties " +
 			"under the key kafka."},
 	{name: ownProfile, argument: "dev|production", fallback: "dev",
-		doc: "Set of defaults. With production, writes are synced to disk, topics aren't created automatically, and the " +
-			"control API is disabled."},
+		doc: "Configuration profile, which selects a set of defaults. With production, writes are synced to disk, topics " +
+			"aren't created automatically, and the control API is disabled."},
 	{name: ownSet, argument: "PROPERTY=VALUE", repeatable: true, separator: ";", hidden: true,
 		doc: "Set a Kafka broker property. Repeatable; in the environment variable, separate properties with semicolons."},
 	{name: ownOverride, argument: "PROPERTY=VALUE", repeatable: true, separator: ";", hidden: true,
@@ -120,10 +120,10 @@ var listenerSettings = []ownSetting{
 
 var storageSettings = []ownSetting{
 	{name: ownDataDir, argument: "PATH[,PATH]...|memory:", fallback: "./kbroker-data",
-		doc: "Data directory, or one directory per disk. With memory:, nothing is written to disk."},
+		doc: "Data directory, or one directory per disk. The value memory: keeps all data in memory."},
 	{name: ownDurability, argument: "os|fsync",
-		doc: "When a write is acknowledged: once the operating system has it (os, the default in dev), or once it is " +
-			"synced to disk (fsync, the default in production)."},
+		doc: "When a write is acknowledged: once it is in the operating system's page cache (os, the default in dev), or " +
+			"once it is synced to disk (fsync, the default in production)."},
 	{name: ownDiskBudget, argument: "SIZE",
 		doc: "Maximum size of all logs on disk, such as 500GiB or 1.5TiB. At this size, produce requests fail with " +
 			"KAFKA_STORAGE_ERROR. Unlimited by default."},
@@ -131,8 +131,8 @@ var storageSettings = []ownSetting{
 		doc: "Above this percentage of --disk-budget, delete the oldest segments of topics that have no retention " +
 			"setting of their own. 100 disables this."},
 	{name: ownMemoryBudget, argument: "SIZE",
-		doc: "Maximum memory for requests and, with --data-dir memory:, for records, such as 512MiB or 1.5GiB. The " +
-			"default is half of the container's or machine's memory."},
+		doc: "Memory limit, such as 512MiB or 1.5GiB, for requests and for the records of an in-memory broker. The default " +
+			"is half of the container's or machine's memory."},
 }
 
 var nodeSettings = []ownSetting{
@@ -153,8 +153,8 @@ var adoptSettings = []ownSetting{
 
 var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
-		doc: "Enable the HTTP control API, with which tests reset the broker, inject faults and advance its clock. On by " +
-			"default in dev, unless authentication or ACLs are configured other than with --user. Off in production."},
+		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. On by " +
+			"default in dev, unless authentication or ACLs are configured by other means than --user. Off in production."},
 	{name: ownRestore, argument: "FILE",
 		doc: "Start from this snapshot (GET /v1/snapshots/NAME) if the broker has no data. Existing data is never " +
 			"replaced."},
