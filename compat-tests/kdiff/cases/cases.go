@@ -46,6 +46,7 @@ func All() []diff.Case {
 	shareRights(&l)
 	oddRequests(&l)
 	removedVersions(&l)
+	tieredStorage(&l)
 	cluster(&l)
 	return l.Cases
 }

@@ -33,6 +33,9 @@ type Case struct {
 	// Secure marks a case for sides on which clients log in and have rights; all others are for sides without.
 	Secure bool
 
+	// Tiered marks a case for sides with tiered storage; all others are for sides without.
+	Tiered bool
+
 	// Outage marks a case that sees a node stop (T.NodeStops). All of them run
 	// side by side, last, and share the one outage.
 	Outage bool
@@ -70,6 +73,11 @@ func (l *List) EachSecure(name, ids string, versions []int16, run func(*T, int16
 	for _, v := range versions {
 		l.AddSecure(fmt.Sprintf("%s/v%d", name, v), ids, inVersion(v, run))
 	}
+}
+
+// AddTiered appends a case for sides with tiered storage.
+func (l *List) AddTiered(name, ids string, run func(*T)) {
+	l.Cases = append(l.Cases, Case{Name: name, IDs: strings.Fields(ids), Run: run, Tiered: true})
 }
 
 // AddOutage appends a case that sees a node stop.
