@@ -1,0 +1,216 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	tieredTopic = "kperf-tiered"
+	// tieredSegmentMiB is the segment size. The topic is filled one segment at a time, so it needs little local space.
+	tieredSegmentMiB = 128
+)
+
+// tieredRun is a kbroker with a tiered topic on a slowS3.
+type tieredRun struct {
+	address  string
+	broker   pids
+	store    *slowS3
+	endpoint string
+	admin    *kadm.Client
+	topic    topic
+	// writtenMiB is how much the topic has.
+	writtenMiB int
+}
+
+// tiered starts kbroker with a slow object store, fills a tiered topic to each size, and reads it from the start.
+func tiered(args []string) (any, error) {
+	fs, brokers, _ := measurementFlags("tiered")
+	dir := fs.String("dir", "", "empty directory for the broker's data and the objects")
+	sizes := fs.String("mib", "1024,10240", "sizes of the topic in MiB, ascending")
+	delay := fs.Duration("delay", 100*time.Millisecond, "added to each request to the store")
+	fs.Parse(args)
+	if fs.NArg() != 1 || *dir == "" {
+		return nil, errors.New("pass -dir and the path of kbroker")
+	}
+	r := &tieredRun{address: *brokers, store: &slowS3{dir: filepath.Join(*dir, "objects"), delay: *delay}}
+	if err := os.Mkdir(r.store.dir, 0o700); err != nil {
+		return nil, err
+	}
+	server := httptest.NewServer(r.store)
+	defer server.Close()
+	r.endpoint = server.URL
+
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
+	defer cancel()
+	broker := exec.CommandContext(ctx, fs.Arg(0), "--listen", r.address, "--http", "off", "--log-level", "warn",
+		"--data-dir", filepath.Join(*dir, "data"), "--tiered-storage", "s3://bench/tier",
+		"--set", "remote.log.manager.task.interval.ms=200", "--set", "log.retention.check.interval.ms=200",
+		"--set", "log.segment.delete.delay.ms=0")
+	broker.Env = []string{"AWS_ENDPOINT_URL=" + r.endpoint, "AWS_ACCESS_KEY_ID=key", "AWS_SECRET_ACCESS_KEY=secret",
+		"AWS_EC2_METADATA_DISABLED=true"}
+	broker.Stderr = os.Stderr
+	if err := broker.Start(); err != nil {
+		return nil, err
+	}
+	defer func() { cancel(); _ = broker.Wait() }() // its error is that it was killed
+	r.broker = pids{broker.Process.Pid}
+	if err := r.createTopic(ctx); err != nil {
+		return nil, err
+	}
+	defer r.admin.Close()
+
+	var reads []map[string]any
+	for size := range strings.SplitSeq(*sizes, ",") {
+		mib, err := strconv.Atoi(size)
+		if err != nil {
+			return nil, fmt.Errorf("-mib: %w", err)
+		}
+		if err := r.fill(ctx, mib); err != nil {
+			return nil, err
+		}
+		read, err := r.measureRead()
+		if err != nil {
+			return nil, err
+		}
+		reads = append(reads, read)
+	}
+	result := map[string]any{"cmd": "tiered", "delay_ms": delay.Milliseconds(), "reads": reads,
+		"puts_per_gib": float64(r.store.puts.Load()) / (float64(r.writtenMiB) / 1024)}
+	return result, r.measureProducers(result)
+}
+
+func (r *tieredRun) createTopic(ctx context.Context) error {
+	for tries := 0; ; tries++ {
+		c, err := dial(r.address)
+		if err == nil {
+			c.Close()
+			break
+		} else if tries == 500 {
+			return fmt.Errorf("the broker didn't start: %w", err)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	cl, err := clientOf([]string{r.address})
+	if err != nil {
+		return err
+	}
+	r.admin = kadm.NewClient(cl)
+	if _, err = r.admin.CreateTopic(ctx, 1, 1, map[string]*string{"remote.storage.enable": new("true"),
+		"local.retention.bytes": new("1"), "segment.bytes": new(strconv.Itoa(tieredSegmentMiB << 20))},
+		tieredTopic); err != nil {
+		return err
+	}
+	r.topic, err = ensureTopic([]string{r.address}, tieredTopic, 0, 0)
+	return err
+}
+
+// fill writes until mib are in the tier and no longer on the disk.
+func (r *tieredRun) fill(ctx context.Context, mib int) error {
+	batch := recordBatch(100, 1000)
+	perSegment := tieredSegmentMiB << 20 / len(batch)
+	for ; r.writtenMiB < mib; r.writtenMiB += tieredSegmentMiB {
+		requests := perSegment
+		if r.writtenMiB == 0 {
+			requests++ // the active segment always has one batch
+		}
+		if err := produceOn(r.topic, r.topic.partitions[0], batch, requests, 5, -1); err != nil {
+			return err
+		}
+		for local := int64(1 << 62); local > int64(len(batch)); time.Sleep(20 * time.Millisecond) {
+			var err error
+			if local, err = logBytes(ctx, r.admin, tieredTopic); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// read fetches the topic from its start: to its end, or with this many requests.
+func (r *tieredRun) read(requests int) (mib float64, took time.Duration, err error) {
+	var bytes, records atomic.Int64
+	began := time.Now()
+	err = fetchAll(r.topic, r.topic.partitions[0], 1<<20, requests, false, &bytes, &records)
+	return float64(bytes.Load()) / (1 << 20), time.Since(began), err
+}
+
+// measureRead needs a topic that is larger than the broker's cache, so that its start isn't cached.
+func (r *tieredRun) measureRead() (map[string]any, error) {
+	baseline, err := r.store.parallelGets(r.endpoint)
+	if err != nil {
+		return nil, err
+	}
+	gets, before := r.store.gets.Load(), r.broker.usage()
+	peak, done := make(chan float64), make(chan struct{})
+	go func() {
+		for most := 0.0; ; {
+			select {
+			case <-done:
+				peak <- most
+				return
+			case <-time.After(20 * time.Millisecond):
+				most = max(most, r.broker.usage().rssMB)
+			}
+		}
+	}()
+	firstMiB, first, firstErr := r.read(1)
+	mib, took, err := r.read(0)
+	close(done)
+	peakMB := <-peak
+	if firstMiB == 0 {
+		err = errors.Join(err, errors.New("the first fetch had no records"))
+	}
+	rate := mib / (first + took).Seconds()
+	return map[string]any{"tier_mib": r.writtenMiB, "first_record_ms": first.Milliseconds(), "mb_per_s": rate,
+		"four_gets_mb_per_s": baseline, "ratio": rate / baseline, "broker_rss_peak_mb": peakMB,
+		"gets_per_gib":        float64(r.store.gets.Load()-gets) / (mib / 1024),
+		"broker_cpu_s_per_gb": (r.broker.usage().cpuSeconds - before.cpuSeconds) / (mib / 1024),
+	}, errors.Join(firstErr, err)
+}
+
+// measureProducers adds the p99 of another topic's acknowledgements: alone, beside a consumer of the tier, and beside
+// the four GETs. These move as many bytes without the broker, so they show what sharing the machine's cores costs.
+func (r *tieredRun) measureProducers(result map[string]any) error {
+	for _, load := range []struct {
+		name string
+		run  func() error
+	}{
+		{"ack_p99_ms", func() error { time.Sleep(time.Second); return nil }},
+		{"ack_p99_with_cold_reader_ms", func() error { _, _, err := r.read(0); return err }},
+		{"ack_p99_with_four_gets_ms", func() error { _, err := r.store.parallelGets(r.endpoint); return err }},
+	} {
+		var done atomic.Bool
+		var background errgroup.Group
+		background.Go(func() (err error) {
+			for err == nil && !done.Load() {
+				err = load.run()
+			}
+			return err
+		})
+		// A process of its own, so that the load's goroutines and garbage don't count as latency.
+		out, err := exec.CommandContext(context.Background(), os.Args[0], "latency", "-brokers", r.address).Output()
+		done.Store(true)
+		var figures struct {
+			P99 float64 `json:"ack_p99_ms"`
+		}
+		if err := errors.Join(err, background.Wait(), json.Unmarshal(out, &figures)); err != nil {
+			return err
+		}
+		result[load.name] = figures.P99
+	}
+	return nil
+}
