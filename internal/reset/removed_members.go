@@ -29,6 +29,8 @@ type removedMember struct {
 	group, clientID string
 	partitions      map[string][]int32
 	conn            *connection // to its coordinator
+	// streamsID is its member ID if it was in a streams group.
+	streamsID string
 	// awaited is set if the reset waits for the member.
 	awaited bool
 	// notified is set once the member has learned that it was removed.
@@ -65,6 +67,15 @@ func (rm *removedMembers) withholding(clientID string, oldConn bool, now time.Ti
 		}
 	}
 	return partitions
+}
+
+// hasOnlyOldOffsets reports whether a removed member of a streams group has received no records since the reset.
+func (rm *removedMembers) hasOnlyOldOffsets(group, memberID string, now time.Time) bool {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	return memberID != "" && slices.ContainsFunc(rm.all, func(m *removedMember) bool {
+		return m.group == group && m.streamsID == memberID && now.Before(m.withholdUntil)
+	})
 }
 
 // contacted notes a heartbeat or join request, whose response tells a removed member to rejoin.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -80,9 +81,13 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 			continue
 		}
 		for _, m := range g.Members {
-			if conn := conns[memberKey{g.ID, m.ID}]; conn != nil {
-				h.removed.add(removedMember{group: g.ID, clientID: m.ClientID, partitions: m.Partitions, conn: conn,
-					awaited: r.Awaited.Includes(g.ID)}, time.Now())
+			removed := removedMember{group: g.ID, clientID: m.ClientID, partitions: m.Partitions,
+				conn: conns[memberKey{g.ID, m.ID}], awaited: r.Awaited.Includes(g.ID)}
+			if g.Type == modern.Streams {
+				removed.streamsID = m.ID
+			}
+			if removed.conn != nil {
+				h.removed.add(removed, time.Now())
 			}
 		}
 	}

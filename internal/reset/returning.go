@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster"
@@ -84,19 +85,40 @@ func (rt *Returning) handle(r *wire.Request) {
 		if member := absent.formerID(r.Conn, req.Group); member != "" && req.Generation < 0 {
 			req.MemberID, req.Generation = member, 0
 		}
+		if rt.history.removed.hasOnlyOldOffsets(req.Group, req.MemberID, time.Now()) {
+			r.OnAnswer(acknowledgeOldCommit)
+		}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		rt.modernHeartbeat(r, req.Group)
 	case *kmsg.ShareGroupHeartbeatRequest:
 		rt.modernHeartbeat(r, req.GroupID)
 	case *kmsg.StreamsGroupHeartbeatRequest:
-		// Its interval stays as configured. Kafka Streams unsubscribes after a failed commit, and can crash if a heartbeat
-		// makes it rejoin at the same moment.
+		// Its interval stays as configured: frequent heartbeats make the race in acknowledgeOldCommit more likely for
+		// transactional applications, whose commits must fail.
 		rt.memberRequest(r, req.Group)
 	case *kmsg.LeaveGroupRequest, *kmsg.TxnOffsetCommitRequest, *kmsg.AddOffsetsToTxnRequest,
 		*kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.DeleteGroupsRequest:
 		rt.keepCoordinator(r)
 	}
 	rt.handlers.Handle(r)
+}
+
+// acknowledgeOldCommit treats the commit of a removed streams member as if it had arrived just before the reset, which
+// would have erased it. After a rejected commit, Kafka Streams leaves its group. If a heartbeat response fences it in
+// the middle of that, it loses its next subscription too, and the stream thread dies.
+func acknowledgeOldCommit(a *wire.Answer) {
+	resp, _ := a.Response()
+	committed, ok := resp.(*kmsg.OffsetCommitResponse)
+	if !ok {
+		return
+	}
+	for _, t := range committed.Topics {
+		for i, p := range t.Partitions {
+			if p.ErrorCode == kerr.UnknownMemberID.Code {
+				t.Partitions[i].ErrorCode = 0
+			}
+		}
+	}
 }
 
 // memberRequest notes a request whose response tells a removed member to rejoin.

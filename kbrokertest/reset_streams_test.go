@@ -1,0 +1,64 @@
+package kbrokertest_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/kbrokertest"
+)
+
+// Kafka Streams can crash if a commit and a heartbeat both tell it that it was removed.
+func TestReset_a_streams_member_is_fenced_by_its_heartbeat_only(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("words", 1))
+		cl := testkit.ClientOf(t, b.Addr(), kgo.Dialer(b.Dial))
+		heartbeat := func(epoch int32) *kmsg.StreamsGroupHeartbeatResponse {
+			req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+			req.Group, req.MemberID, req.MemberEpoch = "app", "member", epoch
+			if epoch == 0 {
+				req.RebalanceTimeoutMillis, req.ProcessID = 30_000, &req.MemberID
+				req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
+				req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
+					Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+						{SubtopologyID: "0", SourceTopics: []string{"words"}}}}
+			}
+			return ask[*kmsg.StreamsGroupHeartbeatResponse](t, cl, req)
+		}
+		testkit.Must(kadm.NewClient(cl).FetchOffsets(t.Context(), "app")) // waits for the coordinator
+		epoch := heartbeat(0).MemberEpoch
+		id := testkit.Must(kadm.NewClient(cl).ListTopics(t.Context()))["words"].ID
+		expectCommit := func(member string, want error) {
+			t.Helper()
+			req := kmsg.NewPtrOffsetCommitRequest()
+			req.Group, req.MemberID, req.Generation = "app", member, epoch
+			req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "words", TopicID: id,
+				Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 7, LeaderEpoch: -1}}}}
+			code := ask[*kmsg.OffsetCommitResponse](t, cl, req).Topics[0].Partitions[0].ErrorCode
+			if got := kerr.ErrorForCode(code); !errors.Is(got, want) {
+				t.Errorf("commit of %s: got %v, want %v", member, got, want)
+			}
+		}
+
+		b.Reset(t)
+		expectCommit("member", nil)
+		expectCommit("stranger", kerr.UnknownMemberID)
+		if code := heartbeat(epoch).ErrorCode; code != kerr.UnknownMemberID.Code {
+			t.Errorf("heartbeat: got %v, want UNKNOWN_MEMBER_ID", kerr.ErrorForCode(code))
+		}
+		expectCommit("member", nil)
+		time.Sleep(2 * time.Second) // from now on it may have received new records
+		expectCommit("member", kerr.UnknownMemberID)
+		offsets := testkit.Must(kadm.NewClient(cl).FetchOffsets(t.Context(), "app"))
+		if o, ok := offsets.Lookup("words", 0); ok {
+			t.Errorf("an offset from before the reset was stored: %d", o.At)
+		}
+	})
+}
