@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Builds the packages for Python, Node.js and Java into sdk/dist, with the program for each system.
+# Builds the packages for Python, Node.js and Java into sdk/dist, with the binary for each platform.
 #
-#   SDK_SYSTEMS="linux/amd64 ..."   some systems only
-#   SDK_LANGUAGES="python node"     some languages only
-#   SDK_BINARIES=DIR                takes programs that are there: the archives of make dist, or DIR/linux-amd64/kbroker
+#   SDK_SYSTEMS="linux/amd64 ..."   only these platforms
+#   SDK_LANGUAGES="python node"     only these languages
+#   SDK_BINARIES=DIR                use existing binaries: the archives of make dist, or DIR/linux-amd64/kbroker
 #   SDK_VERSION=1.2.3               by default the commit's tag, or 0.0.0-dev
-#   SDK_OUT=DIR                     in place of sdk/dist
+#   SDK_OUT=DIR                     instead of sdk/dist
 set -euo pipefail
 absolute() { case $1 in /* | "") echo "$1" ;; *) echo "$PWD/$1" ;; esac; }
 binaries=$(absolute "${SDK_BINARIES:-}")
@@ -21,7 +21,7 @@ version=${version#v}
 
 fail() { echo "sdk/build.sh: $*" >&2; exit 1; }
 
-# names SYSTEM sets what a system is called in the release's archives, by pip, by npm and by Maven. The program is
+# names SYSTEM sets the platform's names for the release archives, pip, npm and Maven. The binary is
 # static, so one wheel fits every Linux.
 names() {
   os=${1%/*} arch=${1#*/} file=kbroker
@@ -32,12 +32,12 @@ names() {
   darwin/arm64) archive=Darwin_arm64 wheel=macosx_12_0_arm64 npm=darwin-arm64 jvm=aarch64 ;;
   windows/amd64) archive=Windows_x86_64 wheel=win_amd64 npm=win32-x64 jvm=amd64 file=kbroker.exe ;;
   windows/arm64) archive=Windows_arm64 wheel=win_arm64 npm=win32-arm64 jvm=aarch64 file=kbroker.exe ;;
-  *) fail "SDK_SYSTEMS: $1 is no system that kbroker is released for" ;;
+  *) fail "SDK_SYSTEMS: unsupported platform $1. Use linux, darwin or windows, with /amd64 or /arm64" ;;
   esac
   bin=$work/bin/$os-$arch
 }
 
-# program lays the program of the system that was named last into $bin, with the licences of its parts.
+# program puts the binary for the platform of the last call of names into $bin, with its dependencies' licenses.
 program() {
   mkdir -p "$bin"
   local packed=$binaries/kbroker_$archive
@@ -57,7 +57,7 @@ program() {
   GOOS=$os GOARCH=$arch packaging/licenses.sh >"$bin/THIRD-PARTY-LICENSES"
 }
 
-# sources LANGUAGE FILE... copies a package to $work, with the project's licence.
+# sources LANGUAGE FILE... copies a package to $work, with the project's license.
 sources() {
   mkdir "$work/$1"
   (cd "sdk/$1" && cp -R README.md "$root/LICENSE" "${@:2}" "$work/$1")
@@ -91,7 +91,7 @@ build_node() {
 {
   "name": "@kbroker/$npm",
   "version": "$version",
-  "description": "The program for the package kbroker on $npm",
+  "description": "The kbroker binary for $npm",
   "license": "Apache-2.0",
   "repository": $(npm pkg get repository),
   "os": ["${npm%-*}"],
@@ -105,7 +105,7 @@ JSON
   npm pack --silent --pack-destination "$out/node" >/dev/null
 }
 
-# build_java makes a Maven repository.
+# build_java creates a Maven repository.
 build_java() {
   sources java pom.xml src
   cd "$work/java"
@@ -117,7 +117,7 @@ build_java() {
   mvn --batch-mode --quiet -Dexec.skip -Dmaven.test.skip package source:jar-no-fork javadoc:jar
   cp "target/kbroker-junit-$version"*.jar "${junit%/*}"
   {
-    sed '/The rest is for building/,$d; s/kbroker-junit/kbroker-binary/; s/ for JUnit and Spring/, the program/' pom.xml
+    sed '/The rest is for building/,$d; s/kbroker-junit/kbroker-binary/; s/ for JUnit and Spring/ binary/' pom.xml
     printf '  <packaging>pom</packaging>\n</project>\n'
   } >"$binary.pom"
   {
@@ -149,13 +149,13 @@ XML
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-(dev|alpha|beta|rc)\.?[0-9]*)?$ ]] ||
-  fail "pip, npm and Maven have no common version $version; use one such as 1.2.3 or 1.2.3-rc.1"
+  fail "version $version isn't valid for all of pip, npm and Maven. Use one such as 1.2.3 or 1.2.3-rc.1"
 for language in $languages; do
   case $language in
   python) tool=python3 ;; node) tool=npm ;; java) tool=mvn ;;
   *) fail "SDK_LANGUAGES: there is no package for $language; use python, node or java" ;;
   esac
-  command -v $tool >/dev/null || fail "the package for $language needs $tool; SDK_LANGUAGES chooses others"
+  command -v $tool >/dev/null || fail "building the $language package requires $tool. Install it, or remove $language from SDK_LANGUAGES"
 done
 for system in $systems; do names "$system"; done
 for system in $systems; do names "$system"; program; done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what the packages' tests and linters need, unless it is there.
+# Installs the dependencies of the packages' tests and linters, unless they are up to date.
 #
 #   sdk/setup.sh python    into .cache/sdk-python
 #   sdk/setup.sh node      into node_modules; it also compiles the package and its examples, which checks their types
@@ -17,9 +17,9 @@ python)
   fi
   ;;
 node)
-  for folder in node node/examples; do
+  for directory in node node/examples; do
     (
-      cd $folder
+      cd $directory
       [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
       node_modules/.bin/tsc
     )

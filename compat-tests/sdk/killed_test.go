@@ -11,11 +11,11 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/proc"
 )
 
-// endTime is how long it may take until what a killed program has started is gone.
+// endTime is how long the brokers of a killed program may take to stop.
 const endTime = time.Minute
 
 // killed starts a program that gets a broker and a cluster, prints the broker's URL, and waits. It kills the program
-// with SIGKILL, and checks that nothing stays: neither a broker that it has started, nor a cluster in a named one.
+// with SIGKILL, and checks that its broker has exited, or that its cluster in the broker at KBROKER_URL has stopped.
 func killed(sh shell, name string, args ...string) {
 	t := sh.t
 	t.Helper()
@@ -68,11 +68,11 @@ func kill(sh shell, name string, args []string) {
 
 func clusters(sh shell, url string) string {
 	sh.t.Helper()
-	answer, err := http.Get(url + "/v1/clusters")
+	response, err := http.Get(url + "/v1/clusters")
 	if err != nil {
 		sh.t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	list, _ := io.ReadAll(answer.Body)
+	defer response.Body.Close()
+	list, _ := io.ReadAll(response.Body)
 	return strings.TrimSpace(string(list))
 }

@@ -13,25 +13,25 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/proc"
 )
 
-// commandTime is how long a command may take, with what it has to download.
+// commandTime is how long a command may take, including downloads.
 const commandTime = 10 * time.Minute
 
-// shell runs commands in a folder.
+// shell runs commands in a directory.
 type shell struct {
 	t   *testing.T
 	dir string
-	env []string // beside the process's own
+	env []string // added to the process's environment
 }
 
-// in returns a shell in a folder of the repository. It skips the test if the machine lacks one of the programs.
-func in(t *testing.T, folder string, programs ...string) shell {
+// in returns a shell in a directory of the repository. It skips the test if one of the programs is missing.
+func in(t *testing.T, directory string, programs ...string) shell {
 	t.Helper()
 	for _, program := range programs {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("there is no %s on this machine", program)
 		}
 	}
-	return shell{t: t, dir: inRepository(t, folder), env: []string{"KBROKER_URL=", "KBROKER_BIN=" + proc.Binary(t),
+	return shell{t: t, dir: inRepository(t, directory), env: []string{"KBROKER_URL=", "KBROKER_BIN=" + proc.Binary(t),
 		"MAVEN_OPTS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "NO_COLOR=1"}}
 }
 
@@ -57,7 +57,7 @@ func (s shell) command(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run returns what a command that has to succeed prints.
+// run runs a command that must succeed, and returns its output.
 func (s shell) run(name string, args ...string) string {
 	s.t.Helper()
 	out, err := s.command(name, args...).CombinedOutput()

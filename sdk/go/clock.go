@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Due counts what happened because the clock advanced. Summary also covers events that have no field here.
+// Due counts the events that a clock advance triggered. Summary also covers events that have no field here.
 type Due struct {
 	Summary                                                          string
 	MembersExpired, Rebalances, TransactionsAborted, SegmentsDeleted int
 }
 
-// Advance moves the broker's clock forward. Everything that became due has happened when it returns.
+// Advance moves the broker's clock forward. All expired timers have fired when it returns.
 func (k *Kafka) Advance(t testing.TB, by time.Duration) Due {
 	t.Helper()
 	var clock struct{ Due Due }
@@ -19,15 +19,15 @@ func (k *Kafka) Advance(t testing.TB, by time.Duration) Due {
 	return clock.Due
 }
 
-// Freeze stops the broker's clock, so that only Advance moves it. After putBack, or the end of the test, it returns to
+// Freeze stops the broker's clock, so that only Advance moves it. After resume, or the end of the test, it returns to
 // the system time.
-func (k *Kafka) Freeze(t testing.TB) (putBack func()) {
+func (k *Kafka) Freeze(t testing.TB) (resume func()) {
 	t.Helper()
 	k.Call(t, "POST", "/clock", object{"freeze": true}, nil)
-	putBack = func() {
+	resume = func() {
 		t.Helper()
 		k.Call(t, "POST", "/clock", object{"reset": true}, nil)
 	}
-	t.Cleanup(putBack)
-	return putBack
+	t.Cleanup(resume)
+	return resume
 }

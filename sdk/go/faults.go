@@ -35,18 +35,18 @@ func (k *Kafka) ClearRequests(t testing.TB) {
 	k.Call(t, "DELETE", "/requests", nil, nil)
 }
 
-// Always, as Failure.Times, hits all requests.
+// Always is the value of Failure.Times that makes all matching requests fail.
 const Always = -1
 
 // Failure describes how requests fail.
 type Failure struct {
-	Error    string        // one of Kafka's, by its name
-	Delay    time.Duration // the request is done at once, and answered later
-	Throttle time.Duration // the client is told to pause
-	Close    string        // the connection ends "before" the request is done, or "after"
-	NoAnswer bool          // the request is done, but never answered
-	Times    int           // how many requests are hit; 0: one
-	Skip     int           // how many pass before the first is hit
+	Error    string        // the name of a Kafka error code
+	Delay    time.Duration // the request is executed immediately, and its response is delayed
+	Throttle time.Duration // the client is throttled, as by a quota
+	Close    string        // the connection is closed "before" or "after" the request is executed
+	NoAnswer bool          // the request is executed, but gets no response
+	Times    int           // how many requests fail; 0 means 1
+	Skip     int           // how many matching requests succeed first
 	// More has any other fields of the control API's POST /faults.
 	More map[string]any
 }
@@ -105,10 +105,10 @@ func (f *Fault) Remove(t testing.TB) {
 	}
 }
 
-// Action is what a crash, an operator or the network can do to a broker.
+// Action is a crash, an operator action or a network failure to apply to a broker.
 type Action string
 
-// What can happen to a broker.
+// The actions for Kafka.Broker.
 const (
 	Kill    Action = "kill"
 	Stop    Action = "stop"

@@ -169,7 +169,7 @@ func (k *Kafka) Close() { k.stop() }
 // Bootstrap returns the value for bootstrap.servers.
 func (k *Kafka) Bootstrap() string { return k.bootstrap }
 
-// Addrs returns the same as a list.
+// Addrs returns the bootstrap servers as a list.
 func (k *Kafka) Addrs() []string { return strings.Split(k.bootstrap, ",") }
 
 // URL returns the URL of the HTTP port.
@@ -191,7 +191,7 @@ func (k *Kafka) registryPath() string {
 	return k.root + "/registry"
 }
 
-// Within returns the same broker with another timeout for waits than 10 seconds.
+// Within returns a view of the broker whose waits use this timeout instead of 10 seconds.
 func (k *Kafka) Within(timeout time.Duration) *Kafka {
 	view := *k
 	view.timeout = max(timeout, time.Nanosecond)

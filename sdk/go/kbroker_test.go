@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// failing stands for a test that fails.
+// failing is a fake test that records its failure.
 type failing struct {
 	testing.TB
 	output   strings.Builder
@@ -54,7 +54,7 @@ func TestAFailedTestShowsTheBrokersTextAndReport(t *testing.T) {
 	}
 }
 
-func TestAStartThatFailsSaysWhy(t *testing.T) {
+func TestAFailedStartReportsTheCause(t *testing.T) {
 	if _, err := Open(Flags("--tpic=a")); err == nil || !strings.Contains(err.Error(), "did you mean --topic") {
 		t.Error(err)
 	}

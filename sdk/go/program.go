@@ -45,14 +45,14 @@ func startProgram(flags []string) (hello greeting, stop func(), err error) {
 	}
 	stop = sync.OnceFunc(func() {
 		cancel()
-		_ = cmd.Wait() // it has written to standard error what went wrong
+		_ = cmd.Wait() // it has written the cause to standard error
 	})
 	if json.NewDecoder(out).Decode(&hello) != nil {
-		hello.Error = "it has no for-tests command"
+		hello.Error = "it printed no addresses, so it may not be kbroker or may be too old"
 	}
 	if hello.Error != "" {
 		stop()
-		return hello, nil, fmt.Errorf("%s didn't start: %s", path, hello.Error)
+		return hello, nil, fmt.Errorf("%s failed to start: %s", path, hello.Error)
 	}
 	return hello, stop, nil
 }

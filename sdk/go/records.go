@@ -31,7 +31,7 @@ type binary struct {
 	Base64 []byte `json:"base64"`
 }
 
-// MarshalJSON is part of json.Marshaler.
+// MarshalJSON implements json.Marshaler.
 func (d Data) MarshalJSON() ([]byte, error) {
 	if d == nil {
 		return []byte("null"), nil
@@ -39,7 +39,7 @@ func (d Data) MarshalJSON() ([]byte, error) {
 	return json.Marshal(binary{d})
 }
 
-// UnmarshalJSON is part of json.Unmarshaler.
+// UnmarshalJSON implements json.Unmarshaler.
 func (d *Data) UnmarshalJSON(given []byte) error {
 	var text *string
 	if json.Unmarshal(given, &text) == nil {
@@ -108,7 +108,7 @@ type Decoded struct {
 	Error    string
 }
 
-// Decode reads the value as JSON into v. One in Avro or Protobuf is decoded with its schema.
+// Decode reads the value as JSON into v. Avro and Protobuf values are decoded with their schema.
 func (r Record) Decode(v any) error {
 	switch {
 	case r.DecodedValue == nil:

@@ -15,7 +15,7 @@ type baselines struct {
 func (b *baselines) name() string { return fmt.Sprint("baseline-", b.depth) }
 
 // Clean resets the broker to its initial state, or to the latest baseline. Running consumers get each new record once.
-// Those of groups rejoin, which Clean waits for. If the test fails, it logs the broker's Report.
+// It also waits for the members of groups to rejoin. If the test fails, it logs the broker's Report.
 func (k *Kafka) Clean(t testing.TB, groups ...string) {
 	t.Helper()
 	k.reportOnFailure(t)

@@ -6,7 +6,7 @@ import (
 	"crypto/x509"
 )
 
-// Security has what clients need to connect.
+// Security has the TLS and SASL settings for clients.
 type Security struct {
 	// Protocol is the value for security.protocol.
 	Protocol string

@@ -36,7 +36,7 @@ func newServer(given string) (*server, error) {
 	}
 	u, err := url.Parse(given)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errors.New("the broker's URL must be that of its HTTP port, such as http://localhost:9644")
+		return nil, errors.New("the broker URL must point to its HTTP port, such as http://localhost:9644")
 	}
 	// No proxy, which couldn't reach this machine's ports, and no idle connections, which tests would count as leaks.
 	transport := &http.Transport{DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, DisableKeepAlives: true,
@@ -46,7 +46,7 @@ func newServer(given string) (*server, error) {
 }
 
 // open sends a request. The connection lasts until the response body is closed.
-func (s *server) open(method, path string, body any) (status int, answer io.ReadCloser, err error) {
+func (s *server) open(method, path string, body any) (status int, responseBody io.ReadCloser, err error) {
 	var content []byte
 	if body != nil {
 		if content, err = json.Marshal(body); err != nil {
@@ -64,18 +64,18 @@ func (s *server) open(method, path string, body any) (status int, answer io.Read
 	}
 	response, err := s.client.Do(request) //nolint:bodyclose // the caller closes it
 	if err != nil {
-		return 0, nil, fmt.Errorf("no kbroker answers HTTP at %s: %w", s.url, errors.Unwrap(err))
+		return 0, nil, fmt.Errorf("failed to reach kbroker at %s: %w", s.url, errors.Unwrap(err))
 	}
 	return response.StatusCode, response.Body, nil
 }
 
 func (s *server) call(method, path string, body, result any) error {
-	status, answer, err := s.open(method, path, body)
+	status, response, err := s.open(method, path, body)
 	if err != nil {
 		return err
 	}
-	defer answer.Close()
-	content, err := io.ReadAll(answer)
+	defer response.Close()
+	content, err := io.ReadAll(response)
 	var rejection struct {
 		Error, Message string
 		Allowed        []string
@@ -136,7 +136,7 @@ func (s *server) startCluster(brokers int, topics []NewTopic, o options) (*Kafka
 	}
 	k := &Kafka{server: s, root: created.Control, options: o, security: created.Security, baselines: new(baselines)}
 	k.stop = sync.OnceFunc(func() {
-		_ = s.call("DELETE", created.Control, nil, nil) // otherwise the end of the connection does it
+		_ = s.call("DELETE", created.Control, nil, nil) // if this fails, closing the connection stops the cluster
 		hold.Close()
 	})
 	if k.bootstrap, err = s.bootstrap(k.root); err != nil {

@@ -38,7 +38,7 @@ func (c Condition) Members(n int) Condition { return c.With("members", n) }
 // Assigned expects exactly this many assigned partitions.
 func (c Condition) Assigned(partitions int) Condition { return c.With("assigned", partitions) }
 
-// CaughtUp expects that the group has committed all available records.
+// CaughtUp expects that the group's lag is 0.
 func (c Condition) CaughtUp() Condition { return c.With("lag", 0) }
 
 // Wait waits until all conditions hold at the same time.
@@ -51,7 +51,7 @@ func (k *Kafka) Wait(t testing.TB, all ...Condition) {
 	k.Call(t, "POST", "/wait", k.timed(object{"all": list}), nil)
 }
 
-// CaughtUp waits until a group has committed all available records.
+// CaughtUp waits until a group's lag is 0.
 func (k *Kafka) CaughtUp(t testing.TB, group string) {
 	t.Helper()
 	k.Wait(t, Group(group).CaughtUp())

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.kbroker</groupId>
   <artifactId>kbroker-junit</artifactId>
-  <version>0.0.0-dev</version> <!-- sdk/build.sh puts the release's here -->
+  <version>0.0.0-dev</version> <!-- sdk/build.sh sets the release version -->
 
   <name>kbroker for JUnit and Spring</name>
   <description>A Kafka-compatible broker for tests: starts in milliseconds, needs no Docker and no sleeps</description>
@@ -12,7 +12,7 @@
   <developers><developer><name>The kbroker project</name></developer></developers>
   <scm><url>https://github.com/kbroker/kbroker</url></scm>
 
-  <!-- The rest is for building. A release has, in its place, a dependency on the program for each system. -->
+  <!-- The rest is for building. A release replaces it with a dependency on the binary for each platform. -->
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -21,7 +21,7 @@
     <boot4.version>4.2.1</boot4.version>
   </properties>
 
-  <!-- Users get none of these. What is provided is needed only by the classes for JUnit and for Spring. -->
+  <!-- None of these is transitive. Only the JUnit and Spring classes need the provided ones. -->
   <dependencies>
     <dependency>
       <groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter-api</artifactId><version>5.12.2</version>
@@ -88,7 +88,7 @@
         <artifactId>maven-surefire-plugin</artifactId><version>3.5.6</version>
         <configuration>
           <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
-          <!-- Only the compiler needs Spring Boot 4's classes beside those of 3. -->
+          <!-- Only the compiler needs Spring Boot 4's classes in addition to those of 3. -->
           <classpathDependencyExcludes>org.springframework.boot:spring-boot-kafka</classpathDependencyExcludes>
         </configuration>
       </plugin>
@@ -100,7 +100,7 @@
           </archive>
         </configuration>
       </plugin>
-      <plugin> <!-- A jar that is built in a clone has this machine's program inside. -->
+      <plugin> <!-- A jar that is built from a clone contains the binary for this machine. -->
         <groupId>org.codehaus.mojo</groupId><artifactId>exec-maven-plugin</artifactId><version>3.5.0</version>
         <executions>
           <execution>

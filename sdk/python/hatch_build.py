@@ -31,7 +31,7 @@ class ProgramHook(BuildHookInterface):  # type: ignore[type-arg]  # they differ 
     def build_program(self, directory: Path) -> None:
         clone = Path(self.root).parent.parent
         if not (clone / "cmd" / "kbroker").is_dir() or not shutil.which("go"):
-            raise RuntimeError("installing kbroker from source needs Go and the whole repository; its wheels don't")
+            raise RuntimeError("installing kbroker from source requires Go and a full clone of its repository")
         command = ["go", "build", "-trimpath", "-ldflags=-s -w", "-o", f"{directory}{os.sep}", "./cmd/kbroker"]
         subprocess.run(command, cwd=clone, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Service adds up the orders' sums. What it can't read goes to orders.dlq.
+// Service adds up the orders' sums. Invalid orders go to orders.dlq.
 type Service struct {
 	Total  atomic.Int64
 	client *kgo.Client
@@ -22,7 +22,7 @@ type Service struct {
 func Start(brokers []string) (*Service, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(),
-		// With these times it notices a reset soon.
+		// With these intervals it detects a rebalance quickly.
 		kgo.HeartbeatInterval(100*time.Millisecond), kgo.MetadataMinAge(50*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *Service) run(ctx context.Context) {
 	}
 }
 
-// Close ends the service.
+// Close stops the service.
 func (s *Service) Close() {
 	s.stop()
 	<-s.ended

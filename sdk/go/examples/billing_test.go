@@ -1,4 +1,4 @@
-// Twelve tests of a service that lives on from test to test. None sleeps.
+// Twelve tests of a service that keeps running between tests. None sleeps.
 package billing_test
 
 import (
@@ -56,14 +56,14 @@ func TestACommitFailsTwice(t *testing.T) {
 	}
 }
 
-func TestASessionEndsByTheClock(t *testing.T) {
+func TestASessionTimesOut(t *testing.T) {
 	kafka.Clean(t, "billing")
 	before := kafka.GroupInfo(t, "billing").Members[0].ID
-	putBack := kafka.Freeze(t)
+	resume := kafka.Freeze(t)
 	if due := kafka.Advance(t, 46*time.Second); due.MembersExpired != 1 { // a session lasts 45 seconds
 		t.Errorf("no session has ended: %s", due.Summary)
 	}
-	putBack()
+	resume()
 	kafka.Wait(t, kbroker.Group("billing").Stable().Members(1))
 	if kafka.GroupInfo(t, "billing").Members[0].ID == before {
 		t.Error("the service hasn't joined anew")

@@ -1,4 +1,4 @@
-// Twelve tests of a service that lives on from test to test. None sleeps.
+// Twelve tests of a service that keeps running between tests. None sleeps.
 import assert from "node:assert/strict";
 import { after, beforeEach, describe, test } from "node:test";
 import { SchemaRegistry } from "@kafkajs/confluent-schema-registry";

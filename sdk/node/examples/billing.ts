@@ -16,11 +16,11 @@ export interface Billing extends AsyncDisposable {
   total: number;
 }
 
-/** Adds up the orders' sums. What it can't read goes to orders.dlq. */
+/** Adds up the orders' sums. Invalid orders go to orders.dlq. */
 export async function startBilling(brokers: string[]): Promise<Billing> {
   const kafka = client(brokers, "billing");
   const rejects = await producer(kafka);
-  // With these times it notices a reset soon.
+  // With these intervals it detects a rebalance quickly.
   const orders = kafka.consumer({ groupId: "billing", heartbeatInterval: 100, maxWaitTimeInMs: 50 });
   const billing: Billing = {
     total: 0,

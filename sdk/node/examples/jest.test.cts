@@ -2,7 +2,7 @@
 import { afterAll, beforeEach, expect, jest, test } from "@jest/globals";
 import { startKbroker } from "kbroker";
 
-const kafka = startKbroker({ topics: ["orders"] }); // no await: its methods wait by themselves
+const kafka = startKbroker({ topics: ["orders"] }); // no await: its methods wait for the start
 beforeEach(kafka.clean());
 afterAll(() => kafka.stop());
 

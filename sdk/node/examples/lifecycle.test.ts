@@ -1,4 +1,4 @@
-// The obvious test is right: no group names and no heartbeat settings. Also the options of startKbroker.
+// Resets with default client settings and no group names, and the options of startKbroker.
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { after, before, beforeEach, describe, test } from "node:test";

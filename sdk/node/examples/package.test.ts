@@ -1,4 +1,4 @@
-// What the twelve tests don't show: odd values, refusals, and a broker that KBROKER_URL names.
+// Edge cases: unusual values, errors, and a broker that KBROKER_URL names.
 import assert, { AssertionError } from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { startKbroker } from "kbroker";
@@ -20,7 +20,7 @@ test("a value is encoded by its schema", async () => {
   assert.deepEqual([record.value?.subarray(-3).toString(), record.json()], ["\n\x01x", { name: "x" }]);
 });
 
-test("refusals are assertion errors with the broker's text", async () => {
+test("rejected calls are assertion errors with the broker's message", async () => {
   await assert.rejects(kafka.caughtUp("a/b c", { timeout: 1 }), (error) => {
     return error instanceof AssertionError && error.message === "after 1ms: group a/b c reads nothing yet";
   });

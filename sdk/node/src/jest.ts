@@ -11,7 +11,7 @@ interface TestEvent {
   test?: { errors: unknown[] };
 }
 
-// Jest brings that package, but a strict package manager shows it only to Jest's own parts.
+// Jest depends on that package, but strict package managers expose it only to Jest's own modules.
 const from = ["jest", "jest-cli", "jest-config"].reduce((path, name) => {
   try {
     return require.resolve(`${name}/package.json`, { paths: [path] });

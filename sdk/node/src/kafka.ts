@@ -74,7 +74,7 @@ export class Kafka implements AsyncDisposable {
     return this.#endpoint.bootstrap;
   }
 
-  /** The same as a list, as KafkaJS takes it. */
+  /** The bootstrap servers as a list, for KafkaJS. */
   get brokers(): string[] {
     return this.bootstrap.split(",");
   }
@@ -104,7 +104,7 @@ export class Kafka implements AsyncDisposable {
     return config;
   }
 
-  /** The same for clients that are built on librdkafka, such as @confluentinc/kafka-javascript. */
+  /** Connection settings for clients based on librdkafka, such as @confluentinc/kafka-javascript. */
   get librdkafkaConfig(): Record<string, string> {
     const { protocol, ca, mechanism, username, password } = this.security;
     return fields({
@@ -147,7 +147,7 @@ export class Kafka implements AsyncDisposable {
 
   /**
    * Resets the broker to its initial state, or to the latest `baseline`. Running consumers get each new record once.
-   * Those of `groups` rejoin, which this waits for.
+   * Also waits for the members of `groups` to rejoin.
    */
   async reset({ groups = [], timeout }: { groups?: string[] } & t.Timeout = {}): Promise<void> {
     await this.#reset("consumers", groups, timeout);
@@ -195,12 +195,12 @@ export class Kafka implements AsyncDisposable {
     return (await this.#get<RecordJson[]>(`/topics/${part(topic)}/records`, query)).map(recordOf);
   }
 
-  /** Waits until all conditions hold together: `kafka.wait({ group: "billing", state: "Stable", members: 2 })`. */
+  /** Waits until all conditions hold at once: `kafka.wait({ group: "billing", state: "Stable", members: 2 })`. */
   async wait(condition: t.Condition & t.Timeout & { all?: t.Condition[] }): Promise<void> {
     await this.call("POST", "/wait", fields(condition));
   }
 
-  /** Waits until a group has committed all available records. */
+  /** Waits until a group's lag is 0. */
   async caughtUp(group: string, options: { topic?: string } & t.Timeout = {}): Promise<void> {
     await this.wait({ group, lag: 0, ...options });
   }
@@ -241,7 +241,7 @@ export class Kafka implements AsyncDisposable {
     await this.call("DELETE", "/requests");
   }
 
-  /** Moves the broker's clock forward. Everything that became due has happened when this resolves. */
+  /** Moves the broker's clock forward. All expired timers have fired when this resolves. */
   async advance(by: t.Duration): Promise<t.Due> {
     return (await this.call<{ due: t.Due }>("POST", "/clock", fields({ advance: by }))).due;
   }
@@ -273,7 +273,7 @@ export class Kafka implements AsyncDisposable {
     const reports = this.#reports;
     const endpoint = await startCluster(server, { ...inherited, ...options });
     const stop = async (): Promise<void> => {
-      // Whether the test has failed is known only when the cluster is gone.
+      // The test's outcome is known only after the cluster has stopped, so save its report now.
       reports.push(`cluster at ${endpoint.bootstrap}:\n${await cluster.report()}`);
       if (reports.length > maxReports) reports.shift();
       await endpoint.stop();

@@ -11,5 +11,5 @@ try {
     stdio: "inherit",
   });
 } catch (cause) {
-  throw new Error("installing kbroker from source needs Go and the whole repository; its releases don't", { cause });
+  throw new Error("installing kbroker from source requires Go and a full clone of its repository", { cause });
 }

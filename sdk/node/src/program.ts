@@ -48,10 +48,10 @@ export async function startProgram(flags: string[]): Promise<Program> {
   child.stdout.destroy();
   const greeting: { bootstrap: string; url: string; security?: Security; error?: string } = line.startsWith("{")
     ? JSON.parse(line)
-    : { error: "it has no for-tests command" };
+    : { error: "it printed no addresses, so it may not be kbroker or may be too old" };
   if (greeting.error) {
     await stop();
-    throw new Error(`${path} didn't start: ${greeting.error}`);
+    throw new Error(`${path} failed to start: ${greeting.error}`);
   }
   child.unref(); // a test run that forgets to stop it still exits
   (child.stdin as Socket).unref();

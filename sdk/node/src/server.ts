@@ -16,7 +16,7 @@ export class Server {
   constructor(given: string) {
     const whole = given.includes("://") ? given.trim() : `http://${given.trim()}`;
     if (!/^https?:/i.test(whole) || !URL.canParse(whole)) {
-      throw new Error("the broker's URL must be that of its HTTP port, such as http://localhost:9644");
+      throw new Error("the broker URL must point to its HTTP port, such as http://localhost:9644");
     }
     const url = new URL(whole);
     this.url = url.origin + url.pathname.replace(/(\/v1)?\/*$/, "");
@@ -34,7 +34,7 @@ export class Server {
       const request = (this.url.startsWith("https:") ? https : http).request(this.url + path, options, resolve);
       request.on("timeout", () => request.destroy(new Error("timed out")));
       request.on("error", (cause: NodeJS.ErrnoException) => {
-        reject(new Error(`no kbroker answers HTTP at ${this.url}: ${cause.message || cause.code}`, { cause }));
+        reject(new Error(`failed to reach kbroker at ${this.url}: ${cause.message || cause.code}`, { cause }));
       });
       request.end(content);
     });

@@ -1,4 +1,4 @@
-// What calls take and return. The names are those of the control API.
+// Argument and result types. The names are those of the control API.
 
 /** Milliseconds, or text such as "45s" and "7d". */
 export type Duration = number | string;
@@ -35,7 +35,7 @@ export interface ClusterOptions extends BrokerOptions {
   config?: Record<string, string>;
 }
 
-/** What clients need to connect. */
+/** The TLS and SASL settings for clients. */
 export interface Security {
   protocol: SecurityProtocol;
   /** The path of the CA certificate. */
@@ -93,7 +93,7 @@ export interface KafkaRecord {
   /** The value as text. */
   text: string | null;
   headers: { key: string; value: Buffer | null }[];
-  /** The value as JSON. One in Avro or Protobuf is decoded with its schema. */
+  /** The value as JSON. Avro and Protobuf values are decoded with their schema. */
   json<T = unknown>(): T;
 }
 
@@ -165,7 +165,7 @@ export interface Rule extends Requests {
   observe?: boolean;
 }
 
-/** What happened because the clock advanced. */
+/** The events that a clock advance triggered. */
 export interface Due {
   summary: string;
   membersExpired: number;

@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, KafkaException, Message, Producer
 
 
 class Billing:
-    """Adds up the orders' sums. What it can't read goes to orders.dlq."""
+    """Adds up the orders' sums. Invalid orders go to orders.dlq."""
 
     def __init__(self, bootstrap: str) -> None:
         self.total = 0

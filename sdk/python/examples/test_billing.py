@@ -36,7 +36,7 @@ def test_a_commit_fails_twice(kafka: Kafka) -> None:
     assert fault.hits == 2
 
 
-def test_a_session_ends_by_the_clock(kafka: Kafka) -> None:
+def test_a_session_times_out(kafka: Kafka) -> None:
     [before] = kafka.group("billing")["members"]
     with kafka.frozen():
         assert kafka.advance(46)["membersExpired"] == 1  # a session lasts 45 seconds

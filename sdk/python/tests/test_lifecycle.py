@@ -1,4 +1,4 @@
-"""The obvious test is right: no marker, no group names and no client settings."""
+"""Resets with default client settings, no marker and no group names."""
 
 import pytest
 

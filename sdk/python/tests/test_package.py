@@ -1,4 +1,4 @@
-"""What the examples don't show: odd values, errors, and the plugin's own behaviour."""
+"""Edge cases: unusual values, errors, and the plugin's own behaviour."""
 
 import os
 import urllib.parse
@@ -62,14 +62,14 @@ def test_errors_are_assertion_errors_with_the_brokers_text(kafka: Kafka) -> None
         kafka.register_schema("s", "{")
 
 
-def test_the_clock_and_faults_are_put_back_after_an_exception(kafka: Kafka) -> None:
+def test_the_clock_and_faults_are_reset_after_an_exception(kafka: Kafka) -> None:
     with pytest.raises(ZeroDivisionError), kafka.frozen(), kafka.fail(api="Produce", delay=1):
         raise ZeroDivisionError(kafka.advance("1d"))
     clock = kafka.call("GET", "/clock")
     assert (clock["frozen"], clock["ahead"], kafka.call("GET", "/faults")) == (False, "0s", [])
 
 
-def test_a_start_that_fails_says_why() -> None:
+def test_a_failed_start_reports_the_cause() -> None:
     with pytest.raises(RuntimeError, match="did you mean --topic"):
         package.start(flags=["--tpic=a"])
 
@@ -89,7 +89,7 @@ def test_a_forked_child_does_not_keep_the_broker_alive(monkeypatch: pytest.Monke
         os.close(write)
         os.close(read)
         os.waitpid(child, 0)
-    with pytest.raises(ConnectionError, match="no kbroker answers"):
+    with pytest.raises(ConnectionError, match="failed to reach kbroker"):
         broker.call("GET", "/topics")
 
 
@@ -132,7 +132,7 @@ def test_a_service_may_be_started_for_each_test(pytester: pytest.Pytester) -> No
     run(pytester, source).assert_outcomes(passed=2)
 
 
-def test_a_new_member_that_begins_at_the_end_gets_the_first_record() -> None:
+def test_a_new_member_that_starts_at_the_end_gets_the_first_record() -> None:
     settings = {"group.id": "g", "group.protocol": "consumer", "auto.offset.reset": "latest"}
     with (
         package.start("orders") as own,

@@ -1,4 +1,4 @@
-// Command killed has a broker and a cluster until it is killed.
+// Command killed starts a broker and a cluster, and waits to be killed.
 package main
 
 import (

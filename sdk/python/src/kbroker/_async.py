@@ -16,14 +16,14 @@ from ._types import Duration, Rule
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__tracebackhide__ = True  # pytest shows the test's line, not these
+__tracebackhide__ = True  # hides these frames from pytest's tracebacks
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
 async def in_thread(call: Callable[[], T]) -> T:
-    """Runs a blocking call. Its thread is no pool's, so a cancelled wait doesn't delay the end of the loop."""
+    """Runs a blocking call. It uses its own thread, so a cancelled wait doesn't delay the loop's shutdown."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:  # another backend of anyio
@@ -95,7 +95,7 @@ class AsyncKafka:
     @asynccontextmanager
     async def fail(self, **rule: Unpack[Rule]) -> AsyncIterator[AsyncFault]:
         """Makes requests fail until the end of the `async with` block."""
-        with await in_thread(lambda: self.sync.fail(**rule)) as fault:  # removing it waits for no client
+        with await in_thread(lambda: self.sync.fail(**rule)) as fault:  # removal doesn't wait for clients
             yield AsyncFault(fault)
 
     @asynccontextmanager

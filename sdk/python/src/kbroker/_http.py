@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-__tracebackhide__ = True  # pytest shows the test's line, not these
+__tracebackhide__ = True  # hides these frames from pytest's tracebacks
 
 RESPONSE_SECONDS = 3660
 """How long a response may take. The broker itself times out each wait, after at most an hour."""
@@ -29,7 +29,7 @@ class Server:
         url = url.strip()
         parts = urlsplit(url if "://" in url else "http://" + url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
-            raise ValueError("the broker's URL must be that of its HTTP port, such as http://localhost:9644")
+            raise ValueError("the broker URL must point to its HTTP port, such as http://localhost:9644")
         self.host = parts.hostname
         self._secure = parts.scheme == "https"
         self.userinfo, _, self._address = parts.netloc.rpartition("@")
@@ -54,7 +54,7 @@ class Server:
                 return connection.getresponse()
         except (OSError, http.client.HTTPException) as error:
             connection.close()
-            raise ConnectionError(f"no kbroker answers HTTP at {self.url}: {error!r}") from None
+            raise ConnectionError(f"failed to reach kbroker at {self.url}: {error!r}") from None
 
     def call(self, method: str, path: str, body: object = None) -> Any:
         with self.open(method, path, body) as response:

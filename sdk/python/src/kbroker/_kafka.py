@@ -17,7 +17,7 @@ from ._types import Condition, Data, Due, Duration, Group, Record, Requests, Rul
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__tracebackhide__ = True  # pytest shows the test's line, not these
+__tracebackhide__ = True  # hides these frames from pytest's tracebacks
 
 POSITION_SECONDS = 2
 """How long a new member gets to look up the offsets of its partitions."""
@@ -118,7 +118,7 @@ class Kafka:
 
     @property
     def client_kwargs(self) -> dict[str, Any]:
-        """The same for aiokafka and kafka-python: `AIOKafkaProducer(**kafka.client_kwargs)`."""
+        """Connection arguments for aiokafka and kafka-python: `AIOKafkaProducer(**kafka.client_kwargs)`."""
         return python_client_kwargs(self.bootstrap, self.security)
 
     def _configure(self, given: dict[str, str] | None, security: SecurityProtocol | None, version: str | None) -> None:
@@ -129,7 +129,7 @@ class Kafka:
     def clean(self, *groups: str, timeout: Duration | None = None) -> None:
         """Resets the broker to its initial state, or to the latest `baseline`.
 
-        Running consumers get each new record once. Those of `groups` rejoin, which this waits for.
+        Running consumers get each new record once. Also waits for the members of `groups` to rejoin.
         """
         self._await(self._reset(groups, timeout), timeout)
 
@@ -141,7 +141,7 @@ class Kafka:
         return baseline
 
     def _reset(self, groups: Sequence[str], timeout: Duration | None, *, keep_data: bool = False) -> list[str]:
-        """Returns the groups that are still to be awaited: those whose service hasn't started yet."""
+        """Returns the groups that the caller must still wait for, because their consumers haven't started."""
         self._reports.clear()
         running = [g for g in groups if self._has_members(g)]
         request = {
@@ -164,8 +164,8 @@ class Kafka:
             self._await_positions(self.call("GET", f"/groups/{_part(group)}"))
 
     def _await_positions(self, group: dict[str, Any]) -> None:
-        """A new member that starts at the end of a topic misses what is produced before it has looked that up."""
-        with suppress(AssertionError):  # one that stores its offsets elsewhere never does
+        """With auto.offset.reset=latest, a new member misses records produced before its ListOffsets request."""
+        with suppress(AssertionError):  # a consumer that stores its offsets elsewhere never sends one
             for p in group["partitions"]:
                 if p["committed"] < 0 and group["type"] != "share":
                     which = Requests(api="ListOffsets", topic=p["topic"], partition=p["partition"])
@@ -209,11 +209,11 @@ class Kafka:
         return [record_of(r) for r in self.call("GET", f"/topics/{_part(topic)}/records", None, count=count, **query)]
 
     def wait(self, *more: Condition, timeout: Duration | None = None, **condition: Unpack[Condition]) -> None:
-        """Waits until all conditions hold together: `kafka.wait(group="billing", state="Stable", members=2)`."""
+        """Waits until all conditions hold at once: `kafka.wait(group="billing", state="Stable", members=2)`."""
         self.call("POST", "/wait", fields({**condition, "all": [fields(c) for c in more], "timeout": timeout}))
 
     def caught_up(self, group: str, *, topic: str | None = None, timeout: Duration | None = None) -> None:
-        """Waits until a group has committed all available records."""
+        """Waits until a group's lag is 0."""
         self.call("POST", "/wait", fields({"group": group, "topic": topic, "lag": 0, "timeout": timeout}))
 
     def group(self, group: str) -> Group:
@@ -237,7 +237,7 @@ class Kafka:
         self.call("DELETE", "/requests")
 
     def advance(self, by: Duration) -> Due:
-        """Moves the broker's clock forward. Everything that became due has happened when this returns."""
+        """Moves the broker's clock forward. All expired timers have fired when this returns."""
         return cast(Due, self.call("POST", "/clock", fields({"advance": by}))["due"])
 
     @contextmanager

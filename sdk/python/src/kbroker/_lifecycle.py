@@ -8,11 +8,11 @@ from contextlib import suppress
 from ._kafka import Baseline, Kafka
 from ._types import Duration
 
-__tracebackhide__ = True  # pytest shows the test's line, not these
+__tracebackhide__ = True  # hides these frames from pytest's tracebacks
 
 
 class Lifecycle:
-    """What a fixture wider than a test leaves in the broker is the baseline for the tests in its scope."""
+    """The data that a class, module or session fixture creates is the baseline for the tests in its scope."""
 
     def __init__(self, kafka: Kafka, *, foreign_data: bool) -> None:
         self.kafka = kafka

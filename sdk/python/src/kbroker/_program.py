@@ -12,10 +12,12 @@ from typing import Any
 
 STOP_SECONDS = 10
 
+NO_ADDRESSES = "it printed no addresses, so it may not be kbroker or may be too old"
+
 PACKED = Path(__file__).parent / "bin" / ("kbroker.exe" if os.name == "nt" else "kbroker")
 
 _running: set[Program] = set()
-"""Keeps programs from the garbage collector, which would close their input."""
+"""Prevents garbage collection of running programs, which would close their input."""
 
 
 def find() -> str:
@@ -33,13 +35,13 @@ class Program:
         assert self._process.stdout
         with self._process.stdout as out:
             line = out.readline()
-        greeting: Any = json.loads(line) if line.startswith(b"{") else {"error": "it has no for-tests command"}
+        greeting: Any = json.loads(line) if line.startswith(b"{") else {"error": NO_ADDRESSES}
         if "error" in greeting:
             self.stop()
-            raise RuntimeError(f"{path} didn't start: {greeting['error']}")
+            raise RuntimeError(f"{path} failed to start: {greeting['error']}")
         self.bootstrap: str = greeting["bootstrap"]
         self.url: str = greeting["url"]
-        self.security: dict[str, str] | None = greeting.get("security")
+        self.security: dict[str, Any] | None = greeting.get("security")
 
     def close_input(self) -> None:
         assert self._process.stdin

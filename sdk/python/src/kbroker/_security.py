@@ -11,7 +11,7 @@ SecurityProtocol: TypeAlias = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SAS
 
 @dataclass(frozen=True)
 class Security:
-    """What clients need to connect."""
+    """The TLS and SASL settings for clients."""
 
     protocol: str = "PLAINTEXT"
     ca_file: str | None = None

@@ -1,4 +1,4 @@
-"""What calls take and return. Results use the field names of the control API."""
+"""Argument and result types. Results use the field names of the control API."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class Group(TypedDict):
 
 
 class Due(TypedDict):
-    """What happened because the clock advanced."""
+    """The events that a clock advance triggered."""
 
     summary: str
     membersExpired: int
@@ -123,7 +123,7 @@ class Record:
         return None if self.value is None else self.value.decode()
 
     def json(self) -> Any:
-        """The value as JSON. One in Avro or Protobuf is decoded with its schema."""
+        """The value as JSON. Avro and Protobuf values are decoded with their schema."""
         if self.decoded and "error" in self.decoded:  # `json` may then have the part that could be decoded
             raise AssertionError(self.decoded["error"])
         if self.decoded:

@@ -1,4 +1,4 @@
-"""The pytest fixtures and markers. pytest loads this module by itself; it does nothing until a test uses a fixture."""
+"""The pytest fixtures and markers. The plugin loads automatically, but does nothing until a test uses a fixture."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class _Run:
 
 @dataclass
 class _Options:
-    """What the markers of a test ask for."""
+    """The arguments of a test's markers."""
 
     groups: list[str] = field(default_factory=list)
     timeout: Duration | None = None
@@ -87,7 +87,7 @@ def async_kbroker(kbroker: Kafka) -> AsyncKafka:
 
 @pytest.fixture
 def kafka(_kbroker_reset: Kafka) -> Kafka:
-    """The broker, reset for this test. It has what wider fixtures have set up, and nothing from earlier tests."""
+    """The broker, reset for this test. It has the data of wider-scoped fixtures, and none from earlier tests."""
     return _kbroker_reset
 
 
@@ -169,7 +169,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
-    """Makes what a class, module or session fixture sets up the baseline for the tests in its scope."""
+    """Saves the data of a class, module or session fixture as the baseline for the tests in its scope."""
     run = request.config.stash[_RUN]
     lifecycle = _setup_target(run, fixturedef)
     if lifecycle and run.item:
@@ -184,7 +184,7 @@ def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Gen
         request.addfinalizer(lambda: setattr(run, "lifecycle", None))
         if (
             fixturedef.func.__module__ != __name__ and run.resets and not foreign_data
-        ):  # the project's own may set it up
+        ):  # the project's own fixture may add data
             lifecycle = run.lifecycle
     if lifecycle:
         request.addfinalizer(functools.partial(lifecycle.after_teardown, lifecycle.after_setup()))

@@ -18,7 +18,7 @@ import org.apache.kafka.common.errors.WakeupException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The service that the examples test. It adds up the orders' sums; what it can't read goes to orders.dlq. */
+/** The service that the examples test. It adds up the orders' sums; invalid orders go to orders.dlq. */
 final class Billing implements AutoCloseable {
   final AtomicInteger total = new AtomicInteger();
   private final Consumer<String, String> orders;
@@ -31,7 +31,7 @@ final class Billing implements AutoCloseable {
         "group.id", "billing",
         "auto.offset.reset", "earliest",
         "enable.auto.commit", false,
-        "heartbeat.interval.ms", 100, // so that it notices a reset soon
+        "heartbeat.interval.ms", 100, // to detect a rebalance quickly
         "fetch.max.wait.ms", 50), new StringDeserializer(), new StringDeserializer());
     rejects = new KafkaProducer<>(Map.of("bootstrap.servers", bootstrap), new StringSerializer(),
         new StringSerializer());

@@ -38,7 +38,7 @@ import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Tests of a service that lives on from test to test. None sleeps. The twelfth is {@link SideBySideTest}. */
+/** Tests of a service that keeps running between tests. None sleeps. The twelfth is {@link SideBySideTest}. */
 @KafkaGroups("billing")
 class BillingTest {
   @RegisterExtension
@@ -75,7 +75,7 @@ class BillingTest {
   }
 
   @Test
-  void aSessionEndsByTheClock() {
+  void aSessionTimesOut() {
     String before = kafka.group("billing").members().get(0).id();
     try (FrozenClock clock = kafka.frozen()) {
       assertEquals(1, clock.advance(Duration.ofSeconds(46)).membersExpired()); // a session lasts 45 seconds

@@ -12,7 +12,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.test.context.SpringBootTest;
 
-/** In the place of EmbeddedKafka. */
+/** Replaces EmbeddedKafka. */
 @SpringBootTest
 @KbrokerTest(topics = {"parcels", "labels"})
 @KafkaGroups("shipping")

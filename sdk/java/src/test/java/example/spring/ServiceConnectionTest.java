@@ -14,7 +14,7 @@ import org.springframework.boot.testcontainers.service.connection.ServiceConnect
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
 
-/** In the place of a KafkaContainer. No property is set: the application has only the service connection. */
+/** Replaces a KafkaContainer. No property is set: the application has only the service connection. */
 class ServiceConnectionTest {
   @Nested
   @SpringBootTest

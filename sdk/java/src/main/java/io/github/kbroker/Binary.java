@@ -48,7 +48,7 @@ final class Binary {
     Path program = directory.resolve(FILE);
     if (Files.isExecutable(program)) return program;
     Files.createDirectories(directory);
-    // Several JVMs may get here at the same time. What a killed one has left half written, the next one replaces.
+    // Several JVMs may get here at the same time. A partial file from a killed JVM is replaced.
     try (FileChannel turn = FileChannel.open(directory.resolve("lock"), CREATE, WRITE);
         FileLock held = turn.lock();
         InputStream in = packed.openStream()) {

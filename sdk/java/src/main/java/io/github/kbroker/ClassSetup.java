@@ -1,12 +1,12 @@
 package io.github.kbroker;
 
 /**
- * What the BeforeAll methods of a test class have put into its broker. The class holds the turn at the broker from its
+ * The data that the BeforeAll methods of a test class have created. The class holds the broker's lock from its
  * reset until its first test, so that no other class changes the setup before it is saved.
  */
 final class ClassSetup {
   private final Kbroker kafka;
-  /** The snapshot that has the setup; null while the class holds the turn. */
+  /** The snapshot that has the setup; null while the class holds the lock. */
   private String snapshot;
   private boolean ended;
 
@@ -14,7 +14,7 @@ final class ClassSetup {
     this.kafka = kafka;
   }
 
-  /** Saves the setup unless that is done. Returns whether the caller now holds the class's turn. */
+  /** Saves the setup once. Returns whether the class's lock has passed to the caller. */
   synchronized boolean save() {
     if (snapshot != null || ended) return false;
     snapshot = kafka.endpoint.takeSnapshot();

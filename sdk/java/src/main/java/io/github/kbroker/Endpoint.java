@@ -18,7 +18,7 @@ final class Endpoint {
 
   /** The shared brokers of this run. */
   private static final Map<KbrokerOptions, Endpoint> SHARED = new ConcurrentHashMap<>();
-  /** The turn at the broker that KBROKER_URL names, which is the same broker for all topics and flags. */
+  /** The lock of the broker at KBROKER_URL, which is the same broker for all topics and flags. */
   private static final Semaphore NAMED_TURN = new Semaphore(1, true);
   /** The snapshot names in use. They are reused, so that killed runs don't fill a broker that outlives them. */
   private static final Set<String> SNAPSHOTS = ConcurrentHashMap.newKeySet();
@@ -94,7 +94,7 @@ final class Endpoint {
     Endpoint cluster = new Endpoint(server, path, server.bootstrap(path), own, created.get("security"),
         new Semaphore(1, true));
     cluster.stop.set(() -> {
-      // Whether the test has failed is known only when the cluster is gone.
+      // The test's outcome is known only after the cluster has stopped, so save its report now.
       reports.add("cluster at " + cluster.bootstrap + ":\n" + new Kbroker(cluster).report());
       if (reports.size() > MAX_REPORTS) reports.poll();
       try {

@@ -9,7 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 
-/** JSON as maps, lists, strings, numbers and booleans. A library would bring its version into each user's tests. */
+/** JSON as maps, lists, strings, numbers and booleans. A library could conflict with the user's own version. */
 final class Json {
   /** How deep a document may be nested. */
   private static final int MAX_DEPTH = 500;
@@ -158,6 +158,6 @@ final class Json {
 
   private IllegalArgumentException wrong() {
     String beginning = text.substring(0, Math.min(text.length(), 300)).strip();
-    return new IllegalArgumentException("no JSON at character " + at + ": " + beginning);
+    return new IllegalArgumentException("invalid JSON at character " + at + ": " + beginning);
   }
 }

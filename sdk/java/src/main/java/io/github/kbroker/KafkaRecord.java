@@ -47,7 +47,7 @@ public final class KafkaRecord {
     return text(value());
   }
 
-  /** The value as maps, lists, text and numbers. One in Avro or Protobuf is decoded with its schema. */
+  /** The value as maps, lists, text and numbers. Avro and Protobuf values are decoded with their schema. */
   public Object json() {
     Map<?, ?> decoded = Json.map(json.get("decodedValue"));
     if (decoded.containsKey("error")) throw new AssertionError(decoded.get("error"));
@@ -64,7 +64,7 @@ public final class KafkaRecord {
     return found;
   }
 
-  /** The same as text. */
+  /** The last header with this name as text, or null. */
   public String headerText(String name) {
     return text(header(name));
   }

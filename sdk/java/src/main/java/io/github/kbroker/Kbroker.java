@@ -21,7 +21,7 @@ import java.util.stream.Stream;
  * kbroker.url names a broker's HTTP port, that broker is used and none is started.
  */
 public class Kbroker implements AutoCloseable {
-  /** What a crash, an operator or the network can do to a broker. */
+  /** A crash, an operator action or a network failure to apply to a broker. */
   public enum Action { KILL, STOP, START, PAUSE, RESUME, CUTOFF, CONNECT }
 
   /** The language of a schema. */
@@ -49,12 +49,12 @@ public class Kbroker implements AutoCloseable {
     return start(KbrokerOptions.of(topics));
   }
 
-  /** The same, with flags for kbroker. */
+  /** As above, with flags for kbroker. */
   public static Kbroker start(List<String> topics, List<String> flags) {
     return start(new KbrokerOptions(topics, flags, "", ""));
   }
 
-  /** The same, with all options. */
+  /** As above, with all options. */
   public static Kbroker start(KbrokerOptions options) {
     return new Kbroker(Endpoint.start(options));
   }
@@ -101,7 +101,7 @@ public class Kbroker implements AutoCloseable {
     return config;
   }
 
-  /** The same broker with another timeout for waits than 10 seconds. */
+  /** Returns a view of this broker whose waits use this timeout instead of 10 seconds. */
   public final Kbroker within(Duration limit) {
     return new Kbroker(endpoint, limit);
   }
@@ -112,8 +112,8 @@ public class Kbroker implements AutoCloseable {
   }
 
   /**
-   * Resets the broker to its initial state. Running consumers get each new record once. Those of {@code groups} rejoin,
-   * which this waits for.
+   * Resets the broker to its initial state. Running consumers get each new record once. Also waits for the members
+   * of {@code groups} to rejoin.
    */
   public final void clean(String... groups) {
     awaitGroups(reset(List.of(groups), null, false));
@@ -128,7 +128,7 @@ public class Kbroker implements AutoCloseable {
     }
   }
 
-  /** Returns the groups that are still to be awaited: those whose service hasn't started yet. */
+  /** Returns the groups that the caller must still wait for, because their consumers haven't started. */
   final List<String> reset(List<String> groups, String snapshot, boolean keepData) {
     endpoint.reports.clear();
     List<String> running = groups.stream().filter(this::hasMembers).toList();
@@ -150,7 +150,7 @@ public class Kbroker implements AutoCloseable {
     }
   }
 
-  /** A new member that starts at the end of a topic misses what is produced before it has looked that up. */
+  /** With auto.offset.reset=latest, a new member misses records produced before its ListOffsets request. */
   private void awaitPositions(Map<?, ?> group) {
     try {
       for (Map<?, ?> p : Json.maps(group.get("partitions"))) {
@@ -159,7 +159,7 @@ public class Kbroker implements AutoCloseable {
         within(POSITION_TIMEOUT).countRequests(which, 1);
       }
     } catch (AssertionError e) {
-      // One that stores its offsets elsewhere never does.
+      // A consumer that stores its offsets elsewhere never sends one.
     }
   }
 
@@ -168,12 +168,12 @@ public class Kbroker implements AutoCloseable {
     createTopic(name, partitions, Map.of());
   }
 
-  /** The same, with configs such as retention.ms. */
+  /** As above, with configs such as retention.ms. */
   public final void createTopic(String name, int partitions, Map<String, String> config) {
     call("POST", "/topics", Json.object("name", name, "partitions", partitions, "config", config));
   }
 
-  /** Produces a record for each argument: a {@link NewRecord}, or a value as that class takes it. */
+  /** Produces a record for each argument: a {@link NewRecord}, or a value that {@link NewRecord#of} accepts. */
   public final void produce(String topic, Object... values) {
     List<Map<String, Object>> records = Arrays.stream(values == null ? new Object[1] : values)
         .map(value -> (value instanceof NewRecord whole ? whole : NewRecord.of(value)).fields)
@@ -192,7 +192,7 @@ public class Kbroker implements AutoCloseable {
     call("POST", "/wait", timed("all", Arrays.stream(all).map(condition -> condition.fields).toList()));
   }
 
-  /** Waits until a group has committed all available records. */
+  /** Waits until a group's lag is 0. */
   public final void caughtUp(String group) {
     await(Condition.group(group).lag(0));
   }
@@ -219,7 +219,7 @@ public class Kbroker implements AutoCloseable {
     return countRequests(which, 0);
   }
 
-  /** The same, waiting until there are {@code atLeast}. */
+  /** Counts the requests, after waiting until there are at least {@code atLeast}. */
   public final int countRequests(Requests which, int atLeast) {
     Map<String, Object> query = Json.with(which.fields, "atLeast", atLeast, "timeout", timeout);
     return Json.integer(get("/requests/count", query), "count");
@@ -230,7 +230,7 @@ public class Kbroker implements AutoCloseable {
     call("DELETE", "/requests", null);
   }
 
-  /** Moves the broker's clock forward. Everything that became due has happened when this returns. */
+  /** Moves the broker's clock forward. All expired timers have fired when this returns. */
   public final Due advance(Duration by) {
     return Due.of(Json.map(call("POST", "/clock", timed("advance", by))).get("due"));
   }
@@ -257,7 +257,7 @@ public class Kbroker implements AutoCloseable {
     return cluster(brokers, List.of(topics), Map.of());
   }
 
-  /** The same, with Kafka broker properties. */
+  /** As above, with Kafka broker properties. */
   public final Kbroker cluster(int brokers, List<String> topics, Map<String, String> config) {
     KbrokerOptions own = new KbrokerOptions(topics, List.of(), endpoint.options.security(),
         endpoint.options.kafkaVersion());

@@ -13,12 +13,12 @@ public final class KbrokerExtension extends Kbroker implements TestCycle {
     this(List.of(topics), List.of());
   }
 
-  /** The same, with flags for kbroker. */
+  /** As above, with flags for kbroker. */
   public KbrokerExtension(List<String> topics, List<String> flags) {
     this(new KbrokerOptions(topics, flags, "", ""));
   }
 
-  /** The same, with all options. */
+  /** As above, with all options. */
   public KbrokerExtension(KbrokerOptions options) {
     super(Endpoint.shared(options));
   }

@@ -36,10 +36,10 @@ final class Program {
     }
     Map<?, ?> greeting = line != null && line.startsWith("{")
         ? Json.map(Json.read(line))
-        : Map.of("error", "it has no for-tests command");
+        : Map.of("error", "it printed no addresses, so it may not be kbroker or may be too old");
     if (greeting.containsKey("error")) {
       stop();
-      throw new IllegalStateException(command.get(0) + " didn't start: " + greeting.get("error"));
+      throw new IllegalStateException(command.get(0) + " failed to start: " + greeting.get("error"));
     }
     bootstrap = (String) greeting.get("bootstrap");
     url = (String) greeting.get("url");

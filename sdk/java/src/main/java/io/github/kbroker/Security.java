@@ -5,7 +5,7 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 
 /**
- * What clients need to connect. Components that the protocol doesn't use are null.
+ * The TLS and SASL settings for clients. Components that the protocol doesn't use are null.
  *
  * @param protocol the value for {@code security.protocol}
  * @param caFile the path of the CA certificate

@@ -28,9 +28,9 @@ final class Server {
   Server(String given) {
     URI uri = URI.create(given.contains("://") ? given.strip() : "http://" + given.strip());
     if (!uri.getScheme().matches("https?") || uri.getRawAuthority() == null) {
-      throw new IllegalArgumentException("the broker's URL must be that of its HTTP port, such as http://localhost:9644");
+      throw new IllegalArgumentException("the broker URL must point to its HTTP port, such as http://localhost:9644");
     }
-    String address = uri.getRawAuthority().replaceFirst(".*@", ""); // getHost knows no names with underscores
+    String address = uri.getRawAuthority().replaceFirst(".*@", ""); // getHost rejects names with underscores
     host = address.replaceFirst(":\\d*$", "");
     url = uri.getScheme() + "://" + address + uri.getRawPath().replaceFirst("(/v1)?/*$", "");
     urlWithCredentials = url.replace("//" + address, "//" + uri.getRawAuthority());
@@ -100,6 +100,6 @@ final class Server {
   }
 
   private UncheckedIOException noResponse(IOException cause) {
-    return new UncheckedIOException("no kbroker answers HTTP at " + url + ": " + cause.getMessage(), cause);
+    return new UncheckedIOException("failed to reach kbroker at " + url + ": " + cause.getMessage(), cause);
   }
 }

@@ -20,10 +20,10 @@ import org.junit.platform.commons.support.AnnotationSupport;
 import org.junit.platform.commons.support.HierarchyTraversalMode;
 import org.opentest4j.TestAbortedException;
 
-/** What happens around each class and test. Tests that JUnit runs concurrently take turns at a shared broker. */
+/** The callbacks around each class and test. Concurrent tests use a shared broker one at a time. */
 interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExecutionCallback, AfterEachCallback,
     AfterAllCallback, ParameterResolver {
-  /** How long a test waits for its turn. */
+  /** How long a test waits for exclusive use of the broker. */
   int TURN_MINUTES = 30;
 
   /** The broker of a test or class. */
@@ -99,7 +99,7 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
     return Stream.iterate(context, Objects::nonNull, inner -> inner.getParent().orElse(null));
   }
 
-  /** Waits for the turn at the broker. Returns whether the broker holds a setup that no test has used yet. */
+  /** Acquires the broker's lock. Returns whether the broker has setup data that no test has used yet. */
   private static boolean takeTurn(ExtensionContext context, Kbroker kafka) throws InterruptedException {
     if (nearestSetup(context, kafka).map(ClassSetup::save).orElse(false)) return true;
     if (!kafka.endpoint.turn.tryAcquire(TURN_MINUTES, TimeUnit.MINUTES)) {

@@ -22,7 +22,7 @@ import org.junit.platform.launcher.core.LauncherFactory;
 import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 import org.junit.platform.launcher.listeners.TestExecutionSummary;
 
-/** What the examples don't show: odd values, refusals, and the extension's own behaviour. */
+/** Edge cases: unusual values, errors, and the extension's own behaviour. */
 @Isolated // one test sets a system property
 class KbrokerPackageTest {
   @Test
@@ -57,12 +57,12 @@ class KbrokerPackageTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"", "{", "[1,]", "[1 2]", "{\"a\":1,}", "\"\\x\"", "\"a", "1 2", "five"})
-  void whatIsNoJsonIsRefused(String text) {
+  void invalidJsonIsRejected(String text) {
     assertThrows(IllegalArgumentException.class, () -> Json.read(text));
   }
 
   @Test
-  void aStartThatFailsSaysWhy() {
+  void aFailedStartReportsTheCause() {
     String why = assertThrows(IllegalStateException.class, () -> Kbroker.start(List.of(), List.of("--tpic=a")))
         .getMessage();
     assertTrue(why.contains("did you mean --topic"), why);

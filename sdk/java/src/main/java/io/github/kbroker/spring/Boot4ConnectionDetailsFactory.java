@@ -6,7 +6,7 @@ import org.springframework.boot.ssl.SslBundle;
 import org.springframework.boot.testcontainers.service.connection.ContainerConnectionDetailsFactory;
 import org.springframework.boot.testcontainers.service.connection.ContainerConnectionSource;
 
-/** Makes a service connection of a KbrokerContainer in Spring Boot 4. The details' package differs between 3 and 4. */
+/** Creates the service connection for a KbrokerContainer in Spring Boot 4. Boot 3 and 4 use different packages. */
 final class Boot4ConnectionDetailsFactory
     extends ContainerConnectionDetailsFactory<KbrokerContainer, KafkaConnectionDetails> {
   @Override

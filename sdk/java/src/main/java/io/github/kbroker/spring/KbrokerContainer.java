@@ -4,7 +4,7 @@ import io.github.kbroker.Kbroker;
 import org.testcontainers.containers.GenericContainer;
 
 /**
- * A broker for Spring Boot's {@code @ServiceConnection}, which accepts only containers. It merely has their type: it
+ * A broker for Spring Boot's {@code @ServiceConnection}, which accepts only containers. It only extends their class: it
  * needs no Docker, and only the methods that it overrides work.
  */
 public final class KbrokerContainer extends GenericContainer<KbrokerContainer> {
