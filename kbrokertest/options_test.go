@@ -27,11 +27,12 @@ func TestSecurityProtocol_has_ready_client_settings_and_leaves_no_file(t *testin
 		c.Reset(t)
 		send(t, testkit.ClientOf(t, addr, kgo.DialTLSConfig(c.TLSConfig()),
 			kgo.SASL(plain.Auth{User: s.Username, Pass: s.Password}.AsMechanism())), "orders", "one")
-		resp, err := http.Get(c.RegistryURL() + "/subjects")
+		client := http.Client{Transport: &http.Transport{TLSClientConfig: c.TLSConfig(), DisableKeepAlives: true}}
+		resp, err := client.Get(c.RegistryURL() + "/subjects")
 		testkit.Check(t, err)
 		resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			t.Error(resp.Status)
+		if resp.StatusCode != http.StatusOK || resp.TLS == nil {
+			t.Errorf("%s: %s", c.RegistryURL(), resp.Status)
 		}
 	}
 	opts := []kbrokertest.Option{kbrokertest.SecurityProtocol("SASL_SSL"), kbrokertest.Topic("orders", 1)}

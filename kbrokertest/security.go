@@ -12,7 +12,7 @@ import (
 type Security = control.Security
 
 // SecurityProtocol enables TLS, SASL or both: "SSL", "SASL_PLAINTEXT" or "SASL_SSL". The certificate and the user are
-// generated, and RegistryURL includes the credentials.
+// generated. RegistryURL includes the credentials, and uses HTTPS if the protocol uses TLS.
 //
 //	s := b.Security()
 //	kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.DialTLSConfig(b.TLSConfig()),

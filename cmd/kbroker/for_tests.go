@@ -90,6 +90,9 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 			return reject(err)
 		}
 		defer clusters.CloseAll() //nolint:errcheck // only to remove their CA certificates
+		if err := security.ServeRegistry(hostOf(cfg), b.RegistryHandler()); err != nil {
+			return reject(errors.Join(err, b.Stop()))
+		}
 		greeting := newTestBrokerInfo(cfg, b.Addrs()[0], b.HTTPAddr().String())
 		greeting.Security = security.ForClients(cfg)
 		if err := json.NewEncoder(p.out).Encode(greeting); err != nil {

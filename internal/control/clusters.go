@@ -65,6 +65,8 @@ type Security struct {
 	Mechanism string `json:"mechanism,omitempty" jsonschema:"sasl.mechanism"`
 	Username  string `json:"username,omitempty"`
 	Password  string `json:"password,omitempty"`
+	// RegistryPort is 0 in kbrokertest, where RegistryURL opens the port.
+	RegistryPort int `json:"registryPort,omitempty" jsonschema:"with TLS, the HTTPS port of the schema registry on the brokers' host"`
 }
 
 // errNoClusters rejects new clusters in a process that can't have any.

@@ -150,6 +150,9 @@ func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, e
 	if err != nil {
 		return nil, rest.Refuse("the cluster can't start: %v", err)
 	}
+	if err := c.security.ServeRegistry(h.Address, http.HandlerFunc(c.serveRegistry)); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
 	return c, nil
 }
 

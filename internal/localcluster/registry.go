@@ -5,13 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"sync"
 
 	"github.com/kbroker/kbroker/internal/broker"
-	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
@@ -93,20 +91,18 @@ func (c *Cluster) RegistryURL() (string, error) {
 	} else if b.Registry() == nil {
 		return "", errRegistryOff
 	}
-	l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", "127.0.0.1:0")
+	addr, stop, err := c.security.openRegistryPort("", http.HandlerFunc(c.serveRegistry))
 	if err != nil {
 		return "", err
 	}
-	server := httpapi.New(httpapi.Deps{Registry: &httpapi.Registry{Handler: http.HandlerFunc(c.serveRegistry),
-		Refuse: rejectRegistryRequest}})
-	ctx, cancel := context.WithCancel(context.Background())
-	var served sync.WaitGroup
-	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // clients will notice a failure
-	u := url.URL{Scheme: "http", Host: l.Addr().String()}
+	u := url.URL{Scheme: "http", Host: addr.String()}
+	if c.security.registryTLS != nil {
+		u.Scheme = "https"
+	}
 	if s := c.Security(); c.members[0].spec.Security != "" && s != nil && s.Username != "" {
 		u.User = url.UserPassword(s.Username, s.Password)
 	}
-	p.url, p.stop = u.String(), func() { cancel(); served.Wait() }
+	p.url, p.stop = u.String(), stop
 	return p.url, nil
 }
 

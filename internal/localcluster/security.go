@@ -1,6 +1,7 @@
 package localcluster
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -27,6 +28,10 @@ type Security struct {
 	Settings map[string]string
 
 	dir, caPEM string
+	// registryTLS is nil unless the security protocol asks for TLS. The flag --tls doesn't apply to the registry.
+	registryTLS  *tls.Config
+	registryPort int
+	stopRegistry func()
 }
 
 // NewSecurity generates the certificate and user that brokers with this configuration need for a security.protocol. ""
@@ -53,6 +58,9 @@ func NewSecurity(protocol string, cfg *config.Config) (*Security, error) {
 	if err := s.createCertificate(broker.CertificateNames(cfg)); err != nil {
 		return nil, errors.Join(fmt.Errorf("failed to create a TLS certificate: %w", err), s.Close())
 	}
+	if !strings.HasSuffix(protocol, "SSL") {
+		s.registryTLS = nil
+	}
 	return s, nil
 }
 
@@ -67,10 +75,12 @@ func (s *Security) createCertificate(names []string) (err error) {
 	ca, errCA := os.ReadFile(made.Authority)
 	certificate, errCertificate := os.ReadFile(made.Certificate)
 	key, errKey := os.ReadFile(made.Key)
+	pair, errPair := tls.X509KeyPair(certificate, key)
 	s.caPEM = string(ca)
+	s.registryTLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	s.Settings = map[string]string{"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": string(certificate),
 		tlskeys.KeystoreKey: string(key)}
-	return errors.Join(errCA, errCertificate, errKey, os.RemoveAll(s.dir), os.Mkdir(s.dir, 0o700),
+	return errors.Join(errCA, errCertificate, errKey, errPair, os.RemoveAll(s.dir), os.Mkdir(s.dir, 0o700),
 		os.WriteFile(made.Authority, ca, 0o600))
 }
 
@@ -80,7 +90,7 @@ func (s *Security) ForClients(cfg *config.Config) *control.Security {
 	if !protocol.TLS() && !protocol.SASL() {
 		return nil
 	}
-	c := &control.Security{Protocol: protocol.String()}
+	c := &control.Security{Protocol: protocol.String(), RegistryPort: s.registryPort}
 	if user, password := cfg.FirstUser(); protocol.SASL() && user != "" {
 		c.Mechanism, c.Username, c.Password = "PLAIN", user, string(password)
 	}
@@ -95,10 +105,13 @@ func (s *Security) ForClients(cfg *config.Config) *control.Security {
 	return c
 }
 
-// Close removes the CA certificate.
+// Close closes the port of ServeRegistry and removes the CA certificate.
 func (s *Security) Close() error {
 	if s == nil || s.dir == "" {
 		return nil
+	}
+	if s.stopRegistry != nil {
+		s.stopRegistry()
 	}
 	return os.RemoveAll(s.dir)
 }

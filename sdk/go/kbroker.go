@@ -10,6 +10,8 @@ package kbroker
 import (
 	"cmp"
 	"fmt"
+	"net"
+	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -118,8 +120,8 @@ func Open(with ...Option) (*Kafka, error) {
 		baselines: new(baselines)}, nil
 }
 
-func connect(url string, o options) (*Kafka, error) {
-	s, err := newServer(url)
+func connect(address string, o options) (*Kafka, error) {
+	s, err := newServer(address)
 	if err != nil {
 		return nil, err
 	}
@@ -175,13 +177,22 @@ func (k *Kafka) Addrs() []string { return strings.Split(k.bootstrap, ",") }
 // URL returns the URL of the HTTP port.
 func (k *Kafka) URL() string { return k.server.url }
 
-// RegistryURL returns the URL of the schema registry. With SecurityProtocol, it includes the credentials.
+// RegistryURL returns the URL of the schema registry. With SecurityProtocol, it includes the credentials. If that
+// protocol uses TLS, the URL uses HTTPS, and clients need TLSConfig.
 func (k *Kafka) RegistryURL() string {
-	url := k.server.url + k.registryPath()
-	if k.options.security != "" && k.server.login != nil {
-		return strings.Replace(url, "//", "//"+k.server.login.String()+"@", 1)
+	if s := k.security; s.RegistryPort != 0 {
+		host, _, _ := net.SplitHostPort(k.Addrs()[0]) // the broker has reported it
+		u := url.URL{Scheme: "https", Host: net.JoinHostPort(host, strconv.Itoa(s.RegistryPort))}
+		if s.Username != "" {
+			u.User = url.UserPassword(s.Username, s.Password)
+		}
+		return u.String()
 	}
-	return url
+	plain := k.server.url + k.registryPath()
+	if k.options.security != "" && k.server.login != nil {
+		return strings.Replace(plain, "//", "//"+k.server.login.String()+"@", 1)
+	}
+	return plain
 }
 
 func (k *Kafka) registryPath() string {

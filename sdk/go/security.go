@@ -14,6 +14,8 @@ type Security struct {
 	CAFile, CA string
 	// Mechanism, Username and Password are for SASL.
 	Mechanism, Username, Password string
+	// RegistryPort is the HTTPS port of the schema registry, or 0. Use Kafka.RegistryURL.
+	RegistryPort int
 }
 
 // Security returns the security protocol, the CA certificate and the SASL credentials. With franz-go:

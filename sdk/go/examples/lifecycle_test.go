@@ -72,8 +72,9 @@ func TestTLSAndSASL(t *testing.T) {
 		if ca, err := os.ReadFile(s.CAFile); err != nil || string(ca) != s.CA {
 			t.Errorf("the CA's file: %v", err)
 		}
-		resp, err := http.Get(kafka.RegistryURL() + "/subjects")
-		if err != nil || resp.Body.Close() != nil || resp.StatusCode != http.StatusOK {
+		client := http.Client{Transport: &http.Transport{TLSClientConfig: kafka.TLSConfig()}}
+		resp, err := client.Get(kafka.RegistryURL() + "/subjects")
+		if err != nil || resp.Body.Close() != nil || resp.StatusCode != http.StatusOK || resp.TLS == nil {
 			t.Errorf("the registry: %v, %v", resp, err)
 		}
 	}

@@ -62,7 +62,8 @@ test("TLS, SASL and the Kafka version, also for a cluster", async () => {
     await shop.send({ topic: "orders", messages: [{ value: "x" }] });
     assert.ok(existsSync(each.security.caFile ?? ""));
     const id = await each.registerSchema("s", { type: "record", name: "r", fields: [] });
-    assert.equal(await new SchemaRegistry({ host: each.registryUrl }).getLatestSchemaId("s"), id);
+    assert.match(each.registryUrl, /^https:/);
+    assert.equal(await new SchemaRegistry(each.registryConfig).getLatestSchemaId("s"), id);
   }
   await assert.rejects(async () => await startKbroker({ kafkaVersion: "1.0" }), /kafka-version/);
   await assert.rejects(secure.cluster({ kafkaVersion: "1.0" }), /kafka-version/);

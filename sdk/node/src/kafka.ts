@@ -1,4 +1,5 @@
 // The calls of the control API.
+import { Agent } from "node:https";
 import { fields, newRecordJson, recordOf, topicJson, type RecordJson } from "./json";
 import { reportOnFailure } from "./runners";
 import type { Server } from "./server";
@@ -84,10 +85,21 @@ export class Kafka implements AsyncDisposable {
     return this.#endpoint.server.url;
   }
 
-  /** The URL of the schema registry. With the option `security`, it includes the credentials. */
+  /** The URL of the schema registry. With the option `security`, it has the credentials, and HTTPS for TLS. */
   get registryUrl(): string {
     const { server, options } = this.#endpoint;
+    const { registryPort, username, password = "" } = this.security;
+    if (registryPort) {
+      const credentials = username ? `${part(username)}:${part(password)}@` : "";
+      return `https://${credentials}${this.brokers[0]?.replace(/\d+$/, "")}${registryPort}`;
+    }
     return (options.security ? server.urlWithCredentials : server.url) + registryPath(this.#endpoint);
+  }
+
+  /** Settings for @kafkajs/confluent-schema-registry: `new SchemaRegistry(kafka.registryConfig)`. */
+  get registryConfig(): t.RegistryConfig {
+    const { registryPort, ca } = this.security;
+    return registryPort ? { host: this.registryUrl, agent: new Agent({ ca }) } : { host: this.registryUrl };
   }
 
   /** The security protocol, the CA certificate and the SASL credentials. */

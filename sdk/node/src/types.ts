@@ -1,4 +1,5 @@
 // Argument and result types. The names are those of the control API.
+import type { Agent } from "node:https";
 
 /** Milliseconds, or text such as "45s" and "7d". */
 export type Duration = number | string;
@@ -45,6 +46,14 @@ export interface Security {
   mechanism?: string;
   username?: string;
   password?: string;
+  /** The HTTPS port of the schema registry. Use `registryUrl`. */
+  registryPort?: number;
+}
+
+export interface RegistryConfig {
+  host: string;
+  /** Trusts the generated CA. */
+  agent?: Agent;
 }
 
 export interface KafkaJsConfig {

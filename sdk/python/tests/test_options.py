@@ -25,7 +25,8 @@ def use(kafka: Kafka) -> None:
     asyncio.run(send())
     assert [record.text for record in kafka.records("orders", 2)] == ["librdkafka", "aiokafka"]
     kafka.register_schema("s", '"string"')
-    with SchemaRegistryClient({"url": kafka.registry_url}) as registry:
+    assert kafka.registry_url.startswith("https:") == kafka.security.protocol.endswith("SSL")
+    with SchemaRegistryClient(kafka.registry_config) as registry:
         assert registry.get_subjects() == ["s"]
 
 
@@ -43,11 +44,12 @@ def test_security_in_one_argument(protocol: SecurityProtocol, tmp_path: Path, mo
     assert list(tmp_path.iterdir()) == []
 
 
-def test_the_flags_say_where_the_ca_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tls_flag_reports_the_ca_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     with start(flags=["--tls", "--user=alice:secret"]) as kafka:
         assert (kafka.security.protocol, kafka.security.username) == ("SASL_SSL", "alice")
         assert Path(kafka.security.ca_file or "").read_text() == kafka.security.ca
+        assert kafka.registry_url == kafka.url + "/registry", "--tls applies only to Kafka's listeners"
     assert list(tmp_path.iterdir()) == []
 
 

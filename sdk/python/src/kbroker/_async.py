@@ -71,6 +71,11 @@ class AsyncKafka:
         return self.sync.client_config
 
     @property
+    def registry_config(self) -> dict[str, Any]:
+        """Settings for confluent-kafka's registry client."""
+        return self.sync.registry_config
+
+    @property
     def client_kwargs(self) -> dict[str, Any]:
         """Connection arguments for aiokafka and kafka-python."""
         return self.sync.client_kwargs

@@ -11,7 +11,14 @@ from urllib.parse import quote, urlencode
 
 from ._http import Server
 from ._program import Program
-from ._security import Security, SecurityProtocol, librdkafka_config, python_client_kwargs, security_of
+from ._security import (
+    Security,
+    SecurityProtocol,
+    https_registry_url,
+    librdkafka_config,
+    python_client_kwargs,
+    security_of,
+)
 from ._types import Condition, Data, Due, Duration, Group, Record, Requests, Rule, data_json, fields, record_of
 
 if TYPE_CHECKING:
@@ -88,7 +95,7 @@ class Kafka:
         self.url = server.url
         """The URL of the HTTP port."""
         self.registry_url = server.url + self._registry_path
-        """The URL of the schema registry. With the option `security`, it includes the credentials."""
+        """The URL of the schema registry. With the option `security`, it has the credentials, and HTTPS for TLS."""
 
     def __repr__(self) -> str:
         return f"<kbroker at {self.bootstrap}>"
@@ -121,9 +128,18 @@ class Kafka:
         """Connection arguments for aiokafka and kafka-python: `AIOKafkaProducer(**kafka.client_kwargs)`."""
         return python_client_kwargs(self.bootstrap, self.security)
 
-    def _configure(self, given: dict[str, str] | None, security: SecurityProtocol | None, version: str | None) -> None:
+    @property
+    def registry_config(self) -> dict[str, Any]:
+        """Settings for confluent-kafka's registry client: `SchemaRegistryClient(kafka.registry_config)`."""
+        if self.registry_url.startswith("https:") and self.security.ca_file:
+            return {"url": self.registry_url, "ssl.ca.location": self.security.ca_file}
+        return {"url": self.registry_url}
+
+    def _configure(self, given: dict[str, Any] | None, security: SecurityProtocol | None, version: str | None) -> None:
         self.security, self._protocol, self._kafka_version = security_of(given), security, version
-        if security and self._server.userinfo:
+        if given and "registryPort" in given:
+            self.registry_url = https_registry_url(self.bootstrap, given["registryPort"], self.security)
+        elif security and self._server.userinfo:
             self.registry_url = self.registry_url.replace("//", f"//{self._server.userinfo}@", 1)
 
     def clean(self, *groups: str, timeout: Duration | None = None) -> None:

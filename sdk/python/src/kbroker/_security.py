@@ -5,6 +5,7 @@ from __future__ import annotations
 import ssl
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
+from urllib.parse import quote
 
 SecurityProtocol: TypeAlias = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
 
@@ -23,10 +24,17 @@ class Security:
     password: str | None = None
 
 
-def security_of(given: dict[str, str] | None) -> Security:
+def security_of(given: dict[str, Any] | None) -> Security:
     if not given:
         return Security()
     return Security(given["protocol"], *map(given.get, ("caFile", "ca", "mechanism", "username", "password")))
+
+
+def https_registry_url(bootstrap: str, port: int, security: Security) -> str:
+    host = bootstrap.split(",")[0].rpartition(":")[0]
+    if security.username:
+        host = f"{quote(security.username, safe='')}:{quote(security.password or '', safe='')}@{host}"
+    return f"https://{host}:{port}"
 
 
 def librdkafka_config(bootstrap: str, security: Security) -> dict[str, Any]:

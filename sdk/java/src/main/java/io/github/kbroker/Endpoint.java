@@ -29,6 +29,8 @@ final class Endpoint {
   final String bootstrap;
   final KbrokerOptions options;
   final Security security;
+  /** The HTTPS port of the schema registry, or 0. */
+  final int registryPort;
   /** Topics to create again after each reset, by name. */
   final Map<Object, Object> topics = new ConcurrentHashMap<>();
   /** Held by the test or class that it was reset for. */
@@ -49,6 +51,9 @@ final class Endpoint {
     this.bootstrap = bootstrap;
     this.options = options;
     this.security = Security.of(security);
+    this.registryPort = security != null && Json.map(security).get("registryPort") instanceof Number port
+        ? port.intValue()
+        : 0;
     this.turn = turn;
   }
 

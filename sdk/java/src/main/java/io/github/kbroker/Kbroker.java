@@ -84,9 +84,26 @@ public class Kbroker implements AutoCloseable {
     return endpoint.server.url;
   }
 
-  /** The URL of the schema registry. With the option {@code security}, it includes the credentials. */
+  /** The URL of the schema registry. With the option {@code security}, it has the credentials, and HTTPS for TLS. */
   public final String registryUrl() {
+    if (endpoint.registryPort != 0) {
+      Security security = security();
+      String credentials = security.username() == null
+          ? ""
+          : part(security.username()) + ":" + part(security.password()) + "@";
+      return "https://" + credentials + bootstrap().replaceFirst("\\d+(,.*)?$", "") + endpoint.registryPort;
+    }
     return (endpoint.options.security().isEmpty() ? url() : endpoint.server.urlWithCredentials) + registryPath();
+  }
+
+  /** A new map with the properties for Confluent's serializers: {@code schema.registry.url} and its truststore. */
+  public final Map<String, Object> registryConfig() {
+    Map<String, Object> config = new HashMap<>(Map.of("schema.registry.url", registryUrl()));
+    if (endpoint.registryPort != 0) {
+      config.put("schema.registry.ssl.truststore.type", "PEM");
+      config.put("schema.registry.ssl.truststore.certificates", security().ca());
+    }
+    return config;
   }
 
   /** The security protocol, the CA certificate and the SASL credentials. */

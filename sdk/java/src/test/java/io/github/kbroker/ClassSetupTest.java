@@ -1,12 +1,22 @@
 package io.github.kbroker;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayInputStream;
+import java.net.Proxy;
+import java.net.URI;
 import java.nio.file.Files;
+import java.security.KeyStore;
+import java.security.cert.CertificateFactory;
+import java.util.Base64;
 import java.util.List;
+import java.util.Map;
+import javax.net.ssl.HttpsURLConnection;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
 import org.apache.kafka.clients.admin.Admin;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Nested;
@@ -46,9 +56,28 @@ class ClassSetupTest {
         Admin admin = Admin.create(cluster.clientConfig())) {
       assertEquals(3, admin.describeCluster().nodes().get().size());
       assertEquals(cluster.security().ca(), Files.readString(cluster.security().caFile()));
-      assertTrue(cluster.registryUrl().contains(cluster.security().password() + "@"), cluster.registryUrl());
+      for (Kbroker each : List.of(kafka, cluster)) assertEquals(200, registryStatus(each.registryConfig()));
     }
     assertThrows(IllegalStateException.class, () -> Kbroker.start(KbrokerOptions.of().withKafkaVersion("1.0")));
+  }
+
+  /** Lists the subjects over HTTPS, with nothing but the serializers' properties. */
+  private static int registryStatus(Map<String, Object> config) throws Exception {
+    byte[] ca = config.get("schema.registry.ssl.truststore.certificates").toString().getBytes(UTF_8);
+    KeyStore store = KeyStore.getInstance("PKCS12");
+    store.load(null, null);
+    store.setCertificateEntry("ca",
+        CertificateFactory.getInstance("X.509").generateCertificate(new ByteArrayInputStream(ca)));
+    TrustManagerFactory trust = TrustManagerFactory.getInstance("PKIX");
+    trust.init(store);
+    SSLContext tls = SSLContext.getInstance("TLS");
+    tls.init(null, trust.getTrustManagers(), null);
+    URI uri = URI.create(config.get("schema.registry.url") + "/subjects");
+    HttpsURLConnection https = (HttpsURLConnection) uri.toURL().openConnection(Proxy.NO_PROXY);
+    https.setSSLSocketFactory(tls.getSocketFactory());
+    https.setRequestProperty("Authorization",
+        "Basic " + Base64.getEncoder().encodeToString(uri.getUserInfo().getBytes(UTF_8)));
+    return https.getResponseCode();
   }
 
   @Nested

@@ -42,7 +42,7 @@ final class KbrokerContextCustomizerFactory implements ContextCustomizerFactory 
   private static Map<String, Object> propertiesOf(Kbroker kafka) {
     Map<String, Object> all = new HashMap<>();
     all.put("spring.kafka.bootstrap-servers", kafka.bootstrap());
-    all.put("spring.kafka.properties.schema.registry.url", kafka.registryUrl());
+    kafka.registryConfig().forEach((name, value) -> all.put("spring.kafka.properties." + name, value));
     kafka.security().clientProperties().forEach((name, value) -> all.put("spring.kafka.properties." + name, value));
     return all;
   }
