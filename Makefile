@@ -97,11 +97,12 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 	for t in $$(grep -oE '^func Fuzz[A-Za-z0-9_]+' $$f | cut -c6-); do echo "== $$d $$t"; \
 	$(GO) test $$d -run '^$$' -fuzz "^$$t$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x; done; done
 
-bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction costs (docs/reference/performance.md)
+bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction and tiered storage cost (docs/reference/performance.md)
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./storage/... ./wire/... ./handlers/...
 	bench/run.sh
 	bench/growth.sh
 	bench/clean.sh
+	bench/tiered.sh
 	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/registry -run '^$$' -bench SchemaValidation -benchtime 20x
 	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/follow -run '^$$' -bench Forward -benchtime 200x
 

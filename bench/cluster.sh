@@ -18,7 +18,7 @@ go build -o "$work/kperf" ./bench/kperf
 base=${KPERF_PORT:-27100}
 declare -A pid
 cleanup() {
-  for n in 1 2 3; do kill -CONT "${pid[$n]:-0}" 2>/dev/null || true; kill "${pid[$n]:-0}" 2>/dev/null || true; done
+  for p in "${pid[@]}"; do kill -CONT "$p" 2>/dev/null || true; kill "$p" 2>/dev/null || true; done
   [ -z "${kafka:-}" ] || kill -CONT ${kafka_pids//,/ } 2>/dev/null || true
   [ -z "${kafka:-}" ] || compat-tests/kafka.sh stop "$work/kafka" KILL >/dev/null 2>&1 || true
   wait 2>/dev/null || true
