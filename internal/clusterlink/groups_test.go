@@ -32,7 +32,7 @@ func TestGroup_waits_for_its_members_at_the_source_without_a_timeout(t *testing.
 			w.source.commit("billing", "orders", 0, 4)
 			w.source.change(func() { g.members = 0 })
 			w.want(w.joins("billing", time.Minute), "false")
-			w.wantStatus(true, "billing waiting: the mirror has not reached")
+			w.wantStatus(true, "billing waiting: the mirror has not caught up")
 			w.want(w.offsets("billing"), "map[orders-0:3]")
 			time.Sleep(2 * abandonedAfter)
 			w.wantStatus(true, "billing behind")

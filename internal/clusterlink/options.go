@@ -31,7 +31,7 @@ const (
 	minRate       = 1 << 10
 )
 
-// Start describes a new link. Durations and sizes are texts, such as 90m, 7d and 50MiB.
+// Start describes a new link. Durations and sizes are strings, such as 90m, 7d and 50MiB.
 type Start struct {
 	// From are the source's bootstrap addresses, Properties those of a Java client for it.
 	From       []string          `json:"from"`

@@ -125,7 +125,7 @@ func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 		limited, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		move.Topics, accepted, err = l.prepare(limited, a, topics)
-		if err != nil && (limited.Err() == nil || a.waitsFor == "") { // an interrupted step explains little
+		if err != nil && (limited.Err() == nil || a.waitsFor == "") { // the error of an interrupted step isn't informative
 			a.waitsFor = err.Error()
 		}
 	}
@@ -324,7 +324,7 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 	if err != nil {
 		others = append(others, "topics, settings and groups were not fully compared with the source: "+describe(err))
 	}
-	_ = l.recordTransactions(limited, partitions) // as far as the source responds
+	_ = l.recordTransactions(limited, partitions) // best effort: the source may be gone
 	return moved, append(differences, others...), nil
 }
 

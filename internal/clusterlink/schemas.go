@@ -73,7 +73,7 @@ func (s *Service) BeforeSchemaChange(ctx context.Context, subject string) (minID
 		case img.Topic(s.SchemasTopic) == nil:
 			err = cmp.Or(err, l.writeNotes(ctx, map[string]string{localSchemasNote: "true"}))
 		case owner == l.Name && (state == metadata.Following || state == metadata.Stopped):
-			_ = l.detach(ctx, []string{s.SchemasTopic}, reasonLocalSchemas) // a concurrent change may have been first
+			_ = l.detach(ctx, []string{s.SchemasTopic}, reasonLocalSchemas) // a concurrent change may have done this already
 			fallthrough
 		case owner == l.Name:
 			limited, cancel := context.WithTimeout(ctx, requestTimeout)

@@ -56,7 +56,7 @@ type Deps struct {
 type Service struct {
 	Deps
 	network network
-	// changed announces each metadata change that may concern a link.
+	// changed is signaled after each metadata change that may concern a link.
 	changed *wake.Broadcaster
 	// links are the running links by name. Only Run replaces the map.
 	links atomic.Pointer[map[string]*link]

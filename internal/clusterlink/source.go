@@ -90,7 +90,7 @@ type source struct {
 	// connecting is held by the goroutine that connects.
 	connecting chan struct{}
 	client     atomic.Pointer[clusterClient]
-	// single is set while the client takes the bootstrap address for that of the only broker.
+	// single is set while the client uses the bootstrap address as that of the only broker.
 	single atomic.Bool
 	closed atomic.Bool
 	seen   atomic.Pointer[knownBrokers]

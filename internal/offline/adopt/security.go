@@ -192,7 +192,8 @@ func (r *run) adoptScramCredentials(ctx context.Context, node *cluster.Node) err
 const maxPerOperation = 1000
 
 // applyEntries applies an operation that returns one error or nil per entry, and reports the rejected entries.
-func (r *run) applyEntries(ctx context.Context, node *cluster.Node, op metadata.Operation, name func(row int) string) error {
+func (r *run) applyEntries(ctx context.Context, node *cluster.Node, op metadata.Operation,
+	name func(row int) string) error {
 	result, err := node.Do(ctx, op)
 	if err != nil {
 		return fmt.Errorf("adopting %s and others: %w", name(0), err)
