@@ -1,0 +1,258 @@
+package replica_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// tieredNode is a node whose log has one batch in each segment. It is its own controller and object store.
+type tieredNode struct {
+	*node
+	remote     metadata.RemoteLog
+	objects    map[string][]byte
+	unverified bool
+	// storeErr is what the controller and the store return. end is what LoadRemoteEnd does.
+	storeErr error
+	end      *replica.RemoteEnd
+}
+
+func newTieredNode(t *testing.T, leader int32) *tieredNode {
+	n := &tieredNode{node: newNode(t), remote: metadata.RemoteLog{Enabled: true}, objects: map[string][]byte{}}
+	n.cfg.SegmentBytes, n.cfg.Tiering = int(batchBytes), storage.TieringConfig{Enabled: true, LocalRetentionBytes: -1}
+	n.host.Tier = n
+	n.create(leader, 1, 2).setISR(leader)
+	n.publish()
+	return n
+}
+
+func (n *tieredNode) publish() {
+	n.info.Remote = new(n.remote)
+	n.setISR(n.info.ISR...)
+}
+
+// upload adds a segment with one record.
+func (n *tieredNode) upload(epoch int32, millis int64) {
+	w := object.NewWriter(nil)
+	testkit.Check(n.t, w.Append(storedBatch(records(millis), n.remote.End, epoch)))
+	data, summary := w.Finish(nil, nil)
+	s := metadata.RemoteSegment{Base: n.remote.End, End: n.remote.End + 1, Bytes: summary.Bytes,
+		ObjectBytes: int64(len(data)), MaxTimestamp: millis, LastEpoch: epoch}
+	n.objects[s.Key("store", n.p.TopicID(), 0)] = data
+	n.remote.Segments, n.remote.End = append(slices.Clone(n.remote.Segments), s), s.End
+	n.publish()
+}
+
+func (n *tieredNode) Verified() bool { return !n.unverified }
+
+func (n *tieredNode) AdvanceLogStart(_ *replica.Partition, _ int32, offset int64) error {
+	if n.storeErr == nil {
+		n.remote.Start, n.remote.Segments = offset, n.remote.From(offset)
+		n.publish()
+	}
+	return n.storeErr
+}
+
+func (n *tieredNode) LoadRemoteEnd(context.Context, *replica.Partition, int64) (*replica.RemoteEnd, error) {
+	return n.end, n.storeErr
+}
+
+func (n *tieredNode) GetRange(_ context.Context, name string, offset, length int64) ([]byte, error) {
+	time.Sleep(time.Millisecond)
+	return slices.Clone(n.objects[name][offset : offset+length]), nil
+}
+
+// withRemoteRecords runs a test with a leader that has these timestamps. All but the last are only in the store.
+func withRemoteRecords(t *testing.T, timestamps []int64, test func(*testing.T, *tieredNode)) {
+	synctest.Test(t, func(t *testing.T) {
+		n, start := newTieredNode(t, 1), time.Now()
+		n.host.Remote = object.NewReader(object.Config{Store: n, StoreID: func() string { return "store" },
+			CacheBytes: 64 << 20, Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Since(start) },
+			AfterFunc: func(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop },
+			Go:        func(f func()) { go f() },
+		}, object.Settings{Downloads: 2, MaxQueued: 10, BytesPerSecond: 1 << 40, QuotaSamples: 11, QuotaSample: time.Second})
+		defer n.host.Remote.Close()
+		for i, millis := range timestamps {
+			testkit.Must(n.p.Append(request(1, records(millis))))
+			if i < len(timestamps)-1 {
+				n.upload(0, millis)
+			}
+		}
+		n.p.Retain(timestamps[len(timestamps)-1] + 1000)
+		test(t, n)
+	})
+}
+
+func TestTieredRecordsAreReadFromTheStore(t *testing.T) {
+	withRemoteRecords(t, []int64{10, 30, 20}, func(t *testing.T, n *tieredNode) {
+		n.wantOffsets(0, 3, 3)
+		want(t, "the local start", n.p.LocalLogStartOffset(), 2)
+		wantErr(t, "the first read", errOf(n.read(consumerRead(1))), replica.ErrRemotePending)
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+		wantErr(t, "a canceled read", errOf(n.p.ReadWait(canceled, consumerRead(0))), context.Canceled)
+		for offset := range int64(3) {
+			r := consumerRead(offset)
+			r.MaxBytes, r.AtLeastOne = 1, true
+			got := testkit.Must(released(n.p.ReadWait(t.Context(), r)))
+			want(t, "the next offset, log start and aborted transactions", []any{got.Records.Next, got.LogStartOffset,
+				got.Aborted, got.OlderSegment}, []any{offset + 1, int64(0), []storage.AbortedTxn(nil), true})
+		}
+		wantErr(t, "a follower", errOf(n.p.ReadAsReplica(n.replicaRead(2, 1))), storage.ErrOffsetOutOfRange)
+		want(t, "an append's log start", testkit.Must(n.p.Append(request(1, records(1)))).LogStartOffset, 0)
+
+		n.host.Remote = nil
+		wantErr(t, "a read without a store", errOf(n.read(consumerRead(0))), replica.ErrRemoteUnavailable)
+		wantErr(t, "a lookup without a store", errOf(n.p.MaxTimestamp()), replica.ErrRemoteUnavailable)
+	})
+}
+
+func TestLookupsByTimeSearchBothTiers(t *testing.T) {
+	for local, latest := range map[int64]int64{20: 1, 30: 1, 31: 2} {
+		withRemoteRecords(t, []int64{10, 30, local}, func(t *testing.T, n *tieredNode) {
+			want(t, "the latest record", testkit.Must(replica.AwaitRemote(t.Context(), n.p, n.p.MaxTimestamp)).Offset, latest)
+			for millis, offset := range map[int64]int64{0: 0, 11: 1, 31: map[bool]int64{true: 2, false: -1}[local == 31]} {
+				found := testkit.Must(replica.AwaitRemote(t.Context(), n.p, func() (storage.TimestampOffset, error) {
+					return n.p.OffsetForTimestamp(millis, replica.ReadUncommitted)
+				}))
+				want(t, fmt.Sprint("the offset at ", millis), found.Offset, offset)
+			}
+		})
+	}
+}
+
+func TestTheControllerMovesTheStartOfATieredLog(t *testing.T) {
+	withRemoteRecords(t, []int64{10, 30, 20}, func(t *testing.T, n *tieredNode) {
+		n.brokers[2].Fenced, n.storeErr = true, replica.ErrFencedLeaderEpoch
+		want(t, "nothing to delete", testkit.Must(n.p.DeleteRecords(0)), replica.DeletedRecords{})
+		wantErr(t, "without the controller", errOf(n.p.DeleteRecords(1)), n.storeErr)
+		n.storeErr = nil
+		var consumer watcher
+		n.p.Watch(&consumer)
+		for _, offset := range []int64{1, 3} {
+			want(t, "deleted", testkit.Must(n.p.DeleteRecords(offset)), replica.DeletedRecords{Before: offset, LowWatermark: offset})
+			want(t, "the local start", n.p.OpenedLog().LogStartOffset(), max(offset, 2))
+			wantErr(t, "a deleted record", errOf(n.read(consumerRead(offset-1))), storage.ErrOffsetOutOfRange)
+		}
+		numbered := func(sequence int32) error {
+			return errOf(n.p.Append(request(1, batch.NewBuilder().SetProducer(7, 0, sequence).Append(1, nil, nil).Build())))
+		}
+		testkit.Check(t, numbered(0))
+		wantErr(t, "a gap", numbered(5), storage.ErrOutOfOrderSequence)
+		n.host.Tier = nil
+		wantErr(t, "without a store", errOf(n.p.DeleteRecords(4)), replica.ErrNotLeader)
+	})
+}
+
+func TestAFollowerDeletesOnlyCommittedRecordsThatTheStoreHasToo(t *testing.T) {
+	for name, c := range map[string]struct {
+		highWatermark int64
+		secondEpoch   int32
+		unverified    bool
+		want          int64
+	}{
+		"both are copied": {3, 0, false, 2}, "one is committed": {1, 0, false, 1}, "none is committed": {0, 0, false, 0},
+		"the store has other records": {3, 1, false, 0}, "the store is unverified": {3, 0, true, 0},
+	} {
+		n := newTieredNode(t, 2)
+		want(t, "copied before the log is open", n.p.CopiedEnd(), 0)
+		for offset := range int64(3) {
+			testkit.Check(t, n.p.Replicated(0, stored(offset, 0), c.highWatermark, 0))
+		}
+		n.unverified, n.cfg.Tiering.LocalRetentionMillis, n.cfg.Tiering.LocalRetentionBytes = c.unverified, -1, batchBytes
+		n.p.Configure(&replica.LogSettings{Log: n.cfg})
+		n.upload(0, 1)
+		n.upload(c.secondEpoch, 1)
+		want(t, name, []any{n.p.CopiedEnd(), n.p.Outlived(1), n.p.Retain(1), n.p.Outlived(1)},
+			[]any{c.want, c.want > 0, int(c.want), false})
+
+		testkit.Check(t, n.AdvanceLogStart(n.p, 0, 2))
+		want(t, name+": the log start has passed it", n.p.Outlived(1), c.want < min(c.highWatermark, 2))
+		n.p.Retain(1)
+		want(t, name+": the local start", n.p.OpenedLog().LogStartOffset(), min(c.highWatermark, 2))
+	}
+}
+
+func TestALeaderWhoseLogContradictsTheStoreContinuesAtItsEnd(t *testing.T) {
+	for name, c := range map[string]struct {
+		local  []int32
+		behind bool
+	}{
+		"empty": {nil, true}, "shorter": {[]int32{0}, true}, "other records": {[]int32{0, 1, 1}, true},
+		"the same": {[]int32{0, 0}, false}, "longer": {[]int32{0, 0, 1}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newTieredNode(t, 2)
+			n.elect(2)
+			n.upload(0, 1)
+			n.upload(0, 1)
+			if c.local != nil { // otherwise the log is opened after the election
+				testkit.Check(t, n.p.Replicated(1, stored(0, c.local...), 0, 0))
+			}
+			want(t, "a follower is behind", n.p.BehindTier(), false)
+			n.info.ISR = []int32{1}
+			n.elect(1)
+			serving := n.p.Serving()
+			_, leads := n.p.TieredLeader()
+			_, follows := n.p.Following()
+			want(t, "behind, serves, leads and follows", []bool{n.p.BehindTier(), serving == nil, leads, follows},
+				[]bool{c.behind, !c.behind, !c.behind, false})
+
+			n.end = &replica.RemoteEnd{Offset: 3} // of metadata that this node hasn't applied yet
+			testkit.Check(t, n.p.LeadFromRemoteEnd(t.Context()))
+			n.storeErr = replica.ErrRemoteUnavailable
+			want(t, "failed, and still behind", []bool{n.p.LeadFromRemoteEnd(t.Context()) != nil, n.p.BehindTier()},
+				[]bool{c.behind, c.behind})
+			n.storeErr, n.end = nil, &replica.RemoteEnd{Offset: 2, State: storage.ResumeState{Epochs: make([]storage.EpochStart, 1)}}
+			testkit.Check(t, n.p.LeadFromRemoteEnd(t.Context()))
+
+			next := int64(len(c.local))
+			if c.behind {
+				next = 2
+			}
+			n.append(-1, 1)
+			view, leads := n.p.TieredLeader()
+			want(t, "behind, leads, the high watermark and the epochs",
+				[]any{n.p.BehindTier(), leads, view.HighWatermark, n.p.EpochOf(1), n.p.EpochOf(next)},
+				[]any{false, true, next + 1, int32(0), int32(2)})
+		})
+	}
+}
+
+func TestAnEmptyFollowerSkipsWhatTheStoreHas(t *testing.T) {
+	n := newTieredNode(t, 2)
+	skips := func() bool {
+		position, _ := n.p.Following()
+		return position.SkipsRemote
+	}
+	want(t, "skips with an empty store", skips(), false)
+	n.upload(0, 1)
+	want(t, "skips", skips(), true)
+	n.p.FetchRemoteRecords(0)
+	want(t, "skips after the store has failed", skips(), false)
+	n.elect(2)
+	testkit.Check(t, n.p.StartAt(1, 1)) // as after a crash before the epochs were stored
+	want(t, "skips without its epochs", skips(), true)
+
+	n.end = &replica.RemoteEnd{Offset: 1, State: storage.ResumeState{Epochs: make([]storage.EpochStart, 1)}}
+	end := testkit.Must(n.p.LoadRemoteEnd(t.Context(), 1))
+	wantErr(t, "in an old epoch", n.p.StartAtRemoteEnd(0, end), replica.ErrFencedLeaderEpoch)
+	testkit.Check(t, n.p.StartAtRemoteEnd(1, end))
+	n.wantOffsets(0, 1, 1)
+	want(t, "skips at the end", skips(), false)
+	testkit.Check(t, n.p.Replicated(1, stored(1, 0), 1, 0))
+	n.upload(0, 1)
+	n.upload(0, 1)
+	want(t, "skips with records", skips(), false)
+}
