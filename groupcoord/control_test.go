@@ -21,7 +21,8 @@ func TestRebalance_MakesTheMembersOfAClassicGroupRejoin(t *testing.T) {
 		j := w.alone(t, "classic")
 		call(w.ConsumerGroupHeartbeat, &kmsg.ConsumerGroupHeartbeatRequest{Group: "modern", RebalanceTimeoutMillis: 1000,
 			SubscribedTopicNames: []string{"t"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}})
-		for group, want := range map[string]error{"classic": nil, "modern": kerr.InvalidRequest, "absent": kerr.GroupIDNotFound} {
+		for group, want := range map[string]error{"classic": nil, "modern": kerr.InvalidRequest,
+			"absent": kerr.GroupIDNotFound} {
 			if err := w.Rebalance(group, "a test"); !errors.Is(err, want) {
 				t.Errorf("%s: got the error %v, want %v", group, err, want)
 			}

@@ -70,7 +70,8 @@ func TestJoinGroup_ChecksTheGroupSizeOnJoinAndOnLoad(t *testing.T) {
 }
 
 func (w *world) heartbeatOf(group string, j *kmsg.JoinGroupResponse) int16 {
-	return call(w.Heartbeat, &kmsg.HeartbeatRequest{Group: group, MemberID: j.MemberID, Generation: j.Generation}).ErrorCode
+	return call(w.Heartbeat, &kmsg.HeartbeatRequest{Group: group, MemberID: j.MemberID,
+		Generation: j.Generation}).ErrorCode
 }
 
 func TestShareGroupHeartbeat_RejectsInvalidRequestsAndClassicGroups(t *testing.T) {
@@ -121,7 +122,8 @@ func TestOffsetCommit_UsesTheFieldsOfItsVersion(t *testing.T) {
 		const versions = 8
 		for version := range int16(versions) {
 			r := commitRequest(fmt.Sprint(version), "t", 0, 7)
-			r.Version, r.RetentionTimeMillis, r.Topics[0].Partitions[0].LeaderEpoch = version, w.cfg.OffsetsRetentionCheckMillis, 3
+			r.Version, r.RetentionTimeMillis = version, w.cfg.OffsetsRetentionCheckMillis
+			r.Topics[0].Partitions[0].LeaderEpoch = 3
 			wantErrorCode(t, r.Group, call(w.OffsetCommit, r).Topics[0].Partitions[0].ErrorCode, nil)
 		}
 		w.restart()

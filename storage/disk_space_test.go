@@ -119,7 +119,8 @@ func TestSyncTogether_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 	closeAfter := func(before func(*Log)) (synced map[string]bool, fsys *vfs.Mem) {
 		l := logOfPairs(t, 3, func(*LogConfig) {})
 		appendInEpoch(t, l, 1, txn(7, 0, 0))
-		testkit.Must(appendAsLeader(l, testNow, 1, OriginCoordinator, batch.EndTxnMarker(testNow, 7, 0, batch.ControlAbort, 0)))
+		testkit.Must(appendAsLeader(l, testNow, 1, OriginCoordinator,
+			batch.EndTxnMarker(testNow, 7, 0, batch.ControlAbort, 0)))
 		before(l)
 		synced, fsys = map[string]bool{}, l.fs.(*vfs.Mem)
 		fsys.SetFault(func(op vfs.Op) error {

@@ -27,7 +27,8 @@ func TestDecodeResumeState_RejectsMalformedBytes(t *testing.T) {
 	wantEqual(t, "without producers", testkit.Must(DecodeResumeState(whole)), valid)
 	wantEqual(t, "empty", testkit.Must(DecodeResumeState(ResumeState{}.Encode())), ResumeState{})
 	malformed := [][]byte{append([]byte{2}, whole[1:]...), ResumeState{Producers: []byte("corrupt")}.Encode(),
-		ResumeState{Epochs: []EpochStart{{1, 0}, {1, 1}}}.Encode(), ResumeState{Epochs: []EpochStart{{0, 1}, {1, 1}}}.Encode()}
+		ResumeState{Epochs: []EpochStart{{1, 0}, {1, 1}}}.Encode(),
+		ResumeState{Epochs: []EpochStart{{0, 1}, {1, 1}}}.Encode()}
 	for n := range whole {
 		malformed = append(malformed, whole[:n:n])
 	}

@@ -152,7 +152,8 @@ func TestRoll_ByAgeWithAndWithoutTimestamps(t *testing.T) {
 		cfg.SegmentMillis, cfg.SegmentJitterMillis = 1000, c.jitter
 		l := openTest(t, testDirFS(t), cfg, OpenOptions{})
 		testkit.Must(appendAsLeader(l, testNow, 0, OriginClient, batch.NewBuilder().Append(c.first, nil, nil).Build()))
-		testkit.Must(appendAsLeader(l, testNow+c.after, 0, OriginClient, batch.NewBuilder().Append(c.second, nil, nil).Build()))
+		testkit.Must(appendAsLeader(l, testNow+c.after, 0, OriginClient,
+			batch.NewBuilder().Append(c.second, nil, nil).Build()))
 		if len(segmentsOf(l)) == 2 != c.rolls {
 			t.Errorf("%+v: the segments are %v", c, segmentsOf(l))
 		}

@@ -8,7 +8,7 @@ import (
 
 // The broker of aliveBroker has sent a heartbeat at 1050, and sends the next at 1300.
 func TestLifecycle_SendsAHeartbeatEarlyOnlyForNews(t *testing.T) {
-	unchanged := &metadata.BrokerInfo{ID: 2, Epoch: 7}
+	unchanged, newer := &metadata.BrokerInfo{ID: 2, Epoch: 7}, &metadata.BrokerInfo{ID: 2, Epoch: 9}
 	for name, c := range map[string]struct {
 		event func(*Lifecycle)
 		next  int64
@@ -22,7 +22,7 @@ func TestLifecycle_SendsAHeartbeatEarlyOnlyForNews(t *testing.T) {
 		"another's shutdown":  {func(l *Lifecycle) { l.Awaited(1100) }, 1100},
 		"a new controller":    {func(l *Lifecycle) { l.Next(1300); l.ControllerMoved(1100) }, 1100},
 		"its removal":         {func(l *Lifecycle) { l.MetadataApplied(1100, 9, nil) }, 1100},
-		"a newer process":     {func(l *Lifecycle) { l.MetadataApplied(1100, 9, &metadata.BrokerInfo{ID: 2, Epoch: 9}) }, 1100},
+		"a newer process":     {func(l *Lifecycle) { l.MetadataApplied(1100, 9, newer) }, 1100},
 		"no response":         {func(l *Lifecycle) { l.Next(1300) }, 1800},
 		"a failure":           {func(l *Lifecycle) { l.Failed(1310, l.Next(1300).Sent) }, 1410},
 		"an earlier failure":  {func(l *Lifecycle) { l.Next(1300); l.Failed(1310, 1050) }, 1800},

@@ -196,7 +196,9 @@ func (c *cluster) settle() {
 		sent := c.sent
 		c.sent = nil
 		for _, m := range sent {
-			lost := slices.ContainsFunc(c.running(), func(n *node) bool { return n.isolated && (n.id == m.from || n.id == m.to) })
+			lost := slices.ContainsFunc(c.running(), func(n *node) bool {
+				return n.isolated && (n.id == m.from || n.id == m.to)
+			})
 			for _, n := range c.running() {
 				if n.id == m.to && !lost {
 					n.Receive(m.from, m.bytes)

@@ -53,7 +53,8 @@ func TestOnlyTheControllerDecidesAndAllNodesApply(t *testing.T) {
 	}
 
 	c.run(10 * time.Second)
-	if after := controller.Quorum(); !c.healthy() || after.LeaderEpoch != q.LeaderEpoch || after.LogEndOffset != q.LogEndOffset {
+	after := controller.Quorum()
+	if !c.healthy() || after.LeaderEpoch != q.LeaderEpoch || after.LogEndOffset != q.LogEndOffset {
 		t.Errorf("an idle cluster has changed from %+v to %+v", q, after)
 	}
 	if wait := follower.UntilWake(); wait < time.Minute {

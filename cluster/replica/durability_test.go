@@ -49,7 +49,9 @@ func TestAcknowledgedRecordsAreSyncedForRequestsThatNeedThem(t *testing.T) {
 		"Offsets":       func(n *node) { n.p.Offsets() },
 		"MaxTimestamp":  func(n *node) { testkit.Must(n.p.MaxTimestamp()) },
 		"DeleteRecords": func(n *node) { testkit.Must(n.p.DeleteRecords(0)) },
-		"Read":          func(n *node) { testkit.Must(n.read(replica.ReadRequest{LastFetchedEpoch: -1, Acknowledged: true})) },
+		"Read": func(n *node) {
+			testkit.Must(n.read(replica.ReadRequest{LastFetchedEpoch: -1, Acknowledged: true}))
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newSyncingNode(t, 1, 1)

@@ -122,7 +122,8 @@ func TestAMirrorKeepsTheOffsetsAndEpochsOfItsSource(t *testing.T) {
 	want(t, "after the truncation", n.mirrorPosition(), replica.CopyPosition{Start: 1, End: 2, LastEpoch: 0})
 	wantErr(t, "a waiter for a removed record", *waiter, replica.ErrNotLeader)
 	want(t, "the follower's position is forgotten", n.p.FollowerLags()[0].Records, -1)
-	wantErr(t, "another last epoch", n.p.AppendCopied(replica.CopyPosition{End: 2, LastEpoch: 1}, nil), replica.ErrCopyMoved)
+	wantErr(t, "another last epoch", n.p.AppendCopied(replica.CopyPosition{End: 2, LastEpoch: 1}, nil),
+		replica.ErrCopyMoved)
 	f := n.replicaRead(2, 1)
 	f.LastFetchedEpoch = 2 // the follower still has the removed epoch
 	want(t, "diverging", testkit.Must(n.p.ReadAsReplica(f)).Diverging, &storage.EpochEnd{Epoch: 0, EndOffset: 2})

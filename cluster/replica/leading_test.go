@@ -137,7 +137,8 @@ func TestBatchesAppendedTogetherHaveTheirOwnResults(t *testing.T) {
 	consumer.woken()
 	done := make([]storage.Appended, 4)
 	n.p.AppendTogether([]replica.AppendRequest{numbered(0), numbered(0), numbered(5), numbered(1)}, done)
-	want(t, "offsets", []int64{done[0].Info.FirstOffset, done[1].Info.FirstOffset, done[3].Info.FirstOffset}, []int64{1, 1, 2})
+	want(t, "offsets", []int64{done[0].Info.FirstOffset, done[1].Info.FirstOffset, done[3].Info.FirstOffset},
+		[]int64{1, 1, 2})
 	wantErr(t, "a gap", done[2].Err, storage.ErrOutOfOrderSequence)
 	want(t, "the consumer's wake", consumer, watcher{1, 2 * batchBytes})
 	want(t, "a retry is a duplicate", testkit.Must(n.p.Append(numbered(1))).Duplicate, true)
@@ -221,7 +222,8 @@ func TestOnlyCurrentReplicasMayFetch(t *testing.T) {
 	n.host.HasLease = func() bool { return false } // followers need none
 	n.fetch(2, 0)
 	wantErr(t, "another broker", errOf(n.p.ReadAsReplica(n.replicaRead(3, 0))), replica.ErrUnknownLeaderEpoch)
-	for epoch, err := range map[int64]error{-1: nil, 0: replica.ErrStaleBrokerEpoch, 19: replica.ErrStaleBrokerEpoch, 21: nil} {
+	for epoch, err := range map[int64]error{-1: nil, 0: replica.ErrStaleBrokerEpoch, 19: replica.ErrStaleBrokerEpoch,
+		21: nil} {
 		f := n.replicaRead(2, 0)
 		f.ReplicaEpoch = epoch
 		wantErr(t, "a broker epoch", errOf(n.p.ReadAsReplica(f)), err)

@@ -119,10 +119,12 @@ func TestTieredRecordsAreReadFromTheStore(t *testing.T) {
 }
 
 func TestLookupsByTimeSearchBothTiers(t *testing.T) {
-	for local, latest := range map[int64]int64{20: 1, 30: 1, 31: 2} {
+	// latest is the offset with the largest timestamp, and after the first offset with one above 30.
+	for local, c := range map[int64]struct{ latest, after int64 }{20: {1, -1}, 30: {1, -1}, 31: {2, 2}} {
+		latest, after := c.latest, c.after
 		withRemoteRecords(t, []int64{10, 30, local}, func(t *testing.T, n *tieredNode) {
 			want(t, "the latest record", testkit.Must(replica.AwaitRemote(t.Context(), n.p, n.p.MaxTimestamp)).Offset, latest)
-			for millis, offset := range map[int64]int64{0: 0, 11: 1, 31: map[bool]int64{true: 2, false: -1}[local == 31]} {
+			for millis, offset := range map[int64]int64{0: 0, 11: 1, 31: after} {
 				found := testkit.Must(replica.AwaitRemote(t.Context(), n.p, func() (storage.TimestampOffset, error) {
 					return n.p.OffsetForTimestamp(millis, replica.ReadUncommitted)
 				}))
@@ -138,10 +140,9 @@ func TestTheControllerMovesTheStartOfATieredLog(t *testing.T) {
 		want(t, "nothing to delete", testkit.Must(n.p.DeleteRecords(0)), replica.DeletedRecords{})
 		wantErr(t, "without the controller", errOf(n.p.DeleteRecords(1)), n.storeErr)
 		n.storeErr = nil
-		var consumer watcher
-		n.p.Watch(&consumer)
 		for _, offset := range []int64{1, 3} {
-			want(t, "deleted", testkit.Must(n.p.DeleteRecords(offset)), replica.DeletedRecords{Before: offset, LowWatermark: offset})
+			want(t, "deleted", testkit.Must(n.p.DeleteRecords(offset)),
+				replica.DeletedRecords{Before: offset, LowWatermark: offset})
 			want(t, "the local start", n.p.OpenedLog().LogStartOffset(), max(offset, 2))
 			wantErr(t, "a deleted record", errOf(n.read(consumerRead(offset-1))), storage.ErrOffsetOutOfRange)
 		}
@@ -214,7 +215,8 @@ func TestALeaderWhoseLogContradictsTheStoreContinuesAtItsEnd(t *testing.T) {
 			n.storeErr = replica.ErrRemoteUnavailable
 			want(t, "failed, and still behind", []bool{n.p.LeadFromRemoteEnd(t.Context()) != nil, n.p.BehindTier()},
 				[]bool{c.behind, c.behind})
-			n.storeErr, n.end = nil, &replica.RemoteEnd{Offset: 2, State: storage.ResumeState{Epochs: make([]storage.EpochStart, 1)}}
+			n.storeErr = nil
+			n.end = &replica.RemoteEnd{Offset: 2, State: storage.ResumeState{Epochs: make([]storage.EpochStart, 1)}}
 			testkit.Check(t, n.p.LeadFromRemoteEnd(t.Context()))
 
 			next := int64(len(c.local))

@@ -43,8 +43,10 @@ func TestNextTopicState(t *testing.T) {
 		{stopped, reasonDeleted, none, false, true, true, stopped, reasonDeleted}, // it may be another topic
 		{stopped, "diverged", same, false, true, true, stopped, "diverged"},
 	} {
-		f := metadata.Followed{State: c.state, Reason: c.reason, SourceID: same, Promotion: metadata.Promotion{Force: c.force}}
-		if got, reason := nextTopicState(f, sourceTopic{id: c.id}, c.listed, c.selected); got != c.want || reason != c.wantReason {
+		f := metadata.Followed{State: c.state, Reason: c.reason, SourceID: same,
+			Promotion: metadata.Promotion{Force: c.force}}
+		got, reason := nextTopicState(f, sourceTopic{id: c.id}, c.listed, c.selected)
+		if got != c.want || reason != c.wantReason {
 			t.Errorf("%+v: got %s, %q", c, got, reason)
 		}
 	}

@@ -47,7 +47,8 @@ func TestSearchFiltersByKeyValueHeaderAndPosition(t *testing.T) {
 			"": "mug cup teapot tea", "from=start": "tea teapot cup mug", "from=1": "cup mug", "from=-1": "cup mug",
 			"from=end": "", "from=2000-01-01T00:00:30Z": "teapot cup mug", "partition=1": "mug teapot",
 			"q=TEA": "teapot tea", "q=0x6d75": "mug", "key=ada": "cup tea", "key=ada&q=tea": "tea",
-			"header=source": "cup teapot tea", "header=web": "cup tea", "header=Source=web": "tea", "header=trace=": "cup teapot",
+			"header=source": "cup teapot tea", "header=web": "cup tea", "header=Source=web": "tea",
+			"header=trace=": "cup teapot",
 		} {
 			f.expectColumn("POST records/search?topic=orders&"+query+" {}", "value.text", want)
 		}
@@ -176,7 +177,8 @@ func TestSendProducesTheBytesOfEachForm(t *testing.T) {
 			send+`{"value": {"form": "json", "text": "{"}}`, send+`{"value": {"form": "base64", "text": "*"}}`,
 			send+`{"value": {"form": "xml"}}`, send+`{"headers": [{"value": {"form": "hex", "text": "x"}}]}`,
 			send+`{"headers": [{"before": 0}]}`, send+`{"headers": [{"before": -1}]}`)
-		f.rejects(http.StatusNotFound, send+`{"partition": 1}`, send+`{"partition": -1}`, send+`{"again": {"topic": "orders"}}`)
+		f.rejects(http.StatusNotFound, send+`{"partition": 1}`, send+`{"partition": -1}`,
+			send+`{"again": {"topic": "orders"}}`)
 		f.expect(send+`{"key": {"form": "hex", "text": "0x00 ff"}, "value": {"form": "json", "text": "[1]"}, "headers": [
 			{"name": "a", "value": {"form": "base64", "text": "aGk="}}, {"name": "b", "value": {"form": "text", "text": "t"}}]}`,
 			`{"partition": 0, "offset": 0}`)

@@ -253,7 +253,8 @@ func TestStatsAndList_DescribeTheLoadedShards(t *testing.T) {
 	withStandalone(t, func(t *testing.T, s *standalone) {
 		oldest := time.Now().UnixMilli()
 		for i, id := range []string{"b", "a", "c", "idle"} {
-			s.InitProducerID(InitProducerID{ID: id, TimeoutMillis: 60_000, Expected: noProducer, Reply: func(Producer, int16) {}})
+			s.InitProducerID(InitProducerID{ID: id, TimeoutMillis: 60_000, Expected: noProducer,
+				Reply: func(Producer, int16) {}})
 			synctest.Wait()
 			if id != "idle" {
 				s.AddPartitions(&AddPartitions{ID: id, Producer: Producer{int64(i), 0}, Partitions: []TopicPartition{t0},

@@ -89,7 +89,8 @@ func (p *sourcePackage) withMutant(m *mutant) map[string][]byte {
 // mutants.
 func (p *sourcePackage) withSwitches(mutants []*mutant) map[string][]byte {
 	editors := map[string]*editor{}
-	for _, m := range slices.SortedFunc(slices.Values(mutants), func(a, b *mutant) int { return cmp.Compare(a.id, b.id) }) {
+	mutants = slices.SortedFunc(slices.Values(mutants), func(a, b *mutant) int { return cmp.Compare(a.id, b.id) })
+	for _, m := range mutants {
 		path := m.position.Filename
 		if editors[path] == nil {
 			editors[path] = &editor{p.fset.File(m.node.Pos()), p.sources[path], map[int]string{}, map[int]string{},
