@@ -118,6 +118,7 @@ func TestTruncateTo_LeavesTheOtherNamesOfAFileUnchanged(t *testing.T) {
 func TestSyncTogether_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 	closeAfter := func(before func(*Log)) (synced map[string]bool, fsys *vfs.Mem) {
 		l := logOfPairs(t, 3, func(*LogConfig) {})
+		testkit.Check(t, l.fs.SyncDir("/")) // which has the data directory
 		appendInEpoch(t, l, 1, txn(7, 0, 0))
 		testkit.Must(appendAsLeader(l, testNow, 1, OriginCoordinator,
 			batch.EndTxnMarker(testNow, 7, 0, batch.ControlAbort, 0)))

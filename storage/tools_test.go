@@ -70,7 +70,7 @@ func TestProducerSnapshots_CanBeReadAndReducedToOpenTransactions(t *testing.T) {
 	for id := range int64(producers) {
 		mustAppend(t, l, produce{producer: true, pid: id, txn: id == 0 || id == producers-1})
 	}
-	testkit.Check(t, l.Snapshot())
+	testkit.Check(t, errors.Join(l.Sync(), l.Snapshot()))
 	name := l.Dir() + "/" + SegmentFileName(producers, FileSnapshot)
 	read := func(result error) (ids []int64, err error) {
 		err = ReadProducerSnapshot(openFile(t, l.fs, name), func(e ProducerSnapshotEntry) error {
