@@ -39,28 +39,29 @@ var clusterSettings = []ownSetting{
 	{name: ownInternal, argument: "HOST:PORT",
 		doc: "Address for replication and metadata traffic. The default in a cluster is " + defaultInternal + "."},
 	{name: ownClusterAdvertise, argument: "auto|HOST", fallback: "auto",
-		doc: "Host at which other brokers reach this one; also the default for clients. auto is the listen address, " +
+		doc: "Host that is advertised to other brokers and, by default, to clients. With auto, it is the listen address, " +
 			"or else the machine's address."},
 	{name: ownClusterKey, argument: "KEY", secret: true,
 		doc: "Shared secret, of at least 16 characters, that authenticates and encrypts traffic between brokers."},
 	{name: ownClusterKeyFile, argument: "FILE", doc: "Read the cluster key from this file."},
 	{name: ownBootstrapExpect, argument: "N",
-		doc: "Number of new brokers that bootstrap a cluster. Without it, a broker with no data waits until it " +
-			"can join an existing cluster."},
+		doc: "Number of brokers that must discover each other to bootstrap a new cluster. Without it, a broker with no " +
+			"data waits until it can join an existing cluster."},
 	{name: ownInternalCert, argument: "FILE",
-		doc: "PEM certificate for the internal port, instead of the one derived from the cluster key."},
+		doc: "PEM certificate for the internal port, to use instead of the certificate that is derived from the cluster " +
+			"key."},
 	{name: ownInternalCertKey, argument: "FILE", doc: "PEM private key of --internal-cert."},
 	{name: ownInternalCA, argument: "FILE",
 		doc: "PEM certificates of the CAs that must have signed other brokers' certificates."},
 	{name: ownInternalNames, argument: "NAME[,NAME]...", repeatable: true, separator: ",",
-		doc: "Hosts, addresses or common names in brokers' certificates; * matches any text without a dot. " +
-			"Certificates with other names are rejected, even if --internal-ca issued them. Repeatable."},
+		doc: "Host names, IP addresses or common names that identify broker certificates; * matches any text without a " +
+			"dot. Certificates with other names are rejected, even if --internal-ca issued them. Repeatable."},
 	{name: ownInsecureCluster, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Allow a cluster without a key to listen beyond loopback. Anyone who can reach the cluster ports can " +
-			"join the cluster."},
+		doc: "Allow a cluster without a cluster key to listen on non-loopback addresses. Anyone who can reach the cluster " +
+			"ports can join the cluster."},
 	{name: ownAutoRebalance, argument: "off|on|SIZE", fallback: "off",
-		doc: "Rebalance partitions whenever a broker joins the cluster. SIZE is the most that each broker copies per " +
-			"second; on means 50MiB. Set it on all brokers."},
+		doc: "Rebalance partitions whenever a broker joins the cluster. SIZE is the replication throttle per broker, in " +
+			"bytes per second; on means 50MiB. Set it on all brokers."},
 }
 
 const (

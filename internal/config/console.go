@@ -4,8 +4,8 @@ const ownUI = "ui"
 
 var consoleSettings = []ownSetting{
 	{name: ownUI, argument: "write|read|off",
-		doc: "Access level of the web console at --http. It authenticates users of --user and applies their ACLs. The " +
-			"default is write if --control is on, and off otherwise."},
+		doc: "Access level of the web console at --http. The console authenticates the users defined with --user and " +
+			"enforces their ACLs. The default is write if --control is on, and off otherwise."},
 }
 
 // UI is the access level of the console.

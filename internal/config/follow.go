@@ -23,11 +23,11 @@ var followSettings = []ownSetting{
 	{name: ownFollowExclude, argument: "REGEXP", repeatable: true, separator: ";",
 		doc: "Topics that --follow does not mirror. _schemas is mirrored unless it is excluded. Repeatable."},
 	{name: ownFollowSince, argument: "TIME",
-		doc: "Skip records older than this, such as 1h or 7d, when --follow starts a mirror. Compacted topics are always " +
-			"mirrored in full."},
+		doc: "Skip records older than this, such as 1h or 7d, when --follow creates a mirror topic. Compacted topics are " +
+			"always mirrored in full."},
 	{name: ownFollowConfig, argument: "FILE", doc: "Java client properties with the TLS and SASL settings for --follow."},
 	{name: ownFollowWritable, argument: "BOOL", boolean: true,
-		doc: "Allow writes to the topics of --follow. The first write to a topic stops mirroring it."},
+		doc: "Allow writes to mirror topics. The first write to a topic stops mirroring it."},
 	{name: ownFollowControl, argument: "on|off",
 		doc: "Allow 'kbroker follow' to manage cluster links over HTTP. On by default if --control is on or --user is set."},
 }

@@ -3,7 +3,7 @@
 /** @typedef {Record<string, string | number | null | undefined>} Query */
 /** @template T @typedef {{rows: T[], total: number, skip: number, problems?: string[]}} List */
 
-/** The timeout of a call. The broker's own is 30 seconds. */
+/** The timeout of a call. The broker's own timeout is 30 seconds. */
 const callMillis = 40_000;
 
 /** A call that failed. Its status is 0 if the broker is unreachable or not ready. */
@@ -30,7 +30,7 @@ export function withQuery(path, query) {
   return given.length ? `${path}?${new URLSearchParams(given.map(([name, value]) => [name, String(value)]))}` : path;
 }
 
-/** The whole address of a path of the broker, without a login that the page's address may have. @param {string} path */
+/** The absolute URL of a path on the broker, without any credentials from the page's URL. @param {string} path */
 export const address = (path) => new URL(path, location.origin + location.pathname).href;
 
 /**

@@ -46,7 +46,7 @@ export function indented(text) {
   return whole;
 }
 
-/** Text with marks in place of the characters that don't show. @param {string} text */
+/** Text with markers in place of invisible characters. @param {string} text */
 export const visible = (text) =>
   text.length > maxColoured
     ? [text]

@@ -30,7 +30,7 @@ function inGo(rule) {
   return `b.Fail(t, kbrokertest.Fault{${fields.join(", ")}})`;
 }
 
-/** An error that clients of this API know how to get over. @param {string} api */
+/** An error that clients of this API can recover from. @param {string} api */
 const usualError = (api) =>
   /^(Produce|Fetch|ListOffsets|ShareFetch|ShareAcknowledge|DeleteRecords)$/.test(api)
     ? "NOT_LEADER_OR_FOLLOWER"

@@ -17,7 +17,7 @@ import { table } from "./lists.js";
  * @property {() => boolean} hasMore
  * @property {(signal: AbortSignal) => Promise<T[]>} more
  * @property {(signal: AbortSignal) => Promise<News<T>>} news
- * @property {(rows: T[]) => void} dropped Is told of rows that left the end of the list, so that more has them again.
+ * @property {(rows: T[]) => void} dropped Receives rows dropped from the end, so that more() returns them again.
  * @property {(row: T) => boolean} [exists]
  * @property {(shown: number, searching: boolean) => import("./dom.js").Child} status
  */
@@ -144,7 +144,7 @@ export function feed(page, filters, noun, shape, newSource, opened) {
         try {
           append(await source.more(signal));
         } catch (problem) {
-          if (!loaded && !signal.aborted) patch(list); // those were the rows of another search
+          if (!loaded && !signal.aborted) patch(list); // clear the rows of the previous search
           throw problem;
         }
         loaded = true;

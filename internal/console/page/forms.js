@@ -10,7 +10,7 @@ const toastMillis = 6000;
 let toastTimer = 0;
 let ids = 0;
 
-/** Says for a moment what has happened. @param {Child} text */
+/** Shows a brief notification. @param {Child} text */
 export function toast(text) {
   patch(byId("toast"), h("div", {}, text));
   clearTimeout(toastTimer);

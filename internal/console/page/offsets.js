@@ -1,4 +1,4 @@
-// The dialogs that reset a group's offsets. They show a preview and send exactly that.
+// The dialogs that reset a group's offsets. They commit exactly the offsets shown in the preview.
 
 import { get, post, reason } from "./api.js";
 import { h, muted, notice, patch } from "./dom.js";
@@ -110,7 +110,8 @@ function planDialog(g, title, confirm, fields, query) {
         );
         return [
           `Reset the offsets of ${g.name} in ${count(moves.length, "partition")}.`,
-          absent > 0 && ` ${count(absent, "member")} did not rejoin. Restart any that still run, or they may undo it.`,
+          absent > 0 &&
+            ` ${count(absent, "member")} did not rejoin. Restart any that are still running, or they may overwrite the new offsets.`,
         ];
       } catch (problem) {
         await look();

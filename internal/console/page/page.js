@@ -32,7 +32,7 @@ export const about = {
 };
 Object.assign(about, firstAnswers.about);
 
-/** The address of a view, or of one thing in it. @param {string} view @param {string} [name] @param {Query} query */
+/** The URL of a view, or of an item in it. @param {string} view @param {string} [name] @param {Query} query */
 export const href = (view, name, query = {}) =>
   withQuery(`#/${view}${name === undefined ? "" : `/${encodeURIComponent(name)}`}`, query);
 
@@ -77,7 +77,7 @@ export class Page {
     return href(this.view, this.name, { ...Object.fromEntries(this.params), ...changes });
   }
 
-  /** Changes parameters, without a step in the browser's history. @param {Query} changes */
+  /** Changes parameters, without adding a browser history entry. @param {Query} changes */
   set(changes) {
     if (this.signal.aborted) return;
     const to = this.with(changes);

@@ -12,7 +12,7 @@ import { about } from "./page.js";
 /** @param {string} word */
 const quoted = (word) => (/^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
-/** A string in JSON and in Go, in which no character can steer a terminal. @param {unknown} value */
+/** A string in JSON and in Go, with terminal control characters escaped. @param {unknown} value */
 export const literal = (value) =>
   JSON.stringify(value).replace(
     /[\u007f-\u009f\u2028-\u202e\u2066-\u2069\ufeff]/g,

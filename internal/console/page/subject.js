@@ -101,12 +101,12 @@ export function show(page) {
   );
 }
 
-/** The lines of after, with those that went and came since before. @param {string} before @param {string} after */
+/** A line diff, with removed and added lines marked. @param {string} before @param {string} after */
 function changes(before, after) {
   const [a, b] = [before.split("\n"), after.split("\n")];
   if (Math.max(a.length, b.length) > maxComparedLines)
     return h("div", "empty", "These versions are too long to compare.");
-  // common[i][j] is how many lines a from i on and b from j on share.
+  // common[i][j] is the length of the longest common subsequence of a[i:] and b[j:].
   const common = Array.from({ length: a.length + 1 }, () => new Uint16Array(b.length + 1));
   for (let i = a.length - 1; i >= 0; i--) {
     for (let j = b.length - 1; j >= 0; j--)
