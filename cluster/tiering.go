@@ -47,11 +47,12 @@ func (n *Node) startTiering(ctx context.Context) {
 
 // announceTiering keeps this process listed as supporting tiered storage, until ctx ends.
 func (n *Node) announceTiering(ctx context.Context) {
+	op := metadata.AnnounceTiering{NodeID: n.cfg.NodeID}
+	op.Incarnation, _ = n.Image().Incarnation(op.NodeID) // the node has just registered
 	for {
-		op := metadata.AnnounceTiering{NodeID: n.cfg.NodeID}
-		err := n.AwaitImage(ctx, func(img *metadata.Image) (registered bool) {
-			op.Incarnation, registered = img.Incarnation(op.NodeID)
-			return registered && !img.SupportsTiering(op.NodeID, op.Incarnation)
+		err := n.AwaitImage(ctx, func(img *metadata.Image) bool {
+			registered, ok := img.Incarnation(op.NodeID)
+			return ok && registered == op.Incarnation && !img.SupportsTiering(op.NodeID, op.Incarnation)
 		})
 		if err != nil {
 			return

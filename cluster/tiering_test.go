@@ -287,6 +287,40 @@ func TestTiering_a_leader_without_its_log_continues_after_the_remote_log(t *test
 	})
 }
 
+// A replica that fetched a compacted log doesn't know exactly where an epoch began. That is no reason to drop its log.
+func TestTiering_a_gap_at_the_end_of_the_remote_log_is_no_contradiction(t *testing.T) {
+	withTieredNode(t, []string{"remote.log.copy.disable", "true"}, func(n *tieredNode) {
+		rounds(1)
+		n.info("t", 0, func(p *metadata.PartitionInfo) { p.Leader, p.LeaderEpoch = 2, 2 })
+		for epoch, offset := range []int64{0, 5} {
+			b := batch.NewBuilder().SetBaseOffset(offset).SetLeaderEpoch(int32(epoch))
+			testkit.Check(n.t, n.p().Replicated(2, b.Append(time.Now().UnixMilli(), nil, nil).Build(), offset+1, 0))
+		}
+		n.do(metadata.AppendRemoteSegments{StoreID: n.Image().RemoteStoreID(),
+			RemoteLogChange: metadata.RemoteLogChange{TopicID: n.p().TopicID(), LeaderEpoch: 2},
+			Segments:        []metadata.RemoteSegment{{End: 4, Bytes: 1, ObjectBytes: 1, LastEpoch: 1, LeaderEpoch: 2}}})
+		n.info("t", 0, func(p *metadata.PartitionInfo) { p.Leader, p.LeaderEpoch = 1, 3 })
+		if n.p().BehindTier() {
+			n.t.Error("the new leader is about to drop the record at offset 5")
+		}
+	})
+}
+
+func TestTiering_splits_a_large_segment_into_few_objects(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		for i := range 70 {
+			n.written = append(n.written, fmt.Sprintf("%01000000d", i))
+			mustAppend(n.t, n.p(), n.written[i])
+		}
+		n.write(1)
+		rounds(2)
+		n.want(0, 70, 70)
+		if s := n.status(); s.CopyRequests != 2 || s.Partitions[0].RemoteSegments != 2 {
+			n.t.Errorf("%+v", s)
+		}
+	})
+}
+
 func TestTiering_a_broker_needs_the_clusters_store(t *testing.T) {
 	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
 		n.write(2)

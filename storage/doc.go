@@ -76,8 +76,9 @@
 //   - DeleteRecords writes log-start-offset-checkpoint first. The offset stays in that file until the names of the
 //     segments in the directory durably imply the same log start.
 //
-// The first leader epoch moves up with the log start. The mutex startMu orders all changes of the log start, and is
-// taken before syncMu and mu.
+// The first leader epoch moves up with the log start, except in a tiered log: its start is only the local one, and it
+// keeps the epochs of remote records (tiering.go). The mutex startMu orders all changes of the log start, and is taken
+// before syncMu and mu.
 //
 // # Starting
 //

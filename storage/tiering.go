@@ -135,6 +135,20 @@ func (l *Log) ForgetEpochsBefore(start int64) {
 	}
 }
 
+// BatchEpoch returns the leader epoch in the batch that contains offset, or -1 if there is none or it can't be read.
+func (l *Log) BatchEpoch(offset int64) (epoch int32) {
+	_ = l.withView(func(v *view) error {
+		epoch = -1
+		return l.walkSegment(v, v.floor(offset), offset, func(w *walker) error {
+			if w.header.BaseOffset <= offset {
+				epoch = w.header.LeaderEpoch
+			}
+			return errFound
+		})
+	})
+	return epoch
+}
+
 // ResumeState is what a replica needs to begin its log at an offset without reading the records before it.
 type ResumeState struct {
 	// Epochs are the leader epochs of the records before the offset.
@@ -189,16 +203,21 @@ func DecodeResumeState(b []byte) (ResumeState, error) {
 // StateAt returns the state at offset, which must be the end of a closed segment. If the producer snapshot there is
 // missing or corrupt, StateAt rebuilds it from the batches.
 func (l *Log) StateAt(offset int64) (state ResumeState, err error) {
-	for _, e := range l.epochs.load() {
-		if e.start < offset && e.epoch >= 0 {
-			state.Epochs = append(state.Epochs, EpochStart{Epoch: e.epoch, StartOffset: e.start})
-		}
-	}
+	state.Epochs = l.epochsBefore(offset)
 	err = l.withView(func(v *view) (err error) {
 		state.Producers, err = l.producersAt(v, offset)
 		return err
 	})
 	return state, err
+}
+
+func (l *Log) epochsBefore(offset int64) (epochs []EpochStart) {
+	for _, e := range l.epochs.load() {
+		if e.start < offset && e.epoch >= 0 {
+			epochs = append(epochs, EpochStart{Epoch: e.epoch, StartOffset: e.start})
+		}
+	}
+	return epochs
 }
 
 func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
@@ -260,6 +279,23 @@ func (l *Log) ResetTo(offset int64, state ResumeState) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
+	return l.restartWith(offset, state)
+}
+
+// restartKeepingState empties the log. A tiered log that keeps its start also keeps the state there, so that it doesn't
+// need the object store: an idle topic's local log begins with the first record that a follower may have to truncate.
+func (l *Log) restartKeepingState(offset int64) error {
+	if !l.cfg.Load().Tiering.Enabled || offset != l.view.Load().segments[0].base {
+		return l.restartLogged(offset)
+	}
+	snapshot, err := readSnapshotFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot))
+	if err != nil || new(producerState).decode(snapshot, offset, 0) != nil {
+		return l.restartLogged(offset)
+	}
+	return l.restartWith(offset, ResumeState{Epochs: l.epochsBefore(offset), Producers: snapshot})
+}
+
+func (l *Log) restartWith(offset int64, state ResumeState) error {
 	if err := l.restartLogged(offset); err != nil {
 		return err
 	}

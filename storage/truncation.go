@@ -28,14 +28,14 @@ func (l *Log) TruncateTo(offset int64) error {
 		return nil
 	}
 	if offset <= v.start {
-		return l.restartLogged(max(offset, 0))
+		return l.restartKeepingState(max(offset, 0))
 	}
 	offset, err := l.batchBase(v, offset)
 	if err != nil {
 		return l.fail("truncating", err)
 	}
 	if offset <= v.start { // the batch contains the log start, or is the first one
-		return l.restartLogged(v.start)
+		return l.restartKeepingState(v.start)
 	}
 	if err := l.lowerOffsets(offset); err != nil {
 		return l.fail("truncating", err)

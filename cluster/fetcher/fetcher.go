@@ -175,7 +175,7 @@ const (
 	fetchedDiverging
 	// fetchedStartAt: drop the log and start again at the leader's log start, or at its end.
 	fetchedStartAt
-	// fetchedSkipRemote: the log is empty, and starts at the end of the remote log if the object store can be read.
+	// fetchedSkipRemote: drop the log and start at the end of the remote log if the object store can be read.
 	fetchedSkipRemote
 )
 
@@ -564,6 +564,7 @@ func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) b
 		f.take(p)
 		p.state = followedFailed
 	case err != nil:
+		p.at.skipsRemote = at.skipsRemote // the disk may be full
 		f.wait(now, p)
 	case p.state == followedBusy:
 		p.at, p.failures, p.errorLogged = at, 0, false

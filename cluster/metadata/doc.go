@@ -6,6 +6,7 @@
 //	Operation   a change requested from the controller: a pure function of the latest image that returns
 //	            records, or a Refusal with Kafka's error
 //	elections   decides a partition's leader, ISR and ELR after any change; every operation uses it
+//	RemoteLog   the segments of a tiered partition that are in the object store, and its log start offset
 //
 // Nothing here has a goroutine, a clock or I/O. A decision depends only on the image, the operation and Env.
 //

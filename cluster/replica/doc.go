@@ -23,6 +23,12 @@
 // diverged, the leader returns the end offset of the follower's last epoch, and the follower truncates there, never at
 // its high watermark. If they have nothing in common it restarts from the leader's log start offset.
 //
+// # Tiered partitions
+//
+// The offsets that clients see span both tiers; followers fetch only from the local log. An empty follower, and one
+// whose leader no longer has its next offset locally, restarts at the end of the remote log. An elected leader whose
+// log contradicts the remote log does the same before it leads (BehindTier).
+//
 // # Leaving the ISR
 //
 // A follower leaves the ISR when it lags for replica.lag.time.max.ms. It leaves sooner if it is unreachable or its disk

@@ -72,7 +72,7 @@ type Partition struct {
 
 	flushMillis atomic.Int64 // flush.ms; maxFlushMillis: never
 	flushQueued atomic.Bool
-	// noSkipBefore is the first leader epoch in which an empty follower tries to start at the end of the remote log.
+	// noSkipBefore is the first leader epoch in which a follower tries to start at the end of the remote log.
 	noSkipBefore atomic.Int32
 }
 

@@ -153,7 +153,7 @@ type FollowerPosition struct {
 	InSync bool
 	// Unsynced is set if SyncFollower must precede the next fetch, which acknowledges the log to the leader.
 	Unsynced bool
-	// SkipsRemote is set if the log is empty and should start at the end of the remote log instead of at Offset.
+	// SkipsRemote is set if the log should restart at the end of the remote log instead of at Offset.
 	SkipsRemote bool
 }
 
@@ -172,7 +172,7 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	}
 	f = FollowerPosition{Leader: s.info.Leader, LeaderEpoch: s.info.LeaderEpoch, LogStart: l.LogStartOffset(),
 		Offset: l.LogEndOffset(), InSync: slices.Contains(s.info.ISR, p.host.NodeID), Unsynced: p.unsynced()}
-	f.SkipsRemote = lacksRemoteEnd(l, s.remote()) && f.LeaderEpoch >= p.noSkipBefore.Load()
+	f.SkipsRemote = p.skipsRemote(l, s)
 	f.LastFetchedEpoch = l.LatestEpoch()
 	if f.Offset > f.LogStart {
 		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)

@@ -179,8 +179,22 @@ func contradicts(l *storage.Log, remote *metadata.RemoteLog) bool {
 	case remote.Empty() || l.LogStartOffset() >= remote.End:
 		return false
 	}
-	own, theirs := l.EpochOf(remote.End-1), remote.Segments[len(remote.Segments)-1].LastEpoch
-	return own >= 0 && theirs >= 0 && own != theirs
+	theirs := remote.Segments[len(remote.Segments)-1].LastEpoch
+	if theirs < 0 || l.EpochOf(remote.End-1) == theirs {
+		return false
+	}
+	// The log is about to be dropped, so only the batch itself is proof. If compaction removed it before this replica
+	// fetched that part, the replica's list of epochs is imprecise there.
+	own := l.BatchEpoch(remote.End - 1)
+	return own >= 0 && own != theirs
+}
+
+// skipsRemote reports whether a follower should drop its log and continue at the end of the remote log. One with
+// records does that only if its disk is full: it could not catch up otherwise.
+func (p *Partition) skipsRemote(l *storage.Log, s *partitionState) bool {
+	remote := s.remote()
+	return !remote.Empty() && s.info.LeaderEpoch >= p.noSkipBefore.Load() &&
+		(lacksRemoteEnd(l, remote) || l.LogEndOffset() < remote.End && p.host.full(p.host.NodeID))
 }
 
 // checkTier keeps a new leader from leading if its log contradicts the remote log. s is not published yet.
@@ -262,7 +276,7 @@ func (p *Partition) LoadRemoteEnd(ctx context.Context, offset int64) (*RemoteEnd
 	return p.host.Tier.LoadRemoteEnd(ctx, p, offset)
 }
 
-// FetchRemoteRecords makes an empty follower fetch from its leader what it could have skipped, in this leader epoch. It
+// FetchRemoteRecords makes a follower fetch from its leader what it could have skipped, in this leader epoch. It
 // is for when the object store fails.
 func (p *Partition) FetchRemoteRecords(leaderEpoch int32) { p.noSkipBefore.Store(leaderEpoch + 1) }
 

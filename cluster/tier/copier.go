@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -30,6 +31,8 @@ const (
 	minUploadRate = 64 << 10
 	// urgentTime is how long Hurry lasts.
 	urgentTime = 5 * time.Second
+	// minReliefBytes is the smallest segment that is closed early for a follower.
+	minReliefBytes = 1 << 20
 )
 
 // copier is the state of one partition's uploads. Manager.mu guards it.
@@ -57,7 +60,32 @@ func (m *Manager) Hurry() {
 // Healthy reports whether the store is the cluster's and the last upload succeeded.
 func (m *Manager) Healthy() bool { return m.Verified() && m.counts.copyFailure.get() == nil }
 
-func (m *Manager) urgent() bool { return int64(time.Since(m.started)) < m.urgentUntil.Load() }
+// urgent reports whether this broker or another replica's is short of space.
+func (m *Manager) urgent(p *replica.Partition) bool {
+	return int64(time.Since(m.started)) < m.urgentUntil.Load() || m.replicaFull(p)
+}
+
+// replicaFull reports whether a replica of the partition is on a broker whose disk is full.
+func (m *Manager) replicaFull(p *replica.Partition) bool {
+	img := m.node.Image()
+	info := img.Partition(p.Name().Topic, p.Name().Partition)
+	return info != nil && slices.ContainsFunc(info.Replicas, func(id int32) bool {
+		b := img.Broker(id)
+		return b != nil && b.Full && !b.Fenced
+	})
+}
+
+// relieveFollowers closes the leader's active segment if a follower's disk is full. A follower can only delete what its
+// leader has copied.
+func (m *Manager) relieveFollowers(p *replica.Partition) {
+	v, ok := p.TieredLeader()
+	if !ok || !m.replicaFull(p) || v.Log.Config().Tiering.CopyDisabled {
+		return
+	}
+	if _, err := v.Log.RollActive(m.cfg.Clock.NowMillis(), minReliefBytes); err != nil {
+		_ = p.Reason(v.Log, err)
+	}
+}
 
 func (m *Manager) failedJustNow(p *replica.Partition) bool {
 	m.mu.Lock()
@@ -70,7 +98,7 @@ func (m *Manager) failedJustNow(p *replica.Partition) bool {
 func (m *Manager) startCopier(p *replica.Partition) bool {
 	_, s, due := leaderSnapshot(p)
 	if due {
-		_, due = s.nextCopy(m.cfg.Clock.NowMillis(), m.urgent())
+		_, due = s.nextCopy(m.cfg.Clock.NowMillis(), m.urgent(p))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -226,7 +254,7 @@ func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bo
 		return false, nil
 	}
 	u := &upload{m: m, p: p, leader: v}
-	if u.segment, ok = s.nextCopy(m.cfg.Clock.NowMillis(), m.urgent()); !ok {
+	if u.segment, ok = s.nextCopy(m.cfg.Clock.NowMillis(), m.urgent(p)); !ok {
 		return false, nil
 	}
 	if m.node.Image().NumRemoteSegments()+int(u.segment.Bytes/objectBytes) >= metadata.MaxRemoteSegments {
@@ -277,7 +305,8 @@ func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata
 	l, w := u.leader.Log, object.NewWriter(u.object)
 	s = metadata.RemoteSegment{Base: base, End: base, LeaderEpoch: u.leader.LeaderEpoch, Version: u.leader.Remote.Version,
 		Nonce: rand.Uint64(), CopiedMillis: u.m.cfg.Clock.NowMillis()}
-	for s.Bytes < min(limit, left) {
+	// With all expected bytes read, the loop goes on to the segment's end: only the log can tell that the rest is a gap.
+	for s.End < u.segment.End && (s.Bytes < limit || s.Bytes >= left) {
 		if err := u.awaitQuota(ctx); err != nil {
 			return s, nil, err
 		}
@@ -285,15 +314,21 @@ func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata
 		if err != nil {
 			return s, nil, err
 		}
+		if len(batches) == 0 {
+			s.End = u.segment.End
+			break
+		}
 		if err := w.Append(batches); err != nil {
 			return s, nil, fmt.Errorf("the local log is corrupt at offset %d: %w", s.End, err)
 		}
 		s.End, s.Bytes = next, s.Bytes+int64(len(batches))
 		u.m.quota.Take(u.m.nowMillis(), int64(len(batches)))
 	}
+	if s.Bytes == 0 {
+		return s, nil, errSuperseded // a compaction from before the topic was tiered has replaced the segment
+	}
 	var state []byte
-	if s.Bytes >= left {
-		s.End = u.segment.End // a compacted segment may end with a gap
+	if s.End == u.segment.End {
 		resume, err := l.StateAt(s.End)
 		if err != nil {
 			return s, nil, err
@@ -309,7 +344,7 @@ func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata
 	return s, data, nil
 }
 
-// read returns the next batches of the segment. They are valid until the next call.
+// read returns the next batches of the segment, if there are any. They are valid until the next call.
 func (u *upload) read(offset int64) (batches []byte, next int64, err error) {
 	if v, ok := u.p.TieredLeader(); !ok || v.LeaderEpoch != u.leader.LeaderEpoch ||
 		v.Remote.Version != u.leader.Remote.Version {
@@ -320,10 +355,6 @@ func (u *upload) read(offset int64) (batches []byte, next int64, err error) {
 		return nil, 0, err
 	}
 	defer records.Release()
-	if records.Bytes == 0 {
-		return nil, 0, fmt.Errorf("the local log has no batch at offset %d of the segment that ends at %d", offset,
-			u.segment.End)
-	}
 	if int64(cap(u.scratch)) < records.Bytes {
 		u.scratch = make([]byte, records.Bytes)
 	}

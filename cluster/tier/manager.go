@@ -187,6 +187,7 @@ func (m *Manager) round(ctx context.Context) (worked bool) {
 			worked = worked || moved
 		}
 		worked = m.retainLocal(p) || worked
+		m.relieveFollowers(p)
 		// While uploads fail, an advance of the clock must not repeat them in every round that it passes.
 		worked = m.startCopier(p) && m.counts.copyFailure.get() == nil || worked
 		return ctx.Err() == nil

@@ -155,10 +155,11 @@ func removedSegments(before, after *metadata.RemoteLog) []metadata.RemoteSegment
 	return before.Segments
 }
 
-// sweeperOf returns the broker that deletes objects: the unfenced one with the lowest ID, or -1.
+// sweeperOf returns the broker that deletes objects: the unfenced one with a store and the lowest ID, or -1.
 func sweeperOf(img *metadata.Image) int32 {
 	for _, b := range img.Brokers() {
-		if !b.Fenced {
+		standalone := b.Incarnation == metadata.TopicID{}
+		if !b.Fenced && (standalone || img.SupportsTiering(b.ID, b.Incarnation)) {
 			return b.ID
 		}
 	}

@@ -69,6 +69,12 @@ func (s *sweeper) remove(key string) {
 	}
 }
 
+func (s *sweeper) forgetGarbage() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.garbage = nil
+}
+
 func (s *sweeper) dueKeys(now int64) (keys []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +108,7 @@ func (m *Manager) deletionTime(img *metadata.Image, topic metadata.TopicID) int6
 
 // noteRemovals queues the objects that a change has removed from the lists, if this broker is the sweeper.
 func (m *Manager) noteRemovals(d metadata.Delta, img *metadata.Image) {
-	if len(d.Brokers) > 0 {
+	if len(d.Brokers)+len(d.Configs) > 0 {
 		active := sweeperOf(img) == m.node.NodeID()
 		if m.sweeper.active.Swap(active) != active {
 			wake.Signal(m.sweeper.wanted)
@@ -135,8 +141,12 @@ func (m *Manager) noteRemovals(d metadata.Delta, img *metadata.Image) {
 
 // deleteDue deletes the garbage whose delay is over, and reports whether it deleted all of it. What fails stays queued.
 func (m *Manager) deleteDue(ctx context.Context) bool {
+	if !m.sweeper.active.Load() {
+		m.sweeper.forgetGarbage() // the new sweeper's listing finds it; two sweepers would keep renewing their claims
+	}
 	keys := m.sweeper.dueKeys(m.cfg.Clock.NowMillis())
 	if len(keys) == 0 {
+		m.counts.deleteFailure.clear()
 		return false
 	}
 	if ok, _ := m.mayDelete(ctx); !ok { // it reports its failures

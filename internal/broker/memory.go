@@ -90,6 +90,7 @@ func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.No
 	defer pause.Stop()
 	for {
 		node.Retain(ctx)
+		node.EvictTiered(ctx)
 		k.removeDeleted(manager)
 		pause.Reset(freeMemoryInterval)
 		select {

@@ -95,7 +95,7 @@ var rules = []rule{
 	{"bench/...", nil},
 	{"docs", nil},
 	{"packaging/...", nil},
-	{"compat-tests/...", []string{"internal/testutil/... internal/sim/history", services}},
+	{"compat-tests/...", []string{"internal/testutil/... internal/sim/history internal/objectstore/storetest", services}},
 }
 
 func matches(pattern, pkg string) bool {
