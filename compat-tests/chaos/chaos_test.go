@@ -88,6 +88,8 @@ type world struct {
 	// addr is HOST:PORT of the first broker to ask, or more than one with commas.
 	addr     string
 	replicas int16
+	// settings are those of all topics; nil for the defaults.
+	settings map[string]*string
 	// patience is how long clients retry to connect to a broker that refuses.
 	patience time.Duration
 	// least is how many transactions must be committed. With fewer, a run proves nothing. Other events must happen a
@@ -106,7 +108,7 @@ func round(t *testing.T, w world) {
 	testkit.Check(t, err)
 	defer admin.Close()
 	adm := kadm.NewClient(admin)
-	if made, err := adm.CreateTopics(t.Context(), partitions, w.replicas, nil, topics...); err != nil ||
+	if made, err := adm.CreateTopics(t.Context(), partitions, w.replicas, w.settings, topics...); err != nil ||
 		made.Error() != nil {
 		t.Fatal(err, made.Error())
 	}
