@@ -66,7 +66,10 @@ type member struct {
 
 // Start starts a cluster, and returns when all its brokers are ready. If a broker fails to start, the others are
 // stopped.
-func Start(ctx context.Context, spec Spec) (*Cluster, error) {
+func Start(ctx context.Context, spec Spec) (*Cluster, error) { return StartWithStore(ctx, spec, nil) }
+
+// StartWithStore is Start with a store that replaces the one that the flag tiered-storage names, unless it is nil.
+func StartWithStore(ctx context.Context, spec Spec, store objectstore.Store) (*Cluster, error) {
 	n := max(spec.Brokers, 1)
 	if spec.Brokers < 0 || n > MaxBrokers {
 		return nil, fmt.Errorf("invalid number of brokers %d: it must be 1 to %d", spec.Brokers, MaxBrokers)
@@ -93,6 +96,9 @@ func Start(ctx context.Context, spec Spec) (*Cluster, error) {
 	}
 	if c.tier, err = broker.OpenTieredStore(c.members[0].cfg); err != nil {
 		return nil, errors.Join(err, c.security.Close())
+	}
+	if store != nil {
+		c.tier = store
 	}
 	if err := c.startAll(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
