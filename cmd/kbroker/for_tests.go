@@ -43,7 +43,7 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "for-tests", Short: "Run a temporary broker for tests until standard input closes",
 		Long: "Run an in-memory broker on free ports until standard input closes. If a program starts the broker with a " +
-			"pipe as standard input, the broker exits together with that program, even if the program is killed.\\n\\nThe " +
+			"pipe as standard input, the broker exits together with that program, even if the program is killed.\n\nThe " +
 			`command prints one line of JSON: {"bootstrap": ..., "url": ...} when it is ready, or {"error": ...}. With TLS ` +
 			`or SASL, "security" has the CA certificate, its path and the credentials.\n\nAll broker flags are accepted. ` +
 			"KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are ignored: they are meant for the " +
