@@ -61,7 +61,7 @@ type entry struct {
 	// demanded is set once a reader needs the entry; until then it is read-ahead.
 	demanded bool
 	waiters  []Waiter
-	// window is how many blocks are read ahead of this one. It doubles if a reader had to wait.
+	// window is how many blocks are read ahead of this one. It quadruples if a reader had to wait.
 	window  int
 	stalled bool
 	// consumed is set if the last reader has read the entry to its end.
@@ -75,6 +75,8 @@ type entry struct {
 type cache struct {
 	maxBytes, bytes int64
 	entries         map[entryKey]*entry
+	// downloads is how many of the entries are being downloaded.
+	downloads int
 	// recent has the finished entries: first the consumed ones, then the others from the least recently used on.
 	recent list.List
 }

@@ -92,7 +92,7 @@ func (r *Reader) read(l *Log, q Request, records *storage.Records) (*index, erro
 func (r *Reader) takeBlocks(l *Log, segments []metadata.RemoteSegment, x *index, e *entry, q Request,
 	records *storage.Records) {
 	if e.stalled {
-		e.window, e.stalled = max(1, 2*e.window), false
+		e.window, e.stalled = max(1, 4*e.window), false
 	}
 	window := min(e.window, r.maxWindow())
 	consumed := take(e.block, q, records)

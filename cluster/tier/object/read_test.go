@@ -130,7 +130,8 @@ func TestReadAheadKeepsTheStoreBusyAndDownloadsNothingTwice(t *testing.T) {
 		l, began := k.fullLog(segments), time.Now()
 		end := k.drain(l)
 		perTrip := 8 * segments / float64(time.Since(began)/roundTrip)
-		if end != 64*segments || perTrip < 6.4 || k.store.gets != 9*segments || k.store.parallel > defaults.Downloads {
+		if end != 64*segments || perTrip < 7.5 || k.store.gets != 9*segments ||
+			k.store.parallel > 2*defaults.Downloads { // indexes have a limit of their own
 			t.Errorf("read to %d: %.1f blocks per round trip, %d requests, %d at a time", end, perTrip, k.store.gets,
 				k.store.parallel)
 		}

@@ -67,7 +67,7 @@ type Config struct {
 
 // Settings are Kafka's settings for reads from the tier. All must be positive.
 type Settings struct {
-	// Downloads is how many run at the same time, and MaxQueued how many more may wait.
+	// Downloads is how many blocks, and how many indexes, are downloaded at the same time. MaxQueued more may wait.
 	Downloads, MaxQueued int
 	// BytesPerSecond is the fetch quota, measured over QuotaSamples periods of QuotaSample.
 	BytesPerSecond int64
@@ -86,7 +86,6 @@ type Reader struct {
 	settings        Settings
 	blocks, indexes cache
 	quota           quota
-	downloads       int
 	queue           []*entry // what readers wait for, in the order of arrival
 	// postponed wait for the quota or for room in the queue. There is at most one for each partition.
 	postponed    []Waiter
@@ -209,7 +208,7 @@ func (r *Reader) prefetch(p part) *entry {
 		c.touch(e, now)
 		return e
 	}
-	if len(r.queue) > 0 || r.downloads >= r.maxWindow() || r.ctx.Err() != nil {
+	if len(r.queue) > 0 || c.downloads >= r.maxWindow() || r.ctx.Err() != nil {
 		return nil
 	}
 	e := r.newEntry(p)
@@ -225,7 +224,7 @@ func (r *Reader) prefetch(p part) *entry {
 func (r *Reader) maxWindow() int { return r.settings.Downloads - 1 }
 
 func (r *Reader) startQueued() {
-	for len(r.queue) > 0 && r.downloads < r.settings.Downloads {
+	for len(r.queue) > 0 && r.cacheOf(r.queue[0].key).downloads < r.settings.Downloads {
 		e := r.queue[0]
 		if !r.cacheOf(e.key).reserve(e, r.cfg.Now()) {
 			r.retryLater()
@@ -238,7 +237,7 @@ func (r *Reader) startQueued() {
 
 func (r *Reader) start(e *entry) {
 	e.state = downloading
-	r.downloads++
+	r.cacheOf(e.key).downloads++
 	r.running.Add(1)
 	r.cfg.Go(func() {
 		defer r.running.Done()
@@ -276,7 +275,7 @@ func (r *Reader) download(e *entry) {
 		e.state, e.err = failed, fmt.Errorf("%w: %s", ErrUnavailable, err.Error())
 	}
 	r.cacheOf(e.key).finish(e, bytes, r.cfg.Now())
-	r.downloads--
+	r.cacheOf(e.key).downloads--
 	waiters := e.waiters
 	e.waiters = nil
 	if r.ctx.Err() == nil {
