@@ -65,9 +65,10 @@ func checkTopicTiering(img *Image, env Env, current, set map[string]string) *Ref
 }
 
 // tierByDefault enables tiered storage in a new topic's settings if config.TieredByDefault asks for it, the topic
-// doesn't decide for itself, and its other settings allow it.
+// doesn't decide for itself, and its other settings allow it. Names that start with an underscore are for internal
+// topics, such as _schemas, which may have to be compacted later.
 func tierByDefault(img *Image, env Env, topic string, set map[string]string) {
-	if _, decided := set[RemoteStorageEnable]; decided || IsInternalTopic(topic) ||
+	if _, decided := set[RemoteStorageEnable]; decided || strings.HasPrefix(topic, "_") ||
 		!img.Layers(env.Static, env.NodeID, "").Bool(config.Broker, config.TieredByDefault) {
 		return
 	}

@@ -72,6 +72,7 @@ func TestTieredByDefault(t *testing.T) {
 		{byDefault, "a", "retention.ms=1", "true"},
 		{byDefault, "a", "remote.storage.enable=false", "false"},
 		{byDefault, "a", "cleanup.policy=compact", ""},
+		{byDefault, "_schemas", "", ""},
 		{byDefault, ShareGroupStateTopic, "", ""},
 		{byDefault + " log.local.retention.ms=2", "a", "retention.ms=1", ""},
 		{byDefault + " remote.log.storage.system.enable=false", "a", "", ""},
