@@ -82,8 +82,8 @@ func (s *gatedStore) GetRange(ctx context.Context, name string, offset, length i
 // tieredBroker is a broker whose store the test controls. Its settingsBroker has only a client.
 type tieredBroker struct {
 	settingsBroker
-	addr  string
-	store *gatedStore
+	addr, httpAddr string
+	store          *gatedStore
 	// base is the timestamp of a topic's first record. Each further one is a second later.
 	base time.Time
 }
@@ -94,12 +94,13 @@ func newTieredBroker(t *testing.T, release string, properties map[string]string)
 		"remote.fetch.max.wait.ms": fmt.Sprint(patience.Milliseconds())}
 	maps.Copy(all, properties)
 	cfg := testkit.Must(config.New(config.Given{Kafka: all, Own: map[string][]string{"listen": {"127.0.0.1:0"},
-		"http": {"off"}, "data-dir": {"memory:"}, "tiered-storage": {"memory:"}, "kafka-version": {release}}}))
+		"http":     {"127.0.0.1:0"},
+		"data-dir": {"memory:"}, "tiered-storage": {"memory:"}, "kafka-version": {release}}}))
 	k := &tieredBroker{store: &gatedStore{}, base: time.Now().Add(-time.Hour).Truncate(time.Second)}
 	b := testkit.Must(broker.StartWith(t.Context(), cfg, slog.New(slog.DiscardHandler),
 		broker.Options{Surroundings: broker.Surroundings{TieredStore: k.store}}))
 	t.Cleanup(func() { testkit.Check(t, b.Stop()) })
-	k.addr = b.Addrs()[0]
+	k.addr, k.httpAddr = b.Addrs()[0], b.HTTPAddr().String()
 	k.cl = testkit.ClientOf(t, k.addr, kgo.MaxVersions(namedTopicVersions()))
 	return k
 }

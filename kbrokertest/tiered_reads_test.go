@@ -3,16 +3,19 @@ package kbrokertest_test
 import (
 	"bytes"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -123,6 +126,23 @@ func TestWaitsForTheStoreHaveLimits_FETCH_36_LOFF_12(t *testing.T) {
 	until(t, "one download runs", func() bool { return k.store.held.Load() == 1 })
 	k.set(t, clusterDefault, "remote.log.reader.threads", "2")
 	until(t, "the queued download starts", func() bool { return k.store.held.Load() == 2 })
+}
+
+// The console and kbroker consume take an empty response below the high watermark for a gap that compaction has left.
+func TestToolsDoNotMistakeASlowStoreForAGap(t *testing.T) {
+	k := newTieredBroker(t, "latest", map[string]string{"remote.fetch.max.wait.ms": "1"})
+	topic := k.coldTopic(t)
+	release := k.store.hold()
+	details := testkit.Must(kadm.NewClient(k.cl).ListTopics(t.Context(), topic))
+	next, err := kafkaclient.NextRecord(t.Context(), testkit.ClientOf(t, k.addr), details[topic], 0, 1, false)
+	if next != 1 || err != nil {
+		t.Errorf("the next record is said to be at %d: %v", next, err)
+	}
+	time.AfterFunc(200*time.Millisecond, release)
+	status, body := testkit.HTTP(t, "GET", "http://"+k.httpAddr+"/ui/api/record?partition=0&offset=1&topic="+topic, "")
+	if status != http.StatusOK || !strings.Contains(body, segmentValue(1)) {
+		t.Errorf("console: %d %s", status, body)
+	}
 }
 
 func TestMissingAndCorruptObjectsAreStorageErrors_FETCH_36(t *testing.T) {

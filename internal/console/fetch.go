@@ -46,7 +46,7 @@ var errEnough = errors.New("enough records")
 // scan calls each with the records that a partition has in s, in order, without transaction markers.
 func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*record) error) error {
 	for size := int32(firstFetchBytes); s.start < s.end; size = min(2*size, maxFetchBytes) {
-		p, err := k.fetch(ctx, id, s.start, size, readCommitted)
+		p, err := k.fetchAcrossTiers(ctx, id, s.start, size, readCommitted)
 		if err == nil && p.ErrorCode == kerr.OffsetOutOfRange.Code { // retention deleted the records first
 			if start := k.offsetsAt(ctx, []partitionID{id}, earliest)[id]; start > s.start {
 				s.start = start
@@ -55,7 +55,7 @@ func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*rec
 		}
 		stable := err == nil && s.start < p.LastStableOffset
 		if err == nil && p.ErrorCode == 0 && !stable {
-			p, err = k.fetch(ctx, id, s.start, size, readUncommitted)
+			p, err = k.fetchAcrossTiers(ctx, id, s.start, size, readUncommitted)
 		}
 		if err == nil {
 			err = refusal(p.ErrorCode, nil)

@@ -25,7 +25,8 @@ func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, par
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, at, probeBytes
 	topic.Topic, topic.TopicID, topic.Partitions = t.Topic, t.ID, append(topic.Partitions, p)
 	request.Topics = append(request.Topics, topic)
-	response, err := request.RequestWith(ctx, client.Broker(int(t.Partitions[partition].Leader)))
+	leader := client.Broker(int(t.Partitions[partition].Leader))
+	response, err := request.RequestWith(ctx, leader)
 	if err != nil {
 		return at, err
 	}
@@ -41,8 +42,38 @@ func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, par
 		return fetched.Records[0].Offset, nil
 	case len(row.RecordBatches) > 0:
 		return next, nil
-	case committed:
-		return max(at, row.LastStableOffset), nil
 	}
-	return max(at, row.HighWatermark), nil
+	end := row.HighWatermark
+	if committed {
+		end = row.LastStableOffset
+	}
+	if end <= at {
+		return at, nil
+	}
+	// A read from tiered storage is also empty if the store is slow or its quota is exceeded.
+	localStart, err := localLogStart(ctx, leader, t.Topic, partition)
+	if err != nil || at < localStart {
+		return at, err
+	}
+	return end, nil
+}
+
+// localLogStart returns the first offset on the leader's disk, or -1 if the broker is too old to have tiered storage.
+func localLogStart(ctx context.Context, leader *kgo.Broker, topic string, partition int32) (int64, error) {
+	const earliestLocal, earliestLocalSince = -4, 8
+	request, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
+	p.Partition, p.Timestamp = partition, earliestLocal
+	request.ReplicaID = -1
+	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	response, err := request.RequestWith(ctx, leader)
+	switch {
+	case err != nil:
+		return -1, err
+	case response.Version < earliestLocalSince:
+		return -1, nil
+	case len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1:
+		return -1, kerr.UnknownServerError
+	}
+	row := response.Topics[0].Partitions[0]
+	return row.Offset, kerr.ErrorForCode(row.ErrorCode)
 }
