@@ -76,11 +76,12 @@ cross: ## check the program for SYSTEMS: the types of all of it, and go vet of t
 race: ## the unit tests under the race detector
 	$(GO) test -race -timeout 30m $(UNIT)
 
-sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link and of a cluster (SIMSEEDS), from SIMSEED on
+sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link and of a cluster (SIMSEEDS), from SIMSEED on; 200 of tiered storage
 	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
 	$(GO) test -count=1 -timeout 60m ./internal/sim/sharing -run 'TestSharing$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
 	$(GO) test -count=1 -timeout 60m ./internal/clusterlink -run 'TestCopy|TestSimulation' -seeds $(SIMSEEDS)
 	$(GO) test -count=1 -timeout 60m ./internal/sim/disks -run 'TestDisks$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestTiering$$' -seeds $$(( ($(SIMSEEDS) + 49) / 50 ))
 	@half=$$(( $(SIMSEEDS) / 2 )); \
 	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$half -seed $(SIMSEED) -v & first=$$!; \
 	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$(( $(SIMSEEDS) - half )) -seed $$(( $(SIMSEED) + half )) -v; second=$$?; \
@@ -135,7 +136,7 @@ upgrade: build ## replace the brokers of an older commit (FROM) by this one, one
 compose: ## build and run docker-compose.yml's three brokers, kill one after the other under load, and check; needs a Docker engine and ports 9092, 9192 and 9292
 	KBROKER_COMPOSE=1 $(GO) test -count=1 -timeout 20m -v ./compat-tests/cluster -run TestComposeUp
 
-chaos: build ## an hour: CHAOSTIME (20m) each of kill -9 under load, of that with transactions and clients that are killed too, and of a cluster whose nodes are killed, paused and cut off; checked
+chaos: build ## CHAOSTIME (20m) each of kill -9 under load, of that with transactions and killed clients, of a cluster whose nodes are killed, paused and cut off, and of one with tiered storage
 	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
 
 docs: ## regenerate: configuration, compatibility and metrics references, description of the control API
