@@ -3,6 +3,8 @@
 # checks that records and committed offsets survive the restart.
 #
 #   packaging/smoke.sh COMMAND...    for example bin/kbroker, or wine kbroker.exe
+#
+# Wine must have bcryptprimitives.dll, which Go's runtime loads. Wine 8.0, as in Debian 12, doesn't.
 set -euo pipefail
 kbroker=("$@")
 port=${SMOKE_PORT:-29792}
