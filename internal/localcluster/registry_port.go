@@ -28,8 +28,8 @@ func (s *Security) openRegistryPort(host string, handler http.Handler) (addr *ne
 	return l.Addr().(*net.TCPAddr), func() { cancel(); served.Wait() }, nil
 }
 
-// ServeRegistry serves a schema registry over HTTPS until Close, if the security protocol is SSL or SASL_SSL. It needs a
-// port of its own because the control API stays on plain HTTP. ForClients reports the port. handler may be nil.
+// ServeRegistry serves a schema registry over HTTPS until Close, if the security protocol is SSL or SASL_SSL. It needs
+// its own port because the control API stays on plain HTTP. ForClients reports the port. handler may be nil.
 func (s *Security) ServeRegistry(host string, handler http.Handler) error {
 	if s.registryTLS == nil || handler == nil {
 		return nil
