@@ -1,5 +1,5 @@
-// Package control keeps the names under which earlier releases exposed kbrokertest's types, so that programs that
-// import it still compile. New code needs only [kbrokertest].
+// Package control provides aliases for the kbrokertest types that earlier releases exported from here, so that programs
+// that import it still compile. New code needs only [kbrokertest].
 package control
 
 import "github.com/kbroker/kbroker/kbrokertest"

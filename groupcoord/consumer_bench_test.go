@@ -14,8 +14,8 @@ import (
 )
 
 // BenchmarkConsumerGroup lets 1,000 members join a group that reads 10,000 partitions, then one of them leave, each
-// time until all members have what is theirs. longest-ms is the longest time for which one heartbeat holds up the
-// shard's other groups, in the run that other processes disturbed least.
+// time until all members have reconciled their assignments. longest-ms is the longest time for which one heartbeat
+// blocks the shard's other groups, in the run that other processes disturbed least.
 func BenchmarkConsumerGroup(b *testing.B) {
 	for _, topics := range []int{1, 100} {
 		b.Run(fmt.Sprintf("topics=%d", topics), func(b *testing.B) {
@@ -33,7 +33,7 @@ func BenchmarkConsumerGroup(b *testing.B) {
 	}
 }
 
-// benchGroup are the clients of a group, and its shard.
+// benchGroup holds the clients of a group and its shard.
 type benchGroup struct {
 	coordtest.Driver[*Shard]
 	topics  []string

@@ -118,7 +118,7 @@ func (m *consumerModel) step() {
 	}
 }
 
-// leave takes a client out. A static one may come back with a new id, and gets its place back.
+// leave removes a client. A static member may rejoin with a new member ID and gets its assignment back.
 func (m *consumerModel) leave(i int) {
 	c := m.clients[i]
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -210,7 +210,7 @@ func (m *consumerModel) send(r *kmsg.ConsumerGroupHeartbeatRequest, done func(*k
 // quiet lets all members send heartbeats until nothing changes, and checks that each partition has an owner.
 func (m *consumerModel) quiet() {
 	m.note("quiet")
-	for range 60 { // longer than a session, which static members have that didn't hear that they joined
+	for range 60 { // longer than the session timeout, which expires static members whose join response was lost
 		m.Tick(1000)
 		for _, c := range m.clients {
 			m.beat(c, false)

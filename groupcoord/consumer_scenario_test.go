@@ -38,7 +38,7 @@ func (d *driver) modern(a scenario.Command) {
 	}
 }
 
-// modernRecord shows that a record was written. What is in it is tested in the groups' packages.
+// modernRecord reports that a record was written. Its contents are tested in the package of each group type.
 func (d *driver) modernRecord(kind int16, group, about string, deleted bool) {
 	what := map[int16]string{
 		modern.ConsumerMetadata: "epoch", modern.ConsumerTopics: "topics", modern.ConsumerMember: "member",

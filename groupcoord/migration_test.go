@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// A broker that doesn't know consumer groups may coordinate one for a while, during an upgrade of the cluster. To it
-// the group is new, and what it writes counts.
+// During a rolling upgrade, a broker that does not support consumer groups may coordinate one temporarily. It treats
+// the group as new, and the records that it writes take effect.
 func TestClassicGroupOfOlderBrokerReplacesConsumerGroup(t *testing.T) {
 	d := newDriver(t)
 	old := consumer.ClassicGroupMember{ID: "old"}

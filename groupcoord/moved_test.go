@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// moved makes a new coordinator take over. It knows only what is in the log.
+// moved fails over to a new coordinator, which has only the state in the log.
 func (w *world) moved() {
 	for p := range w.logs {
 		w.Runtime().Unload(int32(p))
@@ -53,12 +53,12 @@ func TestLoad_OFFS_18_topics_deleted_while_unloaded(t *testing.T) {
 	}
 	w.Runtime().Unload(0)
 	delete(w.topics, "u")
-	w.DeletedTopics([]string{"u"}) // no shard is loaded to hear of it
+	w.DeletedTopics([]string{"u"}) // no shard is loaded to be notified
 	w.moved()
 	if got := fetchAll(w, "g"); !slices.Equal(got, []int64{5}) {
 		t.Fatalf("offsets %v", got)
 	}
-	// They don't come back with a later topic of the same name.
+	// The offsets do not reappear when a topic with the same name is created.
 	w.topics["u"] = 1
 	w.moved()
 	if got := fetchAll(w, "g"); !slices.Equal(got, []int64{5}) {
@@ -66,8 +66,8 @@ func TestLoad_OFFS_18_topics_deleted_while_unloaded(t *testing.T) {
 	}
 }
 
-// Offsets may be taken over from another cluster before their topics are. They must survive loads and cleanups, until
-// another topic gets the name.
+// Offsets may be imported from another cluster before their topics are. They must survive loads and cleanups until a
+// different topic takes the name.
 func TestLoad_OFFS_18_keeps_offsets_of_expected_topics(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		was := topicTable{"later-id": 9}.id("later-id")
@@ -89,7 +89,7 @@ func TestLoad_OFFS_18_keeps_offsets_of_expected_topics(t *testing.T) {
 			time.Sleep(time.Duration(w.cfg.OffsetsRetentionCheckMillis) * time.Millisecond)
 			synctest.Wait() // for the cleanup, which is due at the same moment
 		}
-		w.topics["later"], w.topics["later-id"] = 9, 9 // the topics come
+		w.topics["later"], w.topics["later-id"] = 9, 9 // the topics are created
 		w.moved()
 		if at, with := w.committed("g", "later", 0), w.committed("g", "later-id", 0); at != 5 || with != 5 {
 			t.Errorf("the topics that came are at %d and %d", at, with)
@@ -129,8 +129,8 @@ func TestDeletedTopics_does_not_wait_for_loading_shards(t *testing.T) {
 	})
 }
 
-// The coordinator moves while a member waits for the others. The member is told to look for the new one, which knows
-// the last generation that had an assignment, and no later one.
+// The coordinator moves while a member waits for the others to join. The member is told to find the new coordinator,
+// which has the last generation with an assignment and no later one.
 func TestMoved_CGRP_41_CGRP_40_delayed_joins_move_to_the_new_coordinator(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
@@ -192,8 +192,8 @@ func TestOffsetFetch_OFFS_01_waits_for_the_read_barrier(t *testing.T) {
 	})
 }
 
-// A broker that is cut off may be the last to learn who coordinates now, so it must not keep requests waiting. If it
-// remains the coordinator, its groups continue with the members that come back.
+// A partitioned broker may be the last to learn of the new coordinator, so it must not keep requests waiting. If it
+// remains the coordinator, its groups continue with the members that rejoin.
 func TestLeaseEnded_fails_delayed_requests_with_NOT_COORDINATOR(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		first := w.alone(t, "g")

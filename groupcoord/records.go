@@ -45,7 +45,7 @@ func groupKey(group string) []byte {
 
 func groupTombstone(group string) coord.Record { return coord.Record{Key: groupKey(group)} }
 
-// groupImage is the content of a group's metadata record.
+// groupImage holds the contents of a group metadata record.
 type groupImage struct {
 	protocolType   string
 	protocol       *string
@@ -97,7 +97,7 @@ type (
 	}
 )
 
-// decodeRecord reads a record. Both results are nil for an unknown kind of record.
+// decodeRecord decodes a record. Both results are nil for an unknown record type.
 func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
 	kind, err := schema.KindOf(key)
 	if err != nil {
@@ -139,7 +139,7 @@ func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("group metadata: %w", err)
 		}
-		// The members must not keep the record's bytes.
+		// The members must not retain the record's buffer.
 		for i := range v.Members {
 			v.Members[i].Subscription = bytes.Clone(v.Members[i].Subscription)
 			v.Members[i].Assignment = bytes.Clone(v.Members[i].Assignment)

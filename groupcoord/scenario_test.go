@@ -50,7 +50,7 @@ func TestScenarios(t *testing.T) {
 	})
 }
 
-// driver runs a shard by hand.
+// driver runs a shard deterministically.
 type driver struct {
 	coordtest.Driver[*Shard]
 	t     *testing.T
@@ -62,7 +62,7 @@ type driver struct {
 	settings config.Layers
 }
 
-// topicID returns a topic's id. All that weren't created exist too, and have the same one.
+// topicID returns a topic's ID. Topics that were not created explicitly also exist, and share one ID.
 func (d *driver) topicID(name string) [16]byte {
 	if id, _, ok := d.topics.TopicByName(name); ok {
 		return id

@@ -71,7 +71,7 @@ func (t topicTable) Expected(name string) (e metadata.ExpectedTopic, ok bool) {
 		"later")
 }
 
-// expectedSince is when the offsets of expected topics were taken over: just before the time at which a synctest bubble
+// expectedSince is when the offsets of expected topics were imported: just before the time at which a synctest bubble
 // starts.
 const expectedSince = 946684800000 - 1000
 
@@ -121,7 +121,7 @@ func joinRequest(group, member string, version int16) *kmsg.JoinGroupRequest {
 	return r
 }
 
-// alone makes a stable group with one member.
+// alone creates a stable group with one member.
 func (w *world) alone(t *testing.T, group string) *kmsg.JoinGroupResponse {
 	t.Helper()
 	j := call(w.JoinGroup, joinRequest(group, "", 3))
@@ -330,7 +330,7 @@ func TestService_CGRP_38_returns_NOT_COORDINATOR_for_other_shards(t *testing.T) 
 		if r.Groups[0].ErrorCode != kerr.NotCoordinator.Code || r.Groups[0].Group != theirs || r.Groups[1].State != "Stable" {
 			t.Errorf("DescribeGroups: %+v", r.Groups)
 		}
-		// Once the topic exists, its own number of partitions counts.
+		// Once the topic exists, its actual partition count is used.
 		w.topics[OffsetsTopic] = 1
 		if p := w.PartitionFor(theirs); p != 0 {
 			t.Errorf("partition %d of 1", p)

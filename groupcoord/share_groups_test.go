@@ -153,7 +153,7 @@ func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
 	})
 }
 
-// TestShareGroup_coordinator_fails: whatever the coordinator was doing when it failed, the next one gets it done.
+// TestShareGroup_coordinator_fails: whatever the coordinator was doing when it failed, the next one completes it.
 func TestShareGroup_coordinator_fails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, states := newShareWorld()
@@ -284,7 +284,8 @@ func TestDeleteShareGroupOffsets_SHARE_22(t *testing.T) {
 	}
 }
 
-// TestModernGroups_shard_is_full: a broker that has reached its limit of groups reports that, not that the group is missing.
+// TestModernGroups_shard_is_full: a broker that has reached its limit of groups reports that, not that the group is
+// missing.
 func TestModernGroups_shard_is_full(t *testing.T) {
 	w, states := newShareWorld()
 	w.cfg.Limits.GroupsPerShard = 1
@@ -309,7 +310,8 @@ func TestModernGroups_shard_is_full(t *testing.T) {
 	})
 }
 
-// TestModernGroups_describe_a_group_of_another_type: a description distinguishes a missing group from one of another type.
+// TestModernGroups_describe_a_group_of_another_type: a description distinguishes a missing group from one of another
+// type.
 func TestModernGroups_describe_a_group_of_another_type(t *testing.T) {
 	w, _ := newShareWorld()
 	defer w.Close()

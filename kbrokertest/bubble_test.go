@@ -15,9 +15,9 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// The tests here run broker and clients in a bubble of testing/synctest. Its clock moves by itself as soon as all of
-// them wait, so no time-out takes any time. A goroutine that waits for a mutex stops this clock: franz-go's automatic
-// commits do so while their member waits to join its group.
+// These tests run the broker and the clients in a testing/synctest bubble. Its clock advances when all goroutines are
+// blocked, so timeouts take no real time. A goroutine that waits for a mutex stops this clock; franz-go's auto-commit
+// does so while its member waits to join the group.
 
 type conn = net.Conn
 
@@ -27,7 +27,7 @@ func bubbleClient(t *testing.T, addrs []string, dial func(context.Context, strin
 	return testkit.Client(t, append(opts, kgo.SeedBrokers(addrs...), kgo.Dialer(dial))...)
 }
 
-// A member that goes away without a word loses its partitions after its session, here 45 seconds.
+// A member that disappears without leaving the group loses its partitions after the session timeout, here 45 seconds.
 func TestNoPort_a_session_that_times_out(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
@@ -83,7 +83,7 @@ func TestNoPort_a_transaction_that_times_out(t *testing.T) {
 	})
 }
 
-// A broker that is cut off keeps its partitions until its session ends. Then another one leads them.
+// A partitioned broker keeps its partitions until its session expires. Then another broker becomes their leader.
 func TestNoPort_a_cluster_that_loses_a_leader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kbrokertest.StartCluster(t, 3, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))

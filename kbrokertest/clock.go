@@ -40,12 +40,13 @@ func (c *Clock) Freeze(t testing.TB) {
 	c.move(t, control.ClockMove{Freeze: true})
 }
 
-// Frozen stops the clock for part of a test. It returns to the system time after putBack, or when the test ends.
+// Frozen freezes the clock for part of a test. The clock returns to the system time when putBack is called or the test
+// ends.
 func (c *Clock) Frozen(t testing.TB) (putBack func()) {
 	t.Helper()
 	c.Freeze(t)
 	putBack = sync.OnceFunc(func() {
-		_, _ = c.c.MoveClock(context.Background(), control.ClockMove{Reset: true}) // it fails only without a broker
+		_, _ = c.c.MoveClock(context.Background(), control.ClockMove{Reset: true}) // fails only if no broker is running
 	})
 	t.Cleanup(putBack)
 	return putBack

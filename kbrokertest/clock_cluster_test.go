@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// The coordinator, the partitions' leaders and their followers are on different brokers, and have done their part when
-// an advance returns.
+// The coordinator, the partition leaders and their followers are on different brokers. All have finished their work
+// when advancing the clock returns.
 func TestClock_of_a_cluster(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
@@ -55,7 +55,7 @@ func TestClock_of_a_cluster(t *testing.T) {
 	}
 }
 
-// A transaction whose coordinator stops while nobody's time is over is aborted by the next one, in its time.
+// If the coordinator stops before a transaction times out, the next coordinator aborts the transaction at its timeout.
 func TestClock_TXN_27_of_a_cluster_whose_coordinator_moves(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)

@@ -39,7 +39,7 @@ func silentMember(t *testing.T, b *kbrokertest.Broker, group, topic string) *kgo
 	return cl
 }
 
-func TestClock_CGRP_22_a_silent_member_times_out(t *testing.T) {
+func TestClock_CGRP_22_unresponsive_member_times_out(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 3))
 	silentMember(t, b, "g", "t")
@@ -96,7 +96,7 @@ func TestClock_LOG_08_records_are_deleted_after_their_retention(t *testing.T) {
 	if due := b.Clock().Advance(t, 7*day-time.Minute); due.SegmentsDeleted != 0 || left() != 3 {
 		t.Errorf("%d records are left before their time: %v", left(), due)
 	}
-	// A broker looks every five minutes, but an advance leaves nothing that is due.
+	// The broker checks every five minutes, but advancing the clock runs all work that is due.
 	if due := b.Clock().Advance(t, time.Minute); due != (kbrokertest.Due{SegmentsDeleted: 1}) || left() != 0 {
 		t.Errorf("%d records are left: %v", left(), due)
 	}
@@ -112,7 +112,7 @@ func TestClock_COMPACT_03_a_log_is_compacted_after_its_lag(t *testing.T) {
 	write("old")
 	write("new")
 	b.Clock().Advance(t, 2*time.Minute)
-	write("newest") // begins a segment
+	write("newest") // rolls a new segment
 	if due := b.Clock().Advance(t, 57*time.Minute); due != (kbrokertest.Due{}) {
 		t.Errorf("due before the lag: %v", due)
 	}
@@ -168,7 +168,7 @@ func TestClock_IDEM_11_producers_and_transactional_ids_expire(t *testing.T) {
 	}
 }
 
-func TestClock_DTOK_04_a_delegation_token_ends(t *testing.T) {
+func TestClock_DTOK_04_delegation_token_expires(t *testing.T) {
 	t.Parallel()
 	b := startSASL(t, "sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config", plainUsers, "delegation.token.secret.key", "key")
@@ -230,8 +230,8 @@ func TestClock_timestamps_of_new_records(t *testing.T) {
 	}
 }
 
-// What waits for clients or for a commit goes on while the time stands still.
-func TestClock_nobody_hangs_while_it_stands_still(t *testing.T) {
+// Work that waits for clients or for a commit continues while the clock is stopped.
+func TestClock_nothing_blocks_while_it_is_frozen(t *testing.T) {
 	t.Parallel()
 	for _, protocol := range []string{"classic", "consumer"} {
 		t.Run(protocol, func(t *testing.T) {
@@ -272,7 +272,7 @@ func TestClock_nobody_hangs_while_it_stands_still(t *testing.T) {
 	}
 }
 
-func TestClock_by_HTTP(t *testing.T) {
+func TestClock_over_HTTP(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	silentMember(t, b, "g", "t")
@@ -296,7 +296,7 @@ func TestClock_by_HTTP(t *testing.T) {
 	}
 }
 
-// In a bubble the broker's time passes by itself, and can be moved as well.
+// In a bubble the broker's clock advances automatically, and can also be advanced explicitly.
 func TestClock_in_a_bubble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("t", 1))

@@ -22,13 +22,13 @@ type Cluster struct {
 	c *localcluster.Cluster
 
 	mu      sync.Mutex
-	brokers []*Broker // those that were started last
+	brokers []*Broker // the most recently started instance of each broker
 }
 
 // StartCluster starts a cluster of n brokers and returns when all are ready. Each broker keeps its data until the test
 // ends, so that it can be stopped and started again. The options apply to all brokers. By default, new topics have as
-// many replicas as there are brokers, but three at most. With acks=all, records are acknowledged once two of three
-// brokers have them.
+// many replicas as there are brokers, up to three. With acks=all, records are acknowledged once two of three brokers
+// have them.
 func StartCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, brokers: make([]*Broker, n)}
@@ -66,7 +66,7 @@ func (c *Cluster) Broker(id int) *Broker {
 	return c.brokers[id-1]
 }
 
-// check ends the test if there is no broker with this ID.
+// check fails the test if there is no broker with this ID.
 func (c *Cluster) check(id int) {
 	c.t.Helper()
 	if n := c.c.Len(); id < 1 || id > n {
@@ -109,8 +109,8 @@ func (c *Cluster) Stop(id int) {
 	c.do("stopping", id, c.c.Stop)
 }
 
-// Kill ends a broker as kill -9 does: it hands over no leadership, sends no more responses and flushes nothing, and its
-// connections break. Acknowledged records are there when it starts again.
+// Kill stops a broker as kill -9 does: it doesn't transfer leadership, send further responses or flush anything, and
+// its connections are closed. Acknowledged records are still there after a restart.
 func (c *Cluster) Kill(id int) {
 	c.t.Helper()
 	c.do("killing", id, c.c.Kill)
@@ -123,32 +123,31 @@ func (c *Cluster) Pause(id int) {
 	c.do("pausing", id, c.c.Pause)
 }
 
-// Resume ends a pause. Requests that arrived during it are handled now.
+// Resume resumes a paused broker, which then handles the requests that arrived in the meantime.
 func (c *Cluster) Resume(id int) {
 	c.t.Helper()
 	c.do("resuming", id, c.c.Resume)
 }
 
-// CutOff breaks a broker's connections to clients and to the other brokers, as if its cable had been pulled, until
-// Connect. The broker keeps running.
+// CutOff partitions a broker from clients and from the other brokers until Connect is called. The broker keeps running.
 func (c *Cluster) CutOff(id int) {
 	c.t.Helper()
 	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromAll) })
 }
 
-// CutOffFromClients is CutOff for clients only.
+// CutOffFromClients is like CutOff, but affects only connections to clients.
 func (c *Cluster) CutOffFromClients(id int) {
 	c.t.Helper()
 	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromClients) })
 }
 
-// CutOffFromBrokers is CutOff for the other brokers only.
+// CutOffFromBrokers is like CutOff, but affects only connections to the other brokers.
 func (c *Cluster) CutOffFromBrokers(id int) {
 	c.t.Helper()
 	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromBrokers) })
 }
 
-// Connect lets a broker that was cut off connect again.
+// Connect heals the network partition of a broker.
 func (c *Cluster) Connect(id int) {
 	c.t.Helper()
 	c.do("connecting", id, c.c.Connect)

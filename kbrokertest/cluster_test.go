@@ -29,8 +29,9 @@ func clusterClient(t *testing.T, c *kbrokertest.Cluster, opts ...kgo.Opt) *kgo.C
 		kgo.Dialer(patientDial)}, opts...)...)
 }
 
-// patientDial makes a stopped broker look like a slow one. If a client's search for a coordinator is refused, it asks
-// another broker, which may be stopped, too, and then gives the transaction up. After a timeout it keeps trying.
+// patientDial makes a stopped broker look like a slow one. If the connection for a coordinator lookup is refused, the
+// client tries another broker, which may also be stopped, and then fails the transaction. After a timeout it keeps
+// retrying.
 func patientDial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
 	if errors.Is(err, syscall.ECONNREFUSED) {
@@ -179,7 +180,7 @@ func produceAs(ctx context.Context, cl *kgo.Client, topic string, producer int64
 	return -1, ctx.Err()
 }
 
-func TestCluster_IDEM_10_a_batch_that_is_sent_again_to_the_next_leader(t *testing.T) {
+func TestCluster_IDEM_10_batch_is_retried_on_the_next_leader(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3)
 	ctx := testContext(t)
 	cl := clusterClient(t, c, kgo.MaxVersions(byName()))
@@ -306,8 +307,9 @@ func TestCluster_TXN_27_TXN_25_a_transaction_times_out_on_the_next_coordinator(t
 	}
 }
 
-// When the answer to DeleteRecords comes, the records are deleted. All replicas then have the requested log start
-// offset, whoever leads. A stopped broker isn't waited for. It gets the same log start offset when it is back.
+// When DeleteRecords responds, the records are deleted and all replicas have the requested log start offset, regardless
+// of which one leads. The request does not wait for a stopped broker, which gets the same log start offset when it
+// restarts.
 func TestCluster_DREC_05_DREC_06_records_are_deleted_from_every_replica(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3)
 	ctx := testContext(t)
@@ -343,7 +345,7 @@ func TestCluster_DREC_05_DREC_06_records_are_deleted_from_every_replica(t *testi
 		for _, id := range ids {
 			for p := range int32(3) {
 				req := testkit.ListOffsetsRequest("t", p, -2)
-				req.ReplicaID = -2 // lets a replica answer even if it doesn't lead
+				req.ReplicaID = -2 // lets a follower respond
 				resp, err := cl.Broker(id).Request(ctx, req)
 				testkit.Check(t, err)
 				if got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]; got.ErrorCode != 0 || got.Offset != want {
@@ -364,8 +366,8 @@ func TestCluster_DREC_05_DREC_06_records_are_deleted_from_every_replica(t *testi
 	begins(16, 1, 2, 3)
 }
 
-// Who writes by the control API needn't wait until others have taken over from a broker that is gone.
-func TestCluster_takes_records_whatever_happens_to_a_leader(t *testing.T) {
+// A client that produces through the control API does not have to wait for failover after a broker stops.
+func TestCluster_accepts_records_through_leader_failures(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 3))
 	every := []kbrokertest.NewRecord{{Partition: new(int32(0))}, {Partition: new(int32(1))}, {Partition: new(int32(2))}}
@@ -385,8 +387,8 @@ func TestCluster_takes_records_whatever_happens_to_a_leader(t *testing.T) {
 	}
 }
 
-// Records that are under way when a leader or the controller is paused are written once.
-func TestCluster_takes_each_record_once_while_brokers_pause(t *testing.T) {
+// Records that are in flight when a leader or the controller is paused are written exactly once.
+func TestCluster_accepts_each_record_once_while_brokers_pause(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 3))
 	written, end := int64(0), make(chan struct{})

@@ -32,7 +32,7 @@ type Fault struct {
 
 	Times       Times  `json:"times,omitempty"`       // number of requests to hit: 0 means one, Always means all
 	Skip        int    `json:"skip,omitempty"`        // number of matching requests that pass before the first hit
-	Probability Chance `json:"probability,omitempty"` // of a hit, at most 1; 0 means 1
+	Probability Chance `json:"probability,omitempty"` // probability of a hit, at most 1; 0 means 1
 	Seed        uint64 `json:"seed,omitempty"`        // makes Probability and Jitter repeatable
 
 	// Error is the name or code of a Kafka error, such as NOT_LEADER_OR_FOLLOWER. Only the topics, partitions and
@@ -102,9 +102,9 @@ type Failure struct {
 //	b.Fail(t, kbrokertest.Fault{API: "OffsetCommit", Group: "billing", Error: "COORDINATOR_NOT_AVAILABLE", Times: 2})
 func (c *Control) Fail(t testing.TB, f Fault) *Failure {
 	t.Helper()
-	made, err := c.c.Fail(t.Context(), faults.Rule(f))
+	created, err := c.c.Fail(t.Context(), faults.Rule(f))
 	check(t, err)
-	failure := &Failure{faults: c.c.Faults(), id: made.ID}
+	failure := &Failure{faults: c.c.Faults(), id: created.ID}
 	t.Cleanup(failure.Remove)
 	return failure
 }
@@ -116,10 +116,10 @@ func (f *Failure) Wait(t testing.TB, n int) {
 	check(t, err)
 }
 
-// ID is the fault's number, for the condition Hits.
+// ID returns the fault's ID, for use with the Hits condition.
 func (f *Failure) ID() int { return f.id }
 
-// Hits returns how many requests the fault has hit, also after Remove.
+// Hits returns how many requests the fault has hit, even after Remove.
 func (f *Failure) Hits() int {
 	for _, state := range f.faults.History() {
 		if state.ID == f.id {
@@ -132,7 +132,7 @@ func (f *Failure) Hits() int {
 // Remove removes the fault. Delayed responses are sent, and connections with a withheld response are closed.
 func (f *Failure) Remove() {
 	f.faults.Remove(f.id)
-	f.Hits() // the History may forget it
+	f.Hits() // cache the count; the History may evict the fault
 }
 
 // RemoveFaults removes all faults.

@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-func TestFail_by_what_a_record_has(t *testing.T) {
+func TestFail_by_record_contents(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
 	poison := kgo.Record{Key: []byte(`{"id": 7}`), Value: []byte(strings.Repeat("poison ", 100)),
 		Headers: []kgo.RecordHeader{{Key: "tenant", Value: []byte("a")}}}
@@ -48,7 +48,7 @@ func TestFail_by_what_a_record_has(t *testing.T) {
 	}
 }
 
-// inBubble starts a broker and a client that are to be in a bubble, where time is exact.
+// inBubble starts a broker and a client for use in a synctest bubble, where time is exact.
 func inBubble(t *testing.T, opts ...kgo.Opt) (*kbrokertest.Broker, *kgo.Client) {
 	t.Helper()
 	b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
@@ -92,7 +92,7 @@ func TestFail_jitter_and_bandwidth(t *testing.T) {
 	})
 }
 
-func TestFail_holds_nothing_back_once_it_is_removed(t *testing.T) {
+func TestFail_releases_responses_once_the_fault_is_removed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, cl := inBubble(t, kgo.RequestRetries(0))
 		for _, fault := range []kbrokertest.Fault{{Delay: time.Hour}, {NoAnswer: true}} {
@@ -141,7 +141,7 @@ func TestFail_between_brokers(t *testing.T) {
 	}
 }
 
-func TestPause_a_broker_alone_sends_no_answer_that_is_due(t *testing.T) {
+func TestPause_standalone_broker_withholds_pending_responses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, cl := inBubble(t, kgo.ConsumeTopics("orders"))
 		testkit.Poll(t, cl, 1)

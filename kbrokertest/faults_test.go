@@ -31,7 +31,7 @@ func endOffset(t *testing.T, cl *kgo.Client, topic string) (sum int64) {
 	return sum
 }
 
-func TestFail_a_consumer_whose_commit_fails_twice_goes_on(t *testing.T) {
+func TestFail_consumer_continues_after_two_failed_commits(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	produce(t, b, "orders", "one", "two")
 	cl := client(t, b, kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("billing"), kgo.DisableAutoCommit(),
@@ -48,7 +48,7 @@ func TestFail_a_consumer_whose_commit_fails_twice_goes_on(t *testing.T) {
 	}
 }
 
-func TestFail_a_producer_looks_for_another_leader_and_goes_on(t *testing.T) {
+func TestFail_producer_finds_the_new_leader_and_continues(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	cl := client(t, b, kgo.MetadataMinAge(10*time.Millisecond))
 	f := b.Fail(t, kbrokertest.Fault{API: "Produce", Topic: "orders", Error: "NOT_LEADER_OR_FOLLOWER", Times: 3})
@@ -58,7 +58,7 @@ func TestFail_a_producer_looks_for_another_leader_and_goes_on(t *testing.T) {
 	}
 }
 
-func TestFail_a_producer_whose_connection_is_cut_writes_once(t *testing.T) {
+func TestFail_producer_writes_once_despite_a_closed_connection(t *testing.T) {
 	for _, moment := range []kbrokertest.Fault{{Close: kbrokertest.Before}, {Close: kbrokertest.After}} {
 		t.Run(string(moment.Close), func(t *testing.T) {
 			b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
@@ -73,7 +73,7 @@ func TestFail_a_producer_whose_connection_is_cut_writes_once(t *testing.T) {
 	}
 }
 
-func TestFail_a_fetch_without_an_answer(t *testing.T) {
+func TestFail_fetch_without_a_response(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	f := b.Fail(t, kbrokertest.Fault{API: "Fetch", Topic: "orders", NoAnswer: true})
 	cl := client(t, b, kgo.ConsumeTopics("orders"))
@@ -89,7 +89,7 @@ func TestFail_a_fetch_without_an_answer(t *testing.T) {
 	}
 }
 
-func TestFail_a_reset_ends_what_faults_hold_back(t *testing.T) {
+func TestFail_reset_releases_withheld_responses(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	cl := client(t, b, kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(time.Minute))
 	b.Fail(t, kbrokertest.Fault{API: "Fetch", NoAnswer: true}).Wait(t, 1) // it waits for records
@@ -166,7 +166,7 @@ func TestFail_a_delay(t *testing.T) {
 	}
 }
 
-func TestFail_a_client_is_told_to_pause(t *testing.T) {
+func TestFail_client_is_throttled(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	cl := client(t, b)
 	b.Fail(t, kbrokertest.Fault{API: "ListGroups", Throttle: 30 * time.Millisecond})

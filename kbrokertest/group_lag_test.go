@@ -27,7 +27,7 @@ func metricLines(t *testing.T, c *kbrokertest.Cluster, names ...string) (lines [
 	return lines
 }
 
-// metrics returns a broker's answer to /metrics.
+// metrics returns a broker's response to /metrics.
 func metrics(t *testing.T, b *kbrokertest.Broker) string {
 	t.Helper()
 	_, text := testkit.HTTP(t, http.MethodGet, "http://"+b.HTTPAddr()+"/metrics", "")
@@ -36,7 +36,7 @@ func metrics(t *testing.T, b *kbrokertest.Broker) string {
 
 // A group's coordinator shows the lag for all partitions that the group has committed offsets for, whichever brokers
 // have them.
-func TestMetrics_lag_of_partitions_that_are_elsewhere(t *testing.T) {
+func TestMetrics_lag_of_remote_partitions(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Flag("http", "127.0.0.1:0"))
 	cl := clusterClient(t, c, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	ctx, adm := testContext(t), kadm.NewClient(cl)
@@ -61,7 +61,7 @@ func TestMetrics_lag_of_partitions_that_are_elsewhere(t *testing.T) {
 	}
 }
 
-func TestLag_counts_from_the_start_where_a_group_has_read_nothing(t *testing.T) {
+func TestLag_counts_from_the_log_start_without_a_committed_offset(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Flag("http", "127.0.0.1:0"))
 	c.MakeTopics(t, kbrokertest.NewTopic{Name: "t", Partitions: 3, Replicas: 1}) // each broker has one partition
 	fill := func() {

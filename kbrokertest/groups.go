@@ -12,7 +12,7 @@ type (
 	GroupInfo = control.Group
 	// GroupMember describes a member of a group: its ID, InstanceID, ClientID, Host and assigned Partitions.
 	GroupMember = control.Member
-	// GroupPartition has a group's Committed offset, EndOffset and Lag in one Partition of a Topic.
+	// GroupPartition holds a group's Committed offset, EndOffset and Lag in one Partition of a Topic.
 	GroupPartition = control.GroupPartition
 	// NewOffset is an Offset to commit for a Topic, or for one Partition of it: start, end, a number or a time.
 	NewOffset = control.NewOffset
@@ -48,8 +48,8 @@ func (c *Control) Rebalance(t testing.TB, group string) {
 	check(t, err)
 }
 
-// Evict removes a member, as if its session had timed out. It is named by its member ID, instance ID or client ID; ""
-// means all members.
+// Evict removes a member, as if its session had timed out. member is a member ID, instance ID or client ID; "" means
+// all members.
 func (c *Control) Evict(t testing.TB, group, member string) {
 	t.Helper()
 	_, err := c.c.Evict(t.Context(), control.Eviction{Group: group, Member: member})
@@ -65,33 +65,33 @@ func (c *Control) SetOffsets(t testing.TB, group string, offsets ...NewOffset) {
 	check(t, err)
 }
 
-// SetShareOffsets is SetOffsets for share groups. A share group that has no offsets starts at the end of a topic.
+// SetShareOffsets is like SetOffsets, for share groups. A share group that has no offsets starts at the end of a topic.
 func (c *Control) SetShareOffsets(t testing.TB, group string, offsets ...NewOffset) {
 	t.Helper()
 	_, err := c.c.SetOffsets(t.Context(), control.NewOffsets{Group: group, Type: "share", Offsets: offsets})
 	check(t, err)
 }
 
-// MoveLeader makes another broker lead a partition, and returns that broker when it serves clients. If broker is 0, any
-// in-sync replica is chosen.
+// MoveLeader makes another broker lead a partition, and returns that broker's ID once it serves clients. If broker is
+// 0, any in-sync replica is chosen.
 func (c *Control) MoveLeader(t testing.TB, topic string, partition, broker int32) int32 {
 	t.Helper()
 	moved, err := c.c.MoveLeader(t.Context(),
-		control.LeaderMove{Topic: topic, Partition: &partition, Broker: someone(broker)})
+		control.LeaderMove{Topic: topic, Partition: &partition, Broker: brokerOrAny(broker)})
 	check(t, err)
 	return moved[0].After
 }
 
-// MoveCoordinator makes another broker the coordinator of a group, and returns that broker when it serves the group. If
-// broker is 0, any in-sync replica is chosen.
+// MoveCoordinator makes another broker the coordinator of a group, and returns that broker's ID once it serves the
+// group. If broker is 0, any in-sync replica is chosen.
 func (c *Control) MoveCoordinator(t testing.TB, group string, broker int32) int32 {
 	t.Helper()
-	moved, err := c.c.MoveCoordinator(t.Context(), control.CoordinatorMove{Group: group, Broker: someone(broker)})
+	moved, err := c.c.MoveCoordinator(t.Context(), control.CoordinatorMove{Group: group, Broker: brokerOrAny(broker)})
 	check(t, err)
 	return moved.After
 }
 
-func someone(broker int32) *int32 {
+func brokerOrAny(broker int32) *int32 {
 	if broker == 0 {
 		return nil
 	}

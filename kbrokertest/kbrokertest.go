@@ -5,8 +5,8 @@
 //	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 3))
 //	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
 //
-// StartCluster starts several brokers, Main one for all tests of a package. With NoPort, broker and clients run inside
-// a testing/synctest bubble, where an hour takes a moment.
+// StartCluster starts several brokers, and Main starts one broker for all tests of a package. With NoPort, broker and
+// clients run inside a testing/synctest bubble, where time is simulated.
 package kbrokertest
 
 import (
@@ -23,8 +23,8 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// DefaultMemoryBudget is how much memory a broker's records may take, in bytes. Requests may take another quarter of
-// it.
+// DefaultMemoryBudget is how much memory a broker's records may take, in bytes. Requests may use an additional quarter
+// of that amount.
 const DefaultMemoryBudget = localcluster.DefaultMemoryBudget
 
 // Broker is a running broker.
@@ -71,15 +71,15 @@ func KafkaVersion(version string) Option { return Flag("kafka-version", version)
 // MemoryBudget limits the memory for records, in bytes. The default is DefaultMemoryBudget.
 func MemoryBudget(bytes int64) Option { return Flag("memory-budget", strconv.FormatInt(bytes, 10)) }
 
-// Dir keeps the data on disk, in this directory, instead of in memory. A later broker with the same directory finds it.
-// In a cluster, each broker uses a subdirectory.
+// Dir keeps the data on disk, in this directory, instead of in memory. A broker that is later started with the same
+// directory loads it. In a cluster, each broker uses a subdirectory.
 func Dir(path string) Option { return Flag("data-dir", path) }
 
 // TieredStorage lets topics set remote.storage.enable=true. The object store is in memory, and all brokers of a cluster
 // share it. With Dir, use Flag("tiered-storage", directory) instead.
 func TieredStorage() Option { return Flag("tiered-storage", config.MemoryDataDir) }
 
-// Port makes the broker listen on this port of 127.0.0.1, so that it can come back at the same address.
+// Port makes the broker listen on this port of 127.0.0.1, so that it can be restarted at the same address.
 func Port(port int) Option { return Flag("listen", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))) }
 
 // NoPort makes the broker listen in memory only: clients need its Dial function. Nothing then waits for anything
@@ -121,10 +121,10 @@ func start(t testing.TB, opts ...Option) (*Broker, error) {
 	return &Broker{newControl(c), c.Broker(1), c, 1}, nil
 }
 
-// warnings are the lines that are shown by default.
+// warnings selects the log levels that are shown by default.
 var warnings = &slog.HandlerOptions{Level: slog.LevelWarn}
 
-// specOf returns what the options ask for. lines gets the log lines, unless there is a Logger.
+// specOf converts options to a Spec. Logs go to lines unless a Logger option is set.
 func specOf(lines slog.Handler, opts []Option) localcluster.Spec {
 	o := options{given: config.Given{Own: map[string][]string{}, Kafka: map[string]string{}}, log: slog.New(lines)}
 	for _, opt := range opts {
@@ -166,7 +166,8 @@ func (b *Broker) Dial(ctx context.Context, network, address string) (net.Conn, e
 // Stop stops the broker before its test ends. Stopping it again does nothing.
 func (b *Broker) Stop() error { return b.in.Stop(b.id) }
 
-// Kill ends the broker as kill -9 does: it sends no more responses and flushes nothing, and its connections break.
+// Kill stops the broker as kill -9 does: it doesn't send further responses or flush anything, and its connections are
+// closed.
 func (b *Broker) Kill() error { return b.in.Kill(b.id) }
 
 // Restart starts a broker that was stopped or killed, with its data and at the same address.
@@ -185,7 +186,7 @@ func (b *Broker) Pause(t testing.TB) {
 	t.Cleanup(func() { b.Resume(t) })
 }
 
-// Resume ends a pause. Requests that arrived during it are handled now.
+// Resume resumes a paused broker, which then handles the requests that arrived in the meantime.
 func (b *Broker) Resume(t testing.TB) {
 	t.Helper()
 	check(t, b.in.Resume(b.id))

@@ -84,7 +84,7 @@ func TestTopic_is_there_with_its_partitions(t *testing.T) {
 	}
 }
 
-func TestStop_twice_and_again_at_the_end(t *testing.T) {
+func TestStop_is_idempotent(t *testing.T) {
 	b := kbrokertest.Start(t)
 	for range 2 {
 		testkit.Check(t, b.Stop())
@@ -183,7 +183,7 @@ func (f *failing) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// failure returns what a test says that does f.
+// failure runs f in a test and returns the test's failure message.
 func failure(t *testing.T, f func(testing.TB)) string {
 	fails := &failing{TB: t}
 	var running sync.WaitGroup
@@ -192,7 +192,7 @@ func failure(t *testing.T, f func(testing.TB)) string {
 	return fails.message
 }
 
-func TestFlag_takes_settings_of_the_program(t *testing.T) {
+func TestFlag_sets_kbroker_settings(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Flag("profile", "production"))
 	resp, err := kadm.NewClient(client(t, b)).CreateTopic(t.Context(), 1, 3, nil, "t")
 	if !errors.Is(err, kerr.InvalidReplicationFactor) {

@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// A user's new password is good at every broker, and the old one isn't. Whoever is connected stays.
+// A user's new password is accepted by every broker, and the old one is rejected. Existing connections stay open.
 func TestCluster_SASL_09_a_new_password(t *testing.T) {
 	ctx := testContext(t)
 	c := kbrokertest.StartCluster(t, 2, kbrokertest.Set("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
@@ -31,7 +31,7 @@ func TestCluster_SASL_09_a_new_password(t *testing.T) {
 		}
 	}
 	set("old")
-	// The broker that was asked knows a new password when it answers, the other one a moment later.
+	// The broker that handled the request has the new password when it responds; the other one has it shortly afterwards.
 	known := func(id int, password string) (cl *kadm.Client) {
 		t.Helper()
 		until(t, "the password "+password, func() bool {

@@ -23,10 +23,10 @@ func Main(m interface{ Run() int }, b **Broker, opts ...Option) {
 	c := startMain(spec)
 	defer stopMain(c)
 	*b = &Broker{newControl(c), c.Broker(1), c, 1}
-	m.Run() // package testing ends the process with its result
+	m.Run() // the testing package exits with this result
 }
 
-// MainCluster is Main with a cluster of n brokers.
+// MainCluster is like Main, with a cluster of n brokers.
 func MainCluster(m interface{ Run() int }, c **Cluster, n int, opts ...Option) {
 	spec := specOf(slog.NewTextHandler(os.Stderr, warnings), opts)
 	spec.Brokers = n
@@ -57,8 +57,8 @@ func exit(err error) {
 	os.Exit(1)
 }
 
-// noTest is the test of a cluster that belongs to a whole package. What would fail a test panics, which shows the
-// caller.
+// noTest stands in for the testing.TB of a cluster that is shared by a whole package. It panics where a test would
+// fail, so that the stack trace shows the caller.
 type noTest struct{ testing.TB }
 
 func (noTest) Helper()                           {}

@@ -9,8 +9,9 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// A group protocol is off if its feature is, or if the broker's settings leave it out. Share groups go by the feature.
-func TestModernGroups_AV_12_protocols_that_are_off(t *testing.T) {
+// A group protocol is disabled if its feature is disabled or if the broker config omits it. Share groups depend only on
+// the feature.
+func TestModernGroups_AV_12_disabled_protocols(t *testing.T) {
 	features := map[string]string{"consumer": "group.version", "share": "share.version", "streams": "streams.version"}
 	for _, by := range []string{"feature", "setting"} {
 		t.Run(by, func(t *testing.T) {
@@ -43,7 +44,7 @@ func TestModernGroups_AV_12_protocols_that_are_off(t *testing.T) {
 	}
 }
 
-func TestModernGroups_NGRP_25_SHARE_24_have_a_largest_size(t *testing.T) {
+func TestModernGroups_NGRP_25_SHARE_24_enforce_the_maximum_size(t *testing.T) {
 	options := []kbrokertest.Option{kbrokertest.Topic("t", 1)}
 	for _, kind := range []string{"consumer", "share", "streams"} {
 		options = append(options, kbrokertest.Set("group."+kind+".max.size", "1"))
@@ -60,7 +61,7 @@ func TestModernGroups_NGRP_25_SHARE_24_have_a_largest_size(t *testing.T) {
 	}
 }
 
-func TestModernGroups_SHARE_26_the_state_topic_is_made_as_its_settings_say(t *testing.T) {
+func TestModernGroups_SHARE_26_state_topic_is_created_with_its_configs(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Topic("t", 1),
 		kbrokertest.Set("share.coordinator.state.topic.num.partitions", "3"),
 		kbrokertest.Set("share.coordinator.state.topic.segment.bytes", "2000000"))

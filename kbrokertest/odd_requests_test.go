@@ -106,13 +106,13 @@ func codesIn(v reflect.Value, codes []int16) []int16 {
 	return codes
 }
 
-// closes are the requests for which Kafka, too, closes the connection: a refused produce that wants no answer, and ACL
+// closes lists the requests for which Kafka also closes the connection: a rejected produce request with acks=0, and ACL
 // requests with unknown values.
 var closes = []string{"Produce", "DescribeACLs", "CreateACLs", "DeleteACLs"}
 
-// Every request that can be decoded must get a proper answer, whatever it says: an error code that has a name, on a
-// connection that stays open.
-func TestRequests_odd_ones_get_a_proper_answer(t *testing.T) {
+// Every request that can be decoded must get a valid response, with a known error code, on a connection that stays
+// open.
+func TestRequests_unusual_ones_get_a_valid_response(t *testing.T) {
 	seed := testkit.Seed(t)
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 2), kbrokertest.Set("auto.create.topics.enable", "false"))
 	found := map[string]string{}
@@ -144,7 +144,7 @@ func TestRequests_odd_ones_get_a_proper_answer(t *testing.T) {
 	}
 }
 
-// outcomeOf sends a request and returns what is wrong with the answer.
+// outcomeOf sends a request and describes any problem with the response.
 func outcomeOf(t *testing.T, b *kbrokertest.Broker, req kmsg.Request) string {
 	t.Helper()
 	conn := testkit.Dial(t, b.Addr())

@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// A quota holds at each broker for itself: what a client sends to one doesn't count at the other.
-func TestCluster_QUOTA_12_brokers_count_alone(t *testing.T) {
+// A quota is enforced per broker: traffic to one broker does not count at another.
+func TestCluster_QUOTA_12_quotas_are_enforced_per_broker(t *testing.T) {
 	ctx := testContext(t)
 	c := kbrokertest.StartCluster(t, 2)
 	cl := clusterClient(t, c, kgo.ClientID("app"), kgo.MaxVersions(byName()))

@@ -27,7 +27,7 @@ func offsetsFound(t *testing.T, b *kbrokertest.Broker, query string) (offsets []
 	return offsets
 }
 
-func TestRecords_by_HTTP_keep_their_bytes_and_are_found_by_them(t *testing.T) {
+func TestRecords_over_HTTP_keep_their_bytes_and_are_searchable(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	const document = "{ \"id\": 1,\n\t\"half\": \"\\ud800\" }"
 	if status, answer := post(t, b, "/v1/topics/orders/records", `[{"key": {"id": 1}, "value": `+document+`}, {"key": "q"},
@@ -100,7 +100,7 @@ func TestRecords_by_the_schemas_of_the_registry(t *testing.T) {
 	}
 }
 
-func TestReset_keeps_schemas_with_their_ids_if_it_is_told_to(t *testing.T) {
+func TestReset_keeps_schemas_and_IDs_on_request(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		c := kbrokertest.StartCluster(t, n, kbrokertest.Flag("http", "127.0.0.1:0"), kbrokertest.Schema("first", `"int"`))
 		status, answer := post(t, c.Broker(1), "/registry/subjects/later/versions", `{"schema": "\"long\""}`)

@@ -28,11 +28,10 @@ func (c *Control) RegistryURL() string {
 // import's path in Protobuf, and the $ref in JSON Schema.
 type SchemaReference struct{ Name, Subject string }
 
-// Schema registers a schema before Start returns, and again after each reset. The text shows whether it is Avro,
-// Protobuf or JSON Schema; one that may be either Avro or JSON Schema, such as {"type": "string"}, is Avro unless it
-// has "$schema". Schemas are registered in the order of the options, so IDs count from 1 in that order, and a
-// referenced schema must come first. The content may also be a request body of
-// the registry's API, {"schema": "..."}.
+// Schema registers a schema before Start returns, and again after each reset. The schema type is detected from the
+// text. A schema that could be either Avro or JSON Schema, such as {"type": "string"}, is Avro unless it has "$schema".
+// Schemas are registered in the order of the options, so IDs count from 1 in that order, and a referenced schema must
+// come first. The content may also be a request body of the registry's API, {"schema": "..."}.
 func Schema(subject, content string, references ...SchemaReference) Option {
 	if decoded, err := text.Decode([]byte(content)); err == nil { // it may be an embedded file
 		content = decoded
@@ -64,7 +63,7 @@ func languageOf(content string) schema.Type {
 	case object["$schema"] != nil, !named, slices.Contains([]string{"object", "integer", "number"}, kind):
 		return schema.JSON
 	case kind == "array" && items != nil:
-		inner, _ := json.Marshal(items) // it was JSON
+		inner, _ := json.Marshal(items) // cannot fail: it was decoded from JSON
 		return languageOf(string(inner))
 	}
 	return schema.Avro

@@ -17,7 +17,7 @@ func registryClient(t *testing.T, url string) *sr.Client {
 	return cl
 }
 
-func TestSchema_is_there_at_the_start_and_after_a_reset(t *testing.T) {
+func TestSchema_is_registered_at_startup_and_after_a_reset(t *testing.T) {
 	b := kbrokertest.Start(t,
 		kbrokertest.Schema("a", "\ufeff"+`{"type":"record","name":"Order","fields":[]}`),
 		kbrokertest.Schema("b", `{"type":"array","items":"Order"}`, kbrokertest.SchemaReference{Name: "Order", Subject: "a"}),

@@ -12,7 +12,7 @@ import (
 
 // A topic that a client creates by writing to it survives the loss of any broker, and Kafka's tools show settings that
 // match.
-func TestCluster_META_07_CFGB_02_CFGB_17_a_topic_by_default_bears_the_loss_of_a_broker(t *testing.T) {
+func TestCluster_META_07_CFGB_02_CFGB_17_default_topic_survives_the_loss_of_a_broker(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3)
 	ctx := testContext(t)
 	cl := clusterClient(t, c, kgo.AllowAutoTopicCreation(), kgo.MaxVersions(byName()))

@@ -9,7 +9,7 @@ import (
 
 // Report describes the current state: topics, consumer lag, closed connections, faults and the last 20 requests.
 func (c *Control) Report() string {
-	r, _ := c.c.Report(context.Background(), rest.Nothing{}) // it has no errors
+	r, _ := c.c.Report(context.Background(), rest.Nothing{}) // never fails
 	return r.Text
 }
 

@@ -53,7 +53,7 @@ func TestReport_is_in_the_log_of_a_test_that_fails(t *testing.T) {
 	}
 }
 
-func TestClock_frozen_for_a_test_is_put_back(t *testing.T) {
+func TestClock_Frozen_is_undone_after_the_test(t *testing.T) {
 	b := kbrokertest.Start(t)
 	t.Run("frozen", func(t *testing.T) {
 		b.Clock().Frozen(t)

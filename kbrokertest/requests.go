@@ -16,7 +16,7 @@ type RequestFilter = journal.Filter
 type Request = journal.Request
 
 // ClearRequests clears the request log, so that counts start at 0. Call it before Produce and Fetch requests that you
-// want to count: recording them costs time, so it starts with the first call about requests.
+// want to count: recording them is expensive, so it starts only with the first call that uses the request log.
 func (c *Control) ClearRequests(t testing.TB) {
 	t.Helper()
 	_, err := c.c.ClearRequests(t.Context(), rest.Nothing{})
@@ -40,7 +40,7 @@ func (c *Control) CountRequests(t testing.TB, f RequestFilter) int {
 	count, err := c.c.CountRequests(t.Context(), control.CountQuery{Filter: f})
 	check(t, err)
 	if count.Gone > 0 {
-		t.Fatalf("kbrokertest: %d older requests are gone; call ClearRequests before those that count", count.Gone)
+		t.Fatalf("kbrokertest: %d older requests were evicted from the request log; call ClearRequests before the requests that you count", count.Gone)
 	}
 	return count.Count
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// call asks the control API of a broker. The caller closes the answer's body.
+// call sends a request to a broker's control API. The caller closes the response body.
 func call(t *testing.T, b *kbrokertest.Broker, method, path, accept string) *http.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+b.HTTPAddr()+"/v1"+path, nil)
@@ -26,7 +26,7 @@ func call(t *testing.T, b *kbrokertest.Broker, method, path, accept string) *htt
 	return resp
 }
 
-// callJSON reads an answer into result, and returns its status.
+// callJSON decodes a response into result and returns its status.
 func callJSON(t *testing.T, b *kbrokertest.Broker, method, path string, result any) int {
 	t.Helper()
 	resp := call(t, b, method, path, "application/json")
@@ -35,7 +35,7 @@ func callJSON(t *testing.T, b *kbrokertest.Broker, method, path string, result a
 	return resp.StatusCode
 }
 
-func TestRequests_by_HTTP(t *testing.T) {
+func TestRequests_over_HTTP(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	cl := testkit.ClientOf(t, b.Addr(), kgo.ClientID("till"), kgo.ConsumerGroup("billing"))
 	var counted struct {

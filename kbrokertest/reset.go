@@ -6,14 +6,14 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 )
 
-// What a reset can keep.
+// The kinds of state that a reset can keep.
 const (
 	KeepClock  = control.KeepClock
 	KeepFaults = control.KeepFaults
-	// KeepSchemas keeps the registry's subjects. Schema IDs keep their meaning even without it.
+	// KeepSchemas keeps the registry's subjects. Schema IDs stay valid even without it.
 	KeepSchemas = control.KeepSchemas
 	// KeepConsumers is for ResetWith; Reset always does this. Long-lived consumers keep their topics, and those of classic
-	// groups needn't rejoin: their partitions are emptied, but continue at their old end offsets.
+	// groups need not rejoin: their partitions are emptied, but continue at their old end offsets.
 	KeepConsumers = control.KeepConsumers
 )
 
@@ -28,21 +28,21 @@ func (c *Control) Reset(t testing.TB, keep ...string) {
 }
 
 // ResetAndWait resets the broker and waits until groups have rejoined and are ready for records. Offsets start at 0
-// again. Without names, it waits for all groups that had members. A named group must get at least one member, so its
-// service may still be starting. The test fails after 10 seconds.
+// again. Without names, it waits for all groups that had members. For a named group, it waits for at least one member,
+// so the service under test may still be starting. The test fails after 10 seconds.
 func (c *Control) ResetAndWait(t testing.TB, groups ...string) {
 	t.Helper()
 	c.ResetWith(t, ResetRequest{Comeback: Comeback{Await: true, Groups: groups}})
 }
 
 type (
-	// ResetRequest describes a reset: what to Keep, which Topics to create, and the Comeback to wait for.
+	// ResetRequest describes a reset: what to Keep, which Topics to create, and which groups to wait for (Comeback).
 	ResetRequest = control.ResetRequest
-	// Comeback names the Groups that a reset waits for, or all of them with Await, and the Timeout.
+	// Comeback specifies the Groups that a reset waits for, or all of them with Await, and the Timeout.
 	Comeback = control.Comeback
 )
 
-// ResetWith is a reset with all options.
+// ResetWith is like Reset, with all options.
 func (c *Control) ResetWith(t testing.TB, r ResetRequest) {
 	t.Helper()
 	c.ReportOnFailure(t)
@@ -63,8 +63,8 @@ func (c *Control) Baseline(t testing.TB) {
 	t.Cleanup(func() { c.baseline.Store(outer) })
 }
 
-// Snapshot returns all data of the broker or cluster. All brokers must be running. The file fits any cluster with as
-// many brokers; that of a single broker also works with kbroker --restore.
+// Snapshot returns all data of the broker or cluster. All brokers must be running. The snapshot can be restored on any
+// cluster with the same number of brokers. A single broker's snapshot also works with kbroker --restore.
 func (c *Control) Snapshot(t testing.TB) []byte {
 	t.Helper()
 	file, err := c.in.Snapshot(t.Context())
@@ -80,7 +80,7 @@ func (c *Control) Restore(t testing.TB, snapshot []byte) {
 	c.restore(t, snapshot, control.Comeback{})
 }
 
-// RestoreAndWait is Restore, and waits for groups as ResetAndWait does.
+// RestoreAndWait is like Restore, and then waits for groups as ResetAndWait does.
 func (c *Control) RestoreAndWait(t testing.TB, snapshot []byte, groups ...string) {
 	t.Helper()
 	c.restore(t, snapshot, control.Comeback{Await: true, Groups: groups})

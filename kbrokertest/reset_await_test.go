@@ -18,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// quickMember is a member that notices changes soon.
+// quickMember is a member that detects changes quickly.
 func quickMember(t *testing.T, addrs []string, group string, opts ...kgo.Opt) *kgo.Client {
 	return testkit.ClientOf(t, addrs[0], append([]kgo.Opt{kgo.SeedBrokers(addrs...), kgo.ConsumerGroup(group),
 		kgo.ConsumeTopics("orders"), kgo.HeartbeatInterval(100 * time.Millisecond), kgo.FetchMaxWait(100 * time.Millisecond),
@@ -34,12 +34,12 @@ func TestResetAndWait_returns_with_all_members(t *testing.T) {
 	c.Wait(t, back...)
 	c.ResetAndWait(t)
 	c.Wait(t, append(back, kbrokertest.Within(0))...)
-	c.Kill(int(c.MoveCoordinator(t, "billing", 0))) // nobody has loaded the group when the reset comes
+	c.Kill(int(c.MoveCoordinator(t, "billing", 0))) // the group is not loaded at the time of the reset
 	c.ResetAndWait(t)
 	c.Wait(t, append(back, kbrokertest.Within(0))...)
 }
 
-func TestResetAndWait_a_member_that_begins_at_the_end_gets_the_next_record(t *testing.T) {
+func TestResetAndWait_member_starting_at_the_end_gets_the_next_record(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	member := quickMember(t, []string{b.Addr()}, "billing", kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 	quickMember(t, []string{b.Addr()}, "audit") // with the same client id, and sooner
@@ -59,7 +59,7 @@ func TestResetAndWait_a_member_that_begins_at_the_end_gets_the_next_record(t *te
 	}
 }
 
-// joinByHand makes a member that sends no heartbeats.
+// joinByHand creates a member that sends no heartbeats.
 func joinByHand(t *testing.T, cl *kgo.Client, group string) (member string, generation int32) {
 	t.Helper()
 	ask[*kmsg.FindCoordinatorResponse](t, cl, &kmsg.FindCoordinatorRequest{CoordinatorKey: group,
@@ -77,7 +77,7 @@ func joinByHand(t *testing.T, cl *kgo.Client, group string) (member string, gene
 	return sync.MemberID, sync.Generation
 }
 
-func TestResetAndWait_says_who_is_missing_and_leaves_out_clients_that_are_gone(t *testing.T) {
+func TestResetAndWait_reports_missing_members_and_ignores_disconnected_clients(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Flag("http", "127.0.0.1:0"))
 	joinByHand(t, testkit.ClientOf(t, b.Addr()), "deaf")
 	var answer struct{ Error string }
@@ -121,7 +121,7 @@ func TestRestore_a_member_keeps_its_position_until_it_has_joined_again(t *testin
 	}
 }
 
-func TestReset_no_answer_sends_a_client_to_another_coordinator(t *testing.T) {
+func TestReset_never_redirects_a_client_to_another_coordinator(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	b.SetOffsets(t, "billing", kbrokertest.NewOffset{Topic: "orders", Offset: "start"})
 	ctx := testContext(t)
@@ -156,8 +156,8 @@ func TestReset_right_after_a_kill_keeps_transactional_producers(t *testing.T) {
 	}
 }
 
-// A producer of the first protocol, as librdkafka's, repeats a request whose answer a reset has taken.
-func TestReset_fences_no_producer_that_has_lost_an_answer(t *testing.T) {
+// A producer that uses transaction version 1, such as librdkafka, retries a request whose response was lost in a reset.
+func TestReset_does_not_fence_a_producer_that_lost_a_response(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	versions := kversion.V3_7_0()
 	versions.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
@@ -206,7 +206,7 @@ func TestReset_fences_no_producer_that_has_lost_an_answer(t *testing.T) {
 	transaction("after a restore and a reset")
 }
 
-func TestRestore_fences_no_producer_whose_transaction_was_open_in_the_snapshot(t *testing.T) {
+func TestRestore_does_not_fence_a_producer_with_an_open_transaction_in_the_snapshot(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	cl := testkit.ClientOf(t, b.Addr(), kgo.TransactionalID("till"), kgo.DefaultProduceTopic("orders"),
 		kgo.MaxVersions(kversion.V3_7_0()), kgo.MetadataMinAge(20*time.Millisecond))
@@ -231,7 +231,7 @@ func TestRestore_fences_no_producer_whose_transaction_was_open_in_the_snapshot(t
 	}
 }
 
-func TestRestore_at_the_start_leaves_no_member_to_wait_for(t *testing.T) {
+func TestRestore_at_startup_leaves_no_member_to_wait_for(t *testing.T) {
 	b := kbrokertest.Start(t)
 	joinByHand(t, testkit.ClientOf(t, b.Addr()), "billing")
 	file := testkit.TempFile(t, "filled.tar", b.Snapshot(t))

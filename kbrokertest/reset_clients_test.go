@@ -138,7 +138,7 @@ func TestResetAndWait_starts_offsets_at_0_for_a_long_lived_consumer(t *testing.T
 	})
 }
 
-func TestReset_a_schema_ID_keeps_its_meaning(t *testing.T) {
+func TestReset_schema_ID_stays_valid(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 1)
 	register := func(name string) string {
 		schema := fmt.Sprintf(`{"type": "record", "name": %q, "fields": [{"name": "sum", "type": "int"}]}`, name)
@@ -155,7 +155,7 @@ func TestReset_a_schema_ID_keeps_its_meaning(t *testing.T) {
 	}
 }
 
-func TestSchema_takes_the_schema_out_of_a_request_body(t *testing.T) {
+func TestSchema_accepts_a_registry_request_body(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Schema("names-value", `{"schema": "\"string\""}`))
 	b.ProduceEncoded(t, "names", "names-value", `"ann"`)
 	if got := b.Records(t, "names", 1)[0].DecodedValue.Type; got != "AVRO" {

@@ -17,15 +17,15 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// TestReset_under_load: producers and members of groups run while the broker is reset again and again. None of them
-// gives up, nothing of before is there after a reset, and nothing that was acknowledged after one is lost.
+// TestReset_under_load runs producers and group members while the broker is reset repeatedly. No client fails, no data
+// from before a reset survives it, and no record acknowledged after a reset is lost.
 func TestReset_under_load(t *testing.T) {
 	onOneAndThree(t, testLoad, kbrokertest.Topic("orders", 3), kbrokertest.Topic("payments", 3),
 		kbrokertest.Set("group.initial.rebalance.delay.ms", "0"))
 }
 
-// loadRecord is what became of a record. Its times are numbers of resets: begun ones when it was sent, and ended ones
-// when it was acknowledged.
+// loadRecord is the outcome of a record. Its times are reset counts: resets started when it was sent, and resets
+// completed when it was acknowledged.
 type loadRecord struct{ sentAfter, ackedBefore int32 }
 
 func testLoad(t *testing.T, b steered, addrs ...string) {
@@ -90,7 +90,7 @@ func testLoad(t *testing.T, b steered, addrs ...string) {
 			for running.Err() == nil {
 				for _, e := range member.PollFetches(running).Errors() {
 					var loss *kgo.ErrDataLoss
-					var rejoins *kgo.ErrGroupSession // a reset came between joining and syncing; the client goes on
+					var rejoins *kgo.ErrGroupSession // a reset happened between JoinGroup and SyncGroup; the client continues
 					if !errors.As(e.Err, &loss) && !errors.As(e.Err, &rejoins) && running.Err() == nil {
 						t.Errorf("member: %v", e.Err)
 					}

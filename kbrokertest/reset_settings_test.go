@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// TestReset_removes_users_rights_and_limits: what an administrator has set is gone as well, and no longer in force.
-func TestReset_removes_users_rights_and_limits(t *testing.T) {
+// TestReset_removes_users_ACLs_and_quotas: users, ACLs and quotas are also removed and no longer enforced.
+func TestReset_removes_users_ACLs_and_quotas(t *testing.T) {
 	onOneAndThree(t, testSettingsGo, kbrokertest.Topic("orders", 1),
 		kbrokertest.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
 		kbrokertest.Set("allow.everyone.if.no.acl.found", "true"), kbrokertest.Set("super.users", "User:root"))
@@ -40,12 +40,13 @@ func testSettingsGo(t *testing.T, b steered, addrs ...string) {
 			Value: &limit}}); err != nil {
 			t.Fatal(err)
 		}
-		// The last one, since it takes the right to do all this away.
+		// This comes last, because it revokes the permission for the other changes.
 		if _, err := admin.CreateACLs(ctx, kadm.NewACLs().Topics("orders").Clusters().Deny("User:ANONYMOUS").
 			DenyHosts("*").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "a client without the right to write is refused", func() bool { // by each broker once it has heard of it
+		// On each broker, once it has received the change.
+		until(t, "a client without the right to write is refused", func() bool {
 			return cl.ProduceSync(ctx, kgo.StringRecord("a")).FirstErr() != nil
 		})
 

@@ -18,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// TestReset: whatever clients have made is gone, and the topics of the start are there again.
+// TestReset checks that everything clients created is removed and that the initial topics are re-created.
 func TestReset(t *testing.T) {
 	t.Run("in memory", func(t *testing.T) { testReset(t) })
 	t.Run("on disk", func(t *testing.T) {
@@ -90,7 +90,7 @@ type steered interface {
 	Restore(t testing.TB, snapshot []byte)
 }
 
-// onOneAndThree runs a test with a broker alone, and with a cluster.
+// onOneAndThree runs a test against a single broker and against a cluster.
 func onOneAndThree(t *testing.T, test func(t *testing.T, b steered, addrs ...string), opts ...kbrokertest.Option) {
 	t.Run("one broker", func(t *testing.T) {
 		b := kbrokertest.Start(t, opts...)
@@ -102,9 +102,8 @@ func onOneAndThree(t *testing.T, test func(t *testing.T, b steered, addrs ...str
 	})
 }
 
-// TestReset_clients_go_on: producers and members of groups that live through resets need no restart, and see nothing of
-// what was before.
-func TestReset_clients_go_on(t *testing.T) {
+// TestReset_clients_continue: producers and group members survive resets without a restart and see no earlier data.
+func TestReset_clients_continue(t *testing.T) {
 	onOneAndThree(t, testClientsGoOn, kbrokertest.Topic("orders", 3),
 		kbrokertest.Set("group.initial.rebalance.delay.ms", "0"))
 }
@@ -176,8 +175,8 @@ func TestReset_leaves_nothing_behind(t *testing.T) {
 	}
 }
 
-// TestReset_calls_members_back: a member of before is told to join again, not to look for its coordinator.
-func TestReset_calls_members_back(t *testing.T) {
+// TestReset_makes_members_rejoin: a member from before the reset is told to rejoin, not to rediscover its coordinator.
+func TestReset_makes_members_rejoin(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 3))
 	cl := testkit.ClientOf(t, b.Addr(), kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("billing"))
 	b.Wait(t, kbrokertest.Group("billing").Stable().Members(1))

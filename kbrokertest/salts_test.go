@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// saltOf begins a login by SCRAM, and returns the salt that the user seems to have.
+// saltOf starts a SCRAM exchange and returns the salt that the broker reports for the user.
 func saltOf(t *testing.T, address, user string) string {
 	t.Helper()
 	c := testkit.Dial(t, address)
@@ -39,9 +39,9 @@ func saltOf(t *testing.T, address, user string) string {
 	return salt
 }
 
-// An unknown user has a salt like any other: always the same, on all brokers. Otherwise nobody had to log in to find
-// out who exists.
-func TestLogins_SASL_07_salts_give_no_user_away(t *testing.T) {
+// An unknown user gets a salt like any other user: stable and identical on all brokers. Otherwise an unauthenticated
+// client could find out which users exist.
+func TestAuthentication_SASL_07_salts_do_not_reveal_which_users_exist(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Flag("user", "alice:secret"))
 	salts := func() string {
 		t.Helper()
@@ -52,7 +52,8 @@ func TestLogins_SASL_07_salts_give_no_user_away(t *testing.T) {
 		return strings.Join(all, "\n")
 	}
 	var want string
-	testkit.Eventually(t, time.Minute, func() error { // brokers that have just met still hash passwords again
+	// Brokers that have just formed a cluster may still be rehashing passwords.
+	testkit.Eventually(t, time.Minute, func() error {
 		want = salts()
 		if len(slices.Compact(strings.Split(want, "\n"))) > 1 {
 			return fmt.Errorf("the salts of alice and nobody are\n%s", want)

@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 )
 
-// Security has what clients need to connect: the Protocol, the CA certificate as PEM text and as CAFile, and the SASL
+// Security holds what clients need to connect: the Protocol, the CA certificate as PEM text and as CAFile, and the SASL
 // Mechanism, Username and Password.
 type Security = control.Security
 
@@ -19,7 +19,7 @@ type Security = control.Security
 //		kgo.SASL(plain.Auth{User: s.Username, Pass: s.Password}.AsMechanism()))
 func SecurityProtocol(protocol string) Option { return func(o *options) { o.security = protocol } }
 
-// Security returns how clients connect.
+// Security returns the settings that clients need to connect.
 func (c *Control) Security() Security {
 	if s := c.in.Security(); s != nil {
 		return *s

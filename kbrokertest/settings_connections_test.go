@@ -32,7 +32,8 @@ func dial(t *testing.T, addr, from string) net.Conn {
 	return c
 }
 
-// answered says whether a connection answers a request within a time. If it doesn't, closed says whether it was closed.
+// answered reports whether a connection responds to a request within a timeout. If it does not, closed reports whether
+// it was closed.
 func answered(t *testing.T, c net.Conn, request []byte, within time.Duration) (answered, closed bool) {
 	t.Helper()
 	testkit.Check(t, c.SetDeadline(time.Now().Add(within)))
@@ -71,9 +72,10 @@ func TestCFGB_18_connections_max_idle_ms(t *testing.T) {
 }
 
 // Connections above the limit of their address are closed. Connections above the total limit wait.
-func TestCFGB_18_limits_of_connections_hold_at_once(t *testing.T) {
-	k := newSettingsBroker(t, kbrokertest.Set("quota.window.num", "1")) // a rate allows what its windows allow, at once
-	k.metadata(t, "t")                                                  // connects the client
+func TestCFGB_18_connection_limits_apply_immediately(t *testing.T) {
+	// A rate limit allows an initial burst of the size of its windows.
+	k := newSettingsBroker(t, kbrokertest.Set("quota.window.num", "1"))
+	k.metadata(t, "t") // connects the client
 	const ask, soon = 100, 100 * time.Millisecond
 	for i, c := range []struct{ key, value string }{
 		{"max.connections.per.ip", "1"},

@@ -28,7 +28,7 @@ func (k *settingsBroker) coordinator(t *testing.T, group string) {
 	})
 }
 
-func TestCFGB_09_the_offsets_topic_is_made_as_its_settings_say(t *testing.T) {
+func TestCFGB_09_offsets_topic_is_created_with_its_configs(t *testing.T) {
 	for _, c := range []struct {
 		options      []kbrokertest.Option
 		partitions   int
@@ -96,7 +96,7 @@ func TestCFGB_10_offset_metadata_max_bytes(t *testing.T) {
 	}
 }
 
-func TestCFGT_04_max_message_bytes_of_the_offsets_topic_holds_at_once(t *testing.T) {
+func TestCFGT_04_max_message_bytes_of_the_offsets_topic_applies_immediately(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("message.max.bytes", "500"), kbrokertest.Topic("t", 1))
 	k.coordinator(t, "g")
 	large := strings.Repeat("m", 1000)

@@ -43,9 +43,9 @@ func (c *Control) MakeTopics(t testing.TB, topics ...NewTopic) []TopicInfo {
 // CreateTopics creates topics, with configs and records. Existing topics are left unchanged.
 func (c *Control) CreateTopics(t testing.TB, topics ...NewTopic) []TopicInfo {
 	t.Helper()
-	made, err := c.c.MakeTopics(t.Context(), topics)
+	created, err := c.c.MakeTopics(t.Context(), topics)
 	check(t, err)
-	return made
+	return created
 }
 
 // Topics lists the topics with their offsets.
@@ -63,7 +63,7 @@ func (c *Control) DeleteTopic(t testing.TB, topic string) {
 	check(t, err)
 }
 
-// EmptyTopic removes a topic's records. New ones get later offsets.
+// EmptyTopic removes a topic's records. New records continue at the old end offsets.
 func (c *Control) EmptyTopic(t testing.TB, topic string) {
 	t.Helper()
 	_, err := c.c.EmptyTopic(t.Context(), control.TopicName{Topic: topic})
@@ -101,7 +101,7 @@ func (c *Control) Produce(t testing.TB, topic string, records ...NewRecord) []Wr
 	return written
 }
 
-// ProduceText is Produce for records that have only a value.
+// ProduceText is like Produce, for records that have only a value.
 func (c *Control) ProduceText(t testing.TB, topic string, values ...string) []Written {
 	t.Helper()
 	records := make([]NewRecord, len(values))
@@ -111,8 +111,8 @@ func (c *Control) ProduceText(t testing.TB, topic string, values ...string) []Wr
 	return c.Produce(t, topic, records...)
 }
 
-// ProduceEncoded is Produce for records that have only a value, which the latest schema of a subject encodes. Each
-// value is JSON in a string or in bytes, or anything that package json can write.
+// ProduceEncoded is like Produce, for records that have only a value, which is encoded with the latest schema of a
+// subject. Each value is JSON in a string or in bytes, or any value that encoding/json can marshal.
 //
 //	b.ProduceEncoded(t, "orders", "orders-value", Order{ID: 1}, `{"id": 2}`)
 func (c *Control) ProduceEncoded(t testing.TB, topic, subject string, values ...any) []Written {
@@ -135,7 +135,7 @@ func (c *Control) ProduceEncoded(t testing.TB, topic, subject string, values ...
 	return c.Produce(t, topic, records...)
 }
 
-// Records waits until a topic has n records, and returns all of them, up to 1000. The topic needn't exist yet.
+// Records waits until a topic has n records, and returns all of them, up to 1000. The topic need not exist yet.
 // Keys and values that identify a registry schema are also decoded.
 //
 //	rejected := b.Records(t, "orders.dlq", 3)

@@ -96,7 +96,7 @@ func TestRecords_selects(t *testing.T) {
 	}
 }
 
-func TestRecords_waits_for_those_of_a_client(t *testing.T) {
+func TestRecords_waits_for_records_from_a_client(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)
 	go func() {
@@ -155,7 +155,7 @@ func TestTopics_upkeep(t *testing.T) {
 	}
 }
 
-// A call that can't do all of what it is asked for changes nothing, and says why.
+// A call that cannot complete in full changes nothing and reports the reason.
 func TestTopics_bad_input(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
@@ -173,11 +173,11 @@ func TestTopics_bad_input(t *testing.T) {
 				"invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"},
 		{func(t testing.TB) {
 			b.Produce(t, "orders", kbrokertest.NewRecord{}, kbrokertest.NewRecord{Partition: &nine})
-		}, "topic orders has no partition 9; it has 0 to 0"},
+		}, "topic orders has no partition 9; its partitions are 0 to 0"},
 		{func(t testing.TB) {
 			b.MakeTopics(t, kbrokertest.NewTopic{Name: "new"}, kbrokertest.NewTopic{Name: "filled",
 				Records: []kbrokertest.NewRecord{{}, {Partition: &nine}}})
-		}, "topic filled has no partition 9; it has 0 to 0"},
+		}, "topic filled has no partition 9; its partitions are 0 to 0"},
 		{func(t testing.TB) {
 			b.MakeTopics(t, kbrokertest.NewTopic{Name: "compacted", Config: map[string]string{"cleanup.policy": "compact"},
 				Records: []kbrokertest.NewRecord{{Value: []byte("no key")}}})

@@ -202,7 +202,7 @@ func TestTransactions_TXN_30_many_partitions_and_groups_end_together(t *testing.
 				want = nil
 			}
 			slices.Sort(want)
-			// The answer has waited for the markers, so a consumer finds all records from now on.
+			// The response waited for the markers, so a consumer now sees all records.
 			if got := committed(t, b, "t"); !slices.Equal(got, want) {
 				t.Fatalf("seen %v, want %v", got, want)
 			}
@@ -218,7 +218,7 @@ func TestTransactions_TXN_30_many_partitions_and_groups_end_together(t *testing.
 	}
 }
 
-func TestTransactions_TXN_36_TXN_27_an_open_transaction_goes_on_after_a_restart_from_another_connection(t *testing.T) {
+func TestTransactions_TXN_36_TXN_27_open_transaction_continues_on_a_new_connection_after_a_restart(t *testing.T) {
 	dir := t.TempDir()
 	b := kbrokertest.Start(t, kbrokertest.Dir(dir))
 	k := secondProtocol(t, b)
@@ -248,7 +248,7 @@ func TestTransactions_TXN_36_TXN_27_an_open_transaction_goes_on_after_a_restart_
 	}
 }
 
-func TestTransactions_TXN_23_a_deleted_topic_holds_nobody_up(t *testing.T) {
+func TestTransactions_TXN_23_deleted_topic_does_not_block_completion(t *testing.T) {
 	b := kbrokertest.Start(t)
 	k := secondProtocol(t, b)
 	testkit.MakeTopic(t, k.cl, "t", 1, 1)
@@ -280,7 +280,7 @@ func TestTransactions_TXN_23_the_offsets_topic_is_deleted(t *testing.T) {
 	until(t, "the transaction is complete", func() bool { return k.describe("x").State == "CompleteCommit" })
 }
 
-func TestTransactions_TXN_25_TXN_10_a_transaction_whose_time_is_over_is_aborted_and_its_producer_fenced(t *testing.T) {
+func TestTransactions_TXN_25_TXN_10_timed_out_transaction_is_aborted_and_its_producer_fenced(t *testing.T) {
 	b := kbrokertest.Start(t)
 	k := secondProtocol(t, b)
 	testkit.MakeTopic(t, k.cl, "t", 1, 1)
@@ -335,7 +335,7 @@ func TestTransactions_TXN_30_thousands_of_partitions(t *testing.T) {
 	}
 }
 
-func TestTransactions_TXN_35_two_phase_commit_stays_off(t *testing.T) {
+func TestTransactions_TXN_35_two_phase_commit_stays_disabled(t *testing.T) {
 	b := kbrokertest.Start(t)
 	cl := client(t, b)
 	resp := ask[*kmsg.ApiVersionsResponse](t, cl, kmsg.NewPtrApiVersionsRequest())

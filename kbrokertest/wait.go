@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// Control controls a broker or all brokers of a cluster, which both embed it. A call that fails ends the test that is
-// passed to it.
+// Control controls a broker or all brokers of a cluster. Broker and Cluster both embed it. If a call fails, it fails
+// the test that is passed to it.
 type Control struct {
 	c  *control.Control
 	in *localcluster.Cluster
@@ -38,7 +38,7 @@ type Condition struct {
 // Group starts a condition for a group of any type. It needs at least one more method call.
 func Group(id string) Condition { return Condition{of: control.Condition{Group: id}} }
 
-// CaughtUp expects that the group has committed all available records of the topics that it reads.
+// CaughtUp expects that the group has no lag: its committed offsets cover all records of the topics that it reads.
 func (c Condition) CaughtUp() Condition { return c.Lag(0) }
 
 // Lag expects that the group has at most this many records left to read.
@@ -56,7 +56,7 @@ func (c Condition) Members(n int) Condition { c.of.Members = &n; return c }
 // Stable expects that the group isn't rebalancing.
 func (c Condition) Stable() Condition { return c.State("Stable") }
 
-// State expects a state of the group, as Kafka names it; "Dead" means that there is no such group.
+// State expects the group to be in a state, by Kafka's name for it. "Dead" means that the group doesn't exist.
 func (c Condition) State(state string) Condition { c.of.State = state; return c }
 
 // Assigned expects that the group's members have exactly n partitions in total.
@@ -76,7 +76,7 @@ func Hits(fault, n int) Condition { return Condition{of: control.Condition{Fault
 // Connected expects that a client with this client ID is connected.
 func Connected(clientID string) Condition { return Condition{of: control.Condition{Client: clientID}} }
 
-// Within is how long Wait waits, instead of 10 seconds. With 0, the conditions must already hold.
+// Within sets the timeout of Wait, which is 10 seconds by default. With 0, the conditions must already hold.
 func Within(d time.Duration) Condition { return Condition{within: max(d, rest.AtOnce)} }
 
 // Reached is the state of the topics, groups and faults that a wait named, at the moment that it completed.
@@ -87,10 +87,10 @@ type Reached struct {
 	Missing []string     `json:"missing,omitempty"` // conditions that don't hold; empty after a successful wait
 }
 
-// TopicState has the Records and EndOffset of a Topic, or of one Partition of it.
+// TopicState holds the Records and EndOffset of a Topic, or of one Partition of it.
 type TopicState = control.TopicState
 
-// Wait waits until all conditions hold at the same time. What they name needn't exist yet.
+// Wait waits until all conditions hold at the same time. The topics and groups need not exist yet.
 //
 //	b.Wait(t, kbrokertest.Group("billing").CaughtUp())
 func (c *Control) Wait(t testing.TB, conditions ...Condition) Reached {
@@ -113,7 +113,7 @@ func (c *Control) Wait(t testing.TB, conditions ...Condition) Reached {
 	return r
 }
 
-// maxAllowed is the most valid values that an error lists.
+// maxAllowed is the maximum number of valid values that an error lists.
 const maxAllowed = 20
 
 func check(t testing.TB, err error) {

@@ -24,7 +24,7 @@ func readOn(t *testing.T, cl *kgo.Client) {
 		defer close(done)
 		for ctx.Err() == nil {
 			cl.PollFetches(ctx)
-			for len(cl.UncommittedOffsets()) > 0 && ctx.Err() == nil { // a stopped coordinator has a successor soon
+			for len(cl.UncommittedOffsets()) > 0 && ctx.Err() == nil { // so that a stopped coordinator is replaced quickly
 				_ = cl.CommitUncommittedOffsets(ctx)
 			}
 		}
@@ -177,7 +177,7 @@ func TestWait_a_client_is_connected(t *testing.T) {
 	<-connected
 }
 
-// A wait looks at all brokers of a cluster, whichever come and go meanwhile.
+// A wait covers all brokers of a cluster, even if brokers stop and start in the meantime.
 func TestWait_brokers_stop_and_start(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
@@ -200,7 +200,7 @@ func TestWait_brokers_stop_and_start(t *testing.T) {
 	}
 }
 
-func TestWait_says_what_is_missing(t *testing.T) {
+func TestWait_reports_unmet_conditions(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	b.ProduceText(t, "orders", "a")
@@ -228,7 +228,7 @@ func TestWait_says_what_is_missing(t *testing.T) {
 	}
 }
 
-func TestWait_without_a_timeout_asks_how_things_are(t *testing.T) {
+func TestWait_without_a_timeout_returns_the_current_state(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	b.ProduceText(t, "orders", "a book")
 	b.SetOffsets(t, "billing", kbrokertest.NewOffset{Topic: "orders", Offset: "end"})

@@ -99,7 +99,7 @@ func TestCluster(t *testing.T) {
 			}
 			c.must("POST group/offsets"+query, object{"moves": moves, "evict": true})
 			c.await("GET group"+query, nil, `"memberCount":0`, `"partition":2,"committed":1`)
-			c.refused("POST group/offsets"+query, object{"moves": moves, "relative": true}, 409, "gone on to offset 1")
+			c.refused("POST group/offsets"+query, object{"moves": moves, "relative": true}, 409, "advanced to offset 1")
 			c.must("POST group/offsets"+query, object{"moves": plan("%2B2")})
 			c.await("GET group"+query, nil, `"partition":0,"committed":3`)
 		})
@@ -111,7 +111,7 @@ func TestCluster(t *testing.T) {
 	// A topic with one replica loses a partition with its broker. The rest is shown, and the loss is reported.
 	c.must("POST topics", object{"name": "single", "partitions": 3, "replicas": 1})
 	cluster.Nodes[2].Kill()
-	c.await("POST records/search?topic=single", object{}, "Records are missing here")
+	c.await("POST records/search?topic=single", object{}, "Some records could not be loaded")
 	c.await("GET topics", nil, `"troubled":1,"records":-1`, `"troubled":3,"records":12`)
 	c.await("GET groups", nil, `"total":4`)
 }

@@ -62,7 +62,7 @@ func TestRecords(t *testing.T) {
 		if got := c.values("topic=txn"); got != "d:pending c:committed b:aborted a:committed" {
 			t.Errorf("found %s", got)
 		}
-		c.refused("GET record?topic=txn&partition=0&offset=1", nil, 404, "ends a transaction")
+		c.refused("GET record?topic=txn&partition=0&offset=1", nil, 404, "a transaction marker")
 		check(t, cl.EndTransaction(t.Context(), kgo.TryAbort))
 		c.must("POST /v1/groups/done/offsets", object{"topic": "txn", "offset": "5"})
 		c.await("GET groups?q=done", nil, `"lag":0`) // only markers and an aborted record remain

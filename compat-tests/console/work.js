@@ -219,5 +219,5 @@ export async function aBrokerIsLost(open) {
   await page.locator("tbody tr", { hasText: "No leader" }).click();
   await sees(page, "3 out of sync");
   await follow(page, "Records");
-  await sees(page, "Records are missing here");
+  await sees(page, "Some records could not be loaded");
 }

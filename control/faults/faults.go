@@ -1,4 +1,4 @@
-// Package faults keeps the names under which earlier releases exposed the types of [kbrokertest.Fault], so that
+// Package faults provides aliases for the [kbrokertest.Fault] types that earlier releases exported from here, so that
 // programs that import it still compile. New code needs only [kbrokertest].
 package faults
 

@@ -9,7 +9,7 @@ import (
 )
 
 // TestRandomGroups_NGRP_10_NGRP_17_SHARE_02 changes groups at random and checks each assignment: members get only
-// subscribed topics, each partition has an owner, and nothing moves needlessly.
+// subscribed topics, each partition has an owner, and no partition moves unnecessarily.
 func TestRandomGroups_NGRP_10_NGRP_17_SHARE_02(t *testing.T) {
 	for name := range assignors {
 		t.Run(name, func(t *testing.T) {
@@ -26,7 +26,7 @@ func TestRandomGroups_NGRP_10_NGRP_17_SHARE_02(t *testing.T) {
 	}
 }
 
-// checkOwners returns who has what they shouldn't have.
+// checkOwners reports partitions that are assigned to the wrong members.
 func checkOwners(name string, g Group, result map[string]Partitions) string {
 	owners, readers := map[topicPartition]int{}, map[[16]byte]int{}
 	for _, m := range g.Members {
@@ -59,7 +59,7 @@ func checkOwners(name string, g Group, result map[string]Partitions) string {
 	return ""
 }
 
-// checkMoves returns what a result moves without need.
+// checkMoves reports partitions that the result moves unnecessarily.
 func checkMoves(name string, g Group, result map[string]Partitions) string {
 	if name == "range" || g.isHeterogeneous() {
 		return ""
@@ -105,8 +105,8 @@ func checkMoves(name string, g Group, result map[string]Partitions) string {
 	return ""
 }
 
-// TestImpossibleAssignments checks that an earlier assignment that can't be, as classic members may bring along, does
-// no harm.
+// TestImpossibleAssignments checks that an invalid previous assignment, such as classic members can report, is
+// tolerated.
 func TestImpossibleAssignments(t *testing.T) {
 	topic, gone := [16]byte{1}, [16]byte{2}
 	had := Partitions{topic: {0, 1, 7}, gone: {0}}
@@ -128,7 +128,7 @@ func TestImpossibleAssignments(t *testing.T) {
 	}
 }
 
-// BenchmarkAssign has up to 1,000 members and 10,000 partitions, of which a tenth has to find new owners.
+// BenchmarkAssign uses up to 1,000 members and 10,000 partitions, a tenth of which need a new owner.
 func BenchmarkAssign(b *testing.B) {
 	for _, name := range []string{"uniform", "range", "simple"} {
 		for _, mixed := range []bool{false, true} {

@@ -13,13 +13,13 @@ import (
 
 var assignors = map[string]Assignor{"uniform": uniform, "range": Range, "simple": Simple}
 
-// world makes groups that live: members come, go and change their minds, topics grow, and each assignment builds on the
-// last one.
+// world generates an evolving group: members join, leave and change their subscriptions, topics gain partitions, and
+// each assignment builds on the previous one.
 type world struct {
 	*rand.Rand
 	assignor string
 	group    Group
-	topics   [][16]byte // all there are, sorted
+	topics   [][16]byte // all topics, sorted
 	next     int
 }
 
@@ -52,7 +52,7 @@ func (w *world) join() {
 	slices.SortFunc(w.group.Members, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
 }
 
-// subscribe makes all members read the same topics, or each some of its own.
+// subscribe gives all members the same subscription, or each member its own.
 func (w *world) subscribe(mixed bool) {
 	some := func() (out [][16]byte) {
 		for _, id := range w.topics {

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 )
 
-// racked are topics with the racks of each partition's replicas.
+// racked lists topics with the racks of each partition's replicas.
 type racked map[string]struct {
 	id    [16]byte
 	racks [][]string

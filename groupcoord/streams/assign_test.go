@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// application has some subtopologies, every second one with state.
+// application returns subtopologies, every second of which is stateful.
 func application(subtopologies, tasksEach int) (*topology, map[string]int32) {
 	t, numTasks := &topology{}, map[string]int32{}
 	for i := range subtopologies {
@@ -21,7 +21,7 @@ func application(subtopologies, tasksEach int) (*topology, map[string]int32) {
 	return t, numTasks
 }
 
-// crowd has some members, two in each process, sorted by id.
+// crowd returns members sorted by ID, two per process.
 func crowd(n int) (members []*member) {
 	for i := range n {
 		m := newMember(fmt.Sprintf("m%05d", i))

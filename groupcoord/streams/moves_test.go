@@ -141,7 +141,7 @@ func tasksIn(list []kmsg.TaskIDs) tasks {
 	return t
 }
 
-// heldTwice returns who has a task that another one has.
+// heldTwice reports a task that is owned by two members.
 func heldTwice(members []*instance) string {
 	running, kept := map[task]string{}, map[string]string{}
 	for _, m := range members {

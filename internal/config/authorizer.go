@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// standardAuthorizer is the only authorizer that Kafka 4 has: the Java class that authorizer.class.name names.
+// standardAuthorizer is Kafka 4's only built-in value for authorizer.class.name.
 const standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-// oldAuthorizers are those of ZooKeeper-based Kafka. They apply the same rules.
+// oldAuthorizers are the authorizers of ZooKeeper-based Kafka, which apply the same rules.
 var oldAuthorizers = []string{"kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"}
 
-// The settings of Kafka's authorizer. Kafka doesn't know them itself, so DescribeConfigs shows neither type nor value.
+// The configs of Kafka's authorizer. They are not in Kafka's broker ConfigDef, so DescribeConfigs shows neither their
+// type nor their value.
 const (
 	superUsers     = "super.users"
 	openWithoutACL = "allow.everyone.if.no.acl.found"
@@ -19,7 +20,7 @@ const (
 
 // Authorizer is the configuration of the authorizer.
 type Authorizer struct {
-	// SuperUsers are principals, TYPE:NAME, that may do everything.
+	// SuperUsers are principals, TYPE:NAME, that are allowed all operations.
 	SuperUsers []string
 	// OpenWithoutACL allows all operations on resources that have no ACLs.
 	OpenWithoutACL bool

@@ -14,7 +14,8 @@ import (
 	"unicode/utf8"
 )
 
-// Given is the configuration of a program, or of a test that starts a broker itself, without the environment.
+// Given is a configuration that is specified in code, such as by a test, rather than read from flags and the
+// environment.
 type Given struct {
 	// Own holds the program's own settings by the names of their flags. Values are the same as for the flags.
 	Own map[string][]string
@@ -43,22 +44,22 @@ func New(g Given) (*Config, error) {
 // builder collects settings from all sources, by precedence, and creates a Config from them.
 type builder struct {
 	own       map[string]ownValue
-	users     users // of own, read once
+	users     users // parsed from own, once
 	kafka     map[string]Setting
 	clusterID ownValue
 	release   KafkaVersion
 	// unknown has the variables that begin with KBROKER_ and aren't settings.
 	unknown []string
-	// strange has the properties that Kafka would ignore.
-	strange []Setting
-	// provided has the variables that a provider was asked for.
+	// unknownProperties holds the unknown properties, which Kafka would ignore.
+	unknownProperties []Setting
+	// provided holds the variables that a config provider has read.
 	provided map[string]bool
 	warnings []Warning
-	// votersFrom is the property that names the cluster's other nodes; empty: none does.
+	// votersFrom is the property that lists the cluster's other nodes, or empty if there is none.
 	votersFrom string
 	// oneMachine is set if all nodes of the cluster run on this machine.
 	oneMachine bool
-	// environ is the environment; nil if it doesn't count.
+	// environ is the environment, or nil if it is ignored.
 	environ map[string]string
 	// listenFrom is the source of the listeners.
 	// advertiseFrom is the source of the advertised addresses.
@@ -90,7 +91,7 @@ func (b *builder) get(name string) (Setting, bool) {
 
 func (b *builder) build() (*Config, error) {
 	c := &Config{own: b.own}
-	b.warnOfStrange()
+	b.warnOfUnknown()
 	profile, err := b.oneOf(ownProfile, string(ProfileDev), string(ProfileProduction))
 	if err != nil {
 		return nil, err
@@ -109,7 +110,7 @@ func (b *builder) build() (*Config, error) {
 	if c.Cluster, err = b.clusterOf(); err != nil {
 		return nil, err
 	}
-	if err := b.notServed(); err != nil {
+	if err := b.rejectUnsupported(); err != nil {
 		return nil, err
 	}
 	if err := b.nodeID(c); err != nil {
@@ -126,12 +127,12 @@ func (b *builder) build() (*Config, error) {
 	}
 	c.users = b.users
 	if roles, _ := b.get("process.roles"); controllerOnly(roles.Value) {
-		c.Control, c.AdvertisedAtRunTime = false, false // they are for brokers
+		c.Control, c.AdvertisedAtRunTime = false, false // these apply only to brokers
 		b.own[ownControl] = ownValue{values: []string{"off"}, origin: roles.Origin}
 	} else if c.Listeners, err = b.resolveListeners(); err != nil {
 		return nil, err
 	}
-	b.httpOfMachine(c)
+	b.deriveHTTPPort(c)
 	if err := b.checkUsers(c); err != nil {
 		return nil, err
 	}
@@ -215,23 +216,23 @@ func (b *builder) checkProperties() error {
 		s := b.kafka[name]
 		k, ok := LookupBroker(name)
 		switch {
-		case !ok && withoutMeaning(name):
+		case !ok && isIgnoredProperty(name):
 		case !ok || k.DynamicOnly:
 			return unknownProperty(s)
 		case !k.HasDefault && trim(s.Value) == "":
 			delete(b.kafka, name)
 		default:
 			if k.Type == TypeList && !slices.Contains(pathProperties, name) {
-				// Kafka treats quotes as part of an entry. But no entry can have any, so they are removed.
-				s.Value = strings.Join(listed(unquote(s.Value), nil), ",")
+				// Kafka treats quotes as part of an entry. No valid entry contains quotes, so they are removed.
+				s.Value = strings.Join(listEntries(unquote(s.Value), nil), ",")
 			}
 			k = b.release.Key(k)
 			if err := k.Check(s.Value); err != nil {
-				meant, ok := k.meant(s.Value)
+				lenient, ok := k.lenientValue(s.Value)
 				if !ok {
 					return badProperty(k, s, err)
 				}
-				s.Value = meant
+				s.Value = lenient
 			}
 			b.kafka[name] = s
 		}
@@ -239,8 +240,8 @@ func (b *builder) checkProperties() error {
 	return nil
 }
 
-// notServed rejects settings for features that kbroker doesn't have.
-func (b *builder) notServed() error {
+// rejectUnsupported rejects settings for features that kbroker doesn't have.
+func (b *builder) rejectUnsupported() error {
 	if err := b.checkAuthorizer(); err != nil {
 		return err
 	}
@@ -252,8 +253,7 @@ func (b *builder) notServed() error {
 	return nil
 }
 
-// givenNodeID returns the node's number as --node-id, node.id or broker.id gives it, whichever has the highest
-// precedence.
+// givenNodeID returns the value of --node-id, node.id or broker.id, whichever has the highest precedence.
 func (b *builder) givenNodeID() ownValue {
 	v := b.own[ownNodeID]
 	for _, name := range []string{"node.id", "broker.id"} {
@@ -264,7 +264,7 @@ func (b *builder) givenNodeID() ownValue {
 	return v
 }
 
-// nodeID reads the node's number from --node-id, node.id or broker.id, whichever has the highest precedence.
+// nodeID reads the node ID from --node-id, node.id or broker.id, whichever has the highest precedence.
 func (b *builder) nodeID(c *Config) error {
 	v := b.givenNodeID()
 	for _, name := range []string{"node.id", "broker.id"} {
@@ -352,7 +352,7 @@ func sameDirectory(a, b string) bool {
 	return filepath.Clean(a) == filepath.Clean(b) || err == nil && err2 == nil && os.SameFile(first, second)
 }
 
-// maxClusterID is the length of the longest id of a cluster, in bytes. Kafka takes any text as one.
+// maxClusterID is the maximum length of a cluster ID in bytes. Kafka accepts any text as a cluster ID.
 const maxClusterID = 64
 
 func (b *builder) cluster() (string, error) {
@@ -372,7 +372,7 @@ func (b *builder) cluster() (string, error) {
 func (b *builder) static(c *Config) error {
 	_, restricted := b.get("authorizer.class.name")
 	for name := range b.kafka {
-		if strings.HasPrefix(name, configProviders+".") { // they have done their work
+		if strings.HasPrefix(name, configProviders+".") { // they have already been resolved
 			delete(b.kafka, name)
 			continue
 		}
@@ -393,9 +393,9 @@ func (b *builder) static(c *Config) error {
 	}
 	b.own[ownListen] = ownValue{values: []string{withoutDefault(listening)},
 		origin: b.listenFrom}
-	if told := advertisedOf(c.Listeners); told != "" {
-		b.kafka["advertised.listeners"] = Setting{Name: "advertised.listeners", Value: told, Origin: b.advertiseFrom}
-		b.own[ownAdvertise] = ownValue{values: []string{withoutDefault(told)},
+	if advertised := advertisedOf(c.Listeners); advertised != "" {
+		b.kafka["advertised.listeners"] = Setting{Name: "advertised.listeners", Value: advertised, Origin: b.advertiseFrom}
+		b.own[ownAdvertise] = ownValue{values: []string{withoutDefault(advertised)},
 			origin: b.advertiseFrom}
 	} else {
 		delete(b.kafka, "advertised.listeners")
@@ -416,7 +416,7 @@ func (b *builder) static(c *Config) error {
 	if c.Static, err = NewStaticOf(b.release, settings...); err != nil {
 		return err
 	}
-	return cmp.Or(c.Static.checkTogether(), c.Static.checkLocalRetention())
+	return cmp.Or(c.Static.crossValidate(), c.Static.checkLocalRetention())
 }
 
 // withoutDefault omits the name of the default listener from a list of NAME://HOST:PORT.

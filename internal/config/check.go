@@ -60,7 +60,7 @@ type rule struct {
 // configProviders is the only LIST setting of a broker whose entries Kafka doesn't check.
 const configProviders = "config.providers"
 
-// throttledReplicas is part of Valid for lists of throttled replicas.
+// throttledReplicas is the text in Key.Valid that marks a list of throttled replicas.
 const throttledReplicas = "[partitionId]:[brokerId]"
 
 // rule parses k.Valid.

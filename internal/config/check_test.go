@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Kafka 4.4.0's answers to IncrementalAlterConfigs; empty means accepted.
-func TestCheck_CFGAPI_11_says_what_Kafka_says(t *testing.T) {
+// Kafka 4.4.0's responses to IncrementalAlterConfigs; empty means accepted.
+func TestCheck_CFGAPI_11_messages_match_Kafka(t *testing.T) {
 	const throttled = " must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
 	reset := func(v string) string {
 		return "Invalid value " + v + " for configuration share.auto.offset.reset: Invalid value `" + v +
@@ -119,7 +119,7 @@ func TestCheck_CFGAPI_11_says_what_Kafka_says(t *testing.T) {
 	}
 }
 
-func TestTable_is_sound(t *testing.T) {
+func TestTable_is_consistent(t *testing.T) {
 	counts := map[Scope]int{Topic: 37, Group: 21, Broker: 350, ClientMetrics: 3}
 	for scope, want := range counts {
 		if got := len(Keys(scope)); got != want {

@@ -73,12 +73,12 @@ const (
 	// minClusterKey is the minimum length of a cluster's key, in bytes.
 	minClusterKey = 16
 	maxKeyFile    = 1 << 16
-	// MaxBootstrapExpect is the largest number of brokers that can form a new cluster. More can join it later.
+	// MaxBootstrapExpect is the maximum number of brokers that can bootstrap a new cluster. More can join it later.
 	MaxBootstrapExpect = 9
 	maxJoinNames       = 64
 	// maxAdvertisedHost bounds the length of the advertised host, which must fit into a gossip message.
 	maxAdvertisedHost = 128
-	// maxCertificateName is the length of the longest name of a host.
+	// maxCertificateName is the maximum length of a host name.
 	maxCertificateName = 253
 )
 
@@ -100,7 +100,7 @@ func (s Secret) GoString() string { return strconv.Quote(s.String()) }
 // MarshalText returns the placeholder, for JSON and slog.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Cluster is how a node finds and reaches the other nodes of its cluster.
+// Cluster configures how a node discovers and connects to the other nodes of its cluster.
 type Cluster struct {
 	// Join holds gossip addresses of other nodes as HOST:PORT. A host may have several addresses.
 	Join []string
@@ -117,7 +117,7 @@ type Cluster struct {
 	CertFile, KeyFile, CAFile string
 	// BrokerNames are patterns for the names in the certificates of other nodes; none if they weren't given.
 	BrokerNames []string
-	// BootstrapExpect is how many new nodes form a new cluster together; 0 if this node forms none.
+	// BootstrapExpect is the number of new nodes that bootstrap a cluster together, or 0 if this node only joins one.
 	BootstrapExpect int
 	// AllotNodeID is true if the node was given no ID, so the cluster assigns one.
 	AllotNodeID bool
@@ -243,7 +243,7 @@ func (b *builder) certificates(c *Cluster) error {
 	return nil
 }
 
-// keyless rejects listening for other nodes beyond loopback without a key, unless that is explicitly allowed.
+// keyless rejects non-loopback cluster listeners without a cluster key, unless they are explicitly allowed.
 func (b *builder) keyless(c *Cluster) error {
 	insecure, err := strconv.ParseBool(b.own[ownInsecureCluster].joined())
 	if err != nil {
@@ -345,8 +345,8 @@ func (b *builder) clusterKey() (secret Secret, note string, err error) {
 	return Secret(key), note, nil
 }
 
-// readKeyFile returns the key, and a warning if the file's encoding is part of it. The bytes are not decoded, so that
-// brokers that already run with such a file keep their key.
+// readKeyFile returns the key, and a warning if the file is UTF-16 or has a byte-order mark. The bytes are not decoded,
+// so that brokers that already run with such a file keep their key.
 func readKeyFile(path string) (key, note string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {

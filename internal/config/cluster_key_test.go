@@ -8,9 +8,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// A mark counts as a part of the key, as it did in released versions: a cluster that runs with it can be upgraded. The
-// log says it.
-func TestClusterKeyFile_an_encoding_that_changes_the_key_is_told(t *testing.T) {
+// A byte order mark is treated as part of the key, as in released versions, so that a cluster that uses one can be
+// upgraded. A warning is logged.
+func TestClusterKeyFile_warns_if_the_encoding_changes_the_key(t *testing.T) {
 	const key = "0123456789abcdef-secret"
 	utf16 := []byte{0xff, 0xfe}
 	for _, c := range []byte(key) {

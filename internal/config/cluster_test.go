@@ -14,7 +14,7 @@ import (
 
 const clusterKey = "0123456789abcdef"
 
-func TestCluster_is_none_without_its_settings(t *testing.T) {
+func TestCluster_is_nil_without_cluster_settings(t *testing.T) {
 	if c := mustLoad(t, given{}); c.Cluster != nil || c.NodeID != 1 {
 		t.Errorf("%+v, node %d", c.Cluster, c.NodeID)
 	}
@@ -66,7 +66,7 @@ func TestCluster_settings(t *testing.T) {
 	}
 }
 
-func TestCluster_refused_settings(t *testing.T) {
+func TestCluster_rejects_invalid_settings(t *testing.T) {
 	short := filepath.Join(t.TempDir(), "short")
 	testkit.Check(t, os.WriteFile(short, []byte("too-short\n"), 0o600))
 	for _, tc := range []struct {
@@ -139,7 +139,7 @@ func TestCluster_the_key_is_never_shown(t *testing.T) {
 	}
 }
 
-func TestCluster_an_allotted_number_is_the_brokers_node_id(t *testing.T) {
+func TestCluster_assigned_ID_becomes_the_node_ID(t *testing.T) {
 	c := mustLoad(t, given{args: []string{"--join=a", "--cluster-key=" + clusterKey}})
 	next, err := c.WithNodeID(5)
 	testkit.Check(t, err)

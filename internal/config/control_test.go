@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-func TestControl_is_no_way_around_logins_and_rights(t *testing.T) {
+func TestControl_does_not_bypass_authentication_or_ACLs(t *testing.T) {
 	authorizer := "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	for _, c := range []struct {
 		name string

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// checkTogether validates the constraints between settings, as Kafka's KafkaConfig does.
-func (s *Static) checkTogether() error {
+// crossValidate validates the constraints between settings, as Kafka's KafkaConfig does.
+func (s *Static) crossValidate() error {
 	for _, name := range []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"} {
 		if v, set := s.Get(name); set && trim(v) == "0" {
 			return s.refuse(name, "invalid value 0: must be at least 1, or -1 for unlimited")
@@ -67,9 +67,9 @@ func (s *Static) checkTogether() error {
 const RackAwareReplicaSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 // CheckTogether validates the constraints between settings after a dynamic change.
-func (s *Static) CheckTogether() error { return s.checkTogether() }
+func (s *Static) CheckTogether() error { return s.crossValidate() }
 
-// orderedPairs are pairs of settings. The first must not be greater than the second.
+// orderedPairs lists pairs of settings in which the first must not be greater than the second.
 var orderedPairs = []struct{ least, most string }{
 	{"group.min.session.timeout.ms", "group.max.session.timeout.ms"},
 	{"group.consumer.min.session.timeout.ms", "group.consumer.session.timeout.ms"},

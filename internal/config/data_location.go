@@ -19,7 +19,7 @@ func (b *builder) metadataDir() (string, error) {
 // checkDataLocation rejects a URL in place of a directory, and warns of settings for the location of data that have no
 // effect. It must run before dataDir, which overwrites log.dirs.
 func (b *builder) checkDataLocation() error {
-	const notLocal = "%q is a URL, but logs are stored only in local directories. Give a path; --tiered-storage " +
+	const notLocal = "%q is a URL, but logs are stored only in local directories. Specify a path; --tiered-storage " +
 		"and kbroker backup copy records to S3"
 	dataDir := b.own[ownDataDir]
 	dirs := SplitList(dataDir.joined())

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// clusterIDs are the variables for the cluster's id.
+// clusterIDs lists the environment variables that can hold the cluster ID.
 var clusterIDs = []string{"CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"}
 
 // containerOnly holds variables of Kafka's container images that are meant for their scripts and the Java virtual
@@ -22,21 +22,21 @@ var containerOnly = map[string]bool{
 	"KAFKA_SSL_KEYSTORE_FILENAME": true, "KAFKA_SSL_KEYSTORE_CREDENTIALS": true, "KAFKA_SSL_KEY_CREDENTIALS": true,
 	"KAFKA_SSL_TRUSTSTORE_FILENAME": true, "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": true,
 	createTopics: true, "KAFKA_CREATE_TOPICS_SEPARATOR": true,
-	// Bitnami's.
+	// Variables of Bitnami's image.
 	"KAFKA_ENABLE_KRAFT": true, "KAFKA_CLIENT_LISTENER_NAME": true, "KAFKA_CLIENT_SASL_MECHANISM": true,
 	"KAFKA_CONTROLLER_USER": true, "KAFKA_CONTROLLER_PASSWORD": true, "KAFKA_CERTIFICATE_PASSWORD": true,
 	"KAFKA_TLS_TYPE": true, "KAFKA_TLS_TRUSTSTORE_FILE": true, "KAFKA_SKIP_KRAFT_STORAGE_INIT": true,
 	initialControllersVariable: true,
 }
 
-// forScripts reports whether a variable is meant for the scripts of an image or for Java, and so is no property.
+// forScripts reports whether a variable is meant for an image's scripts or for Java, and is therefore not a property.
 func forScripts(name string) bool {
-	return containerOnly[name] || isBitnamiLogin(name) || slices.Contains(javaOptions, name) ||
+	return containerOnly[name] || isBitnamiCredential(name) || slices.Contains(javaOptions, name) ||
 		strings.HasPrefix(name, "KAFKA_TLS_") && strings.HasSuffix(name, "_CLIENT_AUTH")
 }
 
-// kubernetesLink says whether Kubernetes set the variable for a service such as kafka, kbroker or kbroker-http. name is
-// what follows KAFKA_ or KBROKER_.
+// kubernetesLink reports whether Kubernetes set the variable for a service such as kafka, kbroker or kbroker-http. name
+// is the part after KAFKA_ or KBROKER_.
 func kubernetesLink(name, value string) bool {
 	if strings.HasPrefix(name, "SERVICE_") || (name == "PORT" || strings.HasPrefix(name, "PORT_")) && !isNumber(value) {
 		return true
@@ -52,20 +52,20 @@ func kubernetesLink(name, value string) bool {
 
 func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
-// propertyOfVariable returns the property that a variable KAFKA_X stands for. As in Kafka's container images, _ means a
+// propertyOfVariable returns the property that a variable KAFKA_X represents. As in Kafka's container images, _ means a
 // dot, __ an underscore and ___ a hyphen.
 func propertyOfVariable(name string) string {
 	property := strings.ToLower(strings.TrimPrefix(strings.TrimPrefix(name, "KAFKA_"), "CFG_"))
 	property = strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(property)
-	if strings.HasPrefix(name, bitnamiPrefix+"LISTENER_NAME_SASL_") { // Bitnami's image knows these two listeners
+	if strings.HasPrefix(name, bitnamiPrefix+"LISTENER_NAME_SASL_") { // Bitnami's image special-cases these two listeners
 		return strings.NewReplacer("name.sasl.ssl.", "name.sasl_ssl.", "name.sasl.plaintext.", "name.sasl_plaintext.").
 			Replace(property)
 	}
 	return property
 }
 
-// readEnvironment takes Kafka's properties and the cluster's id from the environment. Variables that begin like Kafka's
-// and aren't properties are no errors: Kafka ignores them, and they may be meant for other programs.
+// readEnvironment reads Kafka properties and the cluster ID from the environment. KAFKA_ variables that aren't
+// properties are not errors: Kafka ignores them, and they may be meant for other programs.
 func (b *builder) readEnvironment(environ map[string]string) error {
 	for _, name := range sortedKeys(environ) {
 		value := unquote(environ[name]) // docker run --env-file keeps quotes
@@ -76,8 +76,8 @@ func (b *builder) readEnvironment(environ map[string]string) error {
 			}
 			continue
 		}
-		if own, ours := strings.CutPrefix(name, "KBROKER_"); ours && !kubernetesLink(own, value) {
-			hint, err := strangeVariable(name, own)
+		if own, found := strings.CutPrefix(name, "KBROKER_"); found && !kubernetesLink(own, value) {
+			hint, err := unknownVariable(name, own)
 			if err != nil {
 				return err
 			}
@@ -99,8 +99,8 @@ func (b *builder) readEnvironment(environ map[string]string) error {
 var continuation = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\\[ \t]*\r?\n[ \t]*`) })
 
 // valueOfVariable returns a property's value. Kafka's images write variables into a properties file, where a backslash
-// joins lines and takes away the meaning of what follows. So lines are joined in all values. Other backslashes stay,
-// as in C:\data, unless the value shows that it was written for such a file.
+// continues a line or escapes the next character. Line continuations are therefore resolved in all values. Other
+// backslashes are kept, as in C:\data, unless the value was evidently written for a properties file.
 func valueOfVariable(property, value string) string {
 	if !strings.Contains(value, `\`) {
 		return value
@@ -108,7 +108,7 @@ func valueOfVariable(property, value string) string {
 	joined := continuation().ReplaceAllString(value, "")
 	escaped := false
 	switch _, base := SplitListenerName(property); base {
-	case "sasl.jaas.config": // YAML's > folds lines, and leaves their backslashes between spaces
+	case "sasl.jaas.config": // YAML's > folds lines, leaving the backslashes between spaces
 		escaped = joined != value || strings.Contains(value, `=\"`) || strings.Contains(value, ` \ `)
 	case "ssl.principal.mapping.rules":
 		escaped = strings.Contains(value, `\\`)
@@ -118,40 +118,41 @@ func valueOfVariable(property, value string) string {
 	}
 	pairs, err := text.ParseProperties("value=" + strings.NewReplacer("\r", `\r`, "\n", `\n`).Replace(joined))
 	if err != nil {
-		return joined // it has an escape that Kafka would refuse, so it wasn't written for such a file
+		return joined // Kafka would reject this escape, so the backslashes are literal
 	}
 	return pairs[0].Value
 }
 
-// maxTypos is by how many letters an environment variable may differ from a setting to count as a typing mistake.
+// maxTypos is the maximum edit distance at which an unknown environment variable counts as a misspelled setting.
 const maxTypos = 2
 
-// strangeVariable returns the name of a variable KBROKER_X that isn't a setting, with the setting that was probably
-// meant. It returns "" for settings. A typing mistake is an error. Any other unknown variable isn't, because it may be
-// meant for another program.
-func strangeVariable(name, own string) (hint string, err error) {
+// unknownVariable returns the name of a KBROKER_ variable that isn't a setting, with a hint at the setting that was
+// probably meant. It returns "" for valid settings. A likely misspelling is an error. Other unknown variables are not,
+// because they may be meant for another program.
+func unknownVariable(name, own string) (hint string, err error) {
 	for _, o := range ownSettings {
 		switch d := editDistance(name, Environment(o.name), maxTypos+1); {
 		case d == 0:
 			return "", nil
 		case d <= maxTypos && len(o.name) > 2*maxTypos && err == nil:
-			err = fmt.Errorf("environment %s: there is no such setting; did you mean %s?", name, Environment(o.name))
+			err = fmt.Errorf("environment %s: unknown setting; did you mean %s?", name, Environment(o.name))
 		}
 	}
-	if o, found := meantSetting(own); found {
+	if o, found := suggestSetting(own); found {
 		name += " (did you mean " + Environment(o.name) + "?)"
 	}
 	return name, err
 }
 
-// known says whether a property belongs to this or an earlier version of Kafka, to a plugin or to a listener.
-func known(name string) bool {
+// isKnownProperty reports whether a property belongs to this or an earlier version of Kafka, to a plugin or to a
+// listener.
+func isKnownProperty(name string) bool {
 	_, ok := Lookup(Broker, name)
-	return ok || withoutMeaning(name)
+	return ok || isIgnoredProperty(name)
 }
 
-// gone holds properties of Kafka 3 that Kafka 4 no longer has.
-var gone = map[string]bool{
+// removedProperties holds properties of Kafka 3 that Kafka 4 no longer has.
+var removedProperties = map[string]bool{
 	"auto.include.jmx.reporter": true, "broker.id.generation.enable": true, "reserved.broker.max.id": true,
 	"control.plane.listener.name":     true,
 	"controller.quorum.static.voters": true, "delegation.token.master.key": true, "eligible.leader.replicas.enable": true,
@@ -169,11 +170,12 @@ var gone = map[string]bool{
 	"log.dir.scan.interval.ms":  true, "sasl.oauthbearer.header.urlencode": true,
 }
 
-// foreign holds the prefixes of properties of plugins and other products.
-var foreign = []string{"listener.name.", "zookeeper.", "confluent.", "rsm.config.", "rlmm.config.", "metrics.context.",
-	"config.providers.", "client.quota.callback.static."}
+// foreignPrefixes holds the prefixes of properties of plugins and other products.
+var foreignPrefixes = []string{"listener.name.", "zookeeper.", "confluent.", "rsm.config.", "rlmm.config.",
+	"metrics.context.", "config.providers.", "client.quota.callback.static."}
 
-// withoutMeaning says whether a property may be set although the table doesn't have it.
-func withoutMeaning(name string) bool {
-	return gone[name] || slices.ContainsFunc(foreign, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+// isIgnoredProperty reports whether a property is accepted and ignored although it is not in the table.
+func isIgnoredProperty(name string) bool {
+	return removedProperties[name] || slices.ContainsFunc(foreignPrefixes,
+		func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }

@@ -18,14 +18,14 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// fileSettings are the contents of the file that --config names.
+// fileSettings are the contents of the file given by --config.
 type fileSettings struct {
 	own   map[string]any // the program's own settings, by the names of their flags
 	lines map[string]int // their lines in the file
 	kafka []Setting
 	// properties is set if the file is a server.properties.
 	properties bool
-	// latin1 is the first line with a setting that isn't UTF-8; line 0 if there is none.
+	// latin1 is the first line with a setting that isn't UTF-8. Its line number is 0 if there is none.
 	latin1 Origin
 }
 
@@ -67,7 +67,8 @@ func readFile(path string) (s fileSettings, err error) {
 	return s, nil
 }
 
-// firstNotUTF8 returns the number of the first line of a properties file that is neither UTF-8 nor a comment; else 0.
+// firstNotUTF8 returns the number of the first line of a properties file that is neither UTF-8 nor a comment, or 0 if
+// there is none.
 func firstNotUTF8(content string) int {
 	number := 0
 	for line := range strings.Lines(content) {
@@ -137,7 +138,7 @@ func readYAML(content string, origin Origin) (s fileSettings, err error) {
 		case name == kafkaMap:
 			return s, fmt.Errorf("%s: %s must be a map of Kafka properties. Put indented lines of PROPERTY: VALUE below it",
 				at.place(), name)
-		case known(name) && !isMap:
+		case isKnownProperty(name) && !isMap:
 			s.kafka = append(s.kafka, Setting{Name: name, Value: scalar(value), Origin: at})
 		default:
 			return s, unknownOwn(at, name)
@@ -215,8 +216,8 @@ func linesOf(lines map[string]int, n *yaml.Node, prefix string) {
 	}
 }
 
-// flatten joins nested names with dots, so that log.retention.ms may be written as three levels. place is the prefix
-// that the names have in lines.
+// flatten joins nested names with dots, so that log.retention.ms may be written as three levels. place is the prefix of
+// the names in the lines map.
 func flatten(list []Setting, place, prefix string, settings map[string]any, origin Origin,
 	lines map[string]int) []Setting {
 	for _, name := range sortedKeys(settings) {
@@ -230,8 +231,8 @@ func flatten(list []Setting, place, prefix string, settings map[string]any, orig
 	return list
 }
 
-// scalar returns a YAML value as it would be written in a properties file. A map can result from a space in
-// NAME:PARTITIONS, so scalar writes it as NAME:PARTITIONS.
+// scalar returns a YAML value as it would be written in a properties file. YAML parses "NAME: PARTITIONS", with a
+// space, as a map, so scalar converts a map back to NAME:PARTITIONS.
 func scalar(value any) string {
 	switch x := value.(type) {
 	case nil:

@@ -49,8 +49,8 @@ func plainName(name string) string {
 	}, strings.ToLower(name))
 }
 
-// meantSetting finds the program's own setting that an unknown name probably means.
-func meantSetting(name string) (ownSetting, bool) {
+// suggestSetting finds the program's own setting that an unknown name probably means.
+func suggestSetting(name string) (ownSetting, bool) {
 	names := make([]string, len(ownSettings))
 	for i, o := range ownSettings {
 		names[i] = plainName(o.name)
@@ -64,7 +64,7 @@ func meantSetting(name string) (ownSetting, bool) {
 }
 
 // IsProperty reports whether name is one of Kafka's broker properties.
-func IsProperty(name string) bool { return strings.Contains(name, ".") && known(name) }
+func IsProperty(name string) bool { return strings.Contains(name, ".") && isKnownProperty(name) }
 
 // FlagHint suggests a flag for an unknown one; "" if none is similar.
 func FlagHint(name string) string {
@@ -72,7 +72,7 @@ func FlagHint(name string) string {
 		otherNames[plainName(name)] == "" {
 		return fmt.Sprintf("set Kafka properties with --%s %s=VALUE", ownSet, property)
 	}
-	if o, ok := meantSetting(name); ok {
+	if o, ok := suggestSetting(name); ok {
 		return fmt.Sprintf("did you mean --%s %s?", o.name, o.argument)
 	}
 	return ""
@@ -81,7 +81,7 @@ func FlagHint(name string) string {
 // unknownOwn returns the error for an unknown setting in a YAML file. It suggests the one that was probably meant.
 func unknownOwn(at Origin, name string) error {
 	hint := fmt.Sprintf(". Keys must be flag names without --, Kafka properties, or %s for a map of them", kafkaMap)
-	switch o, found := meantSetting(name); {
+	switch o, found := suggestSetting(name); {
 	case found && o.name == ownConfig:
 		hint = ". A configuration file can't include another"
 	case found && o.hidden, slices.ContainsFunc(table(Broker),

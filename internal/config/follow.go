@@ -32,13 +32,13 @@ var followSettings = []ownSetting{
 		doc: "Allow 'kbroker follow' to manage cluster links over HTTP. On by default if --control is on or --user is set."},
 }
 
-// Follow is the link that the broker's own settings describe.
+// Follow is the cluster link configured by --follow and the related flags.
 type Follow struct {
-	// From is empty if there is none.
+	// From holds the source cluster's bootstrap addresses. It is empty if there is no link.
 	From            []string
 	Topics, Exclude []string
 	Since           string
-	// File has the properties of a client for the source.
+	// File is the path of the client properties for the source cluster.
 	File     string
 	Writable bool
 	// Control enables the HTTP API for links.

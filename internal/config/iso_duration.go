@@ -15,7 +15,7 @@ var durationPattern = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // ISODuration parses an ISO 8601 duration exactly as strictly as Java does, such as "P1DT2H3M4.5S", for values that
-// Kafka validates. Too long a duration is capped. ok is false if s is invalid or negative.
+// Kafka validates. A duration that overflows is capped. ok is false if s is invalid or negative.
 func ISODuration(s string) (d time.Duration, ok bool) {
 	m := durationPattern().FindStringSubmatch(s)
 	if m == nil || strings.ContainsAny(s[len(s)-1:], "PpTt") {

@@ -12,19 +12,19 @@ import (
 )
 
 // javaOptions are the variables with options for Kafka's Java virtual machine, in the order in which Java gets them:
-// later ones win. They often name a JAAS file.
+// later ones take precedence. They often specify a JAAS file.
 var javaOptions = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "KAFKA_HEAP_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS",
 	"KAFKA_GC_LOG_OPTS", "KAFKA_JMX_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_OPTS", "EXTRA_ARGS", "_JAVA_OPTIONS"}
 
-// jaasProperty is Java's property that names a JAAS file.
+// jaasProperty is the Java system property that specifies a JAAS file.
 const jaasProperty = "java.security.auth.login.config"
 
 // maxJAASFile is the maximum size of a JAAS file.
 const maxJAASFile = 1 << 20
 
-// JAASFile is the JAAS file that the JVM options name, as Kafka would read it.
+// JAASFile is the JAAS file that the JVM options specify, as Kafka would read it.
 type JAASFile struct {
-	// Place is the variable and the file, for errors; "" if no file is named.
+	// Place identifies the variable and the file in errors. It is "" if no file is specified.
 	Place string
 	Text  Secret
 	// Err is the error from reading the file. It matters only if the file is needed.
@@ -36,7 +36,7 @@ type JAASFile struct {
 // JAAS returns the JAAS file. It is read when the configuration is loaded, if a listener uses SASL.
 func (c *Config) JAAS() JAASFile { return c.jaas }
 
-// jaasFile reads the file that Java's options name.
+// jaasFile reads the JAAS file that the JVM options specify.
 func jaasFile(environ map[string]string) JAASFile {
 	f, variable := JAASFile{Properties: map[string]Secret{}}, ""
 	for _, options := range javaOptions {

@@ -30,7 +30,7 @@ func TestJAASFile_is_found_as_Java_finds_it(t *testing.T) {
 	}
 }
 
-func TestJAASFile_may_be_named_by_any_of_Javas_variables_and_the_last_counts(t *testing.T) {
+func TestJAASFile_accepts_every_JVM_options_variable_and_the_last_wins(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "jaas.conf")
 	testkit.Check(t, os.WriteFile(file, []byte("\ufeffxyzzy"), 0o600))
 	const option = "-Djava.security.auth.login.config="

@@ -58,7 +58,7 @@ var kafkaVersionPattern = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // ParseKafkaVersion parses MAJOR.MINOR. A patch version is accepted and ignored. A major version alone means MAJOR.0,
-// because that is what YAML makes of an unquoted 3.0 or 4.0.
+// because YAML parses an unquoted 3.0 or 4.0 as a number.
 func ParseKafkaVersion(s string) (KafkaVersion, error) {
 	s = strings.TrimSpace(s)
 	if strings.EqualFold(s, "latest") {

@@ -46,7 +46,7 @@ func (s Scope) String() string {
 	return "unknown"
 }
 
-// Type is a setting's type. The numbers are those of DescribeConfigs version 3.
+// Type is a setting's type. The values are those of DescribeConfigs version 3.
 type Type int8
 
 const (
@@ -108,7 +108,7 @@ func (m UpdateMode) String() string {
 	return "unknown"
 }
 
-// Key is one setting. Keys are shared and never changed.
+// Key is one setting. Keys are shared and never modified.
 type Key struct {
 	Scope Scope
 	Name  string
@@ -157,7 +157,8 @@ func OwnKeys(scope Scope) []*Key {
 	return slices.DeleteFunc(slices.Clone(table(scope)), func(k *Key) bool { return !k.Own })
 }
 
-// Shown lists the settings that clients see for a topic, group or subscription with the overrides set, sorted by name.
+// Shown lists the settings that clients see for a topic, group or subscription, sorted by name. set holds its
+// overrides.
 func Shown(scope Scope, set map[string]string) []*Key {
 	return slices.DeleteFunc(slices.Clone(table(scope)), func(k *Key) bool {
 		_, isSet := set[k.Name]
@@ -179,8 +180,8 @@ func table(scope Scope) []*Key {
 	return tables[scope]()
 }
 
-// tables are the settings of all files, by scope. Many commands don't need them, so they are sorted when they are first
-// used.
+// tables holds the settings of all table files, by scope. Many commands don't need them, so they are sorted when they
+// are first used.
 var tables = [...]func() []*Key{
 	Topic: sorted(topicKeys),
 	Broker: sorted(brokerLogKeys, brokerNetworkKeys, brokerGroupKeys, brokerClusterKeys, brokerSecurityKeys,

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// addOwnKey puts a topic setting that Kafka doesn't have into the table, until the test ends.
+// addOwnKey registers a kbroker-specific topic config for the duration of the test.
 func addOwnKey(t *testing.T) *Key {
 	own := []Key{{Name: "kbroker.colour", Type: TypeString, Own: true, Effect: true, Doc: "The topic's colour."}}
 	before := tables[Topic]
@@ -32,7 +32,7 @@ func TestShown_has_hidden_and_own_settings_only_where_they_are_set(t *testing.T)
 	}
 }
 
-func TestReference_lists_own_settings_apart_from_Kafkas(t *testing.T) {
+func TestReference_lists_kbroker_settings_separately(t *testing.T) {
 	own := addOwnKey(t)
 	kafkas, ours, _ := strings.Cut(Reference(), "\n## Properties that Kafka doesn't have\n")
 	ours, _, _ = strings.Cut(ours, "\n## ")

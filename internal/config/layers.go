@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Source is the layer that a value comes from. The numbers are Kafka's.
+// Source is the layer that a value comes from. The values match Kafka's.
 type Source int8
 
 const (
@@ -37,8 +37,8 @@ type Entry struct {
 	Synonyms []Synonym
 }
 
-// Layers holds all layers of settings, from which the effective values are found. Maps may be nil. They are not
-// changed.
+// Layers holds all layers of settings, from which the effective values are found. Maps may be nil. They are never
+// modified.
 type Layers struct {
 	Topic   map[string]string // of one topic
 	Group   map[string]string // of one group
@@ -103,7 +103,7 @@ func (l Layers) value(k *Key) (string, bool) {
 		}
 		return l.Static.defaultOf(k), k.HasDefault
 	}
-	for _, name := range k.Synonyms { // the name counts before the layer: hours never override milliseconds
+	for _, name := range k.Synonyms { // synonym order takes precedence over layer order: hours never override ms
 		if v, ok := l.brokerValue(name); ok {
 			return convert(name, k, v), true
 		}
@@ -152,7 +152,7 @@ func retention(k *Key, value string) string {
 	return value
 }
 
-// Resolve returns a setting's effective value, source and synonyms, as DescribeConfigs answers them (Kafka's
+// Resolve returns a setting's effective value, source and synonyms, as DescribeConfigs returns them (Kafka's
 // ConfigHelper).
 func (l Layers) Resolve(k *Key) Entry {
 	value, ok := l.value(k)
@@ -189,9 +189,9 @@ func synonym(k *Key, name, value string, source Source) Synonym {
 	return s
 }
 
-// chain lists the values of a setting in the broker's layers, in Kafka's order. Like Kafka, it leaves out everything
-// before the first value under the setting's own name, or under its first synonym for topics and groups. So a topic's
-// retention.ms that comes from log.retention.hours has no synonyms.
+// chain lists the values of a setting in the broker's layers, in Kafka's order. Like Kafka, it omits everything before
+// the first value under the setting's own name, or under its first synonym for topics and groups. For example, a
+// topic's retention.ms that comes from log.retention.hours has no synonyms.
 func (l Layers) chain(k *Key) []Synonym {
 	names := brokerNames(k)
 	if len(names) == 0 {
@@ -229,7 +229,7 @@ func (l Layers) chain(k *Key) []Synonym {
 	return list
 }
 
-// brokerNames lists the broker settings that a setting is read from, the most important first.
+// brokerNames lists the broker settings that a setting is read from, in order of precedence.
 func brokerNames(k *Key) []string {
 	if k.Scope != Broker || len(k.Synonyms) > 0 { // a listener's setting falls back to the broker's
 		return k.Synonyms
@@ -242,8 +242,8 @@ func brokerNames(k *Key) []string {
 	return []string{k.Name}
 }
 
-// brokerFamilies lists broker settings (names) that mean the same in different units, the most important first. For
-// members, all names count as synonyms; for the others, only the setting itself does.
+// brokerFamilies lists groups of broker settings (names) that configure the same thing in different units, in order of
+// precedence. For the settings in members, all names count as synonyms. For the others, only the setting itself does.
 var brokerFamilies = []struct{ names, members []string }{
 	{[]string{"log.roll.ms", "log.roll.hours"}, []string{"log.roll.ms", "log.roll.hours"}},
 	{[]string{"log.roll.jitter.ms", "log.roll.jitter.hours"}, []string{"log.roll.jitter.ms", "log.roll.jitter.hours"}},
@@ -263,7 +263,7 @@ func (l Layers) Effective(scope Scope, name string) string {
 	return l.timestampLimit(name, v)
 }
 
-// Long returns the effective value of a whole number, or 0 if it is null.
+// Long returns the effective value of an integer setting, or 0 if it is null.
 func (l Layers) Long(scope Scope, name string) int64 {
 	n, _ := strconv.ParseInt(l.Effective(scope, name), 10, 64)
 	return n

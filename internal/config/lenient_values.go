@@ -6,42 +6,42 @@ import (
 	"strings"
 )
 
-// meant normalizes an unambiguous value that Kafka would reject: one in quotes that no shell has removed, yes for
-// true, GZIP for gzip, 1GiB or 1_000_000 for a number, or a list with a trailing comma. It applies to the startup
+// lenientValue normalizes an unambiguous value that Kafka would reject: one in quotes that no shell has removed, yes
+// for true, GZIP for gzip, 1GiB or 1_000_000 for a number, or a list with a trailing comma. It applies to the startup
 // configuration only. Values from clients are validated as in Kafka.
-func (k *Key) meant(value string) (string, bool) {
+func (k *Key) lenientValue(value string) (string, bool) {
 	plain := unquote(value)
 	switch k.Type {
 	case TypeBoolean:
 		plain = truth(plain)
 	case TypeInt, TypeShort, TypeLong:
-		plain = wholeNumber(plain)
+		plain = normalizeInteger(plain)
 		if strings.Contains(k.Name, "bytes") || strings.HasSuffix(k.Name, ".size") {
 			if n, err := parseSize(plain); err == nil {
 				plain = strconv.FormatInt(n, 10)
 			}
 		}
 	case TypeList:
-		plain = strings.Join(listed(plain, k.rule().oneOf), ",")
+		plain = strings.Join(listEntries(plain, k.rule().oneOf), ",")
 	case TypeString:
-		plain = spelled(plain, k.rule().oneOf)
+		plain = matchCase(plain, k.rule().oneOf)
 	case TypeDouble, TypeClass, TypePassword:
 	}
 	return plain, k.Check(plain) == nil
 }
 
-// listed returns the entries of a list, without quotes and without empty entries.
-func listed(value string, allowed []string) (list []string) {
+// listEntries returns the entries of a list, without quotes and without empty entries.
+func listEntries(value string, allowed []string) (list []string) {
 	for _, entry := range SplitList(value) {
 		if entry = unquote(entry); entry != "" {
-			list = append(list, spelled(entry, allowed))
+			list = append(list, matchCase(entry, allowed))
 		}
 	}
 	return list
 }
 
-// spelled returns the allowed word that equals s ignoring case, or else s.
-func spelled(s string, allowed []string) string {
+// matchCase returns the allowed value that equals s, ignoring case, or else s.
+func matchCase(s string, allowed []string) string {
 	for _, a := range allowed {
 		if strings.EqualFold(s, a) {
 			return a
@@ -50,7 +50,7 @@ func spelled(s string, allowed []string) string {
 	return s
 }
 
-// truth replaces the usual words for true and false with "true" and "false". Other values are unchanged.
+// truth normalizes the common spellings of booleans to "true" and "false". Other values are unchanged.
 func truth(s string) string {
 	switch strings.ToLower(s) {
 	case "yes", "on", "1", "y", "t":
@@ -61,8 +61,8 @@ func truth(s string) string {
 	return s
 }
 
-// wholeNumber writes 1_000_000, 1e6 and 0x10 as plain digits. Other values are unchanged.
-func wholeNumber(s string) string {
+// normalizeInteger writes 1_000_000, 1e6 and 0x10 as plain digits. Other values are unchanged.
+func normalizeInteger(s string) string {
 	if strings.Trim(s, "0123456789") == "" {
 		return s
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// listenerPrefix starts the names of settings for a single listener: listener.name.LISTENER.SETTING, with the listener
-// in lower case.
+// listenerPrefix is the prefix of the names of settings for a single listener: listener.name.LISTENER.SETTING, with the
+// listener in lower case.
 const listenerPrefix = "listener.name."
 
 // mechanismKeys are listener settings whose name may also contain a SASL mechanism before the setting.
@@ -15,8 +15,8 @@ var mechanismKeys = []string{
 	"connections.max.reauth.ms",
 }
 
-// effectiveListenerKeys are the settings that have an effect per listener, besides the TLS and SASL settings that
-// have an effect at all.
+// effectiveListenerKeys lists the settings that have an effect per listener, in addition to the supported TLS and SASL
+// settings.
 var effectiveListenerKeys = []string{
 	"connections.max.reauth.ms", "max.connection.creation.rate", "max.connections", "sasl.jaas.config",
 }

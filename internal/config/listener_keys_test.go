@@ -54,7 +54,7 @@ func TestLookupBroker_CFGAPI_02_settings_of_one_listener(t *testing.T) {
 	}
 }
 
-func TestResolve_CFGAPI_02_a_listeners_setting_has_the_brokers_behind_it(t *testing.T) {
+func TestResolve_CFGAPI_02_listener_setting_falls_back_to_the_broker_setting(t *testing.T) {
 	const name = "listener.name.in.max.connections"
 	static, err := NewStatic(Setting{Name: name, Value: "5"}, Setting{Name: "max.connections", Value: "50"})
 	testkit.Check(t, err)
@@ -88,7 +88,7 @@ func TestResolve_CFGAPI_02_a_listeners_setting_has_the_brokers_behind_it(t *test
 	}
 }
 
-func TestNew_CFGB_18_limits_of_a_listener_are_taken_and_shown(t *testing.T) {
+func TestNew_CFGB_18_listener_limits_are_accepted_and_shown(t *testing.T) {
 	c, err := New(Given{Own: map[string][]string{"data-dir": {MemoryDataDir}}, Kafka: map[string]string{
 		"listener.name.plaintext.max.connections": "5", "listener.name.plaintext.ssl.keystore.password": "secret",
 		"listener.name.plaintext.plugin": "x",
@@ -110,7 +110,7 @@ func TestNew_CFGB_18_limits_of_a_listener_are_taken_and_shown(t *testing.T) {
 	}
 }
 
-func TestReference_tells_when_settings_apply(t *testing.T) {
+func TestReference_states_when_settings_apply(t *testing.T) {
 	for name, want := range map[string]string{
 		"max.connections": "immediately", "num.partitions": "at startup", "listeners": "at startup",
 		"num.recovery.threads.per.data.dir": "at startup", "log.segment.bytes": "immediately",

@@ -33,8 +33,8 @@ func parseEndpoint(s string) (endpoint, error) {
 }
 
 // resolveListeners builds the listeners, either from --listen and --advertise or from Kafka's listeners and
-// advertised.listeners. Kafka's properties are more detailed, so they win, unless only --listen or --advertise was
-// given as a flag.
+// advertised.listeners. Kafka's properties are more detailed, so they take precedence, unless only --listen or
+// --advertise was given as a flag.
 func (b *builder) resolveListeners() ([]Listener, error) {
 	endpoints, problem, err := b.listenEndpoints()
 	if err != nil {
@@ -201,7 +201,7 @@ func (b *builder) protocols() (map[string]Protocol, error) {
 		}
 		return protocols, nil
 	}
-	for _, entry := range listed(unquote(s.Value), nil) {
+	for _, entry := range listEntries(unquote(s.Value), nil) {
 		name, value, ok := strings.Cut(entry, ":")
 		protocol, known := ParseProtocol(strings.ToUpper(trim(value)))
 		if !ok || trim(name) == "" || !known {

@@ -49,12 +49,13 @@ func (v *flagValue) String() string { return strings.Join(v.values, ",") }
 // Type returns the argument's name in the usage text.
 func (v *flagValue) Type() string { return v.setting.argument }
 
-// Load makes the program's configuration from the flags (defined by AddFlags), the environment and the file that
-// --config names. Flags override the environment, which overrides the file, which overrides the profile and the
-// defaults. Errors are a single line that names the setting and what is allowed.
+// Load builds the program's configuration from the flags (defined by AddFlags), the environment and the --config file.
+// Flags override the environment, which overrides the file, which overrides the profile and the defaults. Errors are a
+// single line that names the setting and its valid values.
 func Load(flags *pflag.FlagSet) (*Config, error) { return LoadFrom(flags, os.Environ()) }
 
-// LoadFrom is Load with the variables of another process, as NAME=VALUE. Of two with one name, the later counts.
+// LoadFrom is like Load, with the environment of another process, as NAME=VALUE. If a name occurs twice, the later
+// value applies.
 func LoadFrom(flags *pflag.FlagSet, variables []string) (*Config, error) {
 	b, err := readSources(flags, variables)
 	if err != nil {
@@ -74,7 +75,7 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 	if err := b.readEnvironment(environ); err != nil {
 		return nil, err
 	}
-	v := viper.NewWithOptions(viper.KeyDelimiter("\x00")) // Kafka's names have dots
+	v := viper.NewWithOptions(viper.KeyDelimiter("\x00")) // Kafka's property names contain dots
 	for _, o := range ownSettings {
 		if err := v.BindPFlag(o.name, flags.Lookup(o.name)); err != nil {
 			return nil, err
@@ -107,7 +108,7 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 		var origin Origin
 		switch given, _ := flags.Lookup(o.name).Value.(*flagValue); {
 		case flags.Changed(o.name) && given != nil:
-			b.own[o.name] = ownValue{values: o.meant(given.values), origin: Origin{Kind: FromFlag, Name: "--" + o.name}}
+			b.own[o.name] = ownValue{values: o.lenientValues(given.values), origin: Origin{Kind: FromFlag, Name: "--" + o.name}}
 			continue
 		case environ[Environment(o.name)] != "":
 			origin = Origin{Kind: FromEnvironment, Name: Environment(o.name)}
@@ -116,7 +117,7 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 		default:
 			continue
 		}
-		b.own[o.name] = ownValue{values: o.meant(valuesOf(o, v.Get(o.name))), origin: origin}
+		b.own[o.name] = ownValue{values: o.lenientValues(valuesOf(o, v.Get(o.name))), origin: origin}
 	}
 	b.topicsOfImages(environ[createTopics])
 	if err := b.addPairs(ownOverride, b.addFromKafka); err != nil {
@@ -134,11 +135,11 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 	return b, b.checkDataLocation()
 }
 
-// addFile adds the Kafka properties of the file that --config names.
+// addFile adds the Kafka properties of the --config file.
 func (b *builder) addFile(file fileSettings) error {
 	add := b.add
 	if file.properties {
-		if err := checkKafkasFile(file.kafka, len(b.kafka) == 0); err != nil {
+		if err := checkPropertiesFile(file.kafka, len(b.kafka) == 0); err != nil {
 			return err
 		}
 		add = b.addFromKafka
@@ -152,7 +153,8 @@ func (b *builder) addFile(file fileSettings) error {
 	return nil
 }
 
-// addPairs adds the properties of a flag that takes PROPERTY=VALUE. As in a properties file, a colon will do, too.
+// addPairs adds the properties of a flag that takes PROPERTY=VALUE. As in a properties file, a colon is also accepted
+// as the separator.
 func (b *builder) addPairs(flag string, add func(Setting)) error {
 	given := b.own[flag]
 	for _, pair := range given.values {
@@ -165,9 +167,9 @@ func (b *builder) addPairs(flag string, add func(Setting)) error {
 	return nil
 }
 
-// meant removes quotes that a shell would have removed, and understands other words for true and false. Path does that
-// for files' names. Secrets stay unchanged.
-func (o ownSetting) meant(values []string) []string {
+// lenientValues removes quotes that a shell would have removed, and normalizes booleans. File names are handled by Path
+// instead, and secrets are left unchanged.
+func (o ownSetting) lenientValues(values []string) []string {
 	if o.secret || slices.Contains(pathSettings, o.name) {
 		return values
 	}

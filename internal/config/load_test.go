@@ -26,7 +26,7 @@ func clean(t *testing.T) {
 	}
 }
 
-// given is how a test starts the program. file holds the contents of files, by name.
+// given describes how a test starts the program. file holds file contents by name.
 type given struct {
 	args []string
 	env  map[string]string
@@ -58,7 +58,7 @@ func mustLoad(t *testing.T, g given) *Config {
 	return c
 }
 
-func TestLoad_without_anything_is_a_broker_for_development(t *testing.T) {
+func TestLoad_defaults_to_the_dev_profile(t *testing.T) {
 	c := mustLoad(t, given{})
 	want := []Listener{{Name: "PLAINTEXT", Addresses: []string{"localhost:9092"}}}
 	if !reflect.DeepEqual(c.Listeners, want) {
@@ -186,7 +186,7 @@ kafka:
 	})
 }
 
-func TestLoad_a_setting_that_is_wrong_is_named_with_what_is_allowed(t *testing.T) {
+func TestLoad_errors_name_the_setting_and_its_valid_values(t *testing.T) {
 	tests := []struct {
 		name  string
 		given given
@@ -370,7 +370,7 @@ log.retention.check.interval.ms=300000
 	})
 }
 
-func TestLoad_which_listeners_hold(t *testing.T) {
+func TestLoad_listener_precedence(t *testing.T) {
 	tests := []struct {
 		name  string
 		given given
@@ -412,7 +412,7 @@ func TestLoad_which_listeners_hold(t *testing.T) {
 	}
 }
 
-func TestLoad_where_the_data_is(t *testing.T) {
+func TestLoad_data_directory_precedence(t *testing.T) {
 	tests := []struct {
 		name     string
 		given    given
@@ -479,7 +479,7 @@ func TestEffective_shows_sources_and_hides_secrets(t *testing.T) {
 	}
 }
 
-func TestEffective_of_a_cluster_tells_what_goes_with_its_size(t *testing.T) {
+func TestEffective_describes_defaults_that_depend_on_the_cluster_size(t *testing.T) {
 	c, err := New(Given{Own: map[string][]string{"join": {"127.0.0.1:7946"}, "gossip": {"127.0.0.1:7946"},
 		"internal": {"127.0.0.1:9093"}}})
 	testkit.Check(t, err)

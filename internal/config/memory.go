@@ -38,14 +38,14 @@ func memoryUnder(root string) (limit int64, contained bool) {
 			least = min(least, n)
 		}
 	}
-	// Version 1 expresses "no limit" as a huge number.
+	// cgroup v1 expresses "no limit" as a huge number.
 	if least == math.MaxInt64 || (total > 0 && least >= total) || least >= 1<<60 {
 		return total, false
 	}
 	return least, true
 }
 
-// cgroupLimits lists the files with the limits of this process: those of its own group and of all enclosing groups.
+// cgroupLimits lists the files with the limits of this process: those of its own cgroup and of all parent cgroups.
 func cgroupLimits(root string) []string {
 	b, err := os.ReadFile(path.Join(root, "proc/self/cgroup"))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 type ownSetting struct {
 	name     string
 	argument string // the placeholder in the help
-	fallback string // the default; empty if it depends on something else
+	fallback string // the default; empty if it is computed
 	// repeatable is set if the setting may be given more than once.
 	repeatable bool
 	// separator separates several values in the environment.
@@ -193,7 +193,7 @@ func (v ownValue) problem(name, format string, args ...any) error {
 // oneOf checks that a setting has one of the allowed values. It ignores case.
 func (b *builder) oneOf(name string, allowed ...string) (string, error) {
 	v := b.own[name]
-	if s := spelled(v.joined(), allowed); slices.Contains(allowed, s) {
+	if s := matchCase(v.joined(), allowed); slices.Contains(allowed, s) {
 		v.values = []string{s}
 		b.own[name] = v
 		return s, nil
@@ -227,7 +227,7 @@ func (b *builder) control(p Profile) (bool, error) {
 		if p == ProfileDev {
 			v.values[0] = "on"
 		}
-	} else if t := truth(v.joined()); t == "true" || t == "false" { // a YAML file's on and off
+	} else if t := truth(v.joined()); t == "true" || t == "false" { // YAML's on and off are parsed as booleans
 		v.values = []string{map[string]string{"true": "on", "false": "off"}[t]}
 	}
 	b.own[ownControl] = v
@@ -280,7 +280,7 @@ const minMemoryBudget = 16 << 20
 
 // parseSize parses sizes such as 512MiB, 1.5g or a number of bytes. All units are powers of 1024, even GB.
 func parseSize(s string) (int64, error) {
-	m := sizePattern().FindStringSubmatch(wholeNumber(strings.TrimSpace(s)))
+	m := sizePattern().FindStringSubmatch(normalizeInteger(strings.TrimSpace(s)))
 	if m == nil || m[2] != "" && m[3] == "" {
 		return 0, fmt.Errorf("%q is not a size: use bytes, or a number with KiB, MiB, GiB or TiB, such as 1.5GiB", s)
 	}

@@ -47,7 +47,7 @@ type Config struct {
 	// Version is the program's version, for metrics.
 	Version string
 	Profile Profile
-	// NodeID is -1 until the cluster has assigned a number.
+	// NodeID is -1 until the cluster has assigned a node ID.
 	NodeID int32
 	// ClusterID is the ID for new data directories. Existing ones must match it. Empty accepts any.
 	ClusterID string
@@ -81,7 +81,7 @@ type Config struct {
 	ClampReplicas bool
 	// Control enables the control API.
 	Control bool
-	// Follow is the link that --follow names, and whether links can be managed over HTTP.
+	// Follow is the cluster link of --follow, and whether links can be managed over HTTP.
 	Follow Follow
 	// Backups lets kbroker backup read all data over HTTP.
 	Backups bool
@@ -102,13 +102,13 @@ type Config struct {
 	// Ignored names the properties that were set but have no effect in kbroker, and environment variables that have
 	// kbroker's prefix but aren't settings. The broker logs them in one line.
 	Ignored []string
-	// Warnings are about settings that don't do what they seem to. The broker logs each.
+	// Warnings lists settings that don't have their apparent effect. The broker logs each warning.
 	Warnings []Warning
 
 	own   map[string]ownValue
 	users users // of --user and --user-file
 	jaas  JAASFile
-	// imageUsers are those of Bitnami's variables.
+	// imageUsers holds the users from Bitnami's variables.
 	imageUsers map[string]Secret
 }
 

@@ -2,8 +2,7 @@ package config
 
 import "slices"
 
-// Protocol is how clients of a listener connect: encrypted or not, with a SASL login or without. Names and numbers are
-// Kafka's SecurityProtocol.
+// Protocol is a listener's security protocol. The names and values match Kafka's SecurityProtocol.
 type Protocol int8
 
 const (
@@ -13,7 +12,7 @@ const (
 	SASLSSL
 )
 
-// securityProtocols are the names of the protocols, by their numbers.
+// securityProtocols holds the protocol names, indexed by value.
 var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
 
 // String returns the protocol's name, such as SASL_SSL.
@@ -22,10 +21,10 @@ func (p Protocol) String() string { return securityProtocols[p] }
 // TLS reports whether connections are encrypted.
 func (p Protocol) TLS() bool { return p == SSL || p == SASLSSL }
 
-// SASL reports whether clients have to log in.
+// SASL reports whether clients have to authenticate with SASL.
 func (p Protocol) SASL() bool { return p == SASLPlaintext || p == SASLSSL }
 
-// ParseProtocol returns the protocol with a name in upper case.
+// ParseProtocol parses an uppercase protocol name.
 func ParseProtocol(name string) (Protocol, bool) {
 	i := slices.Index(securityProtocols, name)
 	return Protocol(max(i, 0)), i >= 0

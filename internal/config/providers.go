@@ -14,9 +14,10 @@ import (
 )
 
 // A value may refer to a secret that is kept elsewhere, as ${PROVIDER:PATH:KEY} or ${PROVIDER:KEY} (KIP-297, KIP-421).
-// Kafka leaves a reference that it can't resolve in place, so its text becomes the password. Here it is an error.
+// Kafka leaves a reference that it can't resolve in place, so its text becomes the password. In kbroker, an
+// unresolvable reference is an error.
 
-// The Java classes of the providers that Kafka has.
+// The Java classes of Kafka's built-in config providers.
 const (
 	fileProvider        = "org.apache.kafka.common.config.provider.FileConfigProvider"
 	directoryProvider   = "org.apache.kafka.common.config.provider.DirectoryConfigProvider"
@@ -92,7 +93,7 @@ func (p *providers) resolve(value string) (string, error) {
 	if !strings.Contains(value, "${") {
 		return value, nil
 	}
-	declared := listed(unquote(p.property(configProviders)), nil)
+	declared := listEntries(unquote(p.property(configProviders)), nil)
 	var resolved strings.Builder
 	done := 0
 	for _, at := range reference().FindAllStringSubmatchIndex(value, -1) {

@@ -44,7 +44,7 @@ func TestProviders_resolve(t *testing.T) {
 	}
 }
 
-func TestProviders_refuse_what_cannot_be_resolved(t *testing.T) {
+func TestProviders_reject_unresolvable_references(t *testing.T) {
 	for value, want := range map[string]string{
 		"${file:{dir}/secrets:other}":           "no such key",
 		"${file:{dir}/nowhere:key}":             "no such file",

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// resolveTimeout bounds the lookup that tells whether the only bootstrap server is this machine.
+// resolveTimeout bounds the lookup that determines whether the only bootstrap server is this machine.
 const resolveTimeout = 2 * time.Second
 
 // quorum is the cluster that Kafka's settings describe.
@@ -88,10 +88,10 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 		}
 	case !given && !roles.broker:
 		role, _ := b.get("process.roles")
-		return nil, propertyProblem(role)("this node is a dedicated controller, but no setting names the controllers. Set "+
+		return nil, propertyProblem(role)("this node is a dedicated controller, but no controllers are configured. Set "+
 			"%s, %s or --%s, or use the roles broker,controller", quorumVoters, bootstrapServers, ownBootstrapExpect)
 	case !given && f.NoInitialControllers:
-		return nil, fmt.Errorf("%s: --no-initial-controllers makes this node join a cluster, but no setting names one. "+
+		return nil, fmt.Errorf("%s: --no-initial-controllers makes this node join a cluster, but no controllers are configured. "+
 			"Set %s", f.origin.place(), bootstrapServers)
 	case !given:
 		return nil, nil
@@ -101,8 +101,8 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 	case len(servers) == 1 && roles.broker && IsLoopback(servers[0].host), b.isBootstrapServer(servers):
 		q.bootstrapNodes = len(servers)
 	}
-	// Kafka's own server.properties describes a quorum of one on localhost. Such a node runs standalone, without the
-	// gossip and internal listeners. So does a single voter without a usable cluster key.
+	// Kafka's default server.properties describes a single-voter quorum on localhost. Such a node runs standalone, without
+	// the gossip and internal listeners. The same applies to a single voter without a usable cluster key.
 	if roles.broker && q.bootstrapNodes == 1 && len(q.controllers) == 1 &&
 		(IsLoopback(q.controllers[0].host) || !b.knowsSecret() && !b.insecureCluster() || b.hasSecuredControllers()) {
 		return nil, nil
@@ -123,7 +123,7 @@ func (b *builder) addInitialControllers(q *quorum, f formatted) error {
 		q.setting = s
 	}
 	if b.roles().controller && b.givenNodeID().origin.Kind == FromDefault {
-		return propertyProblem(s)("node.id is not set, so it is unknown whether this node is one of them. Set node.id")
+		return propertyProblem(s)("node.id is not set, so it is unknown whether this node is an initial controller. Set node.id")
 	}
 	if b.roles().controller && slices.ContainsFunc(initial, func(v voter) bool { return b.hasNodeID(v.id) }) {
 		q.bootstrapNodes = len(initial)
@@ -138,8 +138,8 @@ func (b *builder) addInitialControllers(q *quorum, f formatted) error {
 	return nil
 }
 
-// isBootstrapServer reports whether this node is one of the servers. With several non-loopback servers, it
-// assumes so: the first nodes to discover each other bootstrap the cluster, and later ones join it.
+// isBootstrapServer reports whether this node is one of the servers. With several non-loopback servers, it assumes that
+// it is: the first nodes to discover each other bootstrap the cluster, and later ones join it.
 func (b *builder) isBootstrapServer(servers []voter) bool {
 	if IsLoopback(servers[0].host) {
 		return slices.ContainsFunc(servers, func(v voter) bool { return v.port == b.controllerPort() })
@@ -174,7 +174,8 @@ func (b *builder) isThisMachine(host string) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
-	resolved, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // a name that does not resolve is another machine's
+	// A name that does not resolve belongs to another machine.
+	resolved, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	local, _ := net.InterfaceAddrs()
 	return slices.ContainsFunc(local, func(a net.Addr) bool {
 		p, err := netip.ParsePrefix(a.String())

@@ -20,15 +20,15 @@ const (
 	initialControllersVariable = "KAFKA_INITIAL_CONTROLLERS"
 )
 
-// QuorumFormat is what kafka-storage format was told about the cluster (KIP-853). Kafka's settings alone do not say
-// which nodes bootstrap a dynamic quorum. At most one of the last three fields is set.
+// QuorumFormat holds the quorum options that were passed to kafka-storage format (KIP-853). Kafka's configs alone do
+// not say which nodes bootstrap a dynamic quorum. At most one of the last three fields is set.
 type QuorumFormat struct {
 	ClusterID string `json:"clusterId,omitempty"`
 	// Standalone makes this node bootstrap the cluster as its only voter.
 	Standalone bool `json:"standalone,omitempty"`
 	// InitialControllers lists the nodes that bootstrap the cluster, as ID@HOST:PORT:DIRECTORY-ID,...
 	InitialControllers string `json:"initialControllers,omitempty"`
-	// NoInitialControllers makes this node wait for a cluster to join.
+	// NoInitialControllers makes this node wait until it can join an existing cluster.
 	NoInitialControllers bool `json:"noInitialControllers,omitempty"`
 }
 
@@ -99,14 +99,14 @@ func (b *builder) readFormat() (formatted, error) {
 	return f, nil
 }
 
-// useClusterID makes the format's cluster ID the node's, unless the environment has one.
+// useClusterID uses the cluster ID from kafka-storage format, unless the environment specifies one.
 func (b *builder) useClusterID(f formatted) {
 	switch given := b.clusterID.joined(); {
 	case f.ClusterID == "" || f.ClusterID == given:
 	case given == "":
 		b.clusterID = ownValue{values: []string{f.ClusterID}, origin: f.origin}
 	default:
-		b.warn(b.clusterID.origin, "it overrides the cluster ID %s that kafka-storage format was given", f.ClusterID)
+		b.warn(b.clusterID.origin, "overrides the cluster ID %s that was passed to kafka-storage format", f.ClusterID)
 	}
 }
 

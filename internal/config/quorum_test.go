@@ -98,7 +98,7 @@ func TestDynamicQuorum_which_nodes_bootstrap(t *testing.T) {
 	}
 }
 
-func TestQuorum_settings_that_cannot_take_effect_stop_the_start(t *testing.T) {
+func TestQuorum_unusable_settings_fail_startup(t *testing.T) {
 	voters := func(list string) map[string]string { return map[string]string{"KAFKA_CONTROLLER_QUORUM_VOTERS": list} }
 	for name, c := range map[string]struct {
 		roles, servers string

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file has the settings that differ between Kafka releases in ways that clients notice.
+// This file lists the settings that differ between Kafka releases in ways that clients notice.
 
 // noLimitMillis is Kafka's default for limits that are off.
 const noLimitMillis = "9223372036854775807"
@@ -131,7 +131,7 @@ func (v KafkaVersion) TopicKey(name string) (*Key, bool) {
 	return nil, false
 }
 
-// Shown is the function Shown for the release. A newer setting is listed only if it is set.
+// Shown is like the package-level Shown, for this release. A setting from a newer release is listed only if it is set.
 func (v KafkaVersion) Shown(scope Scope, set map[string]string) []*Key {
 	keys := Shown(scope, set)
 	if scope != Topic || v == LatestKafka {

@@ -22,7 +22,7 @@ func (o Origin) at(line int) Origin {
 	return o
 }
 
-// place returns the origin as errors name it, with the line if it is known.
+// place formats the origin for error messages, with the line number if it is known.
 func (o Origin) place() string {
 	if o.Line > 0 {
 		return fmt.Sprintf("%s line %d", o, o.Line)
@@ -70,11 +70,11 @@ type Static struct {
 	kafkaVersion KafkaVersion // 0 means LatestKafka
 }
 
-// NewStatic checks the settings. If a name occurs twice, the later one counts. The error names the setting and what is
-// allowed.
+// NewStatic validates the settings. If a name occurs twice, the later value applies. The error names the setting and
+// its valid values.
 func NewStatic(settings ...Setting) (*Static, error) { return NewStaticOf(LatestKafka, settings...) }
 
-// NewStaticOf is NewStatic for a broker that presents a Kafka release.
+// NewStaticOf is like NewStatic, for a broker that emulates a Kafka release.
 func NewStaticOf(release KafkaVersion, settings ...Setting) (*Static, error) {
 	s := &Static{settings: make(map[string]Setting, len(settings)), kafkaVersion: release}
 	for _, set := range settings {
@@ -164,7 +164,7 @@ func (s *Static) Double(name string) float64 {
 func (s *Static) Bool(name string) bool {
 	value, _ := s.typed(name, TypeBoolean)
 	p, _ := parse(TypeBoolean, value)
-	return p.truth
+	return p.boolean
 }
 
 // String returns a STRING, CLASS or PASSWORD setting.

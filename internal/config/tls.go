@@ -27,7 +27,7 @@ var tlsSettings = []ownSetting{
 
 // TLS holds the program's own TLS flags. A listener that has a key store in Kafka's properties uses that instead.
 type TLS struct {
-	// On enables TLS on the unnamed addresses of --listen.
+	// On enables TLS on each --listen address without a NAME:// prefix.
 	On bool
 	// CertFile and KeyFile are PEM files; if they are empty, the broker generates a certificate.
 	CertFile, KeyFile string
@@ -72,9 +72,9 @@ func (b *builder) checkTLS(c *Config) error {
 	switch plain := listenersWithout(c.Listeners, Protocol.TLS); {
 	case !requested || len(plain) == 0:
 	case len(plain) == len(c.Listeners):
-		return v.problem(name, "nothing would be encrypted, because %s sets the listeners %s. Add an %s or %s "+
-			"listener there, or use --%s without a name", b.listenFrom.place(), endpointsOf(c.Listeners), SSL, SASLSSL,
-			ownListen)
+		return v.problem(name, "nothing would be encrypted: %s defines only the listeners %s. Add an %s or %s "+
+			"listener there, or pass --%s as HOST:PORT without NAME://", b.listenFrom.place(), endpointsOf(c.Listeners), SSL,
+			SASLSSL, ownListen)
 	default:
 		b.warn(v.origin, "these listeners remain unencrypted: %s", strings.Join(plain, ", "))
 	}
@@ -100,7 +100,7 @@ func (l Layers) ClientAuth(listener Listener) string {
 	return l.OfListener(listener.Name, clientAuth)
 }
 
-// listenerOfAddress is the name of the listener that an address of --listen without a name belongs to.
+// listenerOfAddress returns the listener name for --listen addresses without a NAME:// prefix.
 func (b *builder) listenerOfAddress() (string, error) {
 	t, err := tlsOf(b.own)
 	return protocolOf(t.On, len(b.users.passwords) > 0).String(), err
@@ -113,7 +113,7 @@ func (s *Static) ListenerProblem(listener, name string, err error) error {
 	if !s.IsSet(full) {
 		full = name
 	}
-	if _, known := Lookup(Broker, name); !known { // one of the program's own
+	if _, known := Lookup(Broker, name); !known { // a kbroker flag
 		return fmt.Errorf("--%s: %w", name, err)
 	}
 	if !s.IsSet(full) {

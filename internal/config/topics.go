@@ -27,7 +27,7 @@ const (
 	createTopics = "KAFKA_CREATE_TOPICS"
 )
 
-// String returns the topic as --topic takes it.
+// String returns the topic in the syntax of --topic.
 func (t SeedTopic) String() string {
 	fields := []string{t.Name, "", "", t.Cleanup}
 	if t.Partitions > 0 {

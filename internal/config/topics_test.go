@@ -31,7 +31,7 @@ func TestTopics(t *testing.T) {
 	}
 }
 
-func TestTopics_wrong_ones_are_named(t *testing.T) {
+func TestTopics_invalid_entries_are_reported(t *testing.T) {
 	for text, want := range map[string]string{
 		"a b:1":               "invalid topic name",
 		"orders:0":            "from 1 to 10000",
@@ -47,7 +47,7 @@ func TestTopics_wrong_ones_are_named(t *testing.T) {
 	}
 }
 
-func TestTopics_wrong_ones_of_an_image_are_left_out(t *testing.T) {
+func TestTopics_invalid_KAFKA_CREATE_TOPICS_entries_are_skipped(t *testing.T) {
 	c := mustLoad(t, variables("KAFKA_CREATE_TOPICS=a:2,a:3,b:none,c:1:1:compact --config=segment.ms=1000"))
 	if got := fmt.Sprint(c.Topics); got != "[a:2 c:1:1:compact]" || len(c.Warnings) != 3 {
 		t.Errorf("the topics are %s, the warnings %v", got, c.Warnings)

@@ -19,7 +19,7 @@ func effective(c *Config, name string) string {
 	return "not shown"
 }
 
-func TestLoad_understands_what_people_type(t *testing.T) {
+func TestLoad_accepts_lenient_values(t *testing.T) {
 	yaml := func(text string) given { return given{file: map[string]string{"k.yaml": text}} }
 	properties := func(text string) given { return given{file: map[string]string{"server.properties": text}} }
 	tests := []struct {
@@ -76,7 +76,7 @@ func TestLoad_understands_what_people_type(t *testing.T) {
 	}
 }
 
-func TestLoad_says_where_in_a_file_something_is_wrong(t *testing.T) {
+func TestLoad_errors_include_the_file_and_line(t *testing.T) {
 	for name, tt := range map[string]struct{ file, text, want string }{
 		"a value":              {"server.properties", "# a\nlog.retention.hours=1,5\n", "line 2"},
 		"a value that is long": {"server.properties", "num.partitions\\\n=b", "line 1"},
@@ -103,7 +103,7 @@ func TestLoad_says_where_in_a_file_something_is_wrong(t *testing.T) {
 	}
 }
 
-func TestPath_is_what_a_shell_makes_of_it(t *testing.T) {
+func TestPath_expands_like_a_shell(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("STAGE", "test")
@@ -126,7 +126,7 @@ func TestPath_is_what_a_shell_makes_of_it(t *testing.T) {
 	}
 }
 
-func TestLoad_takes_paths_as_they_are_meant(t *testing.T) {
+func TestLoad_expands_paths(t *testing.T) {
 	t.Setenv("HOME", "/home/kafka")
 	for name, g := range map[string]given{
 		"flag":        {args: []string{"--data-dir=~/a,$HOME/b"}},
@@ -142,7 +142,7 @@ func TestLoad_takes_paths_as_they_are_meant(t *testing.T) {
 	}
 }
 
-func TestLoad_a_near_miss_is_named_with_what_is_meant(t *testing.T) {
+func TestLoad_suggests_the_closest_name_for_a_typo(t *testing.T) {
 	for text, want := range map[string]string{
 		"data_dir: x": `did you mean "data-dir"`, "dataDir: x": `did you mean "data-dir"`,
 		"port: 9092": `did you mean "listen"`, "listeners: x": "", "set: {a: b}": "under the key kafka",
@@ -177,7 +177,7 @@ func TestClusterID_is_any_text_as_in_Kafka(t *testing.T) {
 	}
 }
 
-func TestEnvironment_of_Kubernetes_services_is_passed_over(t *testing.T) {
+func TestEnvironment_ignores_Kubernetes_service_variables(t *testing.T) {
 	env := map[string]string{}
 	for _, service := range []string{"KBROKER", "KBROKER_HTTP", "KAFKA", "KAFKA_UI"} {
 		for name, value := range map[string]string{
@@ -195,7 +195,7 @@ func TestEnvironment_of_Kubernetes_services_is_passed_over(t *testing.T) {
 	}
 }
 
-func TestDataDir_under_two_names_is_refused(t *testing.T) {
+func TestDataDir_listed_under_two_names_is_rejected(t *testing.T) {
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink(dir, link); err != nil {
 		t.Skip(err)

@@ -13,8 +13,8 @@ import (
 // addFromKafka adds a property that was written for Kafka.
 func (b *builder) addFromKafka(s Setting) {
 	k, ok := Lookup(Broker, s.Name)
-	if ok && k.DynamicOnly || !ok && !withoutMeaning(s.Name) {
-		b.strange = append(b.strange, s)
+	if ok && k.DynamicOnly || !ok && !isIgnoredProperty(s.Name) {
+		b.unknownProperties = append(b.unknownProperties, s)
 		return
 	}
 	if s.Name == quorumVoters && trim(s.Value) == "" { // files that use bootstrap servers may leave it empty
@@ -31,9 +31,9 @@ func (b *builder) addFromKafka(s Setting) {
 	b.add(s)
 }
 
-// warnOfStrange warns about each property that Kafka ignores.
-func (b *builder) warnOfStrange() {
-	for _, s := range b.strange[:min(len(b.strange), maxWarnings+1)] {
+// warnOfUnknown warns about each property that Kafka ignores.
+func (b *builder) warnOfUnknown() {
+	for _, s := range b.unknownProperties[:min(len(b.unknownProperties), maxWarnings+1)] {
 		switch k, ok := Lookup(Broker, s.Name); {
 		case s.Origin.Kind == FromEnvironment && b.provided[s.Origin.Name]: // a provider's value, not a property
 		case ok && k.DynamicOnly:
@@ -46,25 +46,26 @@ func (b *builder) warnOfStrange() {
 	}
 }
 
-// maxWord is the length of the longest name without a dot that is shown. Longer ones may be lines of a private key.
+// maxWord is the maximum length of a name without a dot that is shown in a warning. Longer ones may be lines of a
+// private key.
 const maxWord = 40
 
-// looksLikeName reports whether the start of a line may be shown as a property's name.
+// looksLikeName reports whether the start of a line is safe to show as a property name.
 func looksLikeName(s string) bool {
 	return isName(s, len(s), "._-") && (strings.Contains(s, ".") || len(s) <= maxWord)
 }
 
-// checkKafkasFile rejects a properties file that can't have been written for a Kafka broker: one with kbroker's own
+// checkPropertiesFile rejects a properties file that can't have been written for a Kafka broker: one with kbroker's own
 // settings, or, if nothing else configures the broker, one without any broker property.
-func checkKafkasFile(lines []Setting, alone bool) error {
+func checkPropertiesFile(lines []Setting, alone bool) error {
 	for _, s := range lines {
-		// Single words such as topic and user are in the files of many programs.
+		// Single words such as topic and user also appear in other programs' files.
 		if isOwn(s.Name) && (strings.Contains(s.Name, "-") || s.Name == ownTLS) {
 			return fmt.Errorf("%s: %s is a kbroker flag, but a properties file can contain only Kafka properties. "+
 				"Set it as %s, as --%s, or in a YAML file", s.Origin.place(), s.Name, Environment(s.Name), s.Name)
 		}
 	}
-	if alone && len(lines) > 0 && !slices.ContainsFunc(lines, func(s Setting) bool { return known(s.Name) }) {
+	if alone && len(lines) > 0 && !slices.ContainsFunc(lines, func(s Setting) bool { return isKnownProperty(s.Name) }) {
 		return unknownProperty(lines[0])
 	}
 	return nil
@@ -88,17 +89,17 @@ var brokerEquivalents = map[string]string{
 	"log.cleanup.interval.mins": "log.retention.check.interval.ms",
 }
 
-// meantProperty returns the broker's property that an unknown name probably means; "" if there is none.
-func meantProperty(name string) string {
-	if strings.HasPrefix(name, "KAFKA_") { // a variable's name in a file
+// suggestProperty returns the broker's property that an unknown name probably means; "" if there is none.
+func suggestProperty(name string) string {
+	if strings.HasPrefix(name, "KAFKA_") { // an environment variable's name used in a file
 		name = propertyOfVariable(name)
 	}
 	name = strings.ToLower(name)
-	if k, ok := Lookup(Topic, name); ok && len(k.Synonyms) > 0 && !known(name) {
+	if k, ok := Lookup(Topic, name); ok && len(k.Synonyms) > 0 && !isKnownProperty(name) {
 		return k.Synonyms[0]
 	}
-	if meant, ok := brokerEquivalents[name]; ok {
-		return meant
+	if suggestion, ok := brokerEquivalents[name]; ok {
+		return suggestion
 	}
 	name = strings.NewReplacer("_", ".", "-", ".").Replace(strings.TrimPrefix(name, "kafka."))
 	return nearest(name, min(hintTypos, len(name)/4))
@@ -106,16 +107,16 @@ func meantProperty(name string) string {
 
 // hintFor suggests what was meant, in the syntax of the setting's source; "" if nothing is similar.
 func hintFor(s Setting) string {
-	meant := meantProperty(s.Name)
+	suggestion := suggestProperty(s.Name)
 	switch {
-	case meant != "" && s.Origin.Kind == FromEnvironment:
+	case suggestion != "" && s.Origin.Kind == FromEnvironment:
 		prefix := "KAFKA_"
 		if strings.HasPrefix(s.Origin.Name, bitnamiPrefix) {
 			prefix = bitnamiPrefix
 		}
-		return "; did you mean " + prefix + strings.ToUpper(strings.ReplaceAll(meant, ".", "_")) + "?"
-	case meant != "":
-		return "; did you mean " + meant + "?"
+		return "; did you mean " + prefix + strings.ToUpper(strings.ReplaceAll(suggestion, ".", "_")) + "?"
+	case suggestion != "":
+		return "; did you mean " + suggestion + "?"
 	case isOwn(strings.ReplaceAll(s.Name, ".", "-")):
 		return "; did you mean the variable " + Environment(strings.ReplaceAll(s.Name, ".", "-")) + "?"
 	}

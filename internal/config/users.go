@@ -112,7 +112,7 @@ func (b *builder) checkUsers(c *Config) error {
 	}
 	switch open := listenersWithout(c.Listeners, Protocol.SASL); len(open) {
 	case len(c.Listeners):
-		return v.problem(name, "no listener requires authentication. Add a %s or %s listener, or use --%s without a name",
+		return v.problem(name, "no listener requires authentication. Add a %s or %s listener, or pass --%s as HOST:PORT without NAME://",
 			SASLPlaintext, SASLSSL, ownListen)
 	case 0:
 	default:
@@ -135,7 +135,7 @@ func (b *builder) checkEmptyUserFile(c *Config) error {
 	return nil
 }
 
-// protocolOf returns the protocol of the addresses of --listen that have no name.
+// protocolOf returns the security protocol for --listen addresses without a NAME:// prefix.
 func protocolOf(encrypted, login bool) Protocol {
 	switch {
 	case encrypted && login:

@@ -16,7 +16,7 @@ func withUsers(t *testing.T, own map[string][]string) (*Config, error) {
 	return New(Given{Own: own})
 }
 
-func TestUsers_make_the_default_listener_ask_for_a_login(t *testing.T) {
+func TestUsers_enable_authentication_on_the_default_listener(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users")
 	for name, want := range map[string]Protocol{"false": SASLPlaintext, "true": SASLSSL} {
 		testkit.Check(t, os.WriteFile(file, []byte("# more\r\n\r\nbob:a:b\r\n"), 0o600))
@@ -25,7 +25,7 @@ func TestUsers_make_the_default_listener_ask_for_a_login(t *testing.T) {
 		if got := c.Listeners[0].Protocol; got != want {
 			t.Errorf("--tls=%s: %s, want %s", name, got, want)
 		}
-		if err := os.Remove(file); err != nil { // a secret may be gone once the broker has begun to start
+		if err := os.Remove(file); err != nil { // a secret may be cleared once startup has begun
 			t.Fatal(err)
 		}
 		if name, password := c.FirstUser(); name != "alice" || string(password) != "xyzzy" {
@@ -65,7 +65,7 @@ func TestUsers_refuse(t *testing.T) {
 	}
 }
 
-func TestUsers_an_empty_file_is_no_harm_where_logins_are_asked_for(t *testing.T) {
+func TestUsers_empty_file_is_allowed_if_authentication_is_required_anyway(t *testing.T) {
 	empty := testkit.TempFile(t, "users", "")
 	_, err := withUsers(t, map[string][]string{"user": {"alice:secret"}, "user-file": {empty}})
 	testkit.Check(t, err)

@@ -9,11 +9,11 @@ import (
 
 // parsed is a parsed value. Only the field for its type is set.
 type parsed struct {
-	long   int64
-	double float64
-	truth  bool
-	text   string
-	list   []string
+	long    int64
+	double  float64
+	boolean bool
+	text    string
+	list    []string
 }
 
 // parse parses a value by its type, as Kafka's ConfigDef does. problem is Kafka's error text if it can't be parsed.
@@ -23,7 +23,7 @@ func parse(t Type, value string) (p parsed, problem string) {
 	case TypeBoolean:
 		switch {
 		case strings.EqualFold(trimmed, "true"):
-			p.truth = true
+			p.boolean = true
 		case strings.EqualFold(trimmed, "false"):
 		default:
 			return p, "Expected value to be either true or false"
@@ -134,7 +134,7 @@ func (k *Key) distinct(list []string) []string {
 	return once
 }
 
-// normal returns a valid value as Kafka shows it after parsing: trimmed, and numbers without plus sign and leading
+// normal returns a valid value as Kafka shows it after parsing: trimmed, and numbers without a plus sign or leading
 // zeros.
 func (k *Key) normal(value string) string {
 	p, problem := parse(k.Type, value)
@@ -143,7 +143,7 @@ func (k *Key) normal(value string) string {
 	}
 	switch k.Type {
 	case TypeBoolean:
-		return strconv.FormatBool(p.truth)
+		return strconv.FormatBool(p.boolean)
 	case TypeInt, TypeShort, TypeLong:
 		return strconv.FormatInt(p.long, 10)
 	case TypeDouble:

@@ -41,13 +41,13 @@ func isVariable(name string) bool {
 	if strings.HasPrefix(name, "KBROKER_") {
 		return slices.ContainsFunc(ownSettings, func(o ownSetting) bool { return Environment(o.name) == name })
 	}
-	if slices.Contains(clusterIDs, name) || name == createTopics || isBitnamiLogin(name) {
+	if slices.Contains(clusterIDs, name) || name == createTopics || isBitnamiCredential(name) {
 		return true
 	}
 	return IsPropertyVariable(name)
 }
 
-// IsPropertyVariable reports whether an environment variable stands for one of Kafka's properties.
+// IsPropertyVariable reports whether an environment variable represents one of Kafka's properties.
 func IsPropertyVariable(name string) bool {
 	_, ok := LookupBroker(propertyOfVariable(name))
 	return ok && strings.HasPrefix(name, "KAFKA_")

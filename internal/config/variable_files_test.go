@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// TestVariableFiles: secrets come as files, saved by any editor.
+// TestVariableFiles checks that secrets can be read from files saved by any editor.
 func TestVariableFiles(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, content string) string {

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// Kafka's settings name the controllers of a cluster (quorum.go). This file turns them into kbroker's own settings.
-// The controller ports in them are not used between machines: nodes discover each other at gossipPort.
+// Kafka's configs list the controllers of a cluster (quorum.go). This file converts them to kbroker's own settings.
+// Between machines, the listed controller ports are not used: nodes discover each other at gossipPort.
 //
-// On one machine, each node needs its own ports. There, a controller's port is its --internal, and its --gossip is
-// gossipBelow less, so that the other nodes can derive it. Brokers without the controller role take free ports.
+// If all nodes run on one machine, each needs its own ports. In that case, a controller's port becomes its --internal
+// port, and its --gossip port is lower by gossipBelow, so that the other nodes can derive it. Brokers without the
+// controller role use free ports.
 
 const (
 	quorumVoters     = "controller.quorum.voters"
@@ -27,7 +28,7 @@ const (
 // gossipPort is the default port for discovery.
 var gossipPort = strings.TrimPrefix(defaultGossip, ":")
 
-// voter is a controller that Kafka's settings name.
+// voter is a controller that is listed in Kafka's configs.
 type voter struct {
 	id   string // empty if the setting has no IDs
 	host string
@@ -64,7 +65,7 @@ func (b *builder) clusterOfVoters() (bool, error) {
 	case len(q.controllers):
 		err = b.joinOnOneMachine(s, q.controllers)
 	default:
-		err = fmt.Errorf("it mixes localhost with other hosts, but localhost differs from node to node. Use names that "+
+		err = fmt.Errorf("localhost is mixed with other hosts, but refers to a different machine on each node. Use names that "+
 			"all nodes can reach, localhost for all of them, or --%s", ownJoin)
 	}
 	if err != nil {
@@ -114,7 +115,7 @@ func (b *builder) joinMachines(s Setting, voters []voter) error {
 		join.values = append(join.values, net.JoinHostPort(v.host, gossipPort))
 	}
 	b.own[ownJoin] = join
-	b.avoidClientsPort()
+	b.avoidClientPort()
 	return b.keyOfClusterID(s)
 }
 
@@ -165,7 +166,7 @@ func (b *builder) controllerPort() int {
 // votersOf parses entries of the form ID@HOST:PORT or HOST:PORT.
 func votersOf(entries []string) (voters []voter, err error) {
 	if len(entries) > MaxBootstrapExpect {
-		return nil, fmt.Errorf("it lists %d controllers, but at most %d are supported", len(entries), MaxBootstrapExpect)
+		return nil, fmt.Errorf("%d controllers are listed, but at most %d are supported", len(entries), MaxBootstrapExpect)
 	}
 	for _, entry := range entries {
 		id, address, ok := strings.Cut(entry, "@")
@@ -188,9 +189,9 @@ func votersOf(entries []string) (voters []voter, err error) {
 	return voters, nil
 }
 
-// avoidClientsPort moves --internal if a client listener has its default port. Kafka's brokers have no controller
-// listener, so their settings may well use that port.
-func (b *builder) avoidClientsPort() {
+// avoidClientPort moves --internal to another port if a client listener uses its default port. A Kafka node with only
+// the broker role has no controller listener, so its configuration may legitimately use that port.
+func (b *builder) avoidClientPort() {
 	endpoints, _, err := b.listenEndpoints()
 	if err != nil || b.own[ownInternal].joined() != "" {
 		return // resolveListeners reports the error
@@ -216,7 +217,7 @@ func (b *builder) keyOfClusterID(s Setting) error {
 	case b.knowsSecret():
 		b.own[ownClusterKey] = ownValue{values: []string{keyOfID + b.clusterID.joined()}, origin: s.Origin}
 	case !b.insecureCluster():
-		return fmt.Errorf("it describes a cluster, but the nodes share no secret. Set the same CLUSTER_ID in the "+
+		return fmt.Errorf("a cluster is configured, but the nodes share no secret. Set the same CLUSTER_ID in the "+
 			"environment of each node (kafka-storage random-uuid prints one), or set --%s", ownClusterKey)
 	}
 	return nil
@@ -225,13 +226,13 @@ func (b *builder) keyOfClusterID(s Setting) error {
 // keyOfID is the prefix of keys that are derived from a cluster ID.
 const keyOfID = quorumVoters + " "
 
-// noteOnKeyOfID is logged when the key is not secret.
+// noteOnKeyOfID is the warning that is logged if the key is derived from the cluster ID.
 const noteOnKeyOfID = "it is derived from CLUSTER_ID, so anyone who knows that ID and can reach the cluster ports " +
 	"can join the cluster; set a secret key with --cluster-key"
 
-// httpOfMachine gives a node its own HTTP port if the whole cluster runs on one machine: httpAbove more than the port
-// of its first listener, which maps the default listener to the default HTTP port.
-func (b *builder) httpOfMachine(c *Config) {
+// deriveHTTPPort gives a node its own HTTP port if the whole cluster runs on one machine. The port is that of its first
+// listener plus httpAbove, which maps the default listener port to the default HTTP port.
+func (b *builder) deriveHTTPPort(c *Config) {
 	v := b.own[ownHTTP]
 	if !b.oneMachine || v.origin.Kind != FromDefault {
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestVoters_of_several_machines_are_a_cluster(t *testing.T) {
+func TestVoters_on_several_machines_form_a_cluster(t *testing.T) {
 	three := "1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093"
 	c, err := load(t, given{env: map[string]string{"KAFKA_CONTROLLER_QUORUM_VOTERS": three,
 		"KAFKA_NODE_ID": "2", "CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw"}})
@@ -30,7 +30,7 @@ func TestVoters_of_several_machines_are_a_cluster(t *testing.T) {
 }
 
 // Apache's example of controllers in containers of their own.
-func TestVoters_controllers_of_their_own(t *testing.T) {
+func TestVoters_dedicated_controllers(t *testing.T) {
 	const three = "1@controller-1:9093,2@controller-2:9093,3@controller-3:9093"
 	node := func(id, roles, voters, listeners string, more ...string) given {
 		env := map[string]string{"KAFKA_NODE_ID": id, "KAFKA_PROCESS_ROLES": roles, "KAFKA_LISTENERS": listeners,

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Warning reports a setting that doesn't do what it seems to. The broker starts anyway, as Kafka would.
+// Warning reports a setting that doesn't have its apparent effect. The broker starts anyway, as Kafka would.
 type Warning struct {
 	// Place is the setting's source: a variable, a flag, or a file with its line.
 	Place string
@@ -16,7 +16,7 @@ type Warning struct {
 
 func (w Warning) String() string { return w.Place + ": " + w.Text }
 
-// maxWarnings limits the number of warnings. One more reports that the rest were omitted.
+// maxWarnings limits the number of warnings. A final warning reports that the rest were omitted.
 const maxWarnings = 200
 
 // warn adds a warning. The arguments of format must not be secret.
@@ -62,14 +62,14 @@ func (b *builder) hasListener(c *Config, name string) bool {
 		slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Name == name })
 }
 
-// underscoreHint suggests a variable's name in which the underscores of the listener's name are doubled. Single ones
-// have become dots.
+// underscoreHint suggests a variable name in which the underscores of the listener name are doubled, because single
+// underscores are converted to dots.
 func underscoreHint(s Setting, listeners []Listener) string {
 	for _, l := range listeners {
 		if typed := "LISTENER_NAME_" + l.Name + "_"; s.Origin.Kind == FromEnvironment &&
 			strings.Contains(s.Origin.Name, typed) {
-			meant := "LISTENER_NAME_" + strings.ReplaceAll(l.Name, "_", "__") + "_"
-			return "; did you mean " + strings.Replace(s.Origin.Name, typed, meant, 1) + "?"
+			suggestion := "LISTENER_NAME_" + strings.ReplaceAll(l.Name, "_", "__") + "_"
+			return "; did you mean " + strings.Replace(s.Origin.Name, typed, suggestion, 1) + "?"
 		}
 	}
 	return ""

@@ -17,7 +17,7 @@ type userRow struct {
 }
 
 func (c *call) listUsers() (any, error) {
-	if err := c.needOnCluster(kmsg.ACLOperationDescribe); err != nil {
+	if err := c.authorizeCluster(kmsg.ACLOperationDescribe); err != nil {
 		return nil, err
 	}
 	img, logins := c.Image(), map[string][]string{}
@@ -30,7 +30,7 @@ func (c *call) listUsers() (any, error) {
 	var rows []userRow
 	words := c.search()
 	for _, name := range slices.Sorted(maps.Keys(logins)) {
-		if words.finds("User:" + name) {
+		if words.matches("User:" + name) {
 			rows = append(rows, userRow{name, logins[name]})
 		}
 	}
@@ -48,7 +48,7 @@ type aclRow struct {
 }
 
 func (c *call) listACLs() (any, error) {
-	if err := c.needOnCluster(kmsg.ACLOperationDescribe); err != nil {
+	if err := c.authorizeCluster(kmsg.ACLOperationDescribe); err != nil {
 		return nil, err
 	}
 	all := metadata.ACLFilter{ResourceType: int8(kmsg.ACLResourceTypeAny),
@@ -59,7 +59,7 @@ func (c *call) listACLs() (any, error) {
 	for acl := range c.Image().ACLs(all) {
 		row := aclRow{acl.Principal, acl.Permission == metadata.ACLAllow, kmsg.ACLOperation(acl.Operation).String(),
 			kmsg.ACLResourceType(acl.ResourceType).String(), acl.Name, acl.PatternType == metadata.ACLPatternPrefixed, acl.Host}
-		if words.finds(row.Principal, row.Operation, row.Resource, row.Name, row.Host) {
+		if words.matches(row.Principal, row.Operation, row.Resource, row.Name, row.Host) {
 			rows = append(rows, row)
 		}
 	}
@@ -69,7 +69,7 @@ func (c *call) listACLs() (any, error) {
 	})
 	return struct {
 		list[aclRow]
-		// Obeyed is false without an authorizer.
+		// Obeyed is true if an authorizer enforces the ACLs.
 		Obeyed bool `json:"obeyed"`
 	}{pageOf(c, rows), c.cfg.Authorizer}, nil
 }

@@ -22,10 +22,10 @@ type diskRow struct {
 
 // listDisks lists the data directories of all brokers. The page gets the other broker details from /cluster.
 func (c *call) listDisks() (any, error) {
-	if err := c.needOnCluster(kmsg.ACLOperationDescribe); err != nil {
+	if err := c.authorizeCluster(kmsg.ACLOperationDescribe); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, figureTime)
+	ctx, cancel := context.WithTimeout(c.ctx, statsTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	rows := []diskRow{}

@@ -23,16 +23,16 @@ import (
 const (
 	// callTimeout bounds every call except downloads.
 	callTimeout = 30 * time.Second
-	// maxBodyBytes bounds what the page sends.
+	// maxBodyBytes limits the size of a request body.
 	maxBodyBytes = 16 << 20
-	// pageRows is how many rows a page of a list has.
+	// pageRows is the number of rows per page of a list.
 	pageRows = 50
 	// maxReaders bounds the calls that read records concurrently. Others wait up to readerWait.
 	maxReaders = 8
 	readerWait = 5 * time.Second
 )
 
-// call is one request of the page.
+// call is one API request from the page.
 type call struct {
 	*session
 	cfg     *Config
@@ -54,11 +54,13 @@ type problem struct {
 
 func (p *problem) Error() string { return p.text }
 
-func refuse(status int, format string, args ...any) error {
+func statusErrorf(status int, format string, args ...any) error {
 	return &problem{status, fmt.Sprintf(format, args...)}
 }
 
-func invalid(format string, args ...any) error { return refuse(http.StatusBadRequest, format, args...) }
+func invalid(format string, args ...any) error {
+	return statusErrorf(http.StatusBadRequest, format, args...)
+}
 
 // errNotReady makes the page wait and retry.
 var errNotReady = errors.New("the broker is not ready")
@@ -80,7 +82,7 @@ func (c *Console) serveJSON(f func(*call) (any, error)) http.Handler {
 			result, err = f(&call{session: s, cfg: &c.cfg, readers: c.readers, ctx: ctx, caller: door.CallerOf(ctx),
 				query: r.URL.Query(), w: w, r: r, codec: c.newCodec()})
 			if err != nil && statusOf(err) == http.StatusBadGateway && s.Context().Err() != nil {
-				// the broker was reset or stopped
+				// The broker was reset or stopped.
 				err = fmt.Errorf("%w: %w", errNotReady, err)
 			}
 		}
@@ -113,11 +115,11 @@ func statusOf(err error) int {
 func (c *Console) requireWrites(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(call *call) (any, error) {
 		if !c.cfg.Writes {
-			return nil, refuse(http.StatusForbidden, "the console is read-only; start the broker with --ui write to allow changes")
+			return nil, statusErrorf(http.StatusForbidden, "the console is read-only; start the broker with --ui write to allow changes")
 		}
 		// A cross-site form cannot send this type, and a cross-site script needs a CORS preflight.
 		if kind, _, _ := mime.ParseMediaType(call.r.Header.Get("Content-Type")); kind != "application/json" {
-			return nil, refuse(http.StatusUnsupportedMediaType, "changes require Content-Type: application/json")
+			return nil, statusErrorf(http.StatusUnsupportedMediaType, "changes require Content-Type: application/json")
 		}
 		defer call.groups.invalidate()
 		return f(call)
@@ -134,7 +136,8 @@ func limitReaders(f func(*call) (any, error)) func(*call) (any, error) {
 			defer func() { <-c.readers }()
 			return f(c)
 		case <-wait.Done():
-			return nil, refuse(http.StatusTooManyRequests, "%d searches and downloads are already running; try again later", maxReaders)
+			return nil, statusErrorf(http.StatusTooManyRequests,
+				"%d searches and downloads are already running; try again later", maxReaders)
 		}
 	}
 }
@@ -145,7 +148,7 @@ func (c *call) body(into any) error {
 	d.DisallowUnknownFields()
 	err := d.Decode(into)
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
-		return refuse(http.StatusRequestEntityTooLarge, "the request is larger than the console's limit of %d MiB",
+		return statusErrorf(http.StatusRequestEntityTooLarge, "the request is larger than the console's limit of %d MiB",
 			maxBodyBytes>>20)
 	}
 	if err != nil {
@@ -173,7 +176,7 @@ type list[T any] struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
-// pageOf returns the page that the parameter skip selects, or the last one if the list has become shorter.
+// pageOf returns the page selected by the "skip" parameter, or the last page if the list has become shorter.
 func pageOf[T any](c *call, all []T) list[T] {
 	skip, _ := strconv.Atoi(c.query.Get("skip"))
 	skip = max(0, min(skip, (len(all)-1)/pageRows*pageRows))
@@ -185,8 +188,8 @@ type search []string
 
 func (c *call) search() search { return strings.Fields(strings.ToLower(c.query.Get("q"))) }
 
-// finds reports whether each word is in one of the texts.
-func (s search) finds(texts ...string) bool {
+// matches reports whether every search word occurs in at least one of the texts.
+func (s search) matches(texts ...string) bool {
 words:
 	for _, word := range s {
 		for _, text := range texts {
@@ -204,45 +207,46 @@ const (
 	onGroup = kmsg.ACLResourceTypeGroup
 )
 
-// need returns an error unless the caller may do op on a resource.
-func (c *call) need(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) error {
+// authorize returns an error unless the caller may perform op on a resource.
+func (c *call) authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) error {
 	if c.caller.May(op, kind, name) {
 		return nil
 	}
-	return refuse(http.StatusForbidden, "%s does not have the %s permission on %s %s", c.caller.Session.Principal, op,
-		strings.ToLower(kind.String()), name)
+	return statusErrorf(http.StatusForbidden, "%s does not have the %s permission on %s %s", c.caller.Session.Principal,
+		op, strings.ToLower(kind.String()), name)
 }
 
-func (c *call) needOnCluster(op kmsg.ACLOperation) error {
+func (c *call) authorizeCluster(op kmsg.ACLOperation) error {
 	if c.caller.MayOnCluster(op) {
 		return nil
 	}
-	return refuse(http.StatusForbidden, "%s does not have the %s permission on the cluster",
+	return statusErrorf(http.StatusForbidden, "%s does not have the %s permission on the cluster",
 		c.caller.Session.Principal, op)
 }
 
-// sees reports whether the caller may describe a topic or group.
-func (c *call) sees(kind kmsg.ACLResourceType, name string) bool {
+// canDescribe reports whether the caller may describe a topic or group.
+func (c *call) canDescribe(kind kmsg.ACLResourceType, name string) bool {
 	return c.caller.May(kmsg.ACLOperationDescribe, kind, name)
 }
 
-// topic returns the topic of the parameter topic, if the caller may do op with it.
+// topic returns the topic given by the "topic" parameter, if the caller may perform op on it.
 func (c *call) topic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 	return c.topicNamed(op, c.query.Get("topic"))
 }
 
-// topicNamed checks the permission first, so that callers cannot detect topics that they may not see.
+// topicNamed looks up a topic. It checks the permission first, so that unauthorized callers cannot tell whether it
+// exists.
 func (c *call) topicNamed(op kmsg.ACLOperation, name string) (*metadata.TopicInfo, error) {
-	if err := c.need(op, onTopic, name); err != nil {
+	if err := c.authorize(op, onTopic, name); err != nil {
 		return nil, err
 	}
 	if t := c.Image().Topic(name); t != nil {
 		return t, nil
 	}
-	return nil, refuse(http.StatusNotFound, "topic %s does not exist", name)
+	return nil, statusErrorf(http.StatusNotFound, "topic %s does not exist", name)
 }
 
-// partitions returns the partition of t that the parameter partition names, or else all.
+// partitions returns the partition of t given by the "partition" parameter, or all partitions if it is absent.
 func (c *call) partitions(t *metadata.TopicInfo) ([]partitionID, error) {
 	if c.query.Get("partition") == "" {
 		return partitionsOf(t), nil
@@ -257,7 +261,7 @@ func (c *call) partitions(t *metadata.TopicInfo) ([]partitionID, error) {
 
 func partitionOf(t *metadata.TopicInfo, n int32) (partitionID, error) {
 	if n < 0 || int(n) >= len(t.Partitions) {
-		return partitionID{}, refuse(http.StatusNotFound, "topic %s has no partition %d; its partitions are 0 to %d",
+		return partitionID{}, statusErrorf(http.StatusNotFound, "topic %s has no partition %d; its partitions are 0 to %d",
 			t.Name, n,
 			len(t.Partitions)-1)
 	}

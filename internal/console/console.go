@@ -2,8 +2,8 @@
 // page/, which need no build step. index.html is sent with the style sheet and the first view's modules and responses
 // inlined. The API is private to the page and changes with it.
 //
-// The console reads its broker's metadata, and requests everything else through the Kafka protocol, as brokers do among
-// themselves. It therefore sees the whole cluster from any broker, and its requests bypass faults, quotas and the
+// The console reads its broker's metadata, and requests everything else through the Kafka protocol, over inter-broker
+// connections. It therefore sees the whole cluster from any broker, and its requests bypass faults, quotas and the
 // request journal. Brokers do not authorize such requests, so each call here first checks its caller's ACLs, as Kafka
 // would.
 //
@@ -25,8 +25,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry"
 )
 
-// Cluster is one broker's view of the cluster, valid until that broker stops or is reset. Values for the same view are
-// equal.
+// Cluster is one broker's view of the cluster, valid until that broker stops or is reset. Values that represent the
+// same view compare equal.
 type Cluster interface {
 	Image() *metadata.Image
 	// Connect returns a dialer for Kafka connections to any broker, including this one. It is called once. The
@@ -48,7 +48,7 @@ type Config struct {
 	Cluster func() Cluster
 	// Addresses returns where the broker listens for clients.
 	Addresses func() []string
-	// Journal has the requests of clients; nil if the control API is disabled.
+	// Journal is the request log, or nil if the control API is disabled.
 	Journal *journal.Journal
 	// Registry is the schema registry; nil if it is disabled. SchemaTopic is where it stores schemas.
 	Registry    *registry.Registry
@@ -67,7 +67,7 @@ type Console struct {
 	cfg     Config
 	page    func() *page
 	handler func() http.Handler
-	readers chan struct{} // has an element for each call that reads records
+	readers chan struct{} // semaphore for the calls that read records
 
 	mu      sync.Mutex
 	session *session
@@ -107,7 +107,8 @@ func (c *Console) routes() http.Handler {
 	changes("POST /ui/api/topic/partitions", (*call).addPartitions)
 	changes("POST /ui/api/topic/empty", (*call).emptyTopic)
 
-	shows("POST /ui/api/records/search", limitReaders((*call).searchRecords)) // its positions do not fit into a URL
+	// POST, because the positions do not fit into a URL.
+	shows("POST /ui/api/records/search", limitReaders((*call).searchRecords))
 	shows("GET /ui/api/records/download", limitReaders((*call).downloadRecords))
 	shows("GET /ui/api/record", limitReaders((*call).showRecord))
 	shows("GET /ui/api/record/bytes", limitReaders((*call).downloadBytes))
@@ -160,7 +161,7 @@ func (c *Console) currentSession() *session {
 	return c.session
 }
 
-// about is polled, which shows that the page is open.
+// about is polled by the page, which tells the console that the page is still open.
 func (c *call) about() (any, error) {
 	c.groups.keepWatching()
 	return c.features(), nil
@@ -184,7 +185,7 @@ func (c *call) features() any {
 	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes, Tests: c.mayInspect() == nil,
 		Addresses: append([]string{}, c.cfg.Addresses()...), Schemas: c.cfg.Registry != nil,
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
-	about.Follows = c.cfg.Follows && (!c.caller.LoggedIn || c.needOnCluster(kmsg.ACLOperationAlter) == nil)
+	about.Follows = c.cfg.Follows && (!c.caller.LoggedIn || c.authorizeCluster(kmsg.ACLOperationAlter) == nil)
 	about.Links = about.Follows && len(img.Links()) > 0
 	for range img.ScramUsers() {
 		about.Security = true

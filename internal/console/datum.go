@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// The forms in which bytes are shown and entered.
+// The formats in which bytes are displayed and entered.
 const (
 	asNull   = "null"
 	asText   = "text"
@@ -15,7 +15,7 @@ const (
 	asHex    = "hex"
 	asBase64 = "base64"
 	asSchema = "schema"
-	// asBefore keeps the bytes of the record that is sent again.
+	// asBefore reuses the original bytes of a record that is being resent.
 	asBefore = "before"
 )
 
@@ -27,12 +27,12 @@ type datum struct {
 	// Cut is set if Text is truncated.
 	Cut   bool `json:"cut,omitempty"`
 	Bytes int  `json:"bytes"`
-	// Hex has the first bytes, in the detail view of a record.
+	// Hex holds the first bytes in hex, for a record's detail view.
 	Hex    string     `json:"hex,omitempty"`
 	Schema *schemaRef `json:"schema,omitempty"`
 	// Problem explains why data that looks like JSON or has a schema ID cannot be decoded.
 	Problem string `json:"problem,omitempty"`
-	// Note explains that the bytes start with an unknown schema ID, as many plain numbers do.
+	// Note explains that the bytes appear to start with an unknown schema ID, as many binary numbers do.
 	Note string `json:"note,omitempty"`
 }
 
@@ -46,7 +46,7 @@ type schemaRef struct {
 // content is bytes with their decoded form.
 type content struct {
 	raw []byte
-	// decoded is nil without a schema. The others are as in datum.
+	// decoded is nil if there is no schema. The other fields are as in datum.
 	decoded []byte
 	// partial is what could be decoded in spite of the problem. It is shown, but never replaces the bytes in a download.
 	partial       []byte
@@ -54,7 +54,7 @@ type content struct {
 	problem, note string
 }
 
-// readable returns as much as could be decoded; nil if that is nothing.
+// readable returns the fully or partly decoded data, or nil if nothing could be decoded.
 func (c content) readable() []byte {
 	if c.decoded != nil {
 		return c.decoded

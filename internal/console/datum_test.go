@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-func TestShow_finds_the_form_of_bytes(t *testing.T) {
+func TestShow_detects_the_format_of_bytes(t *testing.T) {
 	for _, c := range []struct{ raw, form, text, problem string }{
 		{"", asText, "", ""},
 		{`{"a": 1}`, asJSON, `{"a": 1}`, ""},
@@ -28,7 +28,7 @@ func TestShow_finds_the_form_of_bytes(t *testing.T) {
 	}
 }
 
-func TestNeedle_finds_text_as_programs_write_it(t *testing.T) {
+func TestSearchTerm_finds_text_in_any_JSON_encoding(t *testing.T) {
 	for text, in := range map[string]string{
 		"MÜLLER": "Herr Müller", "müller": `"M\u00fcller"`, "Ärger": `"\u00C4rger"`, "😀": `"\ud83d\ude00"`,
 		`"sum": 5`: `{"sum":5}`, `"sum":5`: `{"sum": 5}`, "0x00 FF": "a\x00\xff", "0xab": "address 0xAB",

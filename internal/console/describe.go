@@ -24,12 +24,12 @@ const (
 	streamsGroup  = "streams"
 )
 
-// groupsAtOnce is how many groups one request asks about. Brokers refuse a request that is much larger once it is
-// decoded, as one with many short names is.
-const groupsAtOnce = 100
+// groupsPerRequest is the maximum number of groups per request. Brokers reject a request whose decoded size is much
+// larger than its encoded size, which happens with many short names.
+const groupsPerRequest = 100
 
-// maxUnbegun is how many partitions one look at groups adds that they have neither committed nor been given.
-const maxUnbegun = 100_000
+// maxUnreadPartitions limits how many partitions without a committed offset or an owner are added per group listing.
+const maxUnreadPartitions = 100_000
 
 // group is a group of any type, as its coordinator describes it.
 type group struct {
@@ -50,18 +50,19 @@ type member struct {
 	Partitions map[string][]int32 `json:"partitions"`
 }
 
-// progress is how far a group is in a partition.
+// progress is a group's position in a partition.
 type progress struct {
 	partitionID
-	// Committed is unknown if nothing is committed. Next is where the group goes on: the start in that case.
+	// Committed is the committed offset, or unknown if there is none. Next is the offset at which the group resumes, which
+	// defaults to the log start offset.
 	Committed int64 `json:"committed"`
 	Next      int64 `json:"next"`
 	End       int64 `json:"end"`
 	Lag       int64 `json:"lag"`
-	// Owner is the client id of a member that has the partition.
+	// Owner is the client ID of a member that is assigned the partition.
 	Owner *string `json:"owner,omitempty"`
-	// StillMillis is for how long the group has had members, and records to read here, and hasn't moved. It is 0 until
-	// that is stillAfter.
+	// StillMillis is how long the group has been stalled in this partition: it has members and lag, but makes no progress.
+	// It is 0 for stalls shorter than stalledAfter.
 	StillMillis int64 `json:"stillMillis,omitempty"`
 }
 
@@ -78,18 +79,18 @@ func (k *kafka) groupsOf(ctx context.Context, node int32) ([]*group, error) {
 	return groups, refusal(resp.ErrorCode, nil)
 }
 
-// allGroups describes the groups of all brokers that answer, sorted by name.
+// allGroups describes the groups of all brokers that respond, sorted by name.
 func (k *kafka) allGroups(ctx context.Context) (all []*group, problems []string) {
-	asking, cancel := context.WithTimeout(ctx, figureTime)
+	statsCtx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	problems = onEach(k.activeBrokers(), func(node int32, _ struct{}) error {
-		groups, err := k.groupsOf(asking, node)
+		groups, err := k.groupsOf(statsCtx, node)
 		if err == nil {
-			err = k.describe(asking, node, groups)
+			err = k.describe(statsCtx, node, groups)
 		}
 		if err != nil {
-			return refuse(http.StatusBadGateway, "The groups of broker %d are missing here: %v.", node, err)
+			return statusErrorf(http.StatusBadGateway, "The groups of broker %d could not be loaded: %v.", node, err)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -97,21 +98,22 @@ func (k *kafka) allGroups(ctx context.Context) (all []*group, problems []string)
 		return nil
 	})
 	slices.SortFunc(all, func(a, b *group) int { return cmp.Compare(a.Name, b.Name) })
-	all = slices.CompactFunc(all, func(a, b *group) bool { return a.Name == b.Name }) // its coordinator has moved
+	// A group is listed twice if its coordinator has moved.
+	all = slices.CompactFunc(all, func(a, b *group) bool { return a.Name == b.Name })
 	k.addLag(ctx, all)
 	return all, problems
 }
 
 // oneGroup describes a group.
 func (k *kafka) oneGroup(ctx context.Context, name string) (*group, error) {
-	missing := refuse(http.StatusNotFound, "there is no group %s", name)
+	missing := statusErrorf(http.StatusNotFound, "there is no group %s", name)
 	t := k.Image().Topic(groupcoord.OffsetsTopic)
 	if t == nil {
 		return nil, missing
 	}
 	node, err := k.leader(partitionID{t.Name, coord.PartitionFor(name, int32(len(t.Partitions)))})
 	if err != nil {
-		return nil, refuse(http.StatusBadGateway, "group %s has no coordinator: %v", name, err)
+		return nil, statusErrorf(http.StatusBadGateway, "group %s has no coordinator: %v", name, err)
 	}
 	groups, err := k.groupsOf(ctx, node)
 	if err != nil {
@@ -129,8 +131,8 @@ func (k *kafka) oneGroup(ctx context.Context, name string) (*group, error) {
 
 // describe adds members and committed offsets to the groups of one coordinator.
 func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error {
-	d := description{kafka: k, ctx: ctx, node: node, byName: make(map[string]*group, len(groups))}
-	occupied := map[string][]string{} // by type
+	d := groupDescriber{kafka: k, ctx: ctx, node: node, byName: make(map[string]*group, len(groups))}
+	occupied := map[string][]string{} // the groups with members, by type
 	var sharing, committing []string
 	for _, g := range groups {
 		d.byName[g.Name] = g
@@ -143,7 +145,7 @@ func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error
 			committing = append(committing, g.Name)
 		}
 	}
-	for _, question := range []struct {
+	for _, query := range []struct {
 		ask   func([]string) error
 		names []string
 	}{
@@ -151,8 +153,8 @@ func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error
 		{d.shareMembers, occupied[shareGroup]}, {d.streamsMembers, occupied[streamsGroup]},
 		{d.offsets, committing}, {d.shareOffsets, sharing},
 	} {
-		for names := range slices.Chunk(question.names, groupsAtOnce) {
-			if err := question.ask(names); err != nil {
+		for names := range slices.Chunk(query.names, groupsPerRequest) {
+			if err := query.ask(names); err != nil {
 				return err
 			}
 		}
@@ -160,8 +162,8 @@ func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error
 	return nil
 }
 
-// description asks one coordinator about its groups.
-type description struct {
+// groupDescriber queries one coordinator about its groups.
+type groupDescriber struct {
 	*kafka
 	ctx    context.Context
 	node   int32
@@ -174,7 +176,7 @@ func (g *group) addMember(id string, instance *string, client, host string) map[
 	return m.Partitions
 }
 
-func (d description) classicMembers(names []string) error {
+func (d groupDescriber) classicMembers(names []string) error {
 	resp, err := ask[*kmsg.DescribeGroupsResponse](d.ctx, d.kafka, d.node, 5, &kmsg.DescribeGroupsRequest{Groups: names})
 	if err != nil {
 		return err
@@ -184,7 +186,7 @@ func (d description) classicMembers(names []string) error {
 		g.Assignor = is.Protocol
 		for _, m := range is.Members {
 			has := g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
-			// Other programs than consumers have assignments of their own kinds.
+			// Other protocol types, such as Kafka Connect's, have their own assignment formats.
 			if a := kmsg.NewConsumerMemberAssignment(); is.ProtocolType == "consumer" && a.ReadFrom(m.MemberAssignment) == nil {
 				for _, t := range a.Topics {
 					has[t.Topic] = t.Partitions
@@ -195,7 +197,7 @@ func (d description) classicMembers(names []string) error {
 	return nil
 }
 
-func (d description) consumerMembers(names []string) error {
+func (d groupDescriber) consumerMembers(names []string) error {
 	resp, err := ask[*kmsg.ConsumerGroupDescribeResponse](d.ctx, d.kafka, d.node, 0,
 		&kmsg.ConsumerGroupDescribeRequest{Groups: names})
 	if err != nil {
@@ -214,7 +216,7 @@ func (d description) consumerMembers(names []string) error {
 	return nil
 }
 
-func (d description) shareMembers(names []string) error {
+func (d groupDescriber) shareMembers(names []string) error {
 	resp, err := ask[*kmsg.ShareGroupDescribeResponse](d.ctx, d.kafka, d.node, 1,
 		&kmsg.ShareGroupDescribeRequest{GroupIDs: names})
 	if err != nil {
@@ -233,7 +235,7 @@ func (d description) shareMembers(names []string) error {
 	return nil
 }
 
-func (d description) streamsMembers(names []string) error {
+func (d groupDescriber) streamsMembers(names []string) error {
 	resp, err := ask[*kmsg.StreamsGroupDescribeResponse](d.ctx, d.kafka, d.node, 0,
 		&kmsg.StreamsGroupDescribeRequest{Groups: names})
 	if err != nil {
@@ -262,7 +264,7 @@ func (d description) streamsMembers(names []string) error {
 	return nil
 }
 
-func (d description) offsets(names []string) error {
+func (d groupDescriber) offsets(names []string) error {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	for _, name := range names {
 		g := kmsg.NewOffsetFetchRequestGroup()
@@ -288,7 +290,7 @@ func (d description) offsets(names []string) error {
 	return nil
 }
 
-func (d description) shareOffsets(names []string) error {
+func (d groupDescriber) shareOffsets(names []string) error {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for _, name := range names {
 		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
@@ -311,13 +313,13 @@ func (d description) shareOffsets(names []string) error {
 	return nil
 }
 
-// addLag completes the progress of groups.
+// addLag fills in the end offsets and the lag of groups.
 func (k *kafka) addLag(ctx context.Context, groups []*group) {
 	img, read := k.Image(), map[partitionID]struct{}{}
-	room := maxUnbegun
+	remaining := maxUnreadPartitions
 	for _, g := range groups {
 		g.addAssigned(img)
-		room -= g.addUnbegun(img, room)
+		remaining -= g.addUnbegun(img, remaining)
 		slices.SortFunc(g.Progress, func(a, b progress) int {
 			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 		})
@@ -335,7 +337,7 @@ func (k *kafka) addLag(ctx context.Context, groups []*group) {
 				continue
 			}
 			p.Next, p.End = s.clamp(p.Committed), s.end
-			// Only its coordinator knows which records a share group has finished.
+			// Only the share coordinator knows which records a share group has completed.
 			if g.Type != shareGroup {
 				p.Lag = s.asRange().Lag(p.Committed)
 			}
@@ -343,7 +345,8 @@ func (k *kafka) addLag(ctx context.Context, groups []*group) {
 	}
 }
 
-// addAssigned adds the partitions that members have to the group's progress, and removes those that don't exist.
+// addAssigned adds the partitions that are assigned to members to the group's progress, and removes those that don't
+// exist.
 func (g *group) addAssigned(img *metadata.Image) {
 	if len(g.Members) > 0 {
 		slices.SortFunc(g.Members, func(a, b *member) int {
@@ -369,11 +372,11 @@ func (g *group) addAssigned(img *metadata.Image) {
 	g.Progress = slices.DeleteFunc(g.Progress, func(p progress) bool { return img.Partition(p.Topic, p.Partition) == nil })
 }
 
-// addUnbegun adds the other partitions of the group's topics, at most so many: they are unread from their start. It
-// returns how many it has added.
+// addUnbegun adds the remaining partitions of the group's topics, up to a limit, as unread from the log start offset.
+// It returns the number of partitions added.
 func (g *group) addUnbegun(img *metadata.Image, most int) (added int) {
 	if g.Type == shareGroup {
-		return 0 // it begins where its setting says
+		return 0 // its start offset depends on share.auto.offset.reset
 	}
 	has, topics := make(map[partitionID]bool, len(g.Progress)), map[string]bool{}
 	for _, p := range g.Progress {

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// A download continues as long as the browser accepts downloadChunk bytes in each downloadPause.
-	downloadChunk = 64 << 10
-	downloadPause = time.Minute
+	// A download is aborted unless the browser accepts downloadChunk bytes within each downloadChunkTimeout.
+	downloadChunk        = 64 << 10
+	downloadChunkTimeout = time.Minute
 )
 
 // attach makes the response an attachment, which browsers save and never display.
@@ -44,7 +44,7 @@ func (c *call) downloadBytes() (any, error) {
 	return written{}, nil
 }
 
-// downloadRecords sends all records that match as JSON lines, one partition after the other. With the parameter offset
+// downloadRecords sends all matching records as JSON lines, partition by partition. If the "offset" parameter is set,
 // it sends only that record.
 func (c *call) downloadRecords() (any, error) {
 	if c.query.Has("offset") {
@@ -90,8 +90,8 @@ type deadlineWriter struct{ w http.ResponseWriter }
 
 func (p deadlineWriter) Write(b []byte) (sent int, err error) {
 	for sent < len(b) && err == nil {
-		// not every server supports deadlines
-		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadPause))
+		// Not every server supports deadlines.
+		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadChunkTimeout))
 		var n int
 		n, err = p.w.Write(b[sent:min(len(b), sent+downloadChunk)])
 		sent += n
@@ -123,7 +123,8 @@ func appendLine(dst []byte, r *record, key, value content) []byte {
 	return append(appendWithoutFormulas(dst, text.PrintableJSON(append(b, "]}"...))), '\n')
 }
 
-// appendContent appends null, JSON objects and arrays unchanged, a string, or {"base64": "..."}.
+// appendContent appends a key or value: null, JSON objects and arrays as they are, text as a string, and anything else
+// as {"base64": "..."}.
 func appendContent(b []byte, c content) []byte {
 	document := c.decoded
 	switch {
@@ -151,8 +152,8 @@ func appendString(b, s []byte) []byte {
 	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
 }
 
-// appendWithoutFormulas appends equivalent JSON in which no cell starts a formula when a spreadsheet splits it at
-// commas, semicolons or quotes.
+// appendWithoutFormulas appends equivalent JSON that is safe from formula injection: if a spreadsheet splits it at
+// commas, semicolons or quotes, no cell starts a formula.
 func appendWithoutFormulas(dst, document []byte) []byte {
 	inString, escaped, cellBegins := false, false, false
 	for _, c := range document {

@@ -9,19 +9,19 @@ import (
 	"github.com/kbroker/kbroker/internal/base/jsontext"
 )
 
-// needle is a case-insensitive search text. "0x00ff" also matches those bytes.
-type needle struct {
+// searchTerm is a case-insensitive search text. "0x00ff" also matches those bytes.
+type searchTerm struct {
 	// forms are the text in lower case, with and without a space after the colons of JSON.
 	forms  [][]byte
 	binary []byte
 }
 
 // newNeedle returns nil for an empty text, which matches everything.
-func newNeedle(text string) *needle {
+func newNeedle(text string) *searchTerm {
 	if text = strings.TrimSpace(text); text == "" {
 		return nil
 	}
-	n, lower := &needle{}, strings.ToLower(text)
+	n, lower := &searchTerm{}, strings.ToLower(text)
 	if digits, ok := strings.CutPrefix(lower, "0x"); ok {
 		if b, err := hex.DecodeString(strings.ReplaceAll(digits, " ", "")); err == nil && len(b) > 0 {
 			n.binary = b
@@ -37,7 +37,7 @@ func newNeedle(text string) *needle {
 	return n
 }
 
-func (n *needle) in(b []byte) bool {
+func (n *searchTerm) in(b []byte) bool {
 	if n == nil || n.binary != nil && bytes.Contains(b, n.binary) {
 		return true
 	}
@@ -45,20 +45,21 @@ func (n *needle) in(b []byte) bool {
 	return n.inText(plain) || len(plain) != len(b) && n.inText(b)
 }
 
-func (n *needle) inText(b []byte) bool {
+func (n *searchTerm) inText(b []byte) bool {
 	b = bytes.ToLower(b)
 	return slices.ContainsFunc(n.forms, func(form []byte) bool { return bytes.Contains(b, form) })
 }
 
-func (n *needle) inContent(c content) bool {
+func (n *searchTerm) inContent(c content) bool {
 	return n.in(c.raw) || c.readable() != nil && n.in(c.readable())
 }
 
 // recordFilter selects records. All conditions that are set must match.
 type recordFilter struct {
-	key, value *needle
-	// header is a part of a header's name or value. With NAME=VALUE, headerName is the whole name.
-	header     *needle
+	key, value *searchTerm
+	// header matches a substring of a header's name or value. For a NAME=VALUE search, headerName must match the entire
+	// name.
+	header     *searchTerm
 	headerName *string
 }
 

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// freshTime is how long lists reuse the same snapshot.
-	freshTime = 1500 * time.Millisecond
-	// Lag is sampled every sampleTime, until watchTime after the page's last request. Each group keeps maxSamples.
-	sampleTime = 5 * time.Second
-	watchTime  = 5 * time.Minute
-	maxSamples = 120
+	// snapshotMaxAge is how long lists reuse the same snapshot.
+	snapshotMaxAge = 1500 * time.Millisecond
+	// Lag is sampled every sampleInterval, until watchTime after the page's last request. Each group keeps maxSamples.
+	sampleInterval = 5 * time.Second
+	watchTime      = 5 * time.Minute
+	maxSamples     = 120
 	// stalledAfter is how long a group must stay at one offset to count as stalled. By default, clients commit every 5
 	// seconds.
 	stalledAfter = 12 * time.Second
@@ -26,32 +26,32 @@ const (
 
 // groupSnapshot is the state of all groups at one moment, with the history from earlier snapshots. It is immutable.
 type groupSnapshot struct {
-	began    time.Time
-	groups   []*group
-	readers  map[string][]*group // by topic
-	problems []string
-	samples  map[string][]sample // by group, oldest first
-	waits    map[place]wait
+	startedAt time.Time
+	groups    []*group
+	readers   map[string][]*group // by topic
+	problems  []string
+	samples   map[string][]sample // by group, oldest first
+	stalls    map[groupPartition]stall
 }
 
 // sample is a time in milliseconds and a group's lag at that time.
 type sample [2]int64
 
-// place is a partition of a group.
-type place struct {
+// groupPartition is a partition of a group.
+type groupPartition struct {
 	group string
 	partitionID
 }
 
-// wait is a period during which a group has unread records and does not advance.
-type wait struct {
+// stall is a period during which a group has unread records and does not advance.
+type stall struct {
 	next, end int64
 	// firstEnd is the partition's end offset when the wait started.
 	firstEnd int64
 	since    time.Time
-	// peeked is set once the offsets from next to end were inspected. nothing is set if none of them is visible to
+	// peeked is set once the offsets from next to end have been inspected. nothing is set if none of them is visible to
 	// consumers.
-	peeked, nothing bool
+	peeked, noVisibleRecords bool
 }
 
 // groupSampler takes snapshots of all groups: on demand for lists, and periodically for the lag history.
@@ -62,7 +62,7 @@ type groupSampler struct {
 	mu       sync.Mutex
 	last     *groupSnapshot
 	next     chan struct{} // closed when last is replaced
-	outdated time.Time     // snapshots that started earlier miss the console's last change
+	outdated time.Time     // snapshots started before this miss the console's last change
 	watched  time.Time
 }
 
@@ -82,16 +82,16 @@ func (s *groupSampler) run(ctx context.Context) {
 		}
 		began := time.Now()
 		groups, problems := s.kafka.allGroups(ctx)
-		made := s.latest().next(began, groups, func(id partitionID, unread span) bool {
+		snapshot := s.latest().next(began, groups, func(id partitionID, unread span) bool {
 			r, err := s.kafka.first(ctx, id, unread, func(r *record) bool { return r.transaction != aborted })
 			return r == nil && err == nil
 		})
-		made.problems = problems
+		snapshot.problems = problems
 		s.mu.Lock()
 		close(s.next)
-		s.last, s.next, again = made, make(chan struct{}), nil
+		s.last, s.next, again = snapshot, make(chan struct{}), nil
 		if time.Since(s.watched) < watchTime {
-			again = time.After(sampleTime)
+			again = time.After(sampleInterval)
 		}
 		s.mu.Unlock()
 	}
@@ -123,7 +123,7 @@ func (s *groupSampler) invalidate() {
 // recent returns a fresh snapshot, or the last one if ctx is done first.
 func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 	s.mu.Lock()
-	oldest := time.Now().Add(-freshTime)
+	oldest := time.Now().Add(-snapshotMaxAge)
 	if s.outdated.After(oldest) {
 		oldest = s.outdated
 	}
@@ -132,7 +132,7 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 		s.mu.Lock()
 		last, next := s.last, s.next
 		s.mu.Unlock()
-		if !last.began.Before(oldest) {
+		if !last.startedAt.Before(oldest) {
 			return last
 		}
 		wake.Signal(s.woken)
@@ -150,24 +150,24 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 // consumers.
 func (s *groupSnapshot) next(now time.Time, groups []*group,
 	nothingIn func(partitionID, span) bool) *groupSnapshot {
-	if now.Sub(s.began) > watchTime { // the state in between is unknown
+	if now.Sub(s.startedAt) > watchTime { // the state in between is unknown
 		s = &groupSnapshot{}
 	}
-	made := &groupSnapshot{began: now, groups: groups, readers: map[string][]*group{},
-		samples: make(map[string][]sample, len(groups)), waits: map[place]wait{}}
+	snapshot := &groupSnapshot{startedAt: now, groups: groups, readers: map[string][]*group{},
+		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{}}
 	peeks := 0
 	for _, g := range groups {
 		for i, p := range g.Progress {
 			if i == 0 || g.Progress[i-1].Topic != p.Topic {
-				made.readers[p.Topic] = append(made.readers[p.Topic], g)
+				snapshot.readers[p.Topic] = append(snapshot.readers[p.Topic], g)
 			}
 			if p.Lag <= 0 {
 				continue
 			}
-			at := place{g.Name, p.partitionID}
-			w, known := s.waits[at]
-			if !known || w.next != p.Next || w.nothing && w.end != p.End {
-				w = wait{next: p.Next, firstEnd: p.End, since: now}
+			at := groupPartition{g.Name, p.partitionID}
+			w, known := s.stalls[at]
+			if !known || w.next != p.Next || w.noVisibleRecords && w.end != p.End {
+				w = stall{next: p.Next, firstEnd: p.End, since: now}
 			}
 			// A consumer that has never committed may have started at the end. Only new records reveal a stall.
 			if len(g.Members) == 0 || p.Committed == unknown && p.End == w.firstEnd {
@@ -175,31 +175,32 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			}
 			w.end = p.End
 			if !w.peeked && p.Lag <= maxMarkers && peeks < maxPeeks {
-				w.peeked, w.nothing = true, nothingIn(p.partitionID, span{p.Next, p.End})
+				w.peeked, w.noVisibleRecords = true, nothingIn(p.partitionID, span{p.Next, p.End})
 				peeks++
 			}
-			made.waits[at] = w
+			snapshot.stalls[at] = w
 		}
-		made.markStalled(g, now)
+		snapshot.markStalled(g, now)
 		// Only the sampler appends, and only to the latest snapshot's samples, so snapshots can share their memory.
 		samples := s.samples[g.Name]
 		lag := g.row(func(string) bool { return true }).Lag
-		if n := len(samples); lag != unknown && (n == 0 || now.UnixMilli()-samples[n-1][0] >= sampleTime.Milliseconds()) {
+		if n := len(samples); lag != unknown && (n == 0 || now.UnixMilli()-samples[n-1][0] >= sampleInterval.Milliseconds()) {
 			samples = append(samples[max(0, n-maxSamples+1):], sample{now.UnixMilli(), lag})
 		}
-		made.samples[g.Name] = samples
+		snapshot.samples[g.Name] = samples
 	}
-	return made
+	return snapshot
 }
 
-// markStalled marks the stalled partitions of a group, and removes lag that contains no records.
+// markStalled marks the stalled partitions of a group, and clears lag that consists only of transaction markers or
+// aborted records.
 func (s *groupSnapshot) markStalled(g *group, now time.Time) {
 	for i := range g.Progress {
 		p := &g.Progress[i]
-		w, known := s.waits[place{g.Name, p.partitionID}]
+		w, known := s.stalls[groupPartition{g.Name, p.partitionID}]
 		switch {
 		case !known || w.next != p.Next || p.Lag <= 0:
-		case w.nothing:
+		case w.noVisibleRecords:
 			if w.end == p.End {
 				p.Lag = 0
 			}

@@ -30,7 +30,7 @@ func TestGroupSnapshot_DetectsStalledGroups(t *testing.T) {
 			if c.members {
 				g.Members = []*member{{}}
 			}
-			now = now.Add(sampleTime)
+			now = now.Add(sampleInterval)
 			s = s.next(now, []*group{g}, func(partitionID, span) bool { return c.markers })
 		}
 		if p := s.groups[0].Progress[0]; p.StillMillis > 0 != c.still || p.Lag != c.lag {
@@ -49,7 +49,7 @@ func TestGroupSnapshot_KeepsABoundedHistoryOfExistingGroups(t *testing.T) {
 		look(time.Second, "g")
 	}
 	samples := s.samples["g"]
-	if len(samples) != maxSamples || samples[1][0]-samples[0][0] != sampleTime.Milliseconds() {
+	if len(samples) != maxSamples || samples[1][0]-samples[0][0] != sampleInterval.Milliseconds() {
 		t.Errorf("%d samples, beginning with %v", len(samples), samples[:2])
 	}
 	if look(time.Hour, "g"); len(s.samples["g"]) != 1 {

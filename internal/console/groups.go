@@ -49,11 +49,11 @@ func (g *group) row(counts func(topic string) bool) groupRow {
 	return row
 }
 
-func (c *call) seesTopic(name string) bool { return c.sees(onTopic, name) }
+func (c *call) canDescribeTopic(name string) bool { return c.canDescribe(onTopic, name) }
 
 func (c *call) listGroups() (any, error) {
 	s := c.groups.recent(c.ctx)
-	return c.groupList(s, s.groups, c.seesTopic), nil
+	return c.groupList(s, s.groups, c.canDescribeTopic), nil
 }
 
 type groupPage struct {
@@ -66,7 +66,7 @@ func (c *call) groupList(s *groupSnapshot, groups []*group, counts func(topic st
 	words, still := c.search(), 0
 	var rows []groupRow
 	for _, g := range groups {
-		if !c.sees(onGroup, g.Name) {
+		if !c.canDescribe(onGroup, g.Name) {
 			continue
 		}
 		row, state := g.row(counts), g.State
@@ -75,7 +75,7 @@ func (c *call) groupList(s *groupSnapshot, groups []*group, counts func(topic st
 		} else if strings.HasSuffix(state, "Rebalance") {
 			state = "rebalancing"
 		}
-		if len(words) == 0 || words.finds(append([]string{g.Name, g.Type, state}, row.Topics...)...) {
+		if len(words) == 0 || words.matches(append([]string{g.Name, g.Type, state}, row.Topics...)...) {
 			rows = append(rows, row)
 		}
 	}
@@ -100,10 +100,10 @@ func (c *call) groupList(s *groupSnapshot, groups []*group, counts func(topic st
 	return groupPage{page, still}
 }
 
-// group returns the group of the parameter group, if the caller may do op with it.
+// group returns the group given by the "group" parameter, if the caller may perform op on it.
 func (c *call) group(op kmsg.ACLOperation) (*group, error) {
 	name := c.query.Get("group")
-	if err := c.need(op, onGroup, name); err != nil {
+	if err := c.authorize(op, onGroup, name); err != nil {
 		return nil, err
 	}
 	return c.oneGroup(c.ctx, name)
@@ -117,13 +117,13 @@ func (c *call) showGroup() (any, error) {
 	}
 	s := c.groups.latest()
 	s.markStalled(g, time.Now())
-	row := g.row(c.seesTopic)
+	row := g.row(c.canDescribeTopic)
 	if row.whole {
 		row.Samples = s.samples[g.Name]
 	}
 	members := append([]*member{}, g.Members[:min(len(g.Members), maxMembers)]...)
 	for _, m := range members {
-		maps.DeleteFunc(m.Partitions, func(topic string, _ []int32) bool { return !c.seesTopic(topic) })
+		maps.DeleteFunc(m.Partitions, func(topic string, _ []int32) bool { return !c.canDescribeTopic(topic) })
 	}
 	var still, others []progress
 	for _, p := range g.Progress {

@@ -19,30 +19,31 @@ import (
 )
 
 const (
-	// answerTime is how long a broker may take for an answer, and workMillis what it is told about that.
-	answerTime = 15 * time.Second
-	workMillis = 10_000
-	// figureTime is how long a list waits for a broker's figures, before it is shown without them.
-	figureTime = 3 * time.Second
-	// connections is how many connections there may be to each broker.
+	// responseTimeout is the timeout for a broker's response. requestTimeoutMillis is the timeout that is sent in
+	// requests.
+	responseTimeout      = 15 * time.Second
+	requestTimeoutMillis = 10_000
+	// statsTimeout is how long a list waits for a broker's offsets and sizes before it is shown without them.
+	statsTimeout = 3 * time.Second
+	// connections is the maximum number of connections to each broker.
 	connections = 8
 )
 
-// kafka asks the brokers of a cluster.
+// kafka is the console's Kafka client.
 type kafka struct {
 	Cluster
 	self   int32
 	client *interbroker.Client
-	// keyless counts records without a key, which go to the partitions in turn.
+	// keyless counts the records without a key, which are distributed round-robin.
 	keyless atomic.Uint32
 }
 
 func newKafka(c Cluster, self int32) *kafka {
 	return &kafka{Cluster: c, self: self, client: interbroker.New(interbroker.Config{Dial: c.Connect(),
-		ClientID: "kbroker-console", Timeout: answerTime, Connections: connections, ChecksVersions: true})}
+		ClientID: "kbroker-console", Timeout: responseTimeout, Connections: connections, ChecksVersions: true})}
 }
 
-// ask sends a request in the given version, and waits for its answer.
+// ask sends a request in the given version, and waits for the response.
 func ask[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int16, req kmsg.Request) (R, error) {
 	type result struct {
 		resp kmsg.Response
@@ -50,10 +51,10 @@ func ask[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int
 	}
 	var none R
 	req.SetVersion(version)
-	answered := make(chan result, 1)
-	k.client.Request(node, req, func(resp kmsg.Response, err error) { answered <- result{resp, err} })
+	results := make(chan result, 1)
+	k.client.Request(node, req, func(resp kmsg.Response, err error) { results <- result{resp, err} })
 	select {
-	case r := <-answered:
+	case r := <-results:
 		if r.err != nil {
 			return none, r.err
 		}
@@ -63,7 +64,8 @@ func ask[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int
 	}
 }
 
-// refusal returns a broker's error for people; nil for the code 0. said is the broker's own text, if it has one.
+// refusal returns a readable error for an error code, or nil for 0. The second argument is the broker's error message,
+// if any.
 func refusal(code int16, said *string) error {
 	if code == 0 {
 		return nil
@@ -75,10 +77,10 @@ func refusal(code int16, said *string) error {
 	if said != nil && *said != "" {
 		text = *said
 	}
-	return refuse(status, "%s (%s)", text, message.ErrorName(code))
+	return statusErrorf(status, "%s (%s)", text, message.ErrorName(code))
 }
 
-// onEach calls f for all brokers of work at the same time. It returns their errors as sorted texts.
+// onEach calls f concurrently for each broker in work. It returns the error messages, sorted.
 func onEach[W any](work map[int32]W, f func(node int32, w W) error) (problems []string) {
 	var mu sync.Mutex
 	var running sync.WaitGroup
@@ -96,7 +98,7 @@ func onEach[W any](work map[int32]W, f func(node int32, w W) error) (problems []
 	return slices.Compact(problems)
 }
 
-// activeBrokers has the brokers that aren't fenced.
+// activeBrokers returns the brokers that aren't fenced.
 func (k *kafka) activeBrokers() map[int32]struct{} {
 	active := map[int32]struct{}{}
 	for _, b := range k.Image().Brokers() {
@@ -107,7 +109,7 @@ func (k *kafka) activeBrokers() map[int32]struct{} {
 	return active
 }
 
-// partitionID names a partition.
+// partitionID identifies a partition.
 type partitionID struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -130,10 +132,10 @@ func (k *kafka) leader(id partitionID) (int32, error) {
 	if p := k.Image().Partition(id.Topic, id.Partition); p != nil && p.Leader >= 0 {
 		return p.Leader, nil
 	}
-	return 0, refuse(http.StatusBadGateway, "%s has no leader", id)
+	return 0, statusErrorf(http.StatusBadGateway, "%s has no leader", id)
 }
 
-// byLeader sorts partitions by leader and topic. It leaves out those without a leader.
+// byLeader groups partitions by leader and topic. It omits partitions without a leader.
 func (k *kafka) byLeader(ids []partitionID) map[int32]map[string][]int32 {
 	img, work := k.Image(), map[int32]map[string][]int32{}
 	for _, id := range ids {
@@ -147,16 +149,16 @@ func (k *kafka) byLeader(ids []partitionID) map[int32]map[string][]int32 {
 	return work
 }
 
-// The times that stand for the ends of a partition.
+// The special ListOffsets timestamps.
 const (
 	latest   = -1
 	earliest = -2
 )
 
-// offsetsAt returns the first offset at or after a time in each partition, or -1 if there is none. A partition whose
-// leader doesn't answer is missing. No partition may be given twice.
+// offsetsAt returns the first offset at or after a timestamp in each partition, or -1 if there is none. Partitions
+// whose leader doesn't respond are omitted. ids must not contain duplicates.
 func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) map[partitionID]int64 {
-	ctx, cancel := context.WithTimeout(ctx, figureTime)
+	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	found := make(map[partitionID]int64, len(ids))
@@ -194,14 +196,14 @@ func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) 
 	return found
 }
 
-// span is the offsets from start up to, and without, end.
+// span is the offset range from start (inclusive) to end (exclusive).
 type span struct{ start, end int64 }
 
 func (s span) asRange() offsets.Range { return offsets.Range{Start: s.start, End: s.end} }
 
 func (s span) clamp(offset int64) int64 { return s.asRange().Clamp(offset) }
 
-// spans returns the offsets that partitions have. A partition whose leader doesn't answer is missing.
+// spans returns the offset ranges of partitions. Partitions whose leader doesn't respond are omitted.
 func (k *kafka) spans(ctx context.Context, ids []partitionID) map[partitionID]span {
 	var starts map[partitionID]int64
 	var asked sync.WaitGroup
@@ -218,12 +220,12 @@ func (k *kafka) spans(ctx context.Context, ids []partitionID) map[partitionID]sp
 }
 
 func unreachable(id partitionID) error {
-	return refuse(http.StatusBadGateway, "the leader of %s is not responding", id)
+	return statusErrorf(http.StatusBadGateway, "the leader of %s is not responding", id)
 }
 
-// sizes returns the bytes of partitions on their leaders. A partition whose leader doesn't answer is missing.
+// sizes returns the log sizes of partitions on their leaders. Partitions whose leader doesn't respond are omitted.
 func (k *kafka) sizes(ctx context.Context, ids []partitionID) map[partitionID]int64 {
-	ctx, cancel := context.WithTimeout(ctx, figureTime)
+	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	found := make(map[partitionID]int64, len(ids))

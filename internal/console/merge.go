@@ -12,7 +12,7 @@ const (
 	// A lane reads firstWindow offsets, then doubles that while a window has less than windowBytes.
 	firstWindow = 4
 	windowBytes = 4 << 20
-	// recordOverhead is what a record counts in a window besides its key and value.
+	// recordOverhead is the size that a record counts towards a window in addition to its key and value.
 	recordOverhead = 16
 	// laneReaders is how many partitions are read concurrently when a merge starts.
 	laneReaders = 4
@@ -34,7 +34,7 @@ type merge struct {
 // lane is one partition of a merge.
 type lane struct {
 	id partitionID
-	// left is the range that the merge has not passed yet. unread is the part of it that is not in steps.
+	// left is the range that the merge has not consumed yet. unread is the part of it that has not been read into steps.
 	left, unread span
 	steps        []step
 	window       int64
@@ -95,7 +95,7 @@ func (m *merge) run(ctx context.Context, deadline time.Time) ([]*recordRow, erro
 	return rows, nil
 }
 
-// pass removes from s the offsets that the merge has passed at edge.
+// pass trims s to the offsets that remain once the merge has reached edge.
 func (m *merge) pass(s *span, edge int64) {
 	if m.backward {
 		s.end = edge

@@ -64,7 +64,7 @@ func everyNth(n int64) func(*record) *recordRow {
 	}
 }
 
-func TestMerge_pages_have_each_record_once_in_the_order_of_time(t *testing.T) {
+func TestMerge_pages_have_each_record_once_in_timestamp_order(t *testing.T) {
 	large := make([]byte, 9<<20)
 	for seed := range uint64(300) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -106,7 +106,7 @@ func TestMerge_pages_have_each_record_once_in_the_order_of_time(t *testing.T) {
 	}
 }
 
-func TestMerge_reads_little_more_than_the_page_has(t *testing.T) {
+func TestMerge_reads_little_more_than_one_page(t *testing.T) {
 	for _, size := range []int{100, 20 << 20} {
 		for _, backward := range []bool{true, false} {
 			l, value := &logs{records: make([][]record, 4)}, make([]byte, size)

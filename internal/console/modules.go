@@ -13,26 +13,28 @@ import (
 // renaming ("a as b") and without import cycles.
 type joinedModules struct {
 	script string
-	// standIns are served in place of the bundled files, so that other modules get the page's instance of each.
-	standIns map[string]string
+	// stubs are stub modules that are served in place of the bundled files, so that other modules share the page's
+	// instance of each.
+	stubs map[string]string
 }
 
 // exportsOf is where the script keeps a module's exports.
 const exportsOf = `globalThis.kbrokerModules["%s"]`
 
-// joinModules joins entry with its imports. folder is where the page finds the modules that it loads later.
+// joinModules bundles entry with its imports. The last argument is the URL path of the modules that the page loads
+// later.
 func joinModules(read func(name string) string, entry, folder string) joinedModules {
 	imports := regexp.MustCompile(`(?m)^import (?:\* as )?(\w+|\{[\w, ]+\}) from "\./(\w+\.js)";$`)
 	exports := regexp.MustCompile(`(?m)^export ((?:const|class|function|async function) (\w+))`)
-	j := joinedModules{script: "globalThis.kbrokerModules = {};\n", standIns: map[string]string{}}
+	j := joinedModules{script: "globalThis.kbrokerModules = {};\n", stubs: map[string]string{}}
 	var inline func(name string) (body, exported string)
 	inline = func(name string) (body, exported string) {
 		body = read(name)
 		for _, found := range imports.FindAllStringSubmatch(body, -1) {
-			if other := found[2]; j.standIns[other] == "" {
+			if other := found[2]; j.stubs[other] == "" {
 				code, names := inline(other)
 				j.script += fmt.Sprintf(exportsOf+" = (() => {\n%sreturn { %s};\n})();\n", other, code, names)
-				j.standIns[other] = fmt.Sprintf("export const { %s} = "+exportsOf+";\n", names, other)
+				j.stubs[other] = fmt.Sprintf("export const { %s} = "+exportsOf+";\n", names, other)
 			}
 		}
 		for _, found := range exports.FindAllStringSubmatch(body, -1) {

@@ -13,15 +13,15 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// move is a change of a group's offset in one partition.
+// move is a planned change of a group's offset in one partition.
 type move struct {
 	partitionID
 	// From is the committed offset when the move was planned; unknown if there was none.
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
-	// Skipped is how many offsets the group leaves out; negative if it reads so many again.
+	// Skipped is the number of offsets that the group skips. It is negative if the group rereads records.
 	Skipped int64 `json:"skipped"`
-	// Lag is what the group has to read after the move.
+	// Lag is the group's lag after the change.
 	Lag int64 `json:"lag"`
 }
 
@@ -33,7 +33,7 @@ func (g *group) committed() map[partitionID]int64 {
 	return offsets
 }
 
-// planOffsets says what would change, and changes nothing. The parameter to is a position, or a shift such as +1.
+// planOffsets previews an offset reset without applying it. The "to" parameter is a position, or a shift such as +1.
 func (c *call) planOffsets() (any, error) {
 	g, err := c.group(kmsg.ACLOperationDescribe)
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *call) planOffsets() (any, error) {
 		"assignorUnknown": g.Type == classicGroup && g.Assignor == ""}, nil
 }
 
-// plannedPartitions returns the partitions that the parameters name, or else all that the group reads.
+// plannedPartitions returns the partitions given by the parameters, or else all partitions that the group reads.
 func (c *call) plannedPartitions(g *group) (ids []partitionID, err error) {
 	if c.query.Get("topic") != "" {
 		t, err := c.topic(kmsg.ACLOperationDescribe)
@@ -86,14 +86,14 @@ func (c *call) plannedPartitions(g *group) (ids []partitionID, err error) {
 		return c.partitions(t)
 	}
 	for _, p := range g.Progress {
-		if c.seesTopic(p.Topic) {
+		if c.canDescribeTopic(p.Topic) {
 			ids = append(ids, p.partitionID)
 		}
 	}
 	return ids, nil
 }
 
-// moveOffsets carries out a plan.
+// moveOffsets applies a previewed offset reset.
 func (c *call) moveOffsets() (any, error) {
 	g, err := c.group(kmsg.ACLOperationRead)
 	if err != nil {
@@ -101,9 +101,9 @@ func (c *call) moveOffsets() (any, error) {
 	}
 	var in struct {
 		Moves []move
-		// Evict removes the members first. Their clients join again, and then ask for the offsets.
+		// Evict removes the members first. Their clients then rejoin and fetch the new offsets.
 		Evict bool
-		// Relative says that the plan holds only while the group is where it was.
+		// Relative is set if the plan is valid only while the group's offsets are unchanged.
 		Relative bool
 	}
 	if err := c.body(&in); err != nil {
@@ -125,12 +125,12 @@ func (c *call) moveOffsets() (any, error) {
 			return nil, invalid("invalid offset %d: must not be negative", m.To)
 		}
 		if now, ok := committed[m.partitionID]; ok && in.Relative && now != m.From {
-			return nil, refuse(http.StatusConflict, "nothing was changed: the group has gone on to offset %d in %s since the preview",
+			return nil, statusErrorf(http.StatusConflict, "nothing was changed: the group has advanced to offset %d in %s since the preview",
 				now, m.partitionID)
 		}
 	}
 	if len(g.Members) > 0 && !in.Evict {
-		return nil, refuse(http.StatusConflict, "nothing was changed: the group now has active members")
+		return nil, statusErrorf(http.StatusConflict, "nothing was changed: the group now has active members")
 	}
 	if err := c.evict(g, g.Members); err != nil {
 		return nil, err
@@ -142,22 +142,22 @@ func (c *call) moveOffsets() (any, error) {
 	case g.Type == shareGroup:
 		code, err = c.alterShareOffsets(g, in.Moves)
 	case g.cooperative():
-		code, absent, err = c.commitAsStandIn(g, in.Moves)
+		code, absent, err = c.commitAsTempMember(g, in.Moves)
 	default:
 		code, err = c.commitOffsets(g, "", noGeneration, in.Moves)
 	}
 	switch code {
 	case kerr.UnknownMemberID.Code, kerr.NonEmptyGroup.Code, kerr.IllegalGeneration.Code:
-		return nil, refuse(http.StatusConflict,
+		return nil, statusErrorf(http.StatusConflict,
 			"no offset was changed: a client joined the group first. Try again, or stop the clients")
 	}
 	return map[string]int{"absent": absent}, cmp.Or(err, refusal(code, nil))
 }
 
-// noGeneration is the generation of a commit from outside of the group.
+// noGeneration is the generation of a commit from a non-member.
 const noGeneration = -1
 
-// commitOffsets returns the first error code of the answer. moves are sorted by topic.
+// commitOffsets commits offsets and returns the first error code in the response. moves must be sorted by topic.
 func (c *call) commitOffsets(g *group, memberID string, generation int32, moves []move) (code int16, err error) {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group, req.MemberID, req.Generation = g.Name, memberID, generation
@@ -182,7 +182,7 @@ func (c *call) commitOffsets(g *group, memberID string, generation int32, moves 
 	return code, nil
 }
 
-// alterShareOffsets is commitOffsets for share groups.
+// alterShareOffsets is like commitOffsets, for share groups.
 func (c *call) alterShareOffsets(g *group, moves []move) (code int16, err error) {
 	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: g.Name}
 	for i, m := range moves {
@@ -217,22 +217,23 @@ func (c *call) evictMembers() (any, error) {
 	}
 	i := slices.IndexFunc(g.Members, func(m *member) bool { return m.ID == in.Member })
 	if i < 0 {
-		return nil, refuse(http.StatusNotFound, "group %s no longer has the member %s", g.Name, in.Member)
+		return nil, statusErrorf(http.StatusNotFound, "group %s no longer has the member %s", g.Name, in.Member)
 	}
 	return done{}, c.evict(g, g.Members[i:i+1])
 }
 
-// evictions is how many members are evicted at a time. The last should be out before the first is back.
-const evictions = 64
+// evictionConcurrency is the number of members that are evicted concurrently. The last one should be removed before the
+// first one rejoins.
+const evictionConcurrency = 64
 
-// evict leaves the group in the name of members.
+// evict removes members by sending leave requests on their behalf.
 func (c *call) evict(g *group, members []*member) error {
 	var leaving errgroup.Group
-	leaving.SetLimit(evictions)
+	leaving.SetLimit(evictionConcurrency)
 	for _, m := range members {
 		leaving.Go(func() error {
 			code, err := c.leave(c.ctx, g, m)
-			if code == kerr.UnknownMemberID.Code { // it was faster
+			if code == kerr.UnknownMemberID.Code { // the member has already left
 				return nil
 			}
 			return cmp.Or(err, refusal(code, nil))
@@ -241,8 +242,8 @@ func (c *call) evict(g *group, members []*member) error {
 	return leaving.Wait()
 }
 
-// leaves is the epoch with which members of newer groups leave for good.
-const leaves = -1
+// leaveEpoch is the member epoch with which a member leaves a consumer, share or streams group permanently.
+const leaveEpoch = -1
 
 func (c *call) leave(ctx context.Context, g *group, m *member) (code int16, err error) {
 	var req kmsg.Request
@@ -250,15 +251,15 @@ func (c *call) leave(ctx context.Context, g *group, m *member) (code int16, err 
 	switch g.Type {
 	case consumerGroup:
 		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.Name, m.ID, m.InstanceID, leaves
+		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.Name, m.ID, m.InstanceID, leaveEpoch
 		req, version = r, 1
 	case shareGroup:
 		r := kmsg.NewPtrShareGroupHeartbeatRequest()
-		r.GroupID, r.MemberID, r.MemberEpoch = g.Name, m.ID, leaves
+		r.GroupID, r.MemberID, r.MemberEpoch = g.Name, m.ID, leaveEpoch
 		req, version = r, 1
 	case streamsGroup:
 		r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.Name, m.ID, m.InstanceID, leaves
+		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.Name, m.ID, m.InstanceID, leaveEpoch
 		req = r
 	default:
 		req, version = &kmsg.LeaveGroupRequest{Group: g.Name, Members: []kmsg.LeaveGroupRequestMember{

@@ -46,12 +46,12 @@ func newPage() *page {
 		all.Write([]byte(read(e.Name())))
 	}
 	p, style := &page{tag: fmt.Sprintf("%.8x", all.Sum(nil))}, read("style.css")
-	folder := "ui/" + p.tag + "/"
-	p.modules = joinModules(read, "app.js", folder)
+	dir := "ui/" + p.tag + "/"
+	p.modules = joinModules(read, "app.js", dir)
 	p.html = strings.NewReplacer(
 		`<link rel="stylesheet" href="ui/style.css">`, "<style>"+style+"</style>",
 		` src="ui/app.js">`, ">"+p.modules.script,
-		`"ui/`, `"`+folder,
+		`"ui/`, `"`+dir,
 	).Replace(read("index.html"))
 	p.policy = "default-src 'none'; script-src 'self' " + hashSource(p.modules.script) + "; style-src " +
 		hashSource(style) + "; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; " +
@@ -59,7 +59,7 @@ func newPage() *page {
 	return p
 }
 
-// hashSource allows an element with this text in a Content-Security-Policy.
+// hashSource returns the Content-Security-Policy source that allows an element with this text.
 func hashSource(text string) string {
 	hash := sha256.Sum256([]byte(text))
 	return "'sha256-" + base64.StdEncoding.EncodeToString(hash[:]) + "'"
@@ -72,8 +72,8 @@ func (c *Console) servePage(mux *http.ServeMux, p *page) {
 		// Writing fails only if the browser has disconnected. It parses the page while the responses are computed.
 		fmt.Fprint(w, p.html)
 		_ = http.NewResponseController(w).Flush()
-		answers, _ := json.Marshal(c.initialResponses(r)) // it escapes <, so no text can close the element
-		fmt.Fprintf(w, "<script type=\"application/json\" id=\"answers\">%s</script>\n", answers)
+		responses, _ := json.Marshal(c.initialResponses(r)) // it escapes <, so no text can close the element
+		fmt.Fprintf(w, "<script type=\"application/json\" id=\"answers\">%s</script>\n", responses)
 	})
 	mux.HandleFunc("GET /ui/{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Location", "../ui")
@@ -85,23 +85,23 @@ func (c *Console) servePage(mux *http.ServeMux, p *page) {
 // initialResponses runs the calls of the first view, which saves two round trips. They do not sample the groups,
 // because on a small machine that would take CPU from the browser.
 func (c *Console) initialResponses(r *http.Request) map[string]any {
-	answers := map[string]any{}
+	responses := map[string]any{}
 	s := c.currentSession()
 	if s == nil {
-		return answers
+		return responses
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), initialResponsesTimeout)
 	defer cancel()
 	call := &call{session: s, cfg: &c.cfg, ctx: ctx, caller: door.CallerOf(ctx)}
-	answers["about"] = call.features()
+	responses["about"] = call.features()
 	img := s.Image()
 	if topics := call.topicPage(img, call.findTopics(img), s.groups.latest()); ctx.Err() == nil {
-		answers["topics"] = topics
+		responses["topics"] = topics
 	}
-	return answers
+	return responses
 }
 
-// serveFile also accepts the tag of another version, whose page may be open during an upgrade.
+// serveFile serves a static file. It also accepts the tag of another version, whose page may be open during an upgrade.
 func (p *page) serveFile(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	content, err := files.ReadFile("page/" + name)
@@ -109,7 +109,7 @@ func (p *page) serveFile(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
-	if standIn, joined := p.modules.standIns[name]; joined {
+	if standIn, joined := p.modules.stubs[name]; joined {
 		content = []byte(standIn)
 	}
 	w.Header().Set("Content-Type", mediaType(name))
@@ -119,7 +119,8 @@ func (p *page) serveFile(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
 }
 
-// mediaType does not use the system's table: some Windows machines map scripts to text/plain, which browsers reject.
+// mediaType returns a file's media type. It does not use the system's table, because some Windows machines map scripts
+// to text/plain, which browsers reject.
 func mediaType(name string) string {
 	switch path.Ext(name) {
 	case ".js":

@@ -17,7 +17,7 @@ func get(c *Console, path string) *httptest.ResponseRecorder {
 
 func withoutBroker() *Console { return New(Config{Cluster: func() Cluster { return nil }}) }
 
-// needs returns the files that a module or index.html names in this way.
+// needs returns the files that a module or index.html references in this way.
 func needs(name, pattern string) (all []string) {
 	content, _ := files.ReadFile("page/" + name)
 	for _, found := range regexp.MustCompile(pattern+`(\w+\.\w+)"`).FindAllSubmatch(content, -1) {
@@ -26,7 +26,7 @@ func needs(name, pattern string) (all []string) {
 	return all
 }
 
-func TestPage_is_small_and_whole(t *testing.T) {
+func TestPage_is_small_and_complete(t *testing.T) {
 	c := withoutBroker()
 	folder, total := "/ui/"+c.page().tag+"/", get(c, "/ui").Body.Len()
 	entries, _ := fs.ReadDir(files, "page")
@@ -75,12 +75,12 @@ const two = M["two.js"];
 import("./ui/tag/late.js");
 export const { a, B, } = M["one.js"];
 `
-	if got := strings.ReplaceAll(j.script+j.standIns["one.js"], "globalThis.kbrokerModules", "M"); got != want {
+	if got := strings.ReplaceAll(j.script+j.stubs["one.js"], "globalThis.kbrokerModules", "M"); got != want {
 		t.Errorf("got\n%s", got)
 	}
 }
 
-func TestPage_has_only_script_that_can_be_joined(t *testing.T) {
+func TestPage_modules_can_be_bundled(t *testing.T) {
 	script := withoutBroker().page().modules.script
 	unjoinable := regexp.MustCompile(`(?im)^(import|export) .*|^const \{.* as .*|</script|<!--`)
 	if found := unjoinable.FindString(script); found != "" {
@@ -88,7 +88,7 @@ func TestPage_has_only_script_that_can_be_joined(t *testing.T) {
 	}
 }
 
-func TestPage_lets_browsers_keep_only_the_files_of_its_version(t *testing.T) {
+func TestPage_caches_only_the_files_of_its_own_version(t *testing.T) {
 	c := withoutBroker()
 	own := "ui/" + c.page().tag + "/topic.js"
 	if !strings.Contains(get(c, "/ui").Body.String(), `"./`+own+`"`) {

@@ -16,13 +16,14 @@ import (
 )
 
 const (
-	// searchTime is how long a search runs before it tells the page how far it is.
-	searchTime = time.Second
-	// How many bytes are shown of a key or value in a list, in an opened record, and there as hex.
+	// searchSlice is how long a search runs before it reports its progress to the page.
+	searchSlice = time.Second
+	// The number of bytes of a key or value that are shown in a list, in the detail view, and in the detail view's hex
+	// dump.
 	rowBytes    = 240
 	openedBytes = 128 << 10
 	hexBytes    = 4 << 10
-	// An opened record shows maxHeaders headers, with headerBytes of each.
+	// The detail view shows up to maxHeaders headers, with up to headerBytes of each.
 	maxHeaders  = 200
 	headerBytes = 4 << 10
 )
@@ -65,12 +66,12 @@ func (c *call) locate(p offsets.Position, spans map[partitionID]span) map[partit
 	return found
 }
 
-// selection is the records that the parameters topic, partition and from name.
+// selection is the range of records selected by the "topic", "partition" and "from" parameters.
 type selection struct {
 	ids []partitionID
-	// spans lacks the partitions whose leader doesn't answer.
+	// spans omits the partitions whose leader doesn't respond.
 	spans map[partitionID]span
-	// epoch changes when the same offsets may mean other records.
+	// epoch changes whenever the same offsets may refer to different records.
 	epoch string
 }
 
@@ -94,24 +95,25 @@ func (c *call) selection() (s selection, err error) {
 	return s, nil
 }
 
-// offsetRanges has a start and an end for each partition.
+// offsetRanges holds a start and an end offset for each partition.
 type offsetRanges map[int32][2]int64
 
 type foundRecords struct {
 	Rows []*recordRow `json:"rows"`
-	// Rest is what the search hasn't come to, and Left how many offsets that is.
+	// Rest holds the ranges that have not been searched yet, and Left their total number of offsets.
 	Rest offsetRanges `json:"rest"`
 	Left int64        `json:"left"`
-	// Ranges are the offsets that the partitions have now.
+	// Ranges holds the partitions' current offset ranges.
 	Ranges   offsetRanges `json:"ranges"`
 	Epoch    string       `json:"epoch"`
 	Problems []string     `json:"problems,omitempty"`
 }
 
-// searchRecords returns a page of records: the newest first, or the oldest first if the parameter from is given.
+// searchRecords returns a page of records: latest first, or oldest first if the "from" parameter is set.
 func (c *call) searchRecords() (any, error) {
 	var in struct {
-		// Rest, of an earlier answer, goes on with that search. After, its Ranges, looks only at what came since.
+		// Rest continues a search with the Rest of an earlier response. After takes the Ranges of an earlier response, and
+		// searches only newer records.
 		Rest, After offsetRanges
 	}
 	if err := c.body(&in); err != nil {
@@ -145,10 +147,10 @@ func (c *call) searchRecords() (any, error) {
 		m.lanes = append(m.lanes, newLane(id, has))
 	}
 	if len(missing) > 0 {
-		found.Problems = []string{fmt.Sprintf("Records are missing here: %v (%d of %d partitions are affected).",
+		found.Problems = []string{fmt.Sprintf("Some records could not be loaded: %v (%d of %d partitions are affected).",
 			unreachable(missing[0]), len(missing), len(s.ids))}
 	}
-	if found.Rows, err = m.run(c.ctx, time.Now().Add(searchTime)); err != nil {
+	if found.Rows, err = m.run(c.ctx, time.Now().Add(searchSlice)); err != nil {
 		return nil, err
 	}
 	for _, l := range m.lanes {
@@ -174,19 +176,21 @@ func (c *call) recordAt(at partitionID, offset int64) (*record, error) {
 	case !ok:
 		return nil, unreachable(at)
 	case offset < s.start:
-		return nil, refuse(http.StatusNotFound, "offset %d was deleted: %s now starts at offset %d", offset, at, s.start)
+		return nil, statusErrorf(http.StatusNotFound, "offset %d was deleted: %s now starts at offset %d", offset, at,
+			s.start)
 	case offset >= s.end:
-		return nil, refuse(http.StatusNotFound, "there is no offset %d yet: the end offset of %s is %d", offset, at, s.end)
+		return nil, statusErrorf(http.StatusNotFound, "there is no offset %d yet: the end offset of %s is %d", offset, at,
+			s.end)
 	}
 	r, err := c.first(c.ctx, at, span{offset, offset + 1}, func(*record) bool { return true })
 	if r == nil && err == nil {
-		err = refuse(http.StatusNotFound,
-			"offset %d of %s has no record: it was compacted, or it is a marker that ends a transaction", offset, at)
+		err = statusErrorf(http.StatusNotFound,
+			"offset %d of %s has no record: it was compacted, or it is a transaction marker", offset, at)
 	}
 	return r, err
 }
 
-// namedRecord returns the record of the parameters topic, partition and offset.
+// namedRecord returns the record given by the "topic", "partition" and "offset" parameters.
 func (c *call) namedRecord() (*record, error) {
 	partition, err := c.number("partition", 32)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// shownRecords is how many records an opened request shows.
+	// shownRecords is the number of records in a request's detail view.
 	shownRecords = 10
 	// rowNames is how many topics and groups a request's row lists.
 	rowNames = 5
@@ -24,10 +24,10 @@ const (
 // clients do.
 func (c *call) mayInspect() error {
 	if c.cfg.Journal == nil {
-		return refuse(http.StatusNotFound, "requests are only recorded if the control API is enabled (--control=on)")
+		return statusErrorf(http.StatusNotFound, "requests are only recorded if the control API is enabled (--control=on)")
 	}
 	if c.caller.LoggedIn {
-		return c.needOnCluster(kmsg.ACLOperationAlter)
+		return c.authorizeCluster(kmsg.ACLOperationAlter)
 	}
 	return nil
 }
@@ -70,8 +70,8 @@ func polls(e journal.Entry) bool {
 	return e.Frequent && e.Key != int16(kmsg.Produce) && e.Key != int16(kmsg.ShareAcknowledge)
 }
 
-// listRequests returns the latest requests with numbers between the parameters after and before, without their bodies.
-// Successful fetches and heartbeats are omitted unless they are requested.
+// listRequests returns the latest requests with numbers between the "after" and "before" parameters, without their
+// bodies. Successful fetches and heartbeats are omitted unless they are requested.
 func (c *call) listRequests() (any, error) {
 	f := journal.Filter{API: c.query.Get("api"), ClientID: c.query.Get("client"), Topic: c.query.Get("topic"),
 		Group: c.query.Get("group")}
@@ -98,7 +98,7 @@ func (c *call) listRequests() (any, error) {
 			continue
 		}
 		row := describeRequest(e, 0)
-		if len(words) > 0 && !words.finds(row.API, row.ClientID, row.User, row.Address, strings.Join(row.Errors, " "),
+		if len(words) > 0 && !words.matches(row.API, row.ClientID, row.User, row.Address, strings.Join(row.Errors, " "),
 			string(row.Request.Request), string(row.Response)) {
 			continue
 		}
@@ -133,11 +133,11 @@ func (c *call) showRequest() (any, error) {
 		return struct {
 			requestRow
 			Explained []errorDescription `json:"explained"`
-			// About lists what a fault for this API can select by.
+			// About lists the fields by which a fault can select requests of this API.
 			About []string `json:"about"`
 		}{row, explained, append([]string{}, message.About(kmsg.RequestForKey(e.Key))...)}, nil
 	}
-	return nil, refuse(http.StatusNotFound, "request %d is no longer available: newer requests have replaced it", number)
+	return nil, statusErrorf(http.StatusNotFound, "request %d is no longer available: newer requests have replaced it", number)
 }
 
 func (c *call) listClients() (any, error) {
@@ -146,7 +146,7 @@ func (c *call) listClients() (any, error) {
 	}
 	words := c.search()
 	return pageOf(c, slices.DeleteFunc(c.cfg.Journal.Clients(), func(client journal.Client) bool {
-		return !words.finds(slices.Concat([]string{client.ClientID, client.Software, client.User}, client.Groups,
+		return !words.matches(slices.Concat([]string{client.ClientID, client.Software, client.User}, client.Groups,
 			client.Addresses)...)
 	})), nil
 }

@@ -44,13 +44,13 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 	}
 	problem := "Cannot be decoded: "
 	if d.JSON != nil {
-		problem = "Shown as far as it can be read: "
+		problem = "Partially decoded: "
 	}
 	return content{raw: raw, partial: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name},
 		problem: problem + err.Error()}
 }
 
-// encode is entered.bytes, also for the form schema.
+// encode is like typedInput.bytes, and also supports the "schema" format.
 func (c *call) encode(e typedInput, before []byte) ([]byte, error) {
 	if e.Form != asSchema {
 		return e.bytes(before)
@@ -82,14 +82,14 @@ type subjectRow struct {
 // the rest from the registry itself.
 func (c *call) listSubjects() (any, error) {
 	if c.cfg.Registry == nil {
-		return nil, refuse(http.StatusNotFound, "%v", errNoRegistry)
+		return nil, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
 	}
 	var page list[subjectRow]
 	err := c.cfg.Registry.Ask(c.ctx, func(subjects *catalog.Catalog) error {
 		var rows []subjectRow
 		words := c.search()
 		for _, name := range subjects.Subjects(allContexts, catalog.Live) {
-			if words.finds(name) {
+			if words.matches(name) {
 				rows = append(rows, subjectRow{Subject: name})
 			}
 		}
@@ -111,7 +111,7 @@ const allContexts = ":*:"
 
 func (c *call) topicOf(subject string) string {
 	for _, suffix := range []string{"-key", "-value"} {
-		if topic, ok := strings.CutSuffix(subject, suffix); ok && c.Image().Topic(topic) != nil && c.seesTopic(topic) {
+		if topic, ok := strings.CutSuffix(subject, suffix); ok && c.Image().Topic(topic) != nil && c.canDescribeTopic(topic) {
 			return topic
 		}
 	}

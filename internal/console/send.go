@@ -14,14 +14,14 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// typedInput is a key, value or header value as typed.
+// typedInput is a key, value or header value as entered by the user.
 type typedInput struct {
 	Form, Text string
-	// Subject has the schema, for the form schema. Message is a Protobuf message; the first by default.
+	// Subject selects the schema for the "schema" format. Message selects a Protobuf message, and defaults to the first.
 	Subject, Message string
 }
 
-// bytes returns the bytes to produce. before has the bytes of the record that is being sent again.
+// bytes returns the bytes to produce. before holds the original bytes if a record is being resent.
 func (e typedInput) bytes(before []byte) ([]byte, error) {
 	switch e.Form {
 	case asNull, "":
@@ -59,11 +59,10 @@ type newRecord struct {
 	Headers    []struct {
 		Name  string
 		Value typedInput
-		// Before is the index of the original header in the record that is being sent again.
+		// Before is the index of the original header in the record that is being resent.
 		Before *int
 	}
-	// Again identifies the record that is being sent again. Its bytes do not pass through the page, so they are
-	// unchanged.
+	// Again identifies the record that is being resent. Its bytes do not pass through the page, so they are unchanged.
 	Again *struct {
 		partitionID
 		Offset int64
@@ -143,7 +142,7 @@ func (c *call) produce(id partitionID, records []byte) (int64, error) {
 		return 0, err
 	}
 	resp, err := ask[*kmsg.ProduceResponse](c.ctx, c.kafka, leader, 9, &kmsg.ProduceRequest{Acks: -1,
-		TimeoutMillis: workMillis, Topics: []kmsg.ProduceRequestTopic{{Topic: id.Topic,
+		TimeoutMillis: requestTimeoutMillis, Topics: []kmsg.ProduceRequestTopic{{Topic: id.Topic,
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: id.Partition, Records: records}}}}})
 	if err != nil {
 		return 0, fmt.Errorf("the record may or may not have been written: %w", err)

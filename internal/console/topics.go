@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// readersTime is how long the topic list waits for the first snapshot of groups. Otherwise its next refresh shows them.
-const readersTime = 10 * time.Millisecond
+// groupsWait is how long the topic list waits for the first snapshot of groups. Otherwise its next refresh shows them.
+const groupsWait = 10 * time.Millisecond
 
 // maxNameBytes is Kafka's limit for the name of a topic.
 const maxNameBytes = 249
@@ -23,10 +23,10 @@ const maxNameBytes = 249
 // earliestLocal is the ListOffsets timestamp for the local log start offset.
 const earliestLocal = -4
 
-// unknown represents a figure that a broker did not report.
+// unknown represents a value that a broker did not report.
 const unknown = -1
 
-// add adds figures, any of which may be unknown.
+// add adds two values, either of which may be unknown.
 func add(a, b int64) int64 {
 	if a == unknown || b == unknown {
 		return unknown
@@ -91,7 +91,7 @@ func (r topicRow) totalBytes() int64 {
 	return add(r.Bytes, r.Remote.Bytes)
 }
 
-// figures are the offsets and sizes of partitions.
+// figures holds the offsets and sizes of partitions.
 type figures struct {
 	spans map[partitionID]span
 	sizes map[partitionID]int64
@@ -145,7 +145,8 @@ func (c *call) internal(topic string) bool {
 	return metadata.IsInternalTopic(topic) || c.cfg.Registry != nil && topic == c.cfg.SchemaTopic
 }
 
-// listTopics measures only the topics of the page, unless they are sorted by a figure.
+// listTopics fetches offsets and sizes only for the topics on the requested page, unless the list is sorted by one of
+// them.
 func (c *call) listTopics() (any, error) {
 	img := c.Image()
 	names := c.findTopics(img)
@@ -161,7 +162,7 @@ func (c *call) listTopics() (any, error) {
 		by = func(r topicRow) int64 { return r.Lag }
 	}
 	if by == nil {
-		wait, cancel := context.WithTimeout(c.ctx, readersTime)
+		wait, cancel := context.WithTimeout(c.ctx, groupsWait)
 		defer cancel()
 		return c.topicPage(img, names, c.groups.recent(wait)), nil
 	}
@@ -174,7 +175,7 @@ func (c *call) listTopics() (any, error) {
 func (c *call) findTopics(img *metadata.Image) []string {
 	words, withInternal := c.search(), c.query.Get("internal") != ""
 	return slices.DeleteFunc(slices.Clone(img.TopicNames()), func(name string) bool {
-		return !withInternal && c.internal(name) || !words.finds(name) || !c.sees(onTopic, name)
+		return !withInternal && c.internal(name) || !words.matches(name) || !c.canDescribe(onTopic, name)
 	})
 }
 
@@ -207,7 +208,7 @@ func (c *call) topicRows(img *metadata.Image, names []string, s *groupSnapshot) 
 	for i, t := range topics {
 		rows[i] = c.summarize(t, f)
 		for _, g := range s.readers[t.Name] {
-			if c.sees(onGroup, g.Name) {
+			if c.canDescribe(onGroup, g.Name) {
 				rows[i].Readers++
 				rows[i].Lag = max(rows[i].Lag, g.row(func(topic string) bool { return topic == t.Name }).Lag)
 			}
@@ -257,7 +258,7 @@ func (c *call) createTopic() (any, error) {
 		return nil, err
 	}
 	if !c.caller.MayOnCluster(kmsg.ACLOperationCreate) {
-		if err := c.need(kmsg.ACLOperationCreate, onTopic, in.Name); err != nil {
+		if err := c.authorize(kmsg.ACLOperationCreate, onTopic, in.Name); err != nil {
 			return nil, err
 		}
 	}
@@ -270,18 +271,18 @@ func (c *call) createTopic() (any, error) {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
 	resp, err := ask[*kmsg.CreateTopicsResponse](c.ctx, c.kafka, c.self, 7,
-		&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: workMillis})
+		&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: requestTimeoutMillis})
 	if err != nil {
 		return nil, err
 	}
 	return done{}, refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
-// nonInternalTopic is topic for changes that must not be applied to internal topics.
+// nonInternalTopic is like topic, for changes that must not be applied to internal topics.
 func (c *call) nonInternalTopic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 	t, err := c.topic(op)
 	if err == nil && c.internal(t.Name) {
-		return nil, refuse(http.StatusForbidden, "%s is an internal topic, which the console cannot modify", t.Name)
+		return nil, statusErrorf(http.StatusForbidden, "%s is an internal topic, which the console cannot modify", t.Name)
 	}
 	return t, err
 }
@@ -292,7 +293,7 @@ func (c *call) deleteTopic() (any, error) {
 		return nil, err
 	}
 	resp, err := ask[*kmsg.DeleteTopicsResponse](c.ctx, c.kafka, c.self, 5,
-		&kmsg.DeleteTopicsRequest{TopicNames: []string{t.Name}, TimeoutMillis: workMillis})
+		&kmsg.DeleteTopicsRequest{TopicNames: []string{t.Name}, TimeoutMillis: requestTimeoutMillis})
 	if err != nil {
 		return nil, err
 	}
@@ -309,7 +310,7 @@ func (c *call) addPartitions() (any, error) {
 		return nil, err
 	}
 	resp, err := ask[*kmsg.CreatePartitionsResponse](c.ctx, c.kafka, c.self, 3, &kmsg.CreatePartitionsRequest{
-		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: t.Name, Count: in.Count}}, TimeoutMillis: workMillis})
+		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: t.Name, Count: in.Count}}, TimeoutMillis: requestTimeoutMillis})
 	if err != nil {
 		return nil, err
 	}
@@ -334,7 +335,7 @@ func (c *call) emptyTopic() (any, error) {
 			topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: n, Offset: latest})
 		}
 		resp, err := ask[*kmsg.DeleteRecordsResponse](c.ctx, c.kafka, node, 2,
-			&kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{topic}, TimeoutMillis: workMillis})
+			&kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{topic}, TimeoutMillis: requestTimeoutMillis})
 		if err != nil {
 			return err
 		}
@@ -346,7 +347,7 @@ func (c *call) emptyTopic() (any, error) {
 		return nil
 	})
 	if len(problems) > 0 {
-		return nil, refuse(http.StatusConflict, "%s", strings.Join(problems, "; "))
+		return nil, statusErrorf(http.StatusConflict, "%s", strings.Join(problems, "; "))
 	}
 	return done{}, nil
 }
@@ -386,7 +387,7 @@ func (c *call) showSettings() (any, error) {
 	for _, s := range resp.Resources[0].Configs {
 		row := settingRow{Name: s.Name, Value: orEmpty(s.Value), Doc: orEmpty(s.Documentation),
 			Own: s.Source == kmsg.ConfigSourceDynamicTopicConfig}
-		if words.finds(row.Name, row.Doc) {
+		if words.matches(row.Name, row.Doc) {
 			rows = append(rows, row)
 		}
 	}

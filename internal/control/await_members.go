@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// positionTimeout limits the wait for members that have rejoined but neither fetch nor list offsets, such as one that
-	// has paused its partitions.
+	// positionTimeout limits the wait for members that have rejoined but neither fetch nor list offsets, for example
+	// because they have paused their partitions.
 	positionTimeout = 2 * time.Second
 	// shareRejoinTimeout limits the wait for share groups that weren't named. It exceeds their default heartbeat interval.
 	shareRejoinTimeout = 7 * time.Second
 )
 
-// Comeback names the groups that a reset or restore waits for.
+// Comeback specifies the groups that a reset or restore waits for.
 type Comeback struct {
 	Await   bool          `json:"await,omitempty" jsonschema:"wait until all groups that had members are stable with as many members"`
 	Groups  []string      `json:"groups,omitempty" jsonschema:"wait for these groups only, and for one member even if they had none"`
@@ -37,12 +37,12 @@ func (b Comeback) Includes(group string) bool {
 
 func (b Comeback) check() error {
 	if len(b.Groups) > maxConditions || slices.Contains(b.Groups, "") {
-		return rest.Refuse("groups must have at most %d names, and no empty one", maxConditions)
+		return rest.Refuse("groups must have at most %d names, none of which may be empty", maxConditions)
 	}
 	return nil
 }
 
-// BrokerEnds notes that a broker's connections are closed. Its clients may still be running.
+// BrokerEnds records that a broker's connections were closed. Its clients may still be running.
 func (c *Control) BrokerEnds() { c.disconnected.Store(true) }
 
 // expectedMembers returns how many members each awaited group will have, and the same for the other share groups. A
@@ -83,16 +83,16 @@ func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups b
 	if err := replace(); err != nil {
 		return nil, err
 	}
-	c.BrokersChanged() // waiters must look at the new state
+	c.BrokersChanged() // waiters must reevaluate against the new state
 	awaited, share := c.expectedMembers(b)
 	if shareGroups {
-		_, _ = c.awaitMembers(ctx, share, shareRejoinTimeout, new(journal.Positions), done) // they may be gone for good
+		_, _ = c.awaitMembers(ctx, share, shareRejoinTimeout, new(journal.Positions), done) // the members may never return
 	}
 	return c.awaitMembers(ctx, awaited, b.Timeout, positions, done)
 }
 
-// awaitMembers waits until the groups have the expected numbers of members and these know their positions, so that one
-// that starts at the end of a topic gets the next record. positions may be nil.
+// awaitMembers waits until the groups have the expected numbers of members and those members know their positions, so
+// that a member that starts at the end of a topic gets the next record. positions may be nil.
 func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, timeout time.Duration,
 	positions *journal.Positions, done string) ([]Group, error) {
 	if len(expected) == 0 {
@@ -110,14 +110,14 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 			g, _, _ := describeGroup(brokers, id)
 			if g.State != stable || len(g.Members) < expected[id] {
 				changing[id] = at
-				now.miss("group %s is %s and has %d of %s", id, g.State, len(g.Members), text.Counted(expected[id], "member"))
+				now.addUnmet("group %s is %s and has %d of %s", id, g.State, len(g.Members), text.Counted(expected[id], "member"))
 			}
 			now.Groups = append(now.Groups, g)
 		}
 		return len(now.Missing) == 0, nil
 	})
 	if !back {
-		return nil, late(ctx, timeout, fmt.Sprintf("%s, but %s", done, strings.Join(now.Missing, "; ")), now)
+		return nil, timeoutProblem(ctx, timeout, fmt.Sprintf("%s, but %s", done, strings.Join(now.Missing, "; ")), now)
 	}
 	limited, cancel = context.WithTimeout(limited, positionTimeout)
 	defer cancel()
@@ -129,19 +129,21 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 		for i, id := range ids {
 			now.Groups[i] = viewGroup(ctx, brokers, id)
 		}
-		return positions == nil || positioned(now.Groups, changing, newestOf(brokers).Node().Image(), positions), nil
+		return positions == nil || havePositions(now.Groups, changing, withLatestMetadata(brokers).Node().Image(),
+			positions), nil
 	})
 	return now.Groups, nil
 }
 
-// positioned reports whether each partition that a member has either has a committed offset, or the member has shown
-// its position there since its group was joined.
-func positioned(groups []Group, joined map[string]time.Time, img *metadata.Image, positions *journal.Positions) bool {
-	readers, open := map[journal.Question][]time.Time{}, map[journal.Question]bool{}
+// havePositions reports whether every assigned partition either has a committed offset, or has been fetched or had its
+// offsets listed by its member since the member joined.
+func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Image,
+	positions *journal.Positions) bool {
+	readers, open := map[journal.ClientPartition][]time.Time{}, map[journal.ClientPartition]bool{}
 	for _, g := range groups {
-		committed := map[journal.Question]bool{}
+		committed := map[journal.ClientPartition]bool{}
 		for _, p := range g.Partitions {
-			committed[journal.Question{Topic: p.Topic, Partition: p.Partition}] = p.Committed >= 0
+			committed[journal.ClientPartition{Topic: p.Topic, Partition: p.Partition}] = p.Committed >= 0
 		}
 		for _, m := range g.Members {
 			for topic, partitions := range m.Partitions {
@@ -150,11 +152,11 @@ func positioned(groups []Group, joined map[string]time.Time, img *metadata.Image
 					continue
 				}
 				for _, p := range partitions {
-					q := journal.Question{ClientID: m.ClientID, Topic: topic, TopicID: t.ID, Partition: p}
-					if g.Type != modern.Share { // its members send no such requests, and have a start offset soon
+					q := journal.ClientPartition{ClientID: m.ClientID, Topic: topic, TopicID: t.ID, Partition: p}
+					if g.Type != modern.Share { // share members send no such requests, and get a start offset quickly
 						readers[q] = append(readers[q], joined[g.ID])
 					}
-					if !committed[journal.Question{Topic: topic, Partition: p}] {
+					if !committed[journal.ClientPartition{Topic: topic, Partition: p}] {
 						if g.Type == modern.Share {
 							return false
 						}

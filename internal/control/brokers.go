@@ -24,7 +24,7 @@ type Operator interface {
 	Connect(id int) error
 }
 
-// Side is the set of peers that a broker is cut off from.
+// Side is the set of peers that a broker is partitioned from.
 type Side string
 
 const (
@@ -97,7 +97,7 @@ func (c *Control) listBrokers() []BrokerInfo {
 	return all
 }
 
-// BrokerRef names a broker.
+// BrokerRef identifies a broker.
 type BrokerRef struct {
 	ID int `json:"id" jsonschema:"the broker's node ID"`
 }
@@ -122,18 +122,18 @@ func (c *Control) pauseBroker(_ context.Context, r BrokerRef) (BrokerInfo, error
 	return c.operate(r.ID, func(o Operator) error { return o.Pause(r.ID) })
 }
 
-// resumeBroker ends a pause.
+// resumeBroker resumes a paused broker.
 func (c *Control) resumeBroker(_ context.Context, r BrokerRef) (BrokerInfo, error) {
 	return c.operate(r.ID, func(o Operator) error { return o.Resume(r.ID) })
 }
 
-// CutOffRequest names a broker and the peers to cut it off from.
+// CutOffRequest identifies a broker and the peers to partition it from.
 type CutOffRequest struct {
 	ID   int  `json:"id" jsonschema:"the broker's node ID"`
 	From Side `json:"from,omitempty" jsonschema:"all (the default), clients or brokers"`
 }
 
-// cutOffBroker breaks a broker's connections until connectBroker.
+// cutOffBroker partitions a broker from the network until connectBroker is called.
 func (c *Control) cutOffBroker(_ context.Context, r CutOffRequest) (BrokerInfo, error) {
 	r.From = cmp.Or(r.From, FromAll)
 	if sides := []Side{FromAll, FromClients, FromBrokers}; !slices.Contains(sides, r.From) {
@@ -166,7 +166,7 @@ func (c *Control) operate(id int, do func(Operator) error) (BrokerInfo, error) {
 			}
 			ids = append(ids, strconv.Itoa(int(b.ID)))
 		}
-		return BrokerInfo{}, rest.Missing("broker "+strconv.Itoa(id), ids)
+		return BrokerInfo{}, rest.NotFound("broker "+strconv.Itoa(id), ids)
 	}
 	if _, err := find(); err != nil {
 		return BrokerInfo{}, err

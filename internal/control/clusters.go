@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Clusters runs further clusters in this process, each with a Control of its own.
+// Clusters manages additional clusters in this process, each with its own Control.
 type Clusters interface {
 	// Make starts a cluster, unless one with its ID exists.
 	Make(ctx context.Context, r ClusterRequest) (ClusterInfo, error)
@@ -27,7 +27,7 @@ func (c *Control) clusterRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("POST", "/clusters",
 			"Starts another cluster of one or more brokers in the same process. All calls exist "+
-				"for it below /clusters/{id}.", c.makeCluster),
+				"for it below /clusters/{id}.", c.createCluster),
 		rest.Call("GET", "/clusters", "Lists the clusters that POST /clusters has started.", c.listClusters),
 		rest.Call("GET", "/clusters/{id}", "Shows a cluster.", c.showCluster),
 		rest.Call("DELETE", "/clusters/{id}", "Stops a cluster and discards its data.", c.deleteCluster),
@@ -69,13 +69,13 @@ type Security struct {
 	RegistryPort int `json:"registryPort,omitempty" jsonschema:"with TLS, the HTTPS port of the schema registry on the brokers' host"`
 }
 
-// errNoClusters rejects new clusters in a process that can't have any.
+// errNoClusters is returned if this Control cannot start additional clusters.
 var errNoClusters = &rest.Problem{Status: http.StatusConflict, Text: "this cluster can't start others. Use the " +
 	"broker that the process was started for"}
 
-// makeCluster starts another cluster, and returns when it is ready. An existing cluster with the same ID is left
+// createCluster starts another cluster, and returns when it is ready. An existing cluster with the same ID is left
 // unchanged.
-func (c *Control) makeCluster(ctx context.Context, r ClusterRequest) (ClusterInfo, error) {
+func (c *Control) createCluster(ctx context.Context, r ClusterRequest) (ClusterInfo, error) {
 	if c.cfg.Clusters == nil {
 		return ClusterInfo{}, errNoClusters
 	}
@@ -105,10 +105,10 @@ func (c *Control) showCluster(ctx context.Context, r ClusterRef) (ClusterInfo, e
 		}
 		ids = append(ids, info.ID)
 	}
-	return ClusterInfo{}, rest.Missing("cluster "+r.ID, ids)
+	return ClusterInfo{}, rest.NotFound("cluster "+r.ID, ids)
 }
 
-// deleteCluster stops a cluster. An unknown ID is no error.
+// deleteCluster stops a cluster. An unknown ID is not an error.
 func (c *Control) deleteCluster(_ context.Context, r ClusterRef) (rest.Nothing, error) {
 	if c.cfg.Clusters == nil {
 		return rest.Nothing{}, nil

@@ -1,12 +1,13 @@
-// Package control steers running brokers from tests: it resets them, waits for what they do, makes them fail, and moves
-// their time. Each method of Control is one call. kbrokertest offers them to Go tests, and Handler serves them to
-// everybody else (routes.go lists them).
+// Package control lets tests control running brokers: reset them, wait for conditions, inject faults, and advance their
+// clock. Each method of Control is one API call. kbrokertest exposes them to Go tests, and Handler serves them over
+// HTTP for other languages (routes.go lists them).
 //
-// Arguments and results are structs. Their json names are those of HTTP, their jsonschema tags describe them there. An
-// error that the caller can mend is a *rest.Problem. Every call may be repeated: making what exists, removing what is
-// gone and stopping what is stopped succeed. Waiting is by events, never by asking again and again.
+// Arguments and results are structs. Their json tags give the HTTP field names, and their jsonschema tags the field
+// descriptions. An error that the caller can fix is a *rest.Problem. Calls are idempotent: creating something that
+// exists, removing something that doesn't, and stopping something that is stopped all succeed. Waits are event-driven
+// and never poll.
 //
-// Nothing is built or watched until the first call, so brokers that nobody steers pay nothing.
+// Nothing is allocated or watched until the first call, so the package costs nothing if it is unused.
 package control
 
 import (
@@ -28,53 +29,54 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// Broker is a running broker as it is now. A reset replaces all of its parts, so they must be asked for each time.
+// Broker is a running broker. A reset replaces all of its components, so callers must not cache them.
 type Broker interface {
 	Node() *cluster.Node
 	Groups() *groupcoord.Service
-	// ShareStates keeps how far share groups are.
+	// ShareStates returns the share coordinator.
 	ShareStates() *sharecoord.Service
 	Transactions() *txncoord.Service
-	// MakeOffsetsTopic makes the topic that holds groups and offsets, if there is none.
+	// MakeOffsetsTopic creates __consumer_offsets if it doesn't exist.
 	MakeOffsetsTopic(context.Context) error
-	// Registry is the schema registry, and Schemas the same for those who decode; nil if there is none.
+	// Registry returns the schema registry, and Schemas returns it as a source for decoding. Both are nil if it is
+	// disabled.
 	Registry() *registry.Registry
 	Schemas() serde.Source
 	// Ingest is the path by which clients' records are appended.
 	Ingest() ingest.Gate
-	// Addrs lists the addresses of the listeners for clients.
+	// Addrs returns the addresses of the client listeners.
 	Addrs() []string
 }
 
-// Config says what a Control steers.
+// Config configures a Control.
 type Config struct {
 	// Brokers returns the cluster's brokers that run in this process.
 	Brokers func() []Broker
 	States  States
-	// Operator starts and ends the brokers; nil: the cluster runs in several processes. Clusters runs further
-	// clusters; nil: there are none.
+	// Operator starts and stops the brokers; it is nil if the cluster runs in several processes. Clusters manages
+	// additional clusters; it is nil if they are not supported.
 	Operator Operator
 	Clusters Clusters
-	// Faults are the rules by which requests fail. nil: New makes an empty list.
+	// Faults holds the fault injection rules. If it is nil, New creates an empty list.
 	Faults *faults.List
-	// Journal gets the requests of clients. nil: New makes one.
+	// Journal records client requests. If it is nil, New creates one.
 	Journal *journal.Journal
 	Logger  *slog.Logger
 }
 
-// Control steers the brokers of one cluster.
+// Control controls the brokers of one cluster.
 type Control struct {
 	cfg    Config
 	events events
-	// snapshots are those that are kept by name.
+	// snapshots holds the named snapshots.
 	snapshots snapshots
-	// keyless counts records without a key, which go to the partitions in turn.
+	// keyless counts the records without a key, which are distributed round-robin.
 	keyless atomic.Uint32
-	// disconnected says that a broker's connections were broken since the last reset.
+	// disconnected is set if a broker's connections have been closed since the last reset.
 	disconnected atomic.Bool
 }
 
-// New makes a Control, and starts nothing.
+// New creates a Control. It starts no goroutines.
 func New(cfg Config) *Control {
 	if cfg.Faults == nil {
 		cfg.Faults = new(faults.List)
@@ -93,7 +95,7 @@ func New(cfg Config) *Control {
 //go:embed openapi.json
 var description []byte
 
-// Handler serves all calls, with paths that begin behind /v1.
+// Handler serves all calls. Paths are relative to /v1.
 func (c *Control) Handler() http.Handler {
 	return c.withClusters(rest.Handler(c.Routes, func() []byte { return description }, c.cfg.Logger))
 }

@@ -23,10 +23,10 @@ func (c *Control) declareTopics(ctx context.Context, topics []NewTopic) error {
 	}
 	for i, t := range topics {
 		if err := addPartitions(ctx, b, t, existing[i]); err != nil {
-			return explain("failed to add partitions to topic "+t.Name, err)
+			return problemFor("failed to add partitions to topic "+t.Name, err)
 		}
 		if err := setConfigs(ctx, b, t, existing[i]); err != nil {
-			return explain("failed to set the configs of topic "+t.Name, err)
+			return problemFor("failed to set the configs of topic "+t.Name, err)
 		}
 	}
 	return nil

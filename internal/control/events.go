@@ -18,7 +18,7 @@ type events struct {
 	// waiters is replaced whenever one is added or removed. It is nil if there are none.
 	waiters atomic.Pointer[[]*waiter]
 
-	mu sync.Mutex // guards the rest, and the replacement of waiters. tell doesn't take it.
+	mu sync.Mutex // guards the fields below and updates of waiters; wakeAll doesn't take it
 	// nodes has the brokers that were last watched.
 	nodes map[*cluster.Node]*watched
 }
@@ -29,7 +29,7 @@ type watched struct {
 	groups []func()
 }
 
-// waiter is one call that waits. It watches partitions itself.
+// waiter is one waiting call. It watches the partitions that it depends on itself.
 type waiter struct {
 	woken      chan struct{} // buffers one signal
 	partitions map[*replica.Partition]struct{}
@@ -54,7 +54,7 @@ func (e *events) wakeAll() {
 	}
 }
 
-// Wake is part of replica.Watcher.
+// Wake implements replica.Watcher.
 func (w *waiter) Wake(int64, bool) { wake.Signal(w.woken) }
 
 // watch wakes the waiter when there may be more to read in a partition.
@@ -94,24 +94,24 @@ func (e *events) leave(w *waiter) {
 	}
 	e.waiters.Store(nil)
 	for _, n := range e.nodes {
-		n.unfollow()
+		n.unwatch()
 	}
 }
 
-func (n *watched) unfollow() {
+func (n *watched) unwatch() {
 	for _, stop := range n.groups {
 		stop()
 	}
 	n.groups = nil
 }
 
-// follow watches exactly these brokers. It is called while a call is waiting.
-func (e *events) follow(brokers []Broker) {
+// watchBrokers replaces the set of watched brokers. It is called while a call is waiting.
+func (e *events) watchBrokers(brokers []Broker) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for node, n := range e.nodes {
 		if !slices.ContainsFunc(brokers, func(b Broker) bool { return b.Node() == node }) {
-			n.unfollow()
+			n.unwatch()
 			delete(e.nodes, node)
 		}
 	}
@@ -147,7 +147,7 @@ func (c *Control) await(ctx context.Context, holds func(w *waiter, brokers []Bro
 	defer c.events.leave(w)
 	for {
 		brokers := c.cfg.Brokers()
-		c.events.follow(brokers)
+		c.events.watchBrokers(brokers)
 		if ok, err := holds(w, brokers); ok || err != nil {
 			return ok, err
 		}

@@ -18,7 +18,7 @@ func (c *Control) faultRoutes() []rest.Route {
 	}
 }
 
-// FaultID names a fault.
+// FaultID identifies a fault.
 type FaultID struct {
 	ID int `json:"id" jsonschema:"as returned by POST /v1/faults"`
 }
@@ -31,7 +31,7 @@ type Removed struct {
 // Faults returns the active faults.
 func (c *Control) Faults() *faults.List { return c.cfg.Faults }
 
-// Fail makes new requests fail.
+// Fail adds a fault that applies to subsequent requests.
 func (c *Control) Fail(_ context.Context, r faults.Rule) (faults.Fault, error) {
 	return c.cfg.Faults.Add(r)
 }

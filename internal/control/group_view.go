@@ -68,13 +68,13 @@ func describeGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.C
 		}
 	}
 	g = Group{ID: id, State: unknown, Members: []Member{}, Partitions: []GroupPartition{}}
-	if len(brokers) > 0 && newestOf(brokers).Node().Image().Topic(groupcoord.OffsetsTopic) == nil {
+	if len(brokers) > 0 && withLatestMetadata(brokers).Node().Image().Topic(groupcoord.OffsetsTopic) == nil {
 		g.State = dead
 	}
 	return g, nil, nil
 }
 
-// awaitGroupDescription is lookAtGroup for calls that need a result: it waits while the coordinator is changing.
+// awaitGroupDescription is like describeGroup, but waits while the coordinator is changing.
 func (c *Control) awaitGroupDescription(ctx context.Context, id string) (g Group, b Broker, err error) {
 	if _, err := c.latestBroker(); err != nil {
 		return g, nil, err
@@ -138,7 +138,7 @@ func groupIn(s *groupcoord.Shard, img *metadata.Image, id string) (g Group, offs
 		}
 		s.SharePartitions(id, func(topic [16]byte, partitions []int32) {
 			if t := img.TopicByID(topic); t != nil {
-				for _, p := range partitions { // the offsets are the share coordinator's
+				for _, p := range partitions { // the share coordinator stores the offsets
 					offsets = append(offsets, groupcoord.CommittedOffset{Topic: t.Name, Partition: p, Offset: -1})
 				}
 			}
@@ -204,11 +204,11 @@ func taskPartitions(img *metadata.Image, topology *kmsg.StreamsGroupDescribeResp
 	return has
 }
 
-// countedLag is the lag up to which a described group's records are counted exactly.
+// countedLag is the lag up to which a group's unread records are counted exactly.
 const countedLag = 1000
 
-// addPartitions adds all partitions of the topics that a group reads. Lags up to enough are exact. w, unless nil, is
-// woken when a partition gets new records. topic, unless empty, is counted even if the group hasn't read it yet.
+// addPartitions adds all partitions of the topics that a group reads. Lags up to enough are exact. w, if not nil, is
+// woken when a partition gets new records. topic, if not empty, is counted even if the group hasn't read it yet.
 func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset,
 	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {
@@ -224,7 +224,7 @@ func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, o
 			committed[topic][partition] = offset
 		}
 	}
-	img := newestOf(brokers).Node().Image()
+	img := withLatestMetadata(brokers).Node().Image()
 	for _, o := range offsets {
 		note(o.Topic, o.Partition, o.Offset)
 	}
@@ -300,9 +300,9 @@ func (g *Group) addShareOffsets(b Broker) {
 	}
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	req.Version, req.Groups = req.MaxVersion(), append(req.Groups, ask)
-	answer := make(chan *kmsg.DescribeShareGroupOffsetsResponse, 1)
-	b.Groups().DescribeShareGroupOffsets(req, func(r *kmsg.DescribeShareGroupOffsetsResponse) { answer <- r })
-	for _, group := range (<-answer).Groups {
+	respCh := make(chan *kmsg.DescribeShareGroupOffsetsResponse, 1)
+	b.Groups().DescribeShareGroupOffsets(req, func(r *kmsg.DescribeShareGroupOffsetsResponse) { respCh <- r })
+	for _, group := range (<-respCh).Groups {
 		for _, t := range group.Topics {
 			for _, p := range t.Partitions {
 				i := slices.IndexFunc(g.Partitions, func(x GroupPartition) bool {

@@ -59,7 +59,7 @@ func viewGroup(ctx context.Context, brokers []Broker, id string) Group {
 	return g
 }
 
-// GroupName names a group.
+// GroupName identifies a group.
 type GroupName struct {
 	Group string `json:"group"`
 }
@@ -78,7 +78,7 @@ func (c *Control) noGroup(ctx context.Context, id string) error {
 	for _, g := range all {
 		ids = append(ids, g.ID)
 	}
-	return rest.Missing("group "+id, ids)
+	return rest.NotFound("group "+id, ids)
 }
 
 // coordinatorOf returns the broker that coordinates a group.
@@ -92,11 +92,11 @@ func (c *Control) coordinatorOf(ctx context.Context, group string) (Group, Broke
 
 // onCoordinator calls do with a group's coordinator. During a coordinator change, it waits for the new one.
 func (c *Control) onCoordinator(ctx context.Context, group string, do func(*groupcoord.Service) error) error {
-	return c.settled(ctx, func(brokers []Broker) error {
+	return c.retryTransient(ctx, func(brokers []Broker) error {
 		if _, _, b := describeGroup(brokers, group); b != nil {
 			return do(b.Groups())
 		}
-		return explain("group "+group, kerr.NotCoordinator)
+		return problemFor("group "+group, kerr.NotCoordinator)
 	})
 }
 
@@ -109,13 +109,13 @@ func (c *Control) DeleteGroup(ctx context.Context, n GroupName) (rest.Nothing, e
 	req := kmsg.NewPtrDeleteGroupsRequest()
 	req.Groups = []string{n.Group}
 	return rest.Nothing{}, c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
-		answer := make(chan *kmsg.DeleteGroupsResponse, 1)
-		s.DeleteGroups(groupcoord.Caller{}, req, func(r *kmsg.DeleteGroupsResponse) { answer <- r })
-		switch err := kerr.ErrorForCode((<-answer).Groups[0].ErrorCode); {
+		respCh := make(chan *kmsg.DeleteGroupsResponse, 1)
+		s.DeleteGroups(groupcoord.Caller{}, req, func(r *kmsg.DeleteGroupsResponse) { respCh <- r })
+		switch err := kerr.ErrorForCode((<-respCh).Groups[0].ErrorCode); {
 		case errors.Is(err, kerr.NonEmptyGroup):
 			return groupNotEmpty(&g)
 		case !errors.Is(err, kerr.GroupIDNotFound):
-			return explain("group "+n.Group+" can't be deleted", err)
+			return problemFor("group "+n.Group+" can't be deleted", err)
 		}
 		return nil
 	})
@@ -139,14 +139,14 @@ func (c *Control) Rebalance(ctx context.Context, n GroupName) (Group, error) {
 			"group-wide rebalance. Partitions move when a member joins or leaves, so evict one", g.ID, g.Type)}
 	}
 	if err := c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
-		return explain("group "+n.Group+" can't rebalance", s.Rebalance(n.Group, "requested through the control API"))
+		return problemFor("group "+n.Group+" can't rebalance", s.Rebalance(n.Group, "requested through the control API"))
 	}); err != nil {
 		return Group{}, err
 	}
 	return c.ShowGroup(ctx, n)
 }
 
-// Eviction names members of a group.
+// Eviction identifies the members to remove from a group.
 type Eviction struct {
 	Group  string `json:"group"`
 	Member string `json:"member,omitempty" jsonschema:"a member ID, instance ID or client ID; by default all members"`
@@ -168,7 +168,7 @@ func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 		evicted = true
 		if err := c.onCoordinator(ctx, e.Group, func(s *groupcoord.Service) error {
 			if err := evict(s, &g, &m); !errors.Is(err, kerr.UnknownMemberID) {
-				return explain("member "+m.ID+" can't be evicted", err)
+				return problemFor("member "+m.ID+" can't be evicted", err)
 			}
 			return nil
 		}); err != nil {
@@ -176,7 +176,7 @@ func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 		}
 	}
 	if !evicted && e.Member != "" {
-		return Group{}, rest.Missing("member "+e.Member+" in group "+e.Group, known)
+		return Group{}, rest.NotFound("member "+e.Member+" in group "+e.Group, known)
 	}
 	return viewGroup(ctx, c.cfg.Brokers(), e.Group), nil
 }
@@ -293,7 +293,7 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 		set = alterShareOffsets
 	}
 	if err := c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
-		return explain("the offsets of group "+n.Group+" can't be set", set(s, n.Group, to))
+		return problemFor("the offsets of group "+n.Group+" can't be set", set(s, n.Group, to))
 	}); err != nil {
 		return Group{}, err
 	}
@@ -314,9 +314,9 @@ func commitOffsets(s *groupcoord.Service, group string, to []groupcoord.Committe
 		t.Topic, t.Partitions = o.Topic, append(t.Partitions, p)
 		r.Topics = append(r.Topics, t)
 	}
-	answer := make(chan *kmsg.OffsetCommitResponse, 1)
-	s.OffsetCommit(groupcoord.Caller{}, r, func(a *kmsg.OffsetCommitResponse) { answer <- a })
-	for _, t := range (<-answer).Topics {
+	respCh := make(chan *kmsg.OffsetCommitResponse, 1)
+	s.OffsetCommit(groupcoord.Caller{}, r, func(a *kmsg.OffsetCommitResponse) { respCh <- a })
+	for _, t := range (<-respCh).Topics {
 		for _, p := range t.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				return err
@@ -340,9 +340,9 @@ func alterShareOffsets(s *groupcoord.Service, group string, to []groupcoord.Comm
 		t.Topic, t.Partitions = o.Topic, append(t.Partitions, p)
 		r.Topics = append(r.Topics, t)
 	}
-	answer := make(chan *kmsg.AlterShareGroupOffsetsResponse, 1)
-	s.AlterShareGroupOffsets(r, func(a *kmsg.AlterShareGroupOffsetsResponse) { answer <- a })
-	a := <-answer
+	respCh := make(chan *kmsg.AlterShareGroupOffsetsResponse, 1)
+	s.AlterShareGroupOffsets(r, func(a *kmsg.AlterShareGroupOffsetsResponse) { respCh <- a })
+	a := <-respCh
 	if err := kerr.ErrorForCode(a.ErrorCode); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // A member of a classic group notices a reset only with its next heartbeat, by default after up to 3 seconds, and the
-// broker can't make it heartbeat sooner. With KeepConsumers it needn't notice at all: its group keeps its generation,
+// broker can't make it heartbeat sooner. With KeepConsumers it need not notice at all: its group keeps its generation,
 // and its partitions are emptied but continue at their old end offsets, so that everything the client has cached
 // (assignment, positions, committed offsets) stays valid.
 
@@ -30,12 +30,13 @@ type EndedGroup struct {
 	Offsets []groupcoord.CommittedOffset
 	// Membership is nil unless it was a stable classic consumer group.
 	Membership *groupcoord.Membership
-	// LongLived is set if all members are connected, and already were at the previous reset or snapshot. Other members
-	// may have been left behind by a test, and would block the rebalances of the next one.
+	// LongLived is set if all members are connected, and were already connected at the previous reset or snapshot. Other
+	// members may have been leaked by a test, and would block the rebalances of the next test.
 	LongLived bool
 }
 
-// topics lists the topics that the group reads, and the changelog topics that it has as a Kafka Streams application.
+// topics lists the topics that the group reads, and the changelog topics that belong to it if it is a Kafka Streams
+// application.
 func (g *EndedGroup) topics(img *metadata.Image) []string {
 	var names []string
 	for _, m := range g.Members {
@@ -50,7 +51,7 @@ func (g *EndedGroup) topics(img *metadata.Image) []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return img.Topic(name) == nil })
 }
 
-// keepConsumers carries long-lived groups over to the new state, and returns the IDs of those that needn't rejoin.
+// keepConsumers carries long-lived groups over to the new state, and returns the IDs of those that need not rejoin.
 // awaited groups rejoin and expect offsets to start at 0, so groups that share a topic with them rejoin too.
 func (c *Control) keepConsumers(ctx context.Context, ended EndedState, awaited []string) (kept []string, err error) {
 	var rewound []string
@@ -72,7 +73,7 @@ func (c *Control) keepConsumers(ctx context.Context, ended EndedState, awaited [
 		}
 		ok, err := c.keepGroup(ctx, ended, &g, topics)
 		if err != nil {
-			return nil, explain("the reset is done, but group "+g.ID+" can't be kept", err)
+			return nil, problemFor("the reset is done, but group "+g.ID+" can't be kept", err)
 		}
 		if ok {
 			kept = append(kept, g.ID)
@@ -81,7 +82,7 @@ func (c *Control) keepConsumers(ctx context.Context, ended EndedState, awaited [
 	return kept, nil
 }
 
-// definitionsOf returns what creates these topics again, without records.
+// definitionsOf returns the definitions with which these topics can be re-created, without records.
 func definitionsOf(img *metadata.Image, names []string) (topics []NewTopic) {
 	for _, name := range names {
 		if t := img.Topic(name); !metadata.IsInternalTopic(name) {
@@ -131,7 +132,7 @@ func (c *Control) keepGroup(ctx context.Context, ended EndedState, g *EndedGroup
 }
 
 // emptyPartitions lists the partitions of these topics that have no records in the new state. ok is false if a topic's
-// partition count has changed, or if a partition has records and doesn't end where it did.
+// partition count has changed, or if a partition has records and its end offset has changed.
 func (c *Control) emptyPartitions(ctx context.Context, ended EndedState, topics []string) (
 	empty []storage.TopicPartition, ok bool, err error) {
 	_, img, err := c.view()

@@ -26,14 +26,14 @@ func (c *Control) leaderRoutes() []rest.Route {
 // takeoverTimeout is how long another broker may take to become the leader.
 const takeoverTimeout = 10 * time.Second
 
-// LeaderMove names the new leader of a partition.
+// LeaderMove specifies the new leader of a partition.
 type LeaderMove struct {
 	Topic     string `json:"topic"`
 	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions"`
 	Broker    *int32 `json:"broker,omitempty" jsonschema:"by default another in-sync replica"`
 }
 
-// Moved has a partition's previous and current leader.
+// Moved holds a partition's previous and current leader.
 type Moved struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -55,8 +55,8 @@ func (c *Control) MoveLeader(ctx context.Context, m LeaderMove) ([]Moved, error)
 		return nil, err
 	}
 	var moves []Moved
-	if err := c.settled(ctx, func(brokers []Broker) (err error) {
-		img = newestOf(brokers).Node().Image()
+	if err := c.retryTransient(ctx, func(brokers []Broker) (err error) {
+		img = withLatestMetadata(brokers).Node().Image()
 		moves, err = c.plan(img, m)
 		return err
 	}); err != nil {
@@ -143,7 +143,7 @@ func (c *Control) move(ctx context.Context, img *metadata.Image, moves []Moved) 
 	}
 	for _, op := range []metadata.Operation{order, election} {
 		if _, err := b.Node().Do(ctx, op); err != nil {
-			return explain("the leader can't be moved", err)
+			return problemFor("the leader can't be moved", err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
@@ -162,15 +162,15 @@ func leads(brokers []Broker, m Moved) bool {
 		return false
 	}
 	i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Node().NodeID() == m.After })
-	if i < 0 { // it runs elsewhere
-		p := newestOf(brokers).Node().Image().Partition(m.Topic, m.Partition)
+	if i < 0 { // it runs in another process
+		p := withLatestMetadata(brokers).Node().Image().Partition(m.Topic, m.Partition)
 		return p != nil && p.Leader == m.After
 	}
 	p, err := brokers[i].Node().Partition(m.Topic, m.Partition)
 	return err == nil && p.Serving() == nil
 }
 
-// CoordinatorMove names the new coordinator of a group or transactional ID.
+// CoordinatorMove specifies the new coordinator of a group or transactional ID.
 type CoordinatorMove struct {
 	Group           string `json:"group,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
@@ -184,7 +184,7 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 		return Moved{}, rest.Refuse("specify either group or transactionalId")
 	}
 	if m.Group != "" {
-		if err := c.ensureCoordinator(ctx, m.Group); err != nil { // a group may come later
+		if err := c.ensureCoordinator(ctx, m.Group); err != nil { // the group may be created later
 			return Moved{}, err
 		}
 	}
@@ -198,7 +198,7 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 	}
 	t := img.Topic(topic)
 	if t == nil {
-		return Moved{}, rest.Missing("coordinator for "+id+" yet", nil)
+		return Moved{}, rest.NotFound("coordinator for "+id+" yet", nil)
 	}
 	partition := coord.PartitionFor(id, int32(len(t.Partitions)))
 	moves, err := c.MoveLeader(ctx, LeaderMove{Topic: topic, Partition: &partition, Broker: m.Broker})
@@ -231,13 +231,14 @@ func (c *Control) ensureCoordinator(ctx context.Context, group string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
-	why := ""
+	reason := ""
 	ready, _ := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
 		if len(brokers) == 0 {
 			return false, nil
 		}
-		if err := newestOf(brokers).MakeOffsetsTopic(ctx); err != nil { // a new controller, or a reset
-			why = ": " + err.Error()
+		// Retry after a controller change or a reset.
+		if err := withLatestMetadata(brokers).MakeOffsetsTopic(ctx); err != nil {
+			reason = ": " + err.Error()
 			return false, nil
 		}
 		return slices.ContainsFunc(brokers, func(b Broker) bool {
@@ -245,7 +246,7 @@ func (c *Control) ensureCoordinator(ctx context.Context, group string) error {
 		}), nil
 	})
 	if !ready {
-		return &rest.Problem{Status: http.StatusGatewayTimeout, Text: "group " + group + " has no coordinator" + why}
+		return &rest.Problem{Status: http.StatusGatewayTimeout, Text: "group " + group + " has no coordinator" + reason}
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func (r *NewRecord) check() error {
 	return nil
 }
 
-// Production has records for a topic.
+// Production holds the records to produce to a topic.
 type Production struct {
 	Topic   string      `json:"topic"`
 	Records []NewRecord `json:"records" rest:"body"`
@@ -122,9 +122,9 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 		}
 		places[partition] = append(places[partition], i)
 	}
-	newest := newestOf(brokers)
-	records := ingestRecords(p.Records, newest.Node().WallMillis())
-	if err := checkSchemas(ctx, newest, p.Topic, records); err != nil {
+	latest := withLatestMetadata(brokers)
+	records := ingestRecords(p.Records, latest.Node().WallMillis())
+	if err := checkSchemas(ctx, latest, p.Topic, records); err != nil {
 		return nil, err
 	}
 	written := make([]Written, len(p.Records))
@@ -134,18 +134,18 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 		}
 		for left := places[partition]; len(left) > 0; {
 			n, err := 0, error(nil)
-			retry, cancel := context.WithTimeout(ctx, leaderTime)
+			retry, cancel := context.WithTimeout(ctx, leaderTimeout)
 			_, _ = c.await(retry, func(_ *waiter, brokers []Broker) (bool, error) {
 				to, moves := leaderOf(brokers, p.Topic, partition)
 				err = moves
 				if err == nil {
-					n, err = c.appendBatch(retry, newestOf(brokers), to, records, left, written)
+					n, err = c.appendBatch(retry, withLatestMetadata(brokers), to, records, left, written)
 				}
-				return !c.passes(err), nil
+				return !c.isTransient(err), nil
 			})
 			cancel()
 			if err != nil {
-				return nil, explain(fmt.Sprintf("partition %d of topic %s", partition, p.Topic), err)
+				return nil, problemFor(fmt.Sprintf("partition %d of topic %s", partition, p.Topic), err)
 			}
 			left = left[n:]
 		}
@@ -193,11 +193,11 @@ func checkSchemas(ctx context.Context, b Broker, topic string, records []ingest.
 		first := invalid.RecordErrors[0]
 		return rest.Refuse("record %d failed schema validation. %s", first.BatchIndex+1, first.Message)
 	}
-	return refusedBatch(err)
+	return invalidBatchProblem(err)
 }
 
 // appendBatch appends as many of the records at the given indexes as fit into a batch, and waits until they are
-// committed. It returns their number, which is 0 if another broker has become the leader and does not have them.
+// committed. It returns the number of records appended, or 0 if they were lost in a leader change.
 func (c *Control) appendBatch(ctx context.Context, broker Broker, p *replica.Partition, records []ingest.Record,
 	indexes []int, written []Written) (n int, err error) {
 	l, err := p.Log()
@@ -217,7 +217,7 @@ func (c *Control) appendBatch(ctx context.Context, broker Broker, p *replica.Par
 	case errors.Is(err, replica.ErrNotLeader):
 		return 0, errMoved
 	case err != nil:
-		return 0, refusedBatch(err)
+		return 0, invalidBatchProblem(err)
 	}
 	for i, at := range indexes[:n] {
 		written[at] = Written{p.Name().Partition, info.FirstOffset + int64(i)}
@@ -228,8 +228,8 @@ func (c *Control) appendBatch(ctx context.Context, broker Broker, p *replica.Par
 	return n, nil
 }
 
-// refusedBatch converts an error that the records caused into a Problem.
-func refusedBatch(err error) error {
+// invalidBatchProblem converts an error caused by invalid records to a Problem.
+func invalidBatchProblem(err error) error {
 	var why *storage.AppendError
 	switch {
 	case errors.Is(err, ingest.ErrRegistryUnavailable):
@@ -256,7 +256,7 @@ func (c *Control) awaitCommitted(ctx context.Context, p *replica.Partition, info
 	at := p.Name()
 	ended, err := c.await(ctx, func(w *waiter, brokers []Broker) (bool, error) {
 		leader, err := leaderOf(brokers, at.Topic, at.Partition)
-		if c.passes(err) {
+		if c.isTransient(err) {
 			return false, nil
 		} else if err != nil {
 			return false, err

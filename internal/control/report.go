@@ -22,7 +22,7 @@ func (c *Control) reportRoutes() []rest.Route {
 	}
 }
 
-// Report is text for a person who wants to know why a test failed.
+// Report is a human-readable summary of the cluster's state, for diagnosing a failed test.
 type Report struct {
 	Text string `json:"text" jsonschema:"brokers that aren't running, topics, consumer lag, connections that the broker closed, faults with their hits, and the last 20 requests"`
 }

@@ -13,7 +13,7 @@ func (c *Control) requestRoutes() []rest.Route {
 	return []rest.Route{
 		rest.WithEvents(rest.Call("GET", "/requests", "Lists recent client requests with their responses, oldest first. "+
 			"With 'Accept: text/event-stream', streams subsequent requests as events named request.",
-			c.ListRequests), c.followRequests),
+			c.ListRequests), c.streamRequests),
 		rest.Call("GET", "/requests/count", "Counts recent client requests, or waits until there are enough.",
 			c.CountRequests),
 		rest.Call("DELETE", "/requests",
@@ -39,7 +39,7 @@ type RequestQuery struct {
 	Records int `json:"records,omitempty" jsonschema:"number of records to show per request and response, at most 1000; records of large batches aren't kept"`
 }
 
-// RequestCount has a number of requests.
+// RequestCount is the result of CountRequests.
 type RequestCount struct {
 	Count int    `json:"count"`
 	Gone  uint64 `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the journal and aren't counted"`
@@ -82,7 +82,7 @@ func (c *Control) CountRequests(ctx context.Context, q CountQuery) (RequestCount
 	enough := counter.Await(limited, q.AtLeast)
 	is := RequestCount{counter.Count(), counter.Gone()}
 	if !enough {
-		return is, late(ctx, q.Timeout, fmt.Sprintf("%d of %d requests", is.Count, q.AtLeast), is)
+		return is, timeoutProblem(ctx, q.Timeout, fmt.Sprintf("%d of %d requests", is.Count, q.AtLeast), is)
 	}
 	return is, nil
 }
@@ -104,7 +104,7 @@ type missed struct {
 	Count uint64 `json:"count"`
 }
 
-func (c *Control) followRequests(ctx context.Context, q RequestQuery, send rest.Send) error {
+func (c *Control) streamRequests(ctx context.Context, q RequestQuery, send rest.Send) error {
 	if err := q.check(); err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ type States interface {
 	Reset(ctx context.Context, r Replacement) error
 	// Snapshot returns all data as one file.
 	Snapshot(ctx context.Context) ([]byte, error)
-	// CheckSnapshot returns why a snapshot doesn't fit the brokers, or nil.
+	// CheckSnapshot returns an error if a snapshot cannot be restored on these brokers.
 	CheckSnapshot(file []byte) error
 	// FormerGroups lists the groups that had members at the last Reset.
 	FormerGroups() []Group
@@ -39,7 +39,7 @@ type Replacement struct {
 	KeepClock, KeepLogLevels bool
 	// Awaited names the groups that the caller will wait for.
 	Awaited Comeback
-	// Finish, unless nil, runs before clients are served. It returns the groups whose members needn't rejoin.
+	// Finish, if not nil, runs before clients are served. It returns the groups whose members need not rejoin.
 	Finish func(context.Context, EndedState) (kept []string, err error)
 }
 
@@ -50,7 +50,7 @@ func (c *Control) resetRoutes() []rest.Route {
 	}
 }
 
-// What a reset can keep.
+// The values of ResetRequest.Keep.
 const (
 	KeepClock     = "clock"
 	KeepConsumers = "consumers"
@@ -93,7 +93,7 @@ func (c *Control) Reset(ctx context.Context, r ResetRequest) (ResetResult, error
 	return c.ResetTo(ctx, s.file, r)
 }
 
-// ResetTo is Reset with the snapshot as a file. nil means the initial state.
+// ResetTo is like Reset, with the snapshot given as a file. nil means the initial state.
 func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) (ResetResult, error) {
 	for _, what := range r.Keep {
 		if !slices.Contains(keepable, what) {
@@ -109,7 +109,7 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 	if !r.keeps(KeepFaults) {
 		c.cfg.Faults.Clear()
 	}
-	c.cfg.Faults.ForgetRemoved()
+	c.cfg.Faults.ClearRemoved()
 	c.cfg.Journal.Clear()
 	c.cfg.States.ClearClosures()
 	reset := c.resetData
@@ -118,7 +118,7 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 	}
 	result, err := reset(ctx, snapshot, &r)
 	if err != nil {
-		return ResetResult{}, err // the request log shows what the members have tried
+		return ResetResult{}, err // keep the request log, which shows what the members tried
 	}
 	c.cfg.Journal.Clear()
 	result.Took, result.Millis = since(started)
@@ -151,7 +151,7 @@ func (c *Control) resetData(ctx context.Context, snapshot []byte, r *ResetReques
 
 // resetWithoutData resets the clock, creates the topics and waits for the named groups.
 func (c *Control) resetWithoutData(ctx context.Context, _ []byte, r *ResetRequest) (result ResetResult, err error) {
-	if err := c.bringUp(ctx); err != nil {
+	if err := c.recoverBrokers(ctx); err != nil {
 		return result, err
 	}
 	if !r.keeps(KeepClock) {
@@ -174,7 +174,7 @@ func (c *Control) resetWithoutData(ctx context.Context, _ []byte, r *ResetReques
 
 // keepSchemas calls reset, and then restores the registry with the same IDs.
 func (c *Control) keepSchemas(ctx context.Context, reset func() error) error {
-	if err := c.bringUp(ctx); err != nil { // the schemas may be on an unreachable broker
+	if err := c.recoverBrokers(ctx); err != nil { // the schemas may be on an unreachable broker
 		return err
 	}
 	err := registry.Keep(ctx, c.registries(), reset)
@@ -194,13 +194,13 @@ func (c *Control) registries() (all []*registry.Registry) {
 	return all
 }
 
-// bringUp starts, resumes and reconnects all brokers.
-func (c *Control) bringUp(ctx context.Context) error {
+// recoverBrokers starts, resumes and reconnects all brokers.
+func (c *Control) recoverBrokers(ctx context.Context) error {
 	o := c.cfg.Operator
 	if o == nil {
 		return nil
 	}
-	var all errgroup.Group // each is ready only once a majority runs
+	var all errgroup.Group // concurrently: none is ready until a majority runs
 	for _, s := range o.States() {
 		if s.State != BrokerRuns {
 			all.Go(func() error { return errors.Join(o.Resume(s.ID), o.Connect(s.ID), o.Start(ctx, s.ID)) })

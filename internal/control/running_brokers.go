@@ -19,13 +19,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// errNotReady reports that no broker is running: they are starting, stopping or being reset.
+// errNotReady means that no broker is running: all are starting, stopping or being reset.
 var errNotReady = &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker is ready"}
 
 // latestBroker returns the running broker with the latest metadata.
 func (c *Control) latestBroker() (Broker, error) {
 	if brokers := c.cfg.Brokers(); len(brokers) > 0 {
-		return newestOf(brokers), nil
+		return withLatestMetadata(brokers), nil
 	}
 	return nil, errNotReady
 }
@@ -36,27 +36,27 @@ func (c *Control) view() ([]Broker, *metadata.Image, error) {
 	if len(brokers) == 0 {
 		return nil, nil, errNotReady
 	}
-	return brokers, newestOf(brokers).Node().Image(), nil
+	return brokers, withLatestMetadata(brokers).Node().Image(), nil
 }
 
-// newestOf is newest for a list that isn't empty.
-func newestOf(brokers []Broker) Broker {
+// withLatestMetadata returns the broker with the latest metadata. The list must not be empty.
+func withLatestMetadata(brokers []Broker) Broker {
 	return slices.MaxFunc(brokers, func(a, b Broker) int {
 		return cmp.Compare(a.Node().Image().Index, b.Node().Image().Index)
 	})
 }
 
-// leaderOf returns a partition on its leader. A paused or disconnected broker may still consider itself the leader, so
-// the latest metadata decides.
+// leaderOf returns the leader replica of a partition. A paused or disconnected broker may still consider itself the
+// leader, so the latest metadata decides.
 func leaderOf(brokers []Broker, topic string, partition int32) (*replica.Partition, error) {
 	if len(brokers) == 0 {
 		return nil, errNotReady
 	}
 	name := fmt.Sprintf("partition %d of topic %s", partition, topic)
-	info := newestOf(brokers).Node().Image().Partition(topic, partition)
+	info := withLatestMetadata(brokers).Node().Image().Partition(topic, partition)
 	switch {
 	case info == nil:
-		return nil, rest.Missing(name, nil)
+		return nil, rest.NotFound(name, nil)
 	case info.Leader < 0:
 		return nil, leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable, Text: name + " has no leader"}}
 	}
@@ -68,42 +68,42 @@ func leaderOf(brokers []Broker, topic string, partition int32) (*replica.Partiti
 		return p, nil
 	}
 	return nil, leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable,
-		Text: name + " is changing its leader"}}
+		Text: "the leader of " + name + " is changing"}}
 }
 
-// leaderChanging reports that a partition's leader is changing.
+// leaderChanging is the error for a partition whose leader is changing.
 type leaderChanging struct{ *rest.Problem }
 
 func (l leaderChanging) Unwrap() error { return l.Problem }
 
-// errMoved reports that a partition's leader changed before anything was written.
+// errMoved means that a partition's leader changed before anything was written.
 var errMoved = errors.New("the leader has changed")
 
-// leaderTime is how long a broker may take to become a partition's leader.
-const leaderTime = 15 * time.Second
+// leaderTimeout is how long to wait for a partition to get a leader.
+const leaderTimeout = 15 * time.Second
 
-// settled calls do with the running brokers, and again after each change while its error is transient. After leaderTime
-// it returns that error.
-func (c *Control) settled(ctx context.Context, do func([]Broker) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTime)
+// retryTransient calls do with the running brokers, and retries it after each change for as long as its error is
+// transient. After leaderTimeout, it returns that error.
+func (c *Control) retryTransient(ctx context.Context, do func([]Broker) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	_, _ = c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
 		err = errNotReady
 		if len(brokers) > 0 {
 			err = do(brokers)
 		}
-		return !c.passes(err), nil
+		return !c.isTransient(err), nil
 	})
-	if p := (*rest.Problem)(nil); c.passes(err) && !errors.As(err, &p) {
+	if p := (*rest.Problem)(nil); c.isTransient(err) && !errors.As(err, &p) {
 		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker has taken over: " + err.Error()}
 	}
 	return err
 }
 
-// onLeader calls do with a partition on its leader. During a leader change, it waits for the new one.
+// onLeader calls do with the leader replica of a partition. During a leader change, it waits for the new one.
 func (c *Control) onLeader(ctx context.Context, topic string, partition int32,
 	do func(*replica.Partition) error) error {
-	return c.settled(ctx, func(brokers []Broker) error {
+	return c.retryTransient(ctx, func(brokers []Broker) error {
 		led, err := leaderOf(brokers, topic, partition)
 		if err != nil {
 			return err
@@ -112,11 +112,11 @@ func (c *Control) onLeader(ctx context.Context, topic string, partition int32,
 	})
 }
 
-// passes reports whether an error is transient: other brokers will take over, or catch up.
-func (c *Control) passes(err error) bool {
-	for _, soon := range []error{errMoved, replica.ErrNotEnoughReplicas, replica.ErrNotLeader,
+// isTransient reports whether an error is transient, because other brokers will take over or catch up.
+func (c *Control) isTransient(err error) bool {
+	for _, transient := range []error{errMoved, replica.ErrNotEnoughReplicas, replica.ErrNotLeader,
 		replica.ErrOffsetNotAvailable, replica.ErrShuttingDown, coord.ErrNotCoordinator, coord.ErrLoading} {
-		if errors.Is(err, soon) {
+		if errors.Is(err, transient) {
 			return true
 		}
 	}
@@ -137,19 +137,20 @@ func topicNamed(img *metadata.Image, name string) (*metadata.TopicInfo, error) {
 	if t := img.Topic(name); t != nil {
 		return t, nil
 	}
-	return nil, rest.Missing("topic "+name, slices.DeleteFunc(slices.Clone(img.TopicNames()), metadata.IsInternalTopic))
+	return nil, rest.NotFound("topic "+name, slices.DeleteFunc(slices.Clone(img.TopicNames()), metadata.IsInternalTopic))
 }
 
-// checkPartition rejects a partition that the topic doesn't have. nil means all.
+// checkPartition rejects a partition that the topic doesn't have. nil means all partitions.
 func checkPartition(t *metadata.TopicInfo, partition *int32) error {
 	if partition != nil && (*partition < 0 || int(*partition) >= len(t.Partitions)) {
-		return rest.Refuse("topic %s has no partition %d; it has 0 to %d", t.Name, *partition, len(t.Partitions)-1)
+		return rest.Refuse("topic %s has no partition %d; its partitions are 0 to %d", t.Name, *partition,
+			len(t.Partitions)-1)
 	}
 	return nil
 }
 
-// explain converts an error into a Problem that tells the caller what was wrong with the request.
-func explain(what string, err error) error {
+// problemFor converts an error into a Problem that tells the caller what was wrong with the request.
+func problemFor(what string, err error) error {
 	var refused *metadata.Refusal
 	var kafka *kerr.Error
 	switch {

@@ -57,7 +57,7 @@ func (d *Decoded) is(wanted Data) bool {
 // codecOf returns a codec for the brokers' registry, or nil if it is disabled. The codec caches schemas by ID, so it
 // must not outlive a reset.
 func codecOf(brokers []Broker) *serde.Codec {
-	for _, b := range slices.Concat([]Broker{newestOf(brokers)}, brokers) {
+	for _, b := range slices.Concat([]Broker{withLatestMetadata(brokers)}, brokers) {
 		if source := b.Schemas(); source != nil {
 			return serde.New(source, schema.Readable)
 		}
@@ -140,8 +140,8 @@ func (e *encoders) encode(t serde.Target, given Data, isString bool, part string
 	return data, nil
 }
 
-// encodeJSONOrText encodes data that may be JSON or plain text, in the first reading that the schema accepts. A string
-// from a request is read as text first, unless it holds an object or an array.
+// encodeJSONOrText encodes data that may be JSON or plain text, using the first interpretation that the schema accepts.
+// A JSON string from a request is tried as text first, unless it contains an object or an array.
 func encodeJSONOrText(encoder *serde.Encoder, given Data, isString bool) ([]byte, error) {
 	if !utf8.Valid(given) {
 		return encoder.Encode(given)
@@ -173,7 +173,7 @@ func (e *encoders) find(t serde.Target) (*serde.Encoder, error) {
 	encoder, err := e.codec.Encoder(e.ctx, t)
 	switch {
 	case errors.Is(err, serde.ErrNotFound):
-		return nil, rest.Missing(fmt.Sprintf("subject %s in the registry", t.Subject), nil)
+		return nil, rest.NotFound(fmt.Sprintf("subject %s in the registry", t.Subject), nil)
 	case err != nil:
 		return nil, rest.Refuse("subject %s: %v", t.Subject, err)
 	}

@@ -20,8 +20,8 @@ import (
 const (
 	// defaultLimit and maxLimit bound the number of records in a response.
 	defaultLimit, maxLimit = 1000, 10_000
-	// maxAnswerBytes bounds the keys, values and headers in a response.
-	maxAnswerBytes = 32 << 20
+	// maxResponseBytes bounds the keys, values and headers in a response.
+	maxResponseBytes = 32 << 20
 )
 
 // RecordFilter selects records of a topic.
@@ -55,7 +55,7 @@ func (c *Control) Records(ctx context.Context, f RecordFilter) ([]Record, error)
 	return c.find(ctx, f, nil)
 }
 
-// typedRecords is Records for a key from a query parameter, which may be JSON as in a request body.
+// typedRecords is like Records, for a key from a query parameter, which may be JSON as in a request body.
 func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, error) {
 	var meant Data
 	if f.Key == nil {
@@ -77,24 +77,25 @@ func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []b
 	limited, cancel := context.WithTimeout(ctx, timeoutOf(f.Timeout))
 	defer cancel()
 	if f.Count == 0 {
-		err := c.settled(limited, func(brokers []Broker) error {
-			if _, err := topicNamed(newestOf(brokers).Node().Image(), f.Topic); err != nil {
+		err := c.retryTransient(limited, func(brokers []Broker) error {
+			if _, err := topicNamed(withLatestMetadata(brokers).Node().Image(), f.Topic); err != nil {
 				return err
 			}
-			return s.look(ctx, brokers, nil)
+			return s.scan(ctx, brokers, nil)
 		})
 		return s.merged(), err
 	}
-	came, err := c.await(limited, func(w *waiter, brokers []Broker) (bool, error) {
-		err := s.look(ctx, brokers, w)
+	arrived, err := c.await(limited, func(w *waiter, brokers []Broker) (bool, error) {
+		err := s.scan(ctx, brokers, w)
 		return s.found >= f.Count, err
 	})
 	if err != nil {
 		return nil, err
 	}
 	found := s.merged()
-	if !came {
-		return nil, late(ctx, f.Timeout, fmt.Sprintf("topic %s has %d of %d records", f.Topic, len(found), f.Count), found)
+	if !arrived {
+		return nil, timeoutProblem(ctx, f.Timeout, fmt.Sprintf("topic %s has %d of %d records", f.Topic, len(found),
+			f.Count), found)
 	}
 	return found, nil
 }
@@ -105,19 +106,19 @@ type search struct {
 	from   position
 	// similar, if not nil, selects other keys that match. exact is set once a record has the exact key, which disables
 	// similar.
-	similar func(key []byte) bool
-	exact   bool
-	places  map[int32]*place
-	lists   map[int32][]Record
-	found   int
-	bytes   int
+	similar   func(key []byte) bool
+	exact     bool
+	positions map[int32]*readPosition
+	lists     map[int32][]Record
+	found     int
+	bytes     int
 	// partitions is the topic's initial partition count, or -1 until it is known. All records of later partitions are
 	// new.
 	partitions int32
 }
 
-// place is how far a search has read a partition on one leader.
-type place struct {
+// readPosition is how far a search has read a partition on one leader.
+type readPosition struct {
 	leader      *replica.Partition
 	first, next int64
 }
@@ -133,15 +134,16 @@ func newSearch(f RecordFilter) (*search, error) {
 	if f.Limit < 0 || f.Limit > maxLimit || f.Count < 0 || f.Count > f.Limit {
 		return nil, rest.Refuse("limit and count must be 0 to %d, and count must not exceed limit", maxLimit)
 	}
-	return &search{filter: f, from: from, places: map[int32]*place{}, lists: map[int32][]Record{}, partitions: -1}, nil
+	return &search{filter: f, from: from, positions: map[int32]*readPosition{}, lists: map[int32][]Record{},
+		partitions: -1}, nil
 }
 
-// look adds the records that arrived since the last call. w, if not nil, is woken when there are more.
-func (s *search) look(ctx context.Context, brokers []Broker, w *waiter) error {
+// scan adds the records that arrived since the last call. w, if not nil, is woken when there are more.
+func (s *search) scan(ctx context.Context, brokers []Broker, w *waiter) error {
 	if len(brokers) == 0 {
 		return nil
 	}
-	t := newestOf(brokers).Node().Image().Topic(s.filter.Topic)
+	t := withLatestMetadata(brokers).Node().Image().Topic(s.filter.Topic)
 	if t == nil {
 		s.partitions = 0
 		return nil
@@ -159,7 +161,7 @@ func (s *search) look(ctx context.Context, brokers []Broker, w *waiter) error {
 		}
 		p, err := leaderOf(brokers, t.Name, i)
 		if err != nil {
-			if w != nil { // it comes back
+			if w != nil { // the partition will get a leader again
 				continue
 			}
 			return err
@@ -167,21 +169,21 @@ func (s *search) look(ctx context.Context, brokers []Broker, w *waiter) error {
 		if w != nil {
 			w.watch(p)
 		}
-		if err := s.read(ctx, p, codec); err != nil && (w == nil || !passing(err)) {
+		if err := s.read(ctx, p, codec); err != nil && (w == nil || !isTransientPartitionError(err)) {
 			return err
 		}
 	}
 	return nil
 }
 
-// placeIn returns where to continue in a partition. After a leader change or a reset, the partition is read again.
-func (s *search) placeIn(ctx context.Context, p *replica.Partition) (at *place, err error) {
+// positionIn returns where to continue in a partition. After a leader change or a reset, the partition is read again.
+func (s *search) positionIn(ctx context.Context, p *replica.Partition) (at *readPosition, err error) {
 	partition := p.Name().Partition
-	before := s.places[partition]
+	before := s.positions[partition]
 	if before != nil && before.leader == p {
 		return before, nil
 	}
-	at = &place{leader: p}
+	at = &readPosition{leader: p}
 	if _, end, _ := p.Offsets(); before != nil && before.first <= end {
 		at.first = before.first
 	} else if before == nil && partition < s.partitions {
@@ -189,13 +191,13 @@ func (s *search) placeIn(ctx context.Context, p *replica.Partition) (at *place, 
 			return nil, err
 		}
 	}
-	s.forget(partition)
-	at.next, s.places[partition] = at.first, at
+	s.dropPartition(partition)
+	at.next, s.positions[partition] = at.first, at
 	return at, nil
 }
 
 func (s *search) read(ctx context.Context, p *replica.Partition, codec *serde.Codec) error {
-	at, err := s.placeIn(ctx, p)
+	at, err := s.positionIn(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -242,7 +244,7 @@ func (s *search) selects(r *batch.Record, decoded func(serde.Part) *Decoded) (fo
 	if exact && !s.exact {
 		s.exact = true
 		for partition := range s.lists {
-			s.forget(partition)
+			s.dropPartition(partition)
 		}
 	}
 	found.Key, found.Value = bytes.Clone(r.Key), bytes.Clone(r.Value)
@@ -254,7 +256,7 @@ func (s *search) selects(r *batch.Record, decoded func(serde.Part) *Decoded) (fo
 
 func (s *search) add(r Record) error {
 	s.bytes += r.size()
-	if s.bytes > maxAnswerBytes {
+	if s.bytes > maxResponseBytes {
 		return &rest.Problem{Status: http.StatusRequestEntityTooLarge,
 			Text: "the response would exceed 32 MiB: narrow it with limit, partition, from, key or contains"}
 	}
@@ -263,15 +265,15 @@ func (s *search) add(r Record) error {
 	return nil
 }
 
-// forget drops the records that were found in a partition.
-func (s *search) forget(partition int32) {
+// dropPartition drops the records that were found in a partition.
+func (s *search) dropPartition(partition int32) {
 	for _, r := range s.lists[partition] {
 		s.found, s.bytes = s.found-1, s.bytes-r.size()
 	}
 	delete(s.lists, partition)
 }
 
-// size is what a record counts towards maxAnswerBytes: the larger of its bytes and their JSON.
+// size returns how much a record counts towards maxAnswerBytes: the larger of its raw and its JSON size.
 func (r *Record) size() int {
 	n := max(len(r.Key), len(r.DecodedKey.document())) + max(len(r.Value), len(r.DecodedValue.document()))
 	for _, h := range r.Headers {

@@ -17,8 +17,8 @@ import (
 )
 
 // Vacate removes the outdated client state from a restored snapshot: group members and producer sequence numbers. inUse
-// reports which transactional IDs were in use before the restore; their open transactions are aborted. Clients must
-// still be held back.
+// reports which transactional IDs were in use before the restore; their open transactions are aborted. Client requests
+// must still be paused.
 func (c *Control) Vacate(ctx context.Context, inUse func(transactionalID string) bool) error {
 	_, img, err := c.view()
 	if err != nil {
@@ -31,11 +31,11 @@ func (c *Control) Vacate(ctx context.Context, inUse func(transactionalID string)
 	}
 	anyLives := false
 	err = c.abortOpen(ctx, img, func(id string) bool {
-		lives := inUse(id)
-		anyLives = anyLives || lives
-		return lives
+		live := inUse(id)
+		anyLives = anyLives || live
+		return live
 	})
-	if err != nil || !anyLives { // a snapshot has no sequence numbers but those of open transactions
+	if err != nil || !anyLives { // a snapshot has sequence numbers only for open transactions
 		return err
 	}
 	for _, b := range c.cfg.Brokers() {
@@ -44,7 +44,8 @@ func (c *Control) Vacate(ctx context.Context, inUse func(transactionalID string)
 	return nil
 }
 
-// eachShard calls look with each shard of a coordinator once it is loaded, and then what look has returned.
+// eachShard calls look with each shard of a coordinator once it is loaded, and then calls the function that look has
+// returned.
 func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.TopicInfo,
 	runtimeOf func(Broker) *coord.Runtime[M], look func(M) (then func(Broker) error)) error {
 	if t == nil {
@@ -79,7 +80,7 @@ func (c *Control) evictAll(ctx context.Context, img *metadata.Image) error {
 				for _, g := range groups {
 					for _, m := range g.Members {
 						if err := evict(b.Groups(), &g, &m); err != nil && !errors.Is(err, kerr.UnknownMemberID) {
-							return explain("member "+m.ID+" of the snapshot can't be removed", err)
+							return problemFor("member "+m.ID+" of the snapshot can't be removed", err)
 						}
 					}
 				}
@@ -102,7 +103,7 @@ func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, inUse func
 					code := make(chan int16, 1)
 					b.Transactions().Adopt(o, func(c int16) { code <- c })
 					if err := kerr.ErrorForCode(<-code); err != nil {
-						return explain("transaction "+o.TransactionalID+" of the snapshot can't be completed", err)
+						return problemFor("transaction "+o.TransactionalID+" of the snapshot can't be completed", err)
 					}
 				}
 				return nil
@@ -110,8 +111,8 @@ func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, inUse func
 		})
 }
 
-// expireProducers makes a broker's logs accept any sequence number next. They would reject the gap since the snapshot,
-// which is fatal for librdkafka and KafkaJS producers.
+// expireProducers expires the producer state in a broker's logs, so that they accept any sequence number. Otherwise
+// they would reject the sequence gap since the snapshot, which is fatal for librdkafka and KafkaJS producers.
 func expireProducers(b Broker, img *metadata.Image) {
 	for t := range img.Topics() {
 		if metadata.IsInternalTopic(t.Name) {
@@ -119,10 +120,10 @@ func expireProducers(b Broker, img *metadata.Image) {
 		}
 		for i := range int32(len(t.Partitions)) {
 			p, err := b.Node().Partition(t.Name, i)
-			if err != nil { // another broker has it
+			if err != nil { // hosted by another broker
 				continue
 			}
-			if l, err := p.Log(); err == nil { // otherwise its producers learn why
+			if l, err := p.Log(); err == nil { // otherwise its producers get the error anyway
 				l.ExpireProducers(math.MaxInt64)
 			}
 		}

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// maxSnapshots is how many snapshots are kept by name.
+	// maxSnapshots is the maximum number of named snapshots.
 	maxSnapshots = 100
-	// maxSnapshotBytes is how much memory they may take in total.
+	// maxSnapshotBytes limits their total size in memory.
 	maxSnapshotBytes = 256 << 20
-	// snapshotMedia is the type of a snapshot as a file.
+	// snapshotMedia is the media type of a snapshot file.
 	snapshotMedia = "application/x-tar"
 )
 
-// snapshots are those that are kept by name. The zero value is ready for use.
+// snapshots holds the named snapshots. The zero value is ready to use.
 type snapshots struct {
 	mu     sync.Mutex
 	byName map[string]*snapshot
@@ -47,7 +47,7 @@ func (c *Control) snapshotRoutes() []rest.Route {
 	}
 }
 
-// SnapshotName names a snapshot.
+// SnapshotName identifies a snapshot.
 type SnapshotName struct {
 	Name string `json:"name" jsonschema:"the snapshot's name"`
 }
@@ -81,10 +81,10 @@ func (c *Control) takeSnapshot(ctx context.Context, r SnapshotName) (SnapshotInf
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
-	return c.keep(r.Name, file, began)
+	return c.storeSnapshot(r.Name, file, began)
 }
 
-func (c *Control) keep(name string, file []byte, began time.Time) (SnapshotInfo, error) {
+func (c *Control) storeSnapshot(name string, file []byte, began time.Time) (SnapshotInfo, error) {
 	s := &c.snapshots
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +96,7 @@ func (c *Control) keep(name string, file []byte, began time.Time) (SnapshotInfo,
 	}
 	if number > maxSnapshots || bytes > maxSnapshotBytes {
 		p := &rest.Problem{Status: http.StatusInsufficientStorage, Allowed: slices.Sorted(maps.Keys(s.byName))}
-		p.Text = fmt.Sprintf("there would be %d snapshots with %d bytes, and the limit is %d with %d. Delete some",
+		p.Text = fmt.Sprintf("%d snapshots with %d bytes would exceed the limit of %d snapshots or %d bytes. Delete unused snapshots",
 			number, bytes, maxSnapshots, maxSnapshotBytes)
 		return SnapshotInfo{}, p
 	}
@@ -115,7 +115,7 @@ func since(began time.Time) (took time.Duration, millis float64) {
 	return took, float64(took.Microseconds()) / 1000
 }
 
-// putSnapshot takes a snapshot, or keeps the one that it is given.
+// putSnapshot takes a snapshot, or stores the uploaded file as one.
 func (c *Control) putSnapshot(ctx context.Context, in SnapshotName, file []byte) (SnapshotInfo, error) {
 	if len(file) == 0 {
 		return c.takeSnapshot(ctx, in)
@@ -124,7 +124,7 @@ func (c *Control) putSnapshot(ctx context.Context, in SnapshotName, file []byte)
 	if err := c.cfg.States.CheckSnapshot(file); err != nil {
 		return SnapshotInfo{}, rest.Refuse("%v", err)
 	}
-	return c.keep(in.Name, file, began)
+	return c.storeSnapshot(in.Name, file, began)
 }
 
 func (c *Control) sendSnapshot(w http.ResponseWriter, _ *http.Request, in SnapshotName) error {
@@ -137,14 +137,14 @@ func (c *Control) sendSnapshot(w http.ResponseWriter, _ *http.Request, in Snapsh
 	return nil
 }
 
-// snapshot returns the one that is kept under a name.
+// snapshot returns the snapshot with the given name.
 func (c *Control) snapshot(name string) (*snapshot, error) {
 	c.snapshots.mu.Lock()
 	defer c.snapshots.mu.Unlock()
 	if s := c.snapshots.byName[name]; s != nil {
 		return s, nil
 	}
-	return nil, rest.Missing("snapshot "+name, slices.Sorted(maps.Keys(c.snapshots.byName)))
+	return nil, rest.NotFound("snapshot "+name, slices.Sorted(maps.Keys(c.snapshots.byName)))
 }
 
 // deleteSnapshot deletes a snapshot, if it exists.
@@ -155,7 +155,7 @@ func (c *Control) deleteSnapshot(_ context.Context, r SnapshotName) (rest.Nothin
 	return rest.Nothing{}, nil
 }
 
-// RestoreRequest names a snapshot, and the groups to wait for once it is restored.
+// RestoreRequest specifies a snapshot, and the groups to wait for once it is restored.
 type RestoreRequest struct {
 	SnapshotName
 	Comeback

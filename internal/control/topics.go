@@ -62,7 +62,7 @@ func (c *Control) ListTopics(_ context.Context, f TopicFilter) ([]Topic, error) 
 	if len(brokers) == 0 {
 		return all, nil
 	}
-	img := newestOf(brokers).Node().Image()
+	img := withLatestMetadata(brokers).Node().Image()
 	for _, name := range img.TopicNames() {
 		if f.Internal || !metadata.IsInternalTopic(name) {
 			all = append(all, describeTopic(brokers, img, img.Topic(name)))
@@ -85,7 +85,7 @@ func describeTopic(brokers []Broker, img *metadata.Image, t *metadata.TopicInfo)
 	return d
 }
 
-// TopicName names a topic.
+// TopicName identifies a topic.
 type TopicName struct {
 	Topic string `json:"topic"`
 }
@@ -112,14 +112,14 @@ type NewTopic struct {
 	Records    []NewRecord       `json:"records,omitempty" jsonschema:"written if the topic is new"`
 }
 
-// MakeTopics creates topics and produces their records, all or none. An existing topic is left unchanged and gets no
-// records.
+// MakeTopics creates topics and produces their records. If any step fails, the new topics are not kept. An existing
+// topic is left unchanged and gets no records.
 func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, error) {
 	b, err := c.latestBroker()
 	if err != nil {
 		return nil, err
 	}
-	made := metadata.CreateTopics{ValidateOnly: true}
+	created := metadata.CreateTopics{ValidateOnly: true}
 	for _, t := range topics {
 		if b.Node().Image().Topic(t.Name) != nil {
 			continue
@@ -135,23 +135,23 @@ func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, e
 				return nil, err
 			}
 		}
-		made.Topics = append(made.Topics, n)
+		created.Topics = append(created.Topics, n)
 	}
 	fresh := map[string]bool{}
-	for _, made.ValidateOnly = range []bool{true, false} {
-		if len(made.Topics) == 0 {
+	for _, created.ValidateOnly = range []bool{true, false} {
+		if len(created.Topics) == 0 {
 			break
 		}
-		result, err := b.Node().Do(ctx, made)
+		result, err := b.Node().Do(ctx, created)
 		if err != nil {
-			return nil, explain("failed to create the topics", err)
+			return nil, problemFor("failed to create the topics", err)
 		}
 		for _, t := range result.([]metadata.CreatedTopic) {
 			switch r := t.Refusal; {
 			case r == nil:
-				fresh[t.Name] = !made.ValidateOnly
+				fresh[t.Name] = !created.ValidateOnly
 			case !errors.Is(r, kerr.TopicAlreadyExists):
-				return nil, explain("topic "+t.Name+" can't be created", r)
+				return nil, problemFor("topic "+t.Name+" can't be created", r)
 			}
 		}
 	}
@@ -174,11 +174,11 @@ func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, e
 	return all, nil
 }
 
-// deleteNewTopics deletes new topics whose records can't be produced. Otherwise a retry would find them and produce
-// nothing.
+// deleteNewTopics deletes newly created topics after their records could not be produced. Otherwise a retry would find
+// the topics and produce nothing.
 func (c *Control) deleteNewTopics(ctx context.Context, fresh map[string]bool) {
-	for name, made := range fresh {
-		if made {
+	for name, created := range fresh {
+		if created {
 			_, _ = c.DeleteTopic(ctx, TopicName{name})
 		}
 	}
@@ -192,7 +192,7 @@ func orDefault[N int16 | int32](n N) N {
 	return n
 }
 
-// DeleteTopic deletes a topic, if it exists. Its name is free afterwards.
+// DeleteTopic deletes a topic, if it exists. Its name can be reused immediately.
 func (c *Control) DeleteTopic(ctx context.Context, n TopicName) (rest.Nothing, error) {
 	b, err := c.latestBroker()
 	if err != nil {
@@ -200,11 +200,11 @@ func (c *Control) DeleteTopic(ctx context.Context, n TopicName) (rest.Nothing, e
 	}
 	result, err := b.Node().Do(ctx, metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: &n.Topic}}})
 	if err != nil {
-		return rest.Nothing{}, explain("topic "+n.Topic+" can't be deleted", err)
+		return rest.Nothing{}, problemFor("topic "+n.Topic+" can't be deleted", err)
 	}
 	for _, t := range result.([]metadata.DeletedTopic) {
 		if t.Refusal != nil && !errors.Is(t.Refusal, kerr.UnknownTopicOrPartition) {
-			return rest.Nothing{}, explain("topic "+n.Topic+" can't be deleted", t.Refusal)
+			return rest.Nothing{}, problemFor("topic "+n.Topic+" can't be deleted", t.Refusal)
 		}
 	}
 	return rest.Nothing{}, nil
@@ -219,7 +219,7 @@ func (c *Control) EmptyTopic(ctx context.Context, n TopicName) (Topic, error) {
 	for _, info := range t.Partitions {
 		if err := c.onLeader(ctx, n.Topic, info.Partition, func(p *replica.Partition) error {
 			_, err := p.DeleteRecords(-1)
-			return explain("topic "+n.Topic+" can't be emptied", err)
+			return problemFor("topic "+n.Topic+" can't be emptied", err)
 		}); err != nil {
 			return Topic{}, err
 		}
@@ -227,7 +227,7 @@ func (c *Control) EmptyTopic(ctx context.Context, n TopicName) (Topic, error) {
 	return c.showTopic(ctx, n)
 }
 
-// Upkeep is the result of compacting, retaining or rolling a topic.
+// Upkeep is the result of running compaction, retention or a segment roll on a topic.
 type Upkeep struct {
 	Removed int64 `json:"removed" jsonschema:"number of records removed"`
 	Topic   Topic `json:"topic"`
@@ -245,25 +245,29 @@ func (c *Control) CompactTopic(ctx context.Context, n TopicName) (Upkeep, error)
 				Text: "topic " + n.Topic + " isn't compacted: its cleanup.policy is delete"}
 		}
 	}
-	return c.upkeep(ctx, n, func(node *cluster.Node) (cluster.RemovedRecords, error) {
+	return c.runMaintenance(ctx, n, func(node *cluster.Node) (cluster.RemovedRecords, error) {
 		return node.CompactTopic(ctx, n.Topic)
 	})
 }
 
 // RetainTopic applies retention to a topic.
 func (c *Control) RetainTopic(ctx context.Context, n TopicName) (Upkeep, error) {
-	return c.upkeep(ctx, n, func(node *cluster.Node) (cluster.RemovedRecords, error) { return node.RetainTopic(n.Topic) })
+	return c.runMaintenance(ctx, n, func(node *cluster.Node) (cluster.RemovedRecords,
+		error) {
+		return node.RetainTopic(n.Topic)
+	})
 }
 
 // RollTopic starts a new segment in each partition.
 func (c *Control) RollTopic(ctx context.Context, n TopicName) (Topic, error) {
-	u, err := c.upkeep(ctx, n, func(node *cluster.Node) (r cluster.RemovedRecords, err error) {
+	u, err := c.runMaintenance(ctx, n, func(node *cluster.Node) (r cluster.RemovedRecords, err error) {
 		return r, node.RollTopic(n.Topic)
 	})
 	return u.Topic, err
 }
 
-func (c *Control) upkeep(ctx context.Context, n TopicName, do func(*cluster.Node) (cluster.RemovedRecords, error)) (
+func (c *Control) runMaintenance(ctx context.Context, n TopicName,
+	do func(*cluster.Node) (cluster.RemovedRecords, error)) (
 	u Upkeep, err error) {
 	t, err := c.showTopic(ctx, n)
 	if err != nil {

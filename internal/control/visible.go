@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// readBytes is how much of a log is looked at in one step.
+	// readBytes is how much of a log is read at a time.
 	readBytes = 1 << 20
 	// maxDecompressedBytes bounds one compressed batch.
 	maxDecompressedBytes = 256 << 20
 )
 
-// visible calls fn for each batch that a consumer with read_committed gets records of, from an offset on, until fn
-// returns false. Its records may begin before that offset. visible returns the offset at which to go on.
+// visible calls fn for each batch from an offset on that has records visible to read_committed consumers, until fn
+// returns false. The first batch may start before that offset. visible returns the offset at which to continue.
 func visible(ctx context.Context, p *replica.Partition, from int64,
 	fn func(h batch.Header, b []byte) (more bool, err error)) (next int64, err error) {
 	for {
@@ -72,7 +72,7 @@ func aborted(txns []storage.AbortedTxn, h *batch.Header) bool {
 	})
 }
 
-// bytesOf returns the bytes of a read. They hold until the caller releases it.
+// bytesOf returns the bytes of a read. They are valid until the caller releases the read.
 func bytesOf(r storage.Records) ([]byte, error) {
 	if len(r.Chunks) == 1 && r.Chunks[0].Bytes != nil {
 		return r.Chunks[0].Bytes, nil
@@ -81,7 +81,7 @@ func bytesOf(r storage.Records) ([]byte, error) {
 	return metadata.AppendRecords(nil, r)
 }
 
-// recordsFrom returns how many records of a batch stand at an offset or behind it.
+// recordsFrom returns the number of a batch's records at or after an offset.
 func recordsFrom(h *batch.Header, b []byte, from int64) (n int64, err error) {
 	switch {
 	case from <= h.BaseOffset:
@@ -98,12 +98,12 @@ func recordsFrom(h *batch.Header, b []byte, from int64) (n int64, err error) {
 	return n, err
 }
 
-// recordCount counts the records of a partition that consumers can read. Each batch is looked at once.
+// recordCount counts the records of a partition that consumers can read. Each batch is scanned only once.
 type recordCount struct {
 	start, next, records int64
 }
 
-// count returns how many records can be read in a partition, or at least enough if there are more.
+// count returns the number of readable records in a partition. It may stop counting once it has reached enough.
 func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) (int64, error) {
 	start, _, _ := p.Offsets()
 	c := w.counts[p]
@@ -124,9 +124,9 @@ func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) 
 	return c.records, err
 }
 
-// unread returns how many records a group with a committed offset still has to read in a partition. Markers of
-// transactions and aborted records don't count, those of open transactions do. If there are more than enough, it
-// returns the difference of the offsets, which may be larger.
+// unread returns the number of records that a group with a committed offset has yet to read in a partition. Transaction
+// markers and aborted records don't count, but records of open transactions do. If there are more than enough, it
+// returns the offset difference instead, which may be larger.
 func unread(ctx context.Context, p *replica.Partition, committed, enough int64) (int64, error) {
 	start, end, stable := p.Offsets()
 	lag := offsets.Range{Start: start, End: end}.Lag(committed)
@@ -141,7 +141,7 @@ func unread(ctx context.Context, p *replica.Partition, committed, enough int64) 
 	}
 	var n int64
 	_, err := visible(ctx, p, from, func(h batch.Header, b []byte) (bool, error) {
-		if h.BaseOffset >= stable { // it came meanwhile
+		if h.BaseOffset >= stable { // appended in the meantime
 			return false, nil
 		}
 		more, err := recordsFrom(&h, b, from)

@@ -30,7 +30,7 @@ const defaultTimeout, maxTimeout = 10 * time.Second, time.Hour
 // maxConditions is how many conditions one call may have.
 const maxConditions = 100
 
-// Condition is what a caller waits for. All that it names must hold at the same time.
+// Condition is something that a caller waits for. All of its fields that are set must hold at the same time.
 type Condition struct {
 	Topic     string `json:"topic,omitempty"`
 	Partition *int32 `json:"partition,omitempty" jsonschema:"by default the sum over all partitions of the topic"`
@@ -65,7 +65,7 @@ type Reached struct {
 	Missing []string `json:"missing,omitempty" jsonschema:"the conditions that don't hold"`
 }
 
-// TopicState is how many records a topic, or one of its partitions, has.
+// TopicState holds the record count and end offset of a topic or one of its partitions.
 type TopicState struct {
 	Topic     string `json:"topic"`
 	Partition *int32 `json:"partition,omitempty"`
@@ -82,7 +82,7 @@ func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
 	}
 	if len(conditions) == 0 || len(conditions) > maxConditions {
 		return Reached{}, rest.Refuse(
-			"specify 1 to %d conditions, such as topic and records, or group and lag",
+			`specify 1 to %d conditions, each with fields such as "topic" and "records", or "group" and "lag"`,
 			maxConditions)
 	}
 	for i := range conditions {
@@ -100,14 +100,14 @@ func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
 			return false, nil
 		}
 		for i := range conditions {
-			if err := c.look(limited, &conditions[i], brokers, w, &now); err != nil {
+			if err := c.evaluate(limited, &conditions[i], brokers, w, &now); err != nil {
 				return false, err
 			}
 		}
 		return len(now.Missing) == 0, nil
 	})
 	if err == nil && !holds {
-		err = late(ctx, a.Timeout, strings.Join(now.Missing, "; "), now)
+		err = timeoutProblem(ctx, a.Timeout, strings.Join(now.Missing, "; "), now)
 	}
 	return now, err
 }
@@ -142,37 +142,37 @@ var groupStates = []string{"Stable", "Empty", "Dead", "PreparingRebalance", "Com
 
 func negative[N int | int64](n *N) bool { return n != nil && *n < 0 }
 
-// look evaluates a condition, and adds the result to now.
-func (c *Control) look(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) error {
+// evaluate evaluates a condition, and adds the result to now.
+func (c *Control) evaluate(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) error {
 	if m.Topic != "" && m.Group == "" || m.Records != nil || m.EndOffset != nil {
-		if err := m.lookAtTopic(ctx, brokers, w, now); err != nil {
+		if err := m.evaluateTopic(ctx, brokers, w, now); err != nil {
 			return err
 		}
 	}
 	if m.Group != "" {
-		m.lookAtGroup(ctx, brokers, w, now)
+		m.evaluateGroup(ctx, brokers, w, now)
 	}
 	if m.Fault != nil {
-		c.lookAtFault(m, w, now)
+		c.evaluateFault(m, w, now)
 	}
 	if m.Client != "" {
-		c.lookAtClient(m, w, now)
+		c.evaluateClient(m, w, now)
 	}
 	return nil
 }
 
-func (r *Reached) miss(format string, args ...any) {
+func (r *Reached) addUnmet(format string, args ...any) {
 	r.Missing = append(r.Missing, fmt.Sprintf(format, args...))
 }
 
-func (m *Condition) lookAtTopic(ctx context.Context, brokers []Broker, w *waiter, now *Reached) error {
+func (m *Condition) evaluateTopic(ctx context.Context, brokers []Broker, w *waiter, now *Reached) error {
 	what := "topic " + m.Topic
 	if m.Partition != nil {
 		what = fmt.Sprintf("partition %d of topic %s", *m.Partition, m.Topic)
 	}
-	t := newestOf(brokers).Node().Image().Topic(m.Topic)
+	t := withLatestMetadata(brokers).Node().Image().Topic(m.Topic)
 	if t == nil || m.Partition != nil && int(*m.Partition) >= len(t.Partitions) {
-		now.miss("%s doesn't exist", what)
+		now.addUnmet("%s doesn't exist", what)
 		return nil
 	}
 	state := TopicState{Topic: m.Topic, Partition: m.Partition}
@@ -182,7 +182,7 @@ func (m *Condition) lookAtTopic(ctx context.Context, brokers []Broker, w *waiter
 		}
 		p, err := leaderOf(brokers, m.Topic, i)
 		if err != nil {
-			now.miss("%v", err)
+			now.addUnmet("%v", err)
 			continue
 		}
 		w.watch(p)
@@ -190,7 +190,7 @@ func (m *Condition) lookAtTopic(ctx context.Context, brokers []Broker, w *waiter
 		state.EndOffset += end
 		if m.Records != nil {
 			n, err := w.count(ctx, p, *m.Records-state.Records)
-			if err != nil && !passing(err) {
+			if err != nil && !isTransientPartitionError(err) {
 				return err
 			}
 			state.Records += n
@@ -198,25 +198,25 @@ func (m *Condition) lookAtTopic(ctx context.Context, brokers []Broker, w *waiter
 	}
 	now.Topics = append(now.Topics, state)
 	if m.Records != nil && state.Records < *m.Records {
-		now.miss("%s has %d of %d records", what, state.Records, *m.Records)
+		now.addUnmet("%s has %d of %d records", what, state.Records, *m.Records)
 	}
 	if m.EndOffset != nil && state.EndOffset < *m.EndOffset {
-		now.miss("%s ends at offset %d, not at %d", what, state.EndOffset, *m.EndOffset)
+		now.addUnmet("%s ends at offset %d, not at %d", what, state.EndOffset, *m.EndOffset)
 	}
 	return nil
 }
 
-// passing reports whether a partition's error is transient, caused by a leader change or a deletion.
-func passing(err error) bool {
+// isTransientPartitionError reports whether a partition's error is transient, caused by a leader change or a deletion.
+func isTransientPartitionError(err error) bool {
 	return errors.Is(err, replica.ErrNotLeader) || errors.Is(err, replica.ErrUnknownTopicOrPartition) ||
 		errors.Is(err, replica.ErrShuttingDown) || errors.Is(err, replica.ErrOffsetNotAvailable)
 }
 
-func (m *Condition) lookAtGroup(ctx context.Context, brokers []Broker, w *waiter, now *Reached) {
+func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *waiter, now *Reached) {
 	g, offsets, b := describeGroup(brokers, m.Group)
 	if g.State == unknown {
 		now.Groups = append(now.Groups, g)
-		now.miss("group %s has no coordinator in this process", g.ID)
+		now.addUnmet("group %s has no coordinator in this process", g.ID)
 		return
 	}
 	enough := int64(0)
@@ -228,20 +228,20 @@ func (m *Condition) lookAtGroup(ctx context.Context, brokers []Broker, w *waiter
 	}
 	missing := len(now.Missing)
 	if m.State != "" && !strings.EqualFold(m.State, g.State) {
-		now.miss("group %s is %s, not %s", g.ID, g.State, m.State)
+		now.addUnmet("group %s is %s, not %s", g.ID, g.State, m.State)
 	}
 	if m.Members != nil && len(g.Members) != *m.Members {
-		now.miss("group %s has %s, not %d", g.ID, text.Counted(len(g.Members), "member"), *m.Members)
+		now.addUnmet("group %s has %s, not %d", g.ID, text.Counted(len(g.Members), "member"), *m.Members)
 	}
 	if n := g.assignedOf(m.Topic, m.Partition); m.Assigned != nil && n != *m.Assigned {
-		now.miss("the members of group %s have %s, not %d", g.ID, text.Counted(n, "partition"), *m.Assigned)
+		now.addUnmet("the members of group %s have %s, not %d", g.ID, text.Counted(n, "partition"), *m.Assigned)
 	}
 	if m.Lag != nil || m.Committed != nil {
 		m.compareOffsets(&g, now)
 	}
 	if (m.Lag != nil || m.Committed != nil) && len(now.Missing) == missing && b != nil && g.Type != modern.Share {
-		if err := settled(ctx, b, g.ID); err != nil { // others may never see these offsets
-			now.miss("the offsets of group %s aren't replicated: %v", g.ID, err)
+		if err := awaitCoordinatorCommit(ctx, b, g.ID); err != nil { // uncommitted offsets could still be lost
+			now.addUnmet("the offsets of group %s aren't replicated: %v", g.ID, err)
 		}
 	}
 	now.Groups = append(now.Groups, g)
@@ -262,21 +262,21 @@ func (m *Condition) compareOffsets(g *Group, now *Reached) {
 		}
 	}
 	if m.Committed != nil && committed < *m.Committed {
-		now.miss("group %s has committed offset %d, not %d", g.ID, committed, *m.Committed)
+		now.addUnmet("group %s has committed offset %d, not %d", g.ID, committed, *m.Committed)
 	}
 	switch {
 	case m.Lag == nil:
 	case !any:
-		now.miss("group %s reads nothing yet", g.ID)
+		now.addUnmet("group %s reads nothing yet", g.ID)
 	case unknown != "":
-		now.miss("the lag of group %s in %s isn't known", g.ID, unknown)
+		now.addUnmet("the lag of group %s in %s isn't known", g.ID, unknown)
 	case lag > *m.Lag:
-		now.miss("group %s has a lag of %d, not %d", g.ID, lag, *m.Lag)
+		now.addUnmet("group %s has a lag of %d, not %d", g.ID, lag, *m.Lag)
 	}
 }
 
-// settled waits until all that a group's coordinator has written is committed.
-func settled(ctx context.Context, b Broker, group string) error {
+// awaitCoordinatorCommit waits until all writes of a group's coordinator are committed.
+func awaitCoordinatorCommit(ctx context.Context, b Broker, group string) error {
 	done := make(chan error, 1)
 	b.Groups().Settled(group, func(err error) { done <- err })
 	select {
@@ -285,7 +285,7 @@ func settled(ctx context.Context, b Broker, group string) error {
 	case <-ctx.Done():
 	}
 	select {
-	case err := <-done: // it held from the start
+	case err := <-done: // already committed
 		return err
 	default:
 		return ctx.Err()
@@ -300,8 +300,9 @@ func timeoutOf(given time.Duration) time.Duration {
 	return min(given, maxTimeout)
 }
 
-// late returns the error for a wait that timed out. caller is the call's context, without the wait's own deadline.
-func late(caller context.Context, timeout time.Duration, missing string, state any) error {
+// timeoutProblem returns the error for a wait that timed out. caller is the call's context, without the wait's own
+// deadline.
+func timeoutProblem(caller context.Context, timeout time.Duration, missing string, state any) error {
 	if caller.Err() != nil {
 		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: "the wait was canceled: " + missing, State: state}
 	}

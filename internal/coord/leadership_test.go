@@ -20,7 +20,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// journals are the runtimes of several brokers for the same replicated topic.
+// journals holds the runtimes of several brokers for the same replicated topic.
 type journals struct {
 	*coordtest.Replicas
 	runtimes []*coord.Runtime[*journal]
@@ -129,7 +129,7 @@ func TestApplyDelta_CGRP_38_loads_the_shard_on_the_leader(t *testing.T) {
 	}
 }
 
-// What a broker loaded under an earlier epoch, or still loads, must not be used under the next one.
+// State that a broker loaded, or is still loading, in an earlier epoch must not be used in the next one.
 func TestApplyDelta_handles_merged_leader_changes(t *testing.T) {
 	j := newJournals(t, 3)
 	testkit.Check(t, j.write(0, "a"))
@@ -242,8 +242,8 @@ func TestApplyDelta_other_topics_deletions_and_unopenable_logs(t *testing.T) {
 	}
 }
 
-// A log that can't be opened for lack of room must not be taken for an empty one. Requests are answered only after it
-// was replayed, when there is room again.
+// A log that cannot be opened because the disk is full must not be treated as empty. Requests are served only after
+// space is available and the log has been replayed.
 func TestApplyDelta_log_cannot_be_opened_for_lack_of_space(t *testing.T) {
 	for _, roomless := range []error{storage.ErrNoSpace, storage.ErrMemoryBudget} {
 		synctest.Test(t, func(t *testing.T) {
@@ -297,8 +297,8 @@ func TestApplyDelta_log_cannot_be_opened_for_lack_of_space(t *testing.T) {
 	}
 }
 
-// TestApplyDelta_loads_and_unloads_race changes leaders while loads run and records are written, in many different orders.
-// In the end, every acknowledged record must be there exactly once.
+// TestApplyDelta_loads_and_unloads_race changes leaders while loads run and records are written, in many different
+// orders. In the end, every acknowledged record must be there exactly once.
 func TestApplyDelta_loads_and_unloads_race(t *testing.T) {
 	j := newJournals(t, 3)
 	acks := make(chan string) // a writer blocks until its acknowledged key is taken
@@ -343,7 +343,7 @@ func TestApplyDelta_loads_and_unloads_race(t *testing.T) {
 		default: // no broker learns of this change before the next one
 			continue
 		}
-		if i%3 == 0 { // the other changes come while a load runs
+		if i%3 == 0 { // the other changes arrive during a load
 			for range 5 {
 				next()
 			}

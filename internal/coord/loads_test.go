@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 )
 
-// sized is a log that is only asked for its size.
+// sized is a log that only reports its size.
 type sized struct {
 	Log
 	bytes int64

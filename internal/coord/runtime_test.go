@@ -75,7 +75,7 @@ func loadedRuntime(t *testing.T) (*coord.Runtime[*journal], *coordtest.Log) {
 	return r, l
 }
 
-// answers collects answers from any goroutine.
+// answers collects results from any goroutine.
 type answers struct {
 	mu   sync.Mutex
 	list []string
@@ -286,14 +286,13 @@ func TestLoad_starts_on_the_first_request(t *testing.T) {
 		open := slow.GateReads()
 		r.Load(1, 0, slow)
 		synctest.Wait()
-		r.Load(0, 0, quick) // its turn comes only after the slow one
+		r.Load(0, 0, quick) // it loads only after the slow one
 		start := time.Now()
 		wantAll(t, "replayed", replayed(t, r), "0:a=1")
 		if took := time.Since(start); took != 0 {
 			t.Errorf("waited %v", took)
 		}
-		// A request for the slow partition waits for loadWaitTimeout after the load was asked for. Later requests don't
-		// wait.
+		// A request for the slow partition waits for loadWaitTimeout after the load was requested. Later requests don't wait.
 		for _, want := range []time.Duration{200 * time.Millisecond, 0} {
 			start = time.Now()
 			if err := r.Do(1, func(*journal, *coord.Output) {}); !errors.Is(err, coord.ErrLoading) || time.Since(start) != want {
@@ -424,7 +423,7 @@ func TestReplies_are_delivered_without_the_shard_s_mutex(t *testing.T) {
 	}
 }
 
-// A request that panics ends its client's connection. The shard goes on for the others.
+// A request that panics closes its client's connection. The shard continues to serve other requests.
 func TestDo_shard_stays_usable_after_a_panic(t *testing.T) {
 	r := newRuntime(t)
 	r.LoadEmpty(0, 0, &coordtest.Log{})
@@ -468,8 +467,8 @@ func TestPartitionFor_CGRP_38_matches_Kafka(t *testing.T) {
 	}
 }
 
-// A broker that is cut off doesn't hear that another one coordinates now. Its partition knows that it may no longer
-// lead, so requests are refused, because the shard's state may be outdated. The shard's own operations continue.
+// A partitioned broker does not learn of the new coordinator. Its partition detects that it may no longer be the
+// leader, so requests are rejected because the shard's state may be stale. The shard's internal operations continue.
 func TestDo_rejects_requests_while_leadership_is_uncertain(t *testing.T) {
 	r, l := newRuntime(t), &coordtest.Log{}
 	r.LoadEmpty(0, 1, l)

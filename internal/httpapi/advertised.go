@@ -36,15 +36,15 @@ const auto = "auto"
 // getAdvertised responds with the address that each listener advertises.
 func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
 	if s.deps.Advertised == nil {
-		answer(w, http.StatusNotFound, "there are no listeners")
+		writeText(w, http.StatusNotFound, "there are no listeners")
 		return
 	}
-	told := map[string]string{}
+	advertised := map[string]string{}
 	for _, l := range s.deps.Advertised.Listeners() {
-		told[l] = s.deps.Advertised.Advertised(l)
+		advertised[l] = s.deps.Advertised.Advertised(l)
 	}
-	document, err := json.Marshal(told)
-	answerJSON(w, document, err)
+	document, err := json.Marshal(advertised)
+	writeJSON(w, document, err)
 }
 
 // advertise returns the handler of PUT /advertised. Clients send their passwords to the advertised address, so it needs
@@ -54,11 +54,11 @@ func (s *Server) advertise() http.Handler {
 		return off("the advertised address can be changed at run time only in the dev profile with the control API " +
 			"enabled; use --advertise")
 	}
-	return s.deps.Door.Admin(http.HandlerFunc(s.putAdvertised), answer)
+	return s.deps.Door.Admin(http.HandlerFunc(s.putAdvertised), writeText)
 }
 
 // putAdvertised changes what is advertised. The body is HOST:PORT, auto, or JSON. Test harnesses need it if they learn
-// the published port only after the start.
+// the published port only after startup.
 func (s *Server) putAdvertised(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *Server) putAdvertised(w http.ResponseWriter, r *http.Request) {
 		if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
 			status = http.StatusRequestEntityTooLarge
 		}
-		answer(w, status, "the body can't be read: "+err.Error())
+		writeText(w, status, "the body can't be read: "+err.Error())
 		return
 	}
 	c, err := parseChange(body)
@@ -77,7 +77,7 @@ func (s *Server) putAdvertised(w http.ResponseWriter, r *http.Request) {
 		err = s.change(c)
 	}
 	if err != nil {
-		answer(w, http.StatusBadRequest,
+		writeText(w, http.StatusBadRequest,
 			err.Error()+`; send HOST:PORT, auto, or {"host": "HOST", "port": PORT, "listener": "NAME"}`)
 		return
 	}
@@ -119,7 +119,7 @@ func parseChange(body []byte) (c change, err error) {
 			return c, fmt.Errorf("malformed request body: %s", strings.TrimPrefix(err.Error(), "json: "))
 		}
 		if d.More() {
-			return c, errors.New("there is more than one object")
+			return c, errors.New("the request body has more than one JSON object")
 		}
 		c.host, c.listener, port = given.Host, given.Listener, given.Port.String()
 	} else if c.host = strings.Trim(decoded, `"'`); !strings.EqualFold(c.host, auto) {

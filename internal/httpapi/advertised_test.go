@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/door"
 )
 
-func TestPutAdvertised_needs_a_user_where_there_are_some(t *testing.T) {
+func TestPutAdvertised_requires_authentication_if_users_exist(t *testing.T) {
 	s := newServer(t, Deps{Advertised: told{"PLAINTEXT": "a:1"}, AdvertisedAtRunTime: true,
 		Door: door.New(door.Config{Password: func(user, password string) bool {
 			return user == "alice" && password == "secret"

@@ -14,7 +14,8 @@ type Cluster interface {
 	Status(ctx context.Context, maxPartitions int) (ClusterStatus, bool)
 	// Stats returns the cluster's metrics.
 	Stats(ctx context.Context) (ClusterStats, bool)
-	// Waiting returns what a broker that is not ready is waiting for in the cluster, or "" if it is not the cluster.
+	// Waiting returns what a broker that is not ready is waiting for in the cluster, or "" if it is not waiting for the
+	// cluster.
 	Waiting() string
 	// Behind returns why a ready broker has not caught up with its cluster, or "" if it has.
 	Behind() string
@@ -31,7 +32,7 @@ type ClusterStatus struct {
 	// Healthy is true if there are no Problems: there is a controller, all brokers are up, and all replicas are in sync.
 	Healthy  bool     `json:"healthy"`
 	Problems []string `json:"problems"`
-	// Controller is the id of the active controller; -1 if there is none.
+	// Controller is the ID of the active controller; -1 if there is none.
 	Controller int32             `json:"controller"`
 	Quorum     QuorumStatus      `json:"quorum"`
 	Nodes      []NodeStatus      `json:"nodes"`
@@ -41,7 +42,7 @@ type ClusterStatus struct {
 	TroubledLeftOut int `json:"troubledPartitionsLeftOut"`
 	// Warnings are risks that do not make the cluster unhealthy.
 	Warnings []string `json:"warnings,omitempty"`
-	// LastBackup is the consistent point of the latest complete backup. It is absent if none is recorded.
+	// LastBackup is the consistency point of the latest complete backup. It is absent if none is recorded.
 	LastBackup time.Time `json:"lastBackup,omitzero"`
 }
 
@@ -62,7 +63,7 @@ type QuorumReplica struct {
 	// Lag is how many entries the node is behind. It is absent if the controller can't be reached, because only the
 	// controller knows it.
 	Lag *int64 `json:"lag,omitempty"`
-	// SilentMillis is how long the controller hasn't heard from the node; absent if unknown.
+	// SilentMillis is the time since the controller last heard from the node. It is absent if unknown.
 	SilentMillis *int64 `json:"silentMillis,omitempty"`
 }
 
@@ -94,8 +95,8 @@ const (
 	NodeFull     = "full" // its disk is full
 	NodeDraining = "draining"
 	NodeFenced   = "fenced"
-	// NodeMissing means that the responding broker doesn't hear from this one, and that there is no controller to fence
-	// it. A dedicated controller is never fenced: it is missing as soon as it is unreachable.
+	// NodeMissing means that the responding broker cannot reach this one, and that there is no controller to fence it. A
+	// dedicated controller is never fenced: it is missing as soon as it is unreachable.
 	NodeMissing = "missing"
 
 	RoleController = "controller"
@@ -142,14 +143,14 @@ type ClusterStats struct {
 	ISRShrinks, ISRExpands, Elections, UncleanElections uint64
 	// ControllerElections is how often a controller was elected, including reelections.
 	ControllerElections uint64
-	// Lag is how far each follower is behind in the partitions that this broker leads, by broker id.
+	// Lag is how far each follower is behind in the partitions that this broker leads, by broker ID.
 	Lag map[int32]FollowerLag
 	// Term is Raft's term.
 	Term int32
 	// CommittedOffset and AppliedOffset are how far the metadata log is committed and applied.
 	CommittedOffset, AppliedOffset int64
 	Voters, Observers              int
-	// VoterLag is how many entries the quorum's other nodes are behind. Only the controller has it.
+	// VoterLag is the lag of the quorum's other nodes, in entries. It is set only on the active controller.
 	VoterLag map[int32]int64
 	// MajorityRack is the rack whose loss would leave the voters without a majority, or "" if there is none.
 	// MajorityAvoidable is true if the racks of the registered nodes allow a better choice of voters.
@@ -171,14 +172,14 @@ type FollowerLag struct {
 // cluster serves GET /cluster.
 func (s *Server) cluster(w http.ResponseWriter, r *http.Request) {
 	if s.deps.Cluster == nil {
-		answer(w, http.StatusNotFound, "there is no cluster")
+		writeText(w, http.StatusNotFound, "there is no cluster")
 		return
 	}
 	status, ok := s.deps.Cluster.Status(r.Context(), maxPartitionsListed)
 	if !ok {
-		answer(w, http.StatusServiceUnavailable, "the broker has not joined its cluster yet"+s.waiting())
+		writeText(w, http.StatusServiceUnavailable, "the broker has not joined its cluster yet"+s.waiting())
 		return
 	}
 	document, err := json.MarshalIndent(status, "", "  ")
-	answerJSON(w, document, err)
+	writeJSON(w, document, err)
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// fakeCluster is a cluster whose status a test sets. With a nil status it knows nothing yet.
+// fakeCluster is a cluster whose status the test sets. A nil status means that it is not known yet.
 type fakeCluster struct {
 	waits  string
 	status *ClusterStatus
@@ -51,7 +51,7 @@ func TestServer_caught_up(t *testing.T) {
 	}
 }
 
-func TestServer_says_what_it_waits_for(t *testing.T) {
+func TestServer_reports_what_it_is_waiting_for(t *testing.T) {
 	f := &fakeCluster{waits: "2 of 3 are there"}
 	s := newServer(t, Deps{Cluster: f, Ready: func() bool { return false }})
 	for _, path := range []string{"/ready", "/cluster"} {

@@ -13,12 +13,12 @@ import (
 // maxPartitionsShown bounds how many partitions a response to /metrics contains, and how many committed offsets.
 const maxPartitionsShown = 100_000
 
-// stateCollector exports the current state of topics, partitions, groups, connections and memory. It uses the names of
-// the usual Kafka exporter where that has them.
+// stateCollector exports the current state of topics, partitions, groups, connections and memory. It uses
+// kafka_exporter's metric names where they exist.
 type stateCollector struct {
 	deps Deps
-	// most is maxPartitionsShown.
-	most int
+	// limit is maxPartitionsShown.
+	limit int
 }
 
 func newStateCollector(deps Deps) *stateCollector { return &stateCollector{deps, maxPartitionsShown} }
@@ -161,7 +161,7 @@ func collectTopics(m metricWriter, topics Topics) {
 }
 
 // collectPartitions exports partitions. It stores the high watermarks in ends, and returns how many partitions were
-// left out.
+// omitted.
 func (c *stateCollector) collectPartitions(m metricWriter, ends map[PartitionID]int64) (left int) {
 	gauges := func(name, help string) sample { return m.gauges(name, help, "topic", "partition") }
 	logEnd := gauges("kbroker_log_end_offset", "Offset after the last record of a partition's log on this broker.")
@@ -183,7 +183,7 @@ func (c *stateCollector) collectPartitions(m metricWriter, ends map[PartitionID]
 			return
 		}
 		shown++
-		if shown > c.most {
+		if shown > c.limit {
 			left++
 			return
 		}
@@ -214,13 +214,13 @@ func (c *stateCollector) addRemoteEnds(groups []Group, ends map[PartitionID]int6
 	if c.deps.EndsElsewhere == nil {
 		return
 	}
-	asked := map[PartitionID]bool{}
+	requested := map[PartitionID]bool{}
 	var missing []PartitionID
 	for _, g := range groups {
 		for _, o := range g.Offsets {
 			id := PartitionID{o.Topic, o.Partition}
-			if _, known := ends[id]; !known && !asked[id] && len(missing) < c.most {
-				asked[id] = true
+			if _, known := ends[id]; !known && !requested[id] && len(missing) < c.limit {
+				requested[id] = true
 				missing = append(missing, id)
 			}
 		}
@@ -230,7 +230,7 @@ func (c *stateCollector) addRemoteEnds(groups []Group, ends map[PartitionID]int6
 	}
 }
 
-// collectGroups exports groups with their offsets and lags. It returns how many groups and offsets were left out.
+// collectGroups exports groups with their offsets and lags. It returns how many groups and offsets were omitted.
 func (c *stateCollector) collectGroups(m metricWriter, groups []Group, ends map[PartitionID]int64) (left int) {
 	byState := m.gauges("kbroker_consumergroups", "Groups that this broker coordinates, by state.", "state")
 	members := m.gauges("kafka_consumergroup_members", "Members of a group.", "consumergroup")
@@ -256,7 +256,7 @@ func (c *stateCollector) collectGroups(m metricWriter, groups []Group, ends map[
 		sums, lags := map[string]int64{}, map[string]int64{}
 		for _, o := range g.Offsets {
 			shown++
-			if shown > c.most {
+			if shown > c.limit {
 				left++
 				continue
 			}

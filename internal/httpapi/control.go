@@ -9,10 +9,10 @@ func (s *Server) control() http.Handler {
 	if s.deps.Control == nil {
 		return off(controlOff)
 	}
-	return s.deps.Door.Admin(http.StripPrefix("/v1", s.deps.Control), answer)
+	return s.deps.Door.Admin(http.StripPrefix("/v1", s.deps.Control), writeText)
 }
 
 // off returns the handler of a disabled feature.
 func off(reason string) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusForbidden, reason) })
+	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusForbidden, reason) })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestServer_lets_calls_that_wait_answer_when_it_stops(t *testing.T) {
+func TestServer_lets_waiting_calls_respond_on_shutdown(t *testing.T) {
 	s := newServer(t, Deps{Control: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)
 		_ = http.NewResponseController(w).Flush()

@@ -29,7 +29,7 @@ type Partition struct {
 	Topic     string
 	Partition int32
 	// Elsewhere is true if another broker exports the partition: its leader or, if it has none, the first active broker.
-	// So sums over all brokers are right. This broker still exports the metrics of its own log.
+	// This keeps sums over all brokers correct. This broker still exports the metrics of its own log.
 	Elsewhere        bool
 	Leader           int32 // -1 if there is none
 	PreferredLeader  int32
@@ -142,7 +142,7 @@ type CleanerStats struct {
 	BytesRead, BytesWritten int64
 	// UncleanablePartitions is the number of corrupt partitions, which aren't compacted.
 	UncleanablePartitions int64
-	// LastRunMillis is when the last cleaning ended, in ms since 1970; 0 if there was none.
+	// LastRunMillis is when the last cleaning ended, in Unix milliseconds; 0 if there was none.
 	LastRunMillis int64
 	// MaxDirtyRatio is the dirty ratio of the dirtiest log, from 0 to 1.
 	MaxDirtyRatio float64

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestIndex_says_what_there_is(t *testing.T) {
+func TestIndex_lists_the_paths(t *testing.T) {
 	s := newServer(t, Deps{Version: "1.2.3"})
 	for accept, want := range map[string]string{
 		"*/*":                                   "/metrics     metrics for Prometheus\n",
@@ -22,7 +22,7 @@ func TestIndex_says_what_there_is(t *testing.T) {
 			t.Errorf("%s: %d\n%s", accept, w.Code, body)
 		}
 	}
-	// A request without the header is one of Testcontainers' module for Redpanda, which waits for a 404.
+	// The Testcontainers module for Redpanda sends a request without the header and waits for a 404.
 	if code, body := ask(t, s, http.MethodGet, "/", ""); code != http.StatusNotFound ||
 		!strings.Contains(body, "/metrics") {
 		t.Errorf("without Accept: %d\n%s", code, body)

@@ -23,7 +23,7 @@ func (f foreign) EachGroup(fn func(Group)) {
 	}
 }
 
-func TestMetrics_no_name_hides_another(t *testing.T) {
+func TestMetrics_colliding_labels_do_not_hide_each_other(t *testing.T) {
 	long := strings.Repeat("é", 16000)
 	f := foreign{host: "caf\xe9:9092", groups: []string{
 		"plain", "caf\xe9", "a\x00b", "a\nb", "a\x1b[2Jb", `a"b\c`, "", "北京", long + "1", long + "2", strings.Repeat("\x01",
@@ -55,7 +55,7 @@ func TestMetrics_no_name_hides_another(t *testing.T) {
 	}
 }
 
-func TestMetrics_of_partitions_that_another_broker_shows(t *testing.T) {
+func TestMetrics_of_partitions_that_another_broker_exports(t *testing.T) {
 	s := newServer(t, Deps{Topics: follower{}})
 	wantMetrics(t, s, `kbroker_log_end_offset{partition="0",topic="orders"} 60`,
 		`kbroker_topic_bytes_out_total{topic="orders"} 7`)

@@ -6,20 +6,20 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
 
-// Links are the calls and metrics of the links that follow other clusters.
+// Links holds the HTTP handler and the metrics of cluster links.
 type Links struct {
-	// Handler answers /follow and the paths below it. It asks for the login itself.
+	// Handler serves /follow and the paths below it. It authenticates requests itself.
 	Handler http.Handler
 	Topics  func() []FollowedTopic
 }
 
-// FollowedTopic holds the metrics of a topic of a link.
+// FollowedTopic holds the metrics of a mirror topic.
 type FollowedTopic struct {
 	Link, Topic string
-	// State is empty where another broker exports it. Late goes with it.
+	// State is empty if another broker exports it. In that case, Late is not set either.
 	State string
 	Late  bool
-	// Leads says that this broker leads partitions of the topic, which the other fields count.
+	// Leads is set if this broker leads partitions of the topic. The remaining fields cover those partitions.
 	Leads         bool
 	RecordsBehind int64
 	SecondsBehind float64
@@ -30,11 +30,11 @@ func (l *Links) collect(page *prom.Page) {
 	metric := func(name, help string, more ...string) *prom.Metric {
 		return prom.New("kbroker_follow_"+name, help, append([]string{"link", "topic"}, more...)...)
 	}
-	state := metric("topic_state", "1 for the state of a topic of a link.", "state")
-	late := metric("late_records", "1 where the source has got records after the topic's promotion.")
-	records := metric("records_behind", "Offsets that the source has more, in the partitions that this broker leads.")
-	seconds := metric("seconds_behind", "Time since the partitions that this broker leads had all of the source's records.")
-	cuts := metric("cuts_total", "Times that a copy was cut back because the source had lost records.")
+	state := metric("topic_state", "1 for the current state of a mirror topic.", "state")
+	late := metric("late_records", "1 if the source topic received records after the mirror topic was promoted.")
+	records := metric("records_behind", "Mirror lag in offsets, summed over the partitions that this broker leads.")
+	seconds := metric("seconds_behind", "Time since the partitions that this broker leads were last caught up with the source.")
+	cuts := metric("cuts_total", "Truncations of mirror partitions because the source lost records.")
 	for _, t := range l.Topics() {
 		if t.State != "" {
 			page.Gauge(state, 1, t.Link, t.Topic, t.State)

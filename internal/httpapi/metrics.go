@@ -18,7 +18,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 	case s.scrapes <- struct{}{}:
 		defer func() { <-s.scrapes }()
 	default:
-		answer(w, http.StatusServiceUnavailable, "too many concurrent requests for metrics; try again later")
+		writeText(w, http.StatusServiceUnavailable, "too many concurrent requests for metrics; try again later")
 		return
 	}
 	page := &prom.Page{}
@@ -44,7 +44,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 	if acceptsGzip(r) {
 		w.Header().Set("Content-Encoding", "gzip")
 		packed := gzip.NewWriter(w)
-		defer func() { _ = packed.Close() }() // fails if the client has gone
+		defer func() { _ = packed.Close() }() // fails if the client has disconnected
 		to = packed
 	}
 	_ = page.Write(to)

@@ -14,8 +14,8 @@ type RedpandaAdmin interface {
 	PutConfig(http.ResponseWriter, *http.Request)
 }
 
-// handleRedpanda adds Redpanda's paths. Its health checks are open, like /ready and /cluster. Its cluster properties
-// are protected like the control API, which can change the same settings.
+// handleRedpanda adds Redpanda's paths. Its health checks need no authentication, like /ready and /cluster. Its cluster
+// properties are protected like the control API, which can change the same settings.
 func (s *Server) handleRedpanda(mux *http.ServeMux) {
 	admin := s.deps.Redpanda
 	if admin == nil {
@@ -26,7 +26,7 @@ func (s *Server) handleRedpanda(mux *http.ServeMux) {
 			return off("Redpanda's cluster properties need the control API, which is disabled. Start the broker with " +
 				"--control=on, or set them in /etc/redpanda/.bootstrap.yaml.")
 		}
-		return s.deps.Door.Admin(handler, answer)
+		return s.deps.Door.Admin(handler, writeText)
 	}
 	mux.HandleFunc("GET "+redpanda.StatusPath, admin.Status)
 	mux.HandleFunc("GET "+redpanda.HealthPath, admin.Health)

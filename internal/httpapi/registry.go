@@ -19,10 +19,10 @@ const registryOff = `{"error_code":403,"message":"The schema registry is off: st
 
 // Registry is the schema registry.
 type Registry struct {
-	// Handler gets paths that begin behind RegistryPath. It authenticates requests itself. It is nil if the
-	// registry's API is off.
+	// Handler receives paths relative to RegistryPath, and authenticates requests itself. It is nil if the registry's API
+	// is disabled.
 	Handler http.Handler
-	// Refuse writes an error in the form that the registry's clients read.
+	// Refuse writes an error in the format that registry clients expect.
 	Refuse door.Refusal
 	Stats  func(context.Context) RegistryStats
 	CORS   CORS
@@ -30,11 +30,11 @@ type Registry struct {
 
 // RegistryStats are the metrics of the schema registry.
 type RegistryStats struct {
-	// Schemas counts ids by their type. It is nil unless this broker leads the topic of schemas, so that sums over all
-	// brokers are right. Subjects and Versions, which leave out what is deleted, go with it.
+	// Schemas counts schema IDs by type. It is nil unless this broker leads the schemas topic, so that sums over all
+	// brokers are correct. Subjects and Versions, which exclude deleted ones, are valid only if it is set.
 	Schemas            map[string]int
 	Subjects, Versions int
-	// Refusals counts the errors that this broker has answered, by their codes.
+	// Refusals counts this broker's error responses by error code.
 	Refusals map[string]uint64
 	// Rejections counts the records that failed schema validation on this broker.
 	Rejections []RejectedRecords
@@ -46,7 +46,7 @@ type RejectedRecords struct {
 	Count         uint64
 }
 
-// registry returns what answers the registry's paths, behind the door's guard.
+// registry returns the handler of the registry's paths, with cross-site protection.
 func (s *Server) registry() http.Handler {
 	if r := s.deps.Registry; r != nil && r.Handler != nil {
 		return r.CORS.wrap(s.deps.Door.Guard(r.Handler, r.Refuse))
@@ -58,8 +58,8 @@ func (s *Server) registry() http.Handler {
 	})
 }
 
-// withRegistry passes the registry's paths to it, and all others to rest. They must not pass a ServeMux, which would
-// clean the names of subjects.
+// withRegistry routes the registry's paths to the registry, and all others to rest. They must bypass http.ServeMux,
+// whose path cleaning would alter subject names.
 func (s *Server) withRegistry(rest http.Handler) http.Handler {
 	registry := http.StripPrefix(RegistryPath, s.registry())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -71,7 +71,7 @@ func (s *Server) withRegistry(rest http.Handler) http.Handler {
 	})
 }
 
-// ServeRegistry is Serve for a port that has only the schema registry, at its root.
+// ServeRegistry is like Serve, for a dedicated port that serves only the schema registry, at the root path.
 func (s *Server) ServeRegistry(ctx context.Context, l net.Listener) error {
 	return s.serve(ctx, l, s.registry())
 }
@@ -87,10 +87,10 @@ func (stats RegistryStats) collect(page *prom.Page) {
 	for _, language := range slices.Sorted(maps.Keys(stats.Schemas)) {
 		page.Gauge(schemas, float64(stats.Schemas[language]), language)
 	}
-	refusals := prom.New("kbroker_registry_refusals_total", "Error responses of the schema registry, by error code.",
+	errorCounts := prom.New("kbroker_registry_refusals_total", "Error responses of the schema registry, by error code.",
 		"code")
 	for _, code := range slices.Sorted(maps.Keys(stats.Refusals)) {
-		page.Counter(refusals, float64(stats.Refusals[code]), code)
+		page.Counter(errorCounts, float64(stats.Refusals[code]), code)
 	}
 	rejected := prom.New("kbroker_schema_validation_rejected_records_total", "Records that failed schema validation.",
 		"topic", "reason")

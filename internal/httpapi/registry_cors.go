@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// CORS lists the web pages of other sites that may call the schema registry. The zero value allows none.
+// CORS lists the origins that may call the schema registry from a browser. The zero value allows none.
 type CORS struct {
-	// Origins are such as https://app.example.com, or "*". Methods are those that the pages may use.
+	// Origins holds origins such as https://app.example.com, or "*". Methods holds the allowed HTTP methods.
 	Origins, Methods []string
 }
 
-// wrap lets requests from the allowed origins pass next's check for other sites, and responds to their preflight
+// wrap exempts requests from the allowed origins from next's cross-site check, and responds to their preflight
 // requests, which carry no credentials. The checks of the host name and of credentials still apply.
 func (c CORS) wrap(next http.Handler) http.Handler {
 	if len(c.Origins) == 0 {

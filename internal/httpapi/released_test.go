@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// Scripts read this answer, and so does kbroker cluster status of other versions.
+// Scripts parse this response, as does kbroker cluster status in other versions.
 func TestReleased_cluster_status(t *testing.T) {
 	number := func(n int64) *int64 { return &n }
 	want := ClusterStatus{

@@ -19,17 +19,17 @@ func (s metricWriter) gauge(name, help string, v float64) { s.gauges(name, help)
 // counter adds a counter without labels.
 func (s metricWriter) counter(name, help string, v float64) { s.counters(name, help)(v) }
 
-// gauges describes a gauge with labels. It is on the page once it has a sample.
+// gauges describes a gauge with labels. It appears in the output once it has a sample.
 func (s metricWriter) gauges(name, help string, labels ...string) sample {
 	return samples(s.page.Gauge, prom.New(name, help, labels...))
 }
 
-// counters describes a counter with labels. It is on the page once it has a sample.
+// counters describes a counter with labels. It appears in the output once it has a sample.
 func (s metricWriter) counters(name, help string, labels ...string) sample {
 	return samples(s.page.Counter, prom.New(name, help, labels...))
 }
 
-// sample adds a metric's value for these values of its labels.
+// sample adds a metric's value for the given label values.
 type sample func(v float64, labels ...string)
 
 // samples makes labels valid UTF-8, because Prometheus rejects the whole page for a single invalid one.
@@ -45,7 +45,7 @@ func samples(add func(*prom.Metric, float64, ...string), m *prom.Metric) sample 
 // maxLabel bounds the length of a label, in bytes. Clients may choose group names of up to 32 KiB.
 const maxLabel = 256
 
-// label converts a name that a client chose into a valid label. Applying it twice changes nothing more.
+// label converts a name that a client chose into a valid label. It is idempotent.
 func label(name string) string {
 	shown := text.Printable(name[:min(len(name), maxLabel)])
 	if len(name) <= maxLabel && len(shown) <= maxLabel {

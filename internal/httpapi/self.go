@@ -33,7 +33,7 @@ type BrokerStatus struct {
 	// Listeners are NAME://HOST:PORT.
 	Listeners   []string `json:"listeners"`
 	Connections int      `json:"connections"`
-	// Rooms are the disks and budgets that limit the stored records.
+	// Rooms lists the disks and budgets that limit how much data the broker can store.
 	Rooms        []Room        `json:"rooms"`
 	Certificates []Certificate `json:"certificates"`
 	// Warnings counts the warnings about settings.
@@ -42,7 +42,7 @@ type BrokerStatus struct {
 	Tier *TierStatus `json:"tieredStorage,omitempty"`
 }
 
-// Room is the disk of a data directory, or a budget.
+// Room is the capacity of a data directory's disk, or of a budget.
 type Room struct {
 	// Name is the directory, RoomDiskBudget or RoomMemoryBudget.
 	Name string `json:"name"`
@@ -76,7 +76,7 @@ type Settings struct {
 func (s *Server) handleSelf(mux *http.ServeMux) {
 	status, settings := off(noSelf), off(noSelf)
 	if s.deps.Self != nil {
-		status, settings = http.HandlerFunc(s.status), s.deps.Door.Admin(http.HandlerFunc(s.settings), answer)
+		status, settings = http.HandlerFunc(s.status), s.deps.Door.Admin(http.HandlerFunc(s.settings), writeText)
 	}
 	mux.Handle("GET /status", status)
 	mux.HandleFunc("GET /caught-up", s.caughtUp)
@@ -95,17 +95,17 @@ func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 		status.Connections = s.deps.Connections.Connections().Open
 	}
 	document, err := json.MarshalIndent(status, "", "  ")
-	answerJSON(w, document, err)
+	writeJSON(w, document, err)
 }
 
 func (s *Server) settings(w http.ResponseWriter, r *http.Request) {
 	settings, ok := s.deps.Self.Settings(r.URL.Query().Get("all") == "true")
 	if !ok {
-		answer(w, http.StatusForbidden, "clients must authenticate or are subject to ACLs, and no --user is set for HTTP")
+		writeText(w, http.StatusForbidden, "clients must authenticate or are subject to ACLs, and no --user is set for HTTP")
 		return
 	}
 	document, err := json.MarshalIndent(settings, "", "  ")
-	answerJSON(w, document, err)
+	writeJSON(w, document, err)
 }
 
 // collectSelf exports tiered storage, the capacity of the data directories and the expiry of the certificates.

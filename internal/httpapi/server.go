@@ -1,10 +1,10 @@
 // Package httpapi serves HTTP for operators and test harnesses. GET / lists the paths: /live, /ready, /metrics,
 // /cluster and /advertised, which can also be changed with PUT.
 //
-// Counting a request takes a few atomic additions. Everything else is looked up only when /metrics is read, through the
-// small interfaces in deps.go. Each Server counts for itself, so any number of brokers can run in one process.
+// Counting a request takes a few atomic additions. Everything else is looked up only when /metrics is scraped, through
+// the small interfaces in deps.go. Each Server has its own counters, so any number of brokers can run in one process.
 //
-// Package door says who may ask what. By default, the address is on loopback.
+// Package door authenticates and authorizes the requests. By default, the server listens on loopback only.
 package httpapi
 
 import (
@@ -24,22 +24,22 @@ import (
 const (
 	headerTimeout   = 5 * time.Second
 	requestTimeout  = 10 * time.Second
-	answerTimeout   = 60 * time.Second
+	responseTimeout = 60 * time.Second
 	idleTimeout     = 60 * time.Second
 	shutdownTimeout = 2 * time.Second
 	maxHeaderBytes  = 16 << 10
 	maxBodyBytes    = 4 << 10
 )
 
-// Deps are the sources of what the Server shows. It leaves out sources that are nil.
+// Deps holds the Server's data sources. Sources that are nil are omitted.
 type Deps struct {
 	Version string
-	// Ready says whether a produce would succeed.
+	// Ready reports whether a produce request would succeed.
 	Ready  func() bool
 	Topics Topics
 	Groups Groups
-	// EndsElsewhere returns the high watermarks of partitions that this broker doesn't host, as far as it can find
-	// them. No partition is passed twice in one call.
+	// EndsElsewhere returns the high watermarks of partitions that this broker doesn't host, omitting those that it cannot
+	// look up. The argument contains no duplicates.
 	EndsElsewhere func([]PartitionID) map[PartitionID]int64
 	Connections   Connections
 	Disk          Disk
@@ -50,34 +50,34 @@ type Deps struct {
 	Advertised    Advertised
 	// AdvertisedAtRunTime allows PUT /advertised.
 	AdvertisedAtRunTime bool
-	// Control answers everything below /v1/; nil if it is off.
+	// Control serves everything below /v1/. It is nil if the control API is disabled.
 	Control http.Handler
-	// Console answers /ui and everything below it, with the whole path; nil if it is off.
+	// Console serves /ui and everything below it, and receives the full path. It is nil if the console is disabled.
 	Console http.Handler
-	// Registry is the schema registry; nil if it is off.
+	// Registry is the schema registry, or nil if it is disabled.
 	Registry *Registry
-	// Links is nil if the broker can follow no other cluster.
+	// Links is nil if cluster links are disabled.
 	Links *Links
 	// Redpanda serves parts of Redpanda's Admin API.
 	Redpanda RedpandaAdmin
-	// Self answers /status and /config.
+	// Self provides the data for /status and /config.
 	Self Self
-	// Backup answers everything below /backup/. It asks for the login itself.
+	// Backup serves everything below /backup/. It authenticates requests itself.
 	Backup http.Handler
-	// Door says who may come in; nil: everybody but web pages of other sites.
+	// Door authorizes requests. If it is nil, all requests except cross-site ones are allowed.
 	Door   *door.Door
 	Logger *slog.Logger
 }
 
-// Server answers HTTP requests and counts Kafka requests.
+// Server serves HTTP requests and counts Kafka requests.
 type Server struct {
 	deps     Deps
 	requests requestStats
-	scrapes  chan struct{} // has an element for each request for /metrics that is being answered
+	scrapes  chan struct{} // semaphore for concurrent /metrics requests
 	handler  http.Handler
 }
 
-// New makes a Server. It doesn't serve yet.
+// New creates a Server without starting it.
 func New(deps Deps) *Server {
 	s := &Server{deps: deps, scrapes: make(chan struct{}, maxScrapes)}
 	if s.deps.Ready == nil {
@@ -109,7 +109,7 @@ func New(deps Deps) *Server {
 		mux.Handle("/follow", deps.Links.Handler)
 		mux.Handle("/follow/", deps.Links.Handler)
 	}
-	s.handler = s.withRegistry(s.deps.Door.Guard(mux, answer))
+	s.handler = s.withRegistry(s.deps.Door.Guard(mux, writeText))
 	return s
 }
 
@@ -121,14 +121,14 @@ func (s *Server) Observe(o wire.Observation) {
 // Handler returns the handler of all paths.
 func (s *Server) Handler() http.Handler { return s.handler }
 
-// Serve answers requests on l until ctx ends, and closes l. It returns nil if ctx has ended.
+// Serve serves requests on l until ctx is canceled, then closes l and returns nil.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error { return s.serve(ctx, l, s.handler) }
 
 func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler) error {
 	server := &http.Server{
-		Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: answerTimeout,
+		Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout,
 		IdleTimeout:    idleTimeout,
-		BaseContext:    func(net.Listener) context.Context { return ctx }, // ends calls that wait when the server stops
+		BaseContext:    func(net.Listener) context.Context { return ctx }, // cancels waiting calls when the server stops
 		MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.deps.Logger.Handler(), slog.LevelDebug),
 	}
 	served := make(chan error, 1)
@@ -141,7 +141,7 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler) erro
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if server.Shutdown(drain) != nil {
-		_ = server.Close() // cuts off requests that are still running
+		_ = server.Close() // aborts requests that are still running
 	}
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		return err
@@ -149,30 +149,30 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler) erro
 	return nil
 }
 
-func (s *Server) live(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, "live") }
+func (s *Server) live(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "live") }
 
 func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 	if !s.deps.Ready() {
-		answer(w, http.StatusServiceUnavailable, "not ready"+s.waiting())
+		writeText(w, http.StatusServiceUnavailable, "not ready"+s.waiting())
 		return
 	}
-	// Still ready: a restart would make no room, and consumers are served.
+	// The broker is still ready: a restart would not free space, and consumers can still read.
 	var disk DiskStats
 	if s.deps.Disk != nil {
 		disk = s.deps.Disk.Disk()
 	}
 	switch {
 	case disk.Full && disk.InMemory:
-		answer(w, http.StatusOK, "ready, but the memory budget is exceeded: produce requests are rejected until memory is "+
+		writeText(w, http.StatusOK, "ready, but the memory budget is exceeded: produce requests are rejected until memory is "+
 			"freed")
 	case disk.Full:
-		answer(w, http.StatusOK, "ready, but the disk is full: produce requests are rejected until space is freed")
+		writeText(w, http.StatusOK, "ready, but the disk is full: produce requests are rejected until space is freed")
 	default:
-		answer(w, http.StatusOK, "ready")
+		writeText(w, http.StatusOK, "ready")
 	}
 }
 
-// waiting returns the end of the answer of a broker that isn't ready: what it waits for.
+// waiting returns the suffix for a "not ready" response, which says what the broker is waiting for.
 func (s *Server) waiting() string {
 	if s.deps.Cluster != nil {
 		if what := s.deps.Cluster.Waiting(); what != "" {
@@ -182,19 +182,19 @@ func (s *Server) waiting() string {
 	return ""
 }
 
-// answer writes a line of text. It escapes control characters, because the line may contain names that others chose.
-func answer(w http.ResponseWriter, status int, line string) {
+// writeText writes a line of text. It escapes control characters, because the line may contain untrusted names.
+func writeText(w http.ResponseWriter, status int, line string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
 	_, _ = w.Write([]byte(text.Printable(line) + "\n"))
 }
 
-// answerJSON writes a JSON document, for programs and for people who look at it in a terminal. If err isn't nil, it
-// writes the error instead.
-func answerJSON(w http.ResponseWriter, document []byte, err error) {
+// writeJSON writes a JSON document that is also safe to display in a terminal. If err isn't nil, it writes the error
+// instead.
+func writeJSON(w http.ResponseWriter, document []byte, err error) {
 	if err != nil {
-		answer(w, http.StatusInternalServerError, err.Error())
+		writeText(w, http.StatusInternalServerError, err.Error())
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -234,7 +234,7 @@ func TestMetrics_of_transactions(t *testing.T) {
 	)
 }
 
-func TestMetrics_of_the_compaction(t *testing.T) {
+func TestMetrics_of_log_compaction(t *testing.T) {
 	wantMetrics(t, newServer(t, Deps{Cleaner: cluster{}}),
 		`kbroker_log_cleaner_runs_total 6`,
 		`kbroker_log_cleaner_read_bytes_total 1000`,
@@ -319,7 +319,7 @@ func TestMetrics_lag_of_partitions_that_other_brokers_have(t *testing.T) {
 
 func TestMetrics_are_bounded(t *testing.T) {
 	collector := newStateCollector(Deps{Topics: cluster{partitions: 20}, Groups: cluster{}})
-	collector.most = 4
+	collector.limit = 4
 	var page prom.Page
 	var body strings.Builder
 	collector.collect(&page)
@@ -331,7 +331,7 @@ func TestMetrics_are_bounded(t *testing.T) {
 	}
 }
 
-func TestMetrics_more_requests_than_are_answered_at_once(t *testing.T) {
+func TestMetrics_limits_concurrent_scrapes(t *testing.T) {
 	s := newServer(t, Deps{})
 	for range maxScrapes {
 		s.scrapes <- struct{}{}
@@ -471,7 +471,7 @@ func TestAdvertised_is_shown_and_fixed_in_production(t *testing.T) {
 	}
 }
 
-func TestServe_ends_with_its_context(t *testing.T) {
+func TestServe_stops_when_its_context_is_canceled(t *testing.T) {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	testkit.Check(t, err)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/door"
 )
 
-func TestConsole_is_what_browsers_get_first_unless_it_is_off(t *testing.T) {
+func TestConsole_is_the_default_page_for_browsers_unless_disabled(t *testing.T) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "console at ", r.URL.Path) })
 	locked := door.New(door.Config{Password: func(string, string) bool { return false }})
 	for _, c := range []struct {

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// A partitioned leader believes for a while that it still leads. It must acknowledge nothing, and what it has appended
-// must not take effect later.
+// A partitioned leader briefly still considers itself the leader. It must acknowledge nothing, and the records that it
+// appended must not take effect later.
 func TestCluster_leader_is_partitioned(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, withHTTP()...)

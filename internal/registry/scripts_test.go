@@ -24,12 +24,12 @@ const (
 
 // The scripts in testdata/scripts have these lines:
 //
-//	METHOD PATH [BODY] STATUS [ANSWER]   a request and what its answer has; `text` and $name are schemas, as strings
+//	METHOD PATH [BODY] STATUS [ANSWER]   a request and its expected response; `text` and $name are schemas, as strings
 //	record KEY VALUE                     another writer's record
 //	last KEY VALUE                       the topic's last record, byte for byte
 //	no topic, compact, restart
 //
-// In a cluster, each request goes to the next broker, which has to know what the last one has answered.
+// In a cluster, each request goes to the next broker, which must see the previous broker's writes.
 func TestScripts(t *testing.T) {
 	for _, brokers := range []int{1, 3} {
 		t.Run(strconv.Itoa(brokers), func(t *testing.T) {
@@ -76,7 +76,7 @@ func (s *stage) restart(t *testing.T) {
 func (s *stage) compact(t *testing.T) {
 	for range 2 {
 		s.Clock().Advance(t, 48*time.Hour)
-		// Only a log with something new is compacted.
+		// A log is only compacted if it has new records.
 		s.Produce(t, "_schemas", kbrokertest.NewRecord{Key: []byte(`{"keytype":"NOOP"}`), Value: []byte("{}")})
 		s.CompactTopic(t, "_schemas")
 	}

@@ -15,33 +15,34 @@ type absentMembers struct {
 	until time.Time
 
 	mu sync.Mutex
-	// left counts them by client ID and group; came has the new member IDs of those that have rejoined.
-	left map[string]map[string]int
-	came map[string]bool
-	// unheard has their old member IDs until they send one. From then until they rejoin, told has it by connection.
-	unheard map[string]bool
-	told    map[groupConnection]string
+	// absent counts the absent members by client ID and group. came holds the new member IDs of those that have rejoined.
+	absent map[string]map[string]int
+	newIDs map[string]bool
+	// unseenOldIDs holds the old member IDs that no request has used since the reset. Once a request uses one, it moves to
+	// told, keyed by connection, until the member rejoins.
+	unseenOldIDs map[string]bool
+	oldIDs       map[groupConnection]string
 }
 
-// groupConnection is a connection on which a client talks about a group.
+// groupConnection is a connection on which a client sends requests for a group.
 type groupConnection struct {
 	conn  *wire.Conn
 	group string
 }
 
 func newAbsentMembers(groups []control.EndedGroup) *absentMembers {
-	a := &absentMembers{until: time.Now().Add(rejoinTimeout), left: map[string]map[string]int{}, came: map[string]bool{},
-		unheard: map[string]bool{}, told: map[groupConnection]string{}}
+	a := &absentMembers{until: time.Now().Add(rejoinTimeout), absent: map[string]map[string]int{},
+		newIDs: map[string]bool{}, unseenOldIDs: map[string]bool{}, oldIDs: map[groupConnection]string{}}
 	for _, g := range groups {
 		if g.Type != "classic" {
 			continue
 		}
 		for _, m := range g.Members {
-			if a.left[m.ClientID] == nil {
-				a.left[m.ClientID] = map[string]int{}
+			if a.absent[m.ClientID] == nil {
+				a.absent[m.ClientID] = map[string]int{}
 			}
-			a.left[m.ClientID][g.ID]++
-			a.unheard[m.ID] = true
+			a.absent[m.ClientID][g.ID]++
+			a.unseenOldIDs[m.ID] = true
 		}
 	}
 	return a
@@ -50,29 +51,29 @@ func newAbsentMembers(groups []control.EndedGroup) *absentMembers {
 func (a *absentMembers) has(client string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.left[client]) > 0 && time.Now().Before(a.until)
+	return len(a.absent[client]) > 0 && time.Now().Before(a.until)
 }
 
 func (a *absentMembers) rejoined(client, group, member string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.left[client][group] == 0 || a.came[member] {
+	if a.absent[client][group] == 0 || a.newIDs[member] {
 		return
 	}
-	a.came[member] = true
-	a.left[client][group]--
-	if a.left[client][group] == 0 {
-		delete(a.left[client], group)
+	a.newIDs[member] = true
+	a.absent[client][group]--
+	if a.absent[client][group] == 0 {
+		delete(a.absent[client], group)
 	}
 }
 
-// heard notes the connection of a member that still uses its old member ID.
-func (a *absentMembers) heard(c *wire.Conn, group, member string) {
+// recordOldID records the connection of a member that still uses its old member ID.
+func (a *absentMembers) recordOldID(c *wire.Conn, group, member string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.unheard[member] {
-		delete(a.unheard, member)
-		a.told[groupConnection{c, group}] = member
+	if a.unseenOldIDs[member] {
+		delete(a.unseenOldIDs, member)
+		a.oldIDs[groupConnection{c, group}] = member
 	}
 }
 
@@ -80,24 +81,24 @@ func (a *absentMembers) heard(c *wire.Conn, group, member string) {
 func (a *absentMembers) formerID(c *wire.Conn, group string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.told) == 0 || time.Now().After(a.until) {
+	if len(a.oldIDs) == 0 || time.Now().After(a.until) {
 		return ""
 	}
-	return a.told[groupConnection{c, group}]
+	return a.oldIDs[groupConnection{c, group}]
 }
 
 func (a *absentMembers) joins(c *wire.Conn, group string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.told, groupConnection{c, group})
+	delete(a.oldIDs, groupConnection{c, group})
 }
 
-// drop removes a group whose members needn't rejoin.
+// drop removes a group whose members need not rejoin.
 func (a *absentMembers) drop(g *control.Group) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, m := range g.Members {
-		delete(a.left[m.ClientID], g.ID)
-		delete(a.unheard, m.ID)
+		delete(a.absent[m.ClientID], g.ID)
+		delete(a.unseenOldIDs, m.ID)
 	}
 }

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// responseTimeout is how long an ending state may take to respond to its requests. Connections that still wait after
-	// that are closed.
+	// responseTimeout is how long the outgoing state may take to respond to its pending requests. Connections that are
+	// still waiting after that are closed.
 	responseTimeout = time.Second
 	// startTimeout is how long the new states may take to start.
 	startTimeout = 30 * time.Second
@@ -30,7 +30,7 @@ type Broker interface {
 	Shared() Shared
 	// Lock waits until no other replacement is in progress. It fails if the state can't be replaced now.
 	Lock(ctx context.Context) (unlock func(), err error)
-	// Pause holds back new requests until Swap.Resume.
+	// Pause suspends the handling of new requests until Swap.Resume.
 	Pause() Swap
 }
 
@@ -76,7 +76,7 @@ type Swap interface {
 type Location int8
 
 const (
-	// SameData is the old state's data. After a failed start on NoData, it is moved back first.
+	// SameData is the old state's data. If a start with NoData has failed, that data is moved back into place first.
 	SameData Location = iota
 	// NoData is empty directories.
 	NoData
@@ -85,7 +85,7 @@ const (
 // Cluster replaces the states of all brokers of an in-process cluster at the same time. A standalone broker is a
 // cluster of one and needs only Running.
 //
-// Clients stay connected. Parked requests fail with retriable errors, and requests that arrive in the meantime are
+// Clients stay connected. Delayed requests fail with retriable errors, and requests that arrive in the meantime are
 // handled by the new states. After a method has returned, no earlier request is acknowledged.
 type Cluster struct {
 	// Running lists the running brokers by node ID. There is at least one.
@@ -95,7 +95,7 @@ type Cluster struct {
 	SkipCommitWait bool
 	// Crash leaves the data as a killed process would.
 	Crash bool
-	// Disconnect closes the connections between the brokers, so that none takes over from one that ends slightly earlier.
+	// Disconnect closes the connections between the brokers, so that none takes over from one that stops slightly earlier.
 	// Reconnect allows them again, and gives each starting broker a new listener.
 	Disconnect func()
 	Reconnect  func() error
@@ -114,9 +114,9 @@ func (c *Cluster) Restart(ctx context.Context, whileDown func()) error {
 	return c.replace(ctx, SameData, func(swaps, *Past) error { whileDown(); return nil }, nil)
 }
 
-// replace ends the current states and starts new ones. prepare runs in between; it gets what the new states will
-// remember. If they can't start, the brokers continue with their old data. finish, unless nil, runs before clients are
-// served.
+// replace stops the current states and starts new ones. prepare runs in between, and receives what the new states will
+// inherit. If the new states can't start, the brokers continue with their old data. finish, if not nil, runs before
+// clients are served.
 func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all swaps, next *Past) error,
 	finish func(context.Context) error) error {
 	for _, b := range c.Running {
@@ -246,7 +246,7 @@ func (all swaps) try(f func(Swap) error) error {
 	return errors.Join(errs...)
 }
 
-// do is try for a step that can't fail.
+// do is like try, for a step that can't fail.
 func (all swaps) do(f func(Swap)) { _ = all.try(func(s Swap) error { f(s); return nil }) }
 
 func (all swaps) inOrder(f func(Swap)) {

@@ -22,7 +22,7 @@ type connections struct {
 
 // connection is what is known about one connection.
 type connection struct {
-	era    atomic.Int64 // in which it was first seen
+	era    atomic.Int64 // the era in which the connection was first seen
 	closed atomic.Bool
 
 	mu sync.Mutex
@@ -33,7 +33,7 @@ type connection struct {
 // memberKey identifies a group member.
 type memberKey struct{ group, id string }
 
-// observe notes what a request reveals about its connection.
+// observe records what a request reveals about its connection.
 func (cs *connections) observe(r *wire.Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.ApiVersionsRequest, *kmsg.MetadataRequest, *kmsg.FetchRequest, *kmsg.JoinGroupRequest:
@@ -69,7 +69,7 @@ func (cs *connections) of(conn *wire.Conn) *connection {
 // isOld reports whether a connection was open at the last reset, restore or snapshot.
 func (cs *connections) isOld(c *connection) bool { return c.era.Load() < cs.era.Load() }
 
-// byMember returns the open connection of each group member. Of several, it returns the oldest.
+// byMember returns the open connection of each group member. If a member has several, it returns the oldest.
 func (cs *connections) byMember() map[memberKey]*connection {
 	all := map[memberKey]*connection{}
 	for _, value := range cs.open.Range {

@@ -2,7 +2,7 @@
 // restores.
 //
 //	Cluster     pauses the brokers, ends their states and starts new ones, or rolls back
-//	History     what clients remember of earlier states; it outlives the brokers
+//	History     what clients may have cached from earlier states; it outlives the brokers
 //	Returning   handles the requests of those clients, so that they continue without a restart
 //	Stash       keeps the previous files on disk until the new state is committed
 //	statefile   the snapshot file format

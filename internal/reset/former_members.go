@@ -13,14 +13,15 @@ import (
 // group with GROUP_ID_NOT_FOUND, which is fatal for clients. UNKNOWN_MEMBER_ID makes them rejoin.
 type formerMembers struct{ *groupcoord.Service }
 
-// askToRejoin replaces the code for a member. A joining member has epoch 0, a leaving one a negative epoch.
+// askToRejoin replaces GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID if the sender is an existing member. A joining member
+// has epoch 0, and a leaving one a negative epoch.
 func askToRejoin(code *int16, member bool) {
 	if member && *code == kerr.GroupIDNotFound.Code {
 		*code = kerr.UnknownMemberID.Code
 	}
 }
 
-// ConsumerGroupHeartbeat is part of handlers.ConsumerGroups.
+// ConsumerGroupHeartbeat implements handlers.ConsumerGroups.
 func (f formerMembers) ConsumerGroupHeartbeat(c groupcoord.Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	member := r.MemberEpoch != 0
@@ -30,7 +31,7 @@ func (f formerMembers) ConsumerGroupHeartbeat(c groupcoord.Caller, r *kmsg.Consu
 	})
 }
 
-// ShareGroupHeartbeat is part of handlers.ShareGroups.
+// ShareGroupHeartbeat implements handlers.ShareGroups.
 func (f formerMembers) ShareGroupHeartbeat(c groupcoord.Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	done func(*kmsg.ShareGroupHeartbeatResponse)) {
 	member := r.MemberEpoch != 0
@@ -40,7 +41,7 @@ func (f formerMembers) ShareGroupHeartbeat(c groupcoord.Caller, r *kmsg.ShareGro
 	})
 }
 
-// OffsetCommit is part of handlers.Groups.
+// OffsetCommit implements handlers.Groups.
 func (f formerMembers) OffsetCommit(c groupcoord.Caller, r *kmsg.OffsetCommitRequest,
 	done func(*kmsg.OffsetCommitResponse)) {
 	member := r.Generation >= 0
@@ -54,7 +55,7 @@ func (f formerMembers) OffsetCommit(c groupcoord.Caller, r *kmsg.OffsetCommitReq
 	})
 }
 
-// StreamsGroupHeartbeat is part of handlers.StreamsGroups.
+// StreamsGroupHeartbeat implements handlers.StreamsGroups.
 func (f formerMembers) StreamsGroupHeartbeat(c groupcoord.Caller, r *kmsg.StreamsGroupHeartbeatRequest,
 	done streams.Answer) {
 	member := r.MemberEpoch != 0

@@ -19,16 +19,17 @@ type formerProducer struct {
 }
 
 // formerProducers is a transaction coordinator that lets producers continue across a reset. For clients it is a fatal
-// error if the coordinator doesn't know their producer, and since KIP-890 they write without contacting it first. So a
-// transactional ID is re-created as soon as its producer uses it. A transaction that was open can only be aborted.
+// error if the coordinator doesn't know their producer, and since KIP-890 they write without contacting it first. A
+// transactional ID is therefore re-created as soon as its producer uses it. A transaction that was open can only be
+// aborted.
 type formerProducers struct {
 	*txncoord.Service
 	past        *Past
 	createTopic func(context.Context, string) error
 }
 
-// adopt calls then once the coordinator knows the ID again. It calls reject instead if another broker is the
-// coordinator, or if the ID's transaction was open before the reset and aborts is false.
+// adopt re-creates the transactional ID in the coordinator, and then calls then. It calls reject instead if another
+// broker is the coordinator, or if the ID had an open transaction before the reset and aborts is false.
 func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func(code int16)) {
 	f.past.mu.Lock()
 	p := f.past.producers[id]
@@ -95,13 +96,13 @@ func (f *formerProducers) withTopic(then func(), reject func(code int16)) {
 	}()
 }
 
-// InitProducerID is part of handlers.Transactions.
+// InitProducerID implements handlers.Transactions.
 func (f *formerProducers) InitProducerID(r txncoord.InitProducerID) {
 	f.adopt(r.ID, true, func() { f.Service.InitProducerID(r) },
 		func(code int16) { r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, code) })
 }
 
-// EndTxn is part of handlers.Transactions. If a commit is the producer's first request, it belongs to a transaction
+// EndTxn implements handlers.Transactions. If a commit is the producer's first request, it belongs to a transaction
 // from before the reset, even if that one had completed and only the response was lost.
 func (f *formerProducers) EndTxn(r txncoord.EndTxn) {
 	if r.Commit && f.past.awaits(r.ID) {
@@ -134,12 +135,12 @@ type formerAdmission struct {
 	*txncoord.Admission
 }
 
-// AddPartitions is part of handlers.Admission.
+// AddPartitions implements handlers.Admission.
 func (f formerAdmission) AddPartitions(r *txncoord.AddPartitions) {
 	f.once(r.ID, func() { f.Admission.AddPartitions(r) }, r.Reply)
 }
 
-// VerifyPartitions is part of handlers.Admission.
+// VerifyPartitions implements handlers.Admission.
 func (f formerAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	f.once(r.ID, func() { f.Admission.VerifyPartitions(r) }, sameCode(r))
 }

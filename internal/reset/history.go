@@ -20,8 +20,8 @@ const (
 	maxFormerProducers = 10_000
 )
 
-// History is what clients remember of replaced states. All brokers of a cluster share it, and it outlives them. The
-// zero History is ready for use.
+// History holds what clients may have cached from replaced states. All brokers of a cluster share it, and it outlives
+// them. The zero value is ready to use.
 type History struct {
 	// Inherited is set while the data are those that a broker found in its directories at startup. They may be a copy,
 	// whose objects in tiered storage belong to the original.
@@ -67,10 +67,10 @@ func (h *History) Watch(node *cluster.Node, groups *groupcoord.Service, transact
 		for _, g := range control.GroupsWithMembers(s, node.Image()) {
 			ended = append(ended, control.EndedGroup{Group: g, Offsets: s.Offsets(g.ID), Membership: s.Membership(g.ID)})
 		}
-		h.groups.note(partition, leaderEpoch, ended, nil)
+		h.groups.record(partition, leaderEpoch, ended, nil)
 	})
 	transactions.Runtime().OnUnload(func(partition, leaderEpoch int32, s *txncoord.Shard) {
-		h.producers.note(partition, leaderEpoch, s.Owners(), inheritLastEpochs)
+		h.producers.record(partition, leaderEpoch, s.Owners(), inheritLastEpochs)
 	})
 }
 
@@ -88,7 +88,7 @@ type Past struct {
 	// nextProducerID keeps a new producer from getting the ID of one that is still running, whose records the broker
 	// would then drop as duplicates.
 	nextProducerID int64
-	// hadGroups reports that clients may know a group coordinator. groups lists those that had members.
+	// hadGroups is set if clients may have cached a group coordinator. groups lists the groups that had members.
 	hadGroups bool
 	groups    []control.EndedGroup
 	absent    *absentMembers
@@ -143,7 +143,7 @@ func (p *Past) ClusterID() string {
 	return p.clusterID
 }
 
-// inherit adds the topics and producers that haven't come back since an earlier replacement.
+// inherit adds the topics and producers that haven't been re-created since an earlier replacement.
 func (p *Past) inherit(before *Past) {
 	before.mu.Lock()
 	defer before.mu.Unlock()
@@ -153,7 +153,7 @@ func (p *Past) inherit(before *Past) {
 			p.topics[name] = t
 		}
 	}
-	for _, producer := range before.producers { // a coordinator knows these only from a snapshot, as they were earlier
+	for _, producer := range before.producers { // the coordinator has these only from a snapshot, in an older state
 		p.addProducer(producer.Owner)
 	}
 }
@@ -179,8 +179,8 @@ func (p *Past) topic(name string) metadata.FormerTopic {
 	return p.topics[name]
 }
 
-// forget drops topics that exist again: if they are deleted and re-created later, they get new IDs, as in Kafka.
-func (p *Past) forget(d metadata.Delta, _ *metadata.Image) {
+// dropRecreated drops topics that exist again: if they are deleted and re-created later, they get new IDs, as in Kafka.
+func (p *Past) dropRecreated(d metadata.Delta, _ *metadata.Image) {
 	if len(d.CreatedTopics) == 0 {
 		return
 	}

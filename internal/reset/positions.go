@@ -11,13 +11,13 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// These delay a member that must retry its fetch, which would otherwise spin.
+// These delay the response to a member that must retry its fetch, to prevent a busy loop.
 const (
 	staleFetchDelay  = 50 * time.Millisecond
 	fencedFetchDelay = 5 * time.Millisecond
 )
 
-// logStarts describes how the logs began after a reset.
+// logStarts describes where the logs start after a reset.
 type logStarts struct {
 	// offsets has each partition's first offset, unless that is 0. It is -1 for a partition that began with records.
 	offsets map[storage.TopicPartition]int64
@@ -49,7 +49,7 @@ func (rt *Returning) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 		r.OnAnswer(keepPosition)
 	}
 	oldConn := rt.history.conns.isOld(rt.history.conns.of(r.Conn))
-	// This is decided on arrival: the fetch has the old position even if the member rejoins while it is parked.
+	// Decide this on arrival: the fetch has the old position even if the member rejoins while the fetch is delayed.
 	if withheld := rt.history.removed.withholding(r.ClientID, oldConn, time.Now()); len(withheld) > 0 {
 		r.OnAnswer(func(a *wire.Answer) { rt.withholdRecords(a, withheld) })
 	}
@@ -96,8 +96,8 @@ func (rt *Returning) withholdRecords(a *wire.Answer, withheld []map[string][]int
 	})
 }
 
-// keepPosition makes a member retry whose position is beyond the log end. With OFFSET_OUT_OF_RANGE it would read the
-// partition from the start; after rejoining, it continues at the group's committed offset.
+// keepPosition makes a member retry a fetch whose position is beyond the log end offset. With OFFSET_OUT_OF_RANGE, it
+// would read the partition from the start. After rejoining, it continues at the group's committed offset instead.
 func keepPosition(a *wire.Answer) {
 	outOfRange := func(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		return p.ErrorCode == kerr.OffsetOutOfRange.Code
@@ -140,7 +140,7 @@ func matching(resp kmsg.Response, match partitionFilter) (rows []*kmsg.FetchResp
 // auto.offset.reset=latest, it would miss the records that were produced while it was out of its group.
 func (rt *Returning) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest) {
 	group := req.Group
-	if len(req.Groups) > 0 { // a member asks about one group
+	if len(req.Groups) > 0 { // a member fetches the offsets of a single group
 		group = req.Groups[0].Group
 	}
 	if !rt.history.removed.fetchesOffsets(group, r.ClientID, time.Now()) {

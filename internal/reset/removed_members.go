@@ -28,7 +28,7 @@ type removedMembers struct {
 type removedMember struct {
 	group, clientID string
 	partitions      map[string][]int32
-	conn            *connection // to its coordinator
+	conn            *connection // the connection to its coordinator
 	// streamsID is its member ID if it was in a streams group.
 	streamsID string
 	// awaited is set if the reset waits for the member.
@@ -78,7 +78,7 @@ func (rm *removedMembers) hasOnlyOldOffsets(group, memberID string, now time.Tim
 	})
 }
 
-// contacted notes a heartbeat or join request, whose response tells a removed member to rejoin.
+// contacted records a heartbeat or join request, whose response tells a removed member to rejoin.
 func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID string, now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
@@ -100,9 +100,9 @@ func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID
 	}
 }
 
-// fetchesOffsets notes that a client asks for a group's committed offsets, and so has discarded its old positions. It
-// reports whether that is a rejoining member that the reset didn't wait for. Clients may use another connection for
-// this request than for heartbeats.
+// fetchesOffsets records that a client has requested a group's committed offsets, and so has discarded its old
+// positions. It reports whether that is a rejoining member that the reset didn't wait for. Clients may use another
+// connection for this request than for heartbeats.
 func (rm *removedMembers) fetchesOffsets(group, clientID string, now time.Time) (unawaited bool) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()

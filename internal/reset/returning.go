@@ -24,7 +24,7 @@ const (
 	fastHeartbeatMillis = 100
 )
 
-// Returning handles the requests of one state so that clients of earlier states continue.
+// Returning handles the requests for one state in such a way that clients of earlier states can continue.
 type Returning struct {
 	history   *History
 	past      *Past
@@ -49,7 +49,7 @@ func (rt *Returning) Transactions() txncoord.Coordinator { return rt.producers }
 // Install wraps the coordinators of h.
 func (rt *Returning) Install(h *handlers.Handlers, groups *groupcoord.Service, admission *txncoord.Admission) {
 	rt.handlers = h
-	rt.node.Subscribe(rt.past.forget)
+	rt.node.Subscribe(rt.past.dropRecreated)
 	members := formerMembers{groups}
 	h.Groups, h.ConsumerGroups, h.ShareGroups, h.StreamsGroups = members, members, members, members
 	h.Transactions, h.Admission = rt.producers, formerAdmission{rt.producers, admission}
@@ -77,10 +77,10 @@ func (rt *Returning) handle(r *wire.Request) {
 		rt.noteRejoined(r, req.Group, req.MemberID)
 	case *kmsg.HeartbeatRequest:
 		rt.memberRequest(r, req.Group)
-		absent.heard(r.Conn, req.Group, req.MemberID)
+		absent.recordOldID(r.Conn, req.Group, req.MemberID)
 	case *kmsg.OffsetCommitRequest:
 		rt.keepCoordinator(r)
-		absent.heard(r.Conn, req.Group, req.MemberID)
+		absent.recordOldID(r.Conn, req.Group, req.MemberID)
 		// After UNKNOWN_MEMBER_ID, aiokafka commits its old positions as a client outside the group.
 		if member := absent.formerID(r.Conn, req.Group); member != "" && req.Generation < 0 {
 			req.MemberID, req.Generation = member, 0
@@ -121,7 +121,7 @@ func acknowledgeOldCommit(a *wire.Answer) {
 	}
 }
 
-// memberRequest notes a request whose response tells a removed member to rejoin.
+// memberRequest records a request whose response tells a removed member to rejoin.
 func (rt *Returning) memberRequest(r *wire.Request, group string) {
 	rt.keepCoordinator(r)
 	c := rt.history.conns.of(r.Conn)

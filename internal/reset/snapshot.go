@@ -44,7 +44,7 @@ type snapshot struct {
 	brokers   []statefile.Broker
 	image     *metadata.Image
 	objects   []dirs.StoredFile
-	clusterID string // of the brokers that it is restored to; "" keeps the snapshot's
+	clusterID string // the target brokers' cluster ID; "" keeps the snapshot's
 }
 
 // Target describes the brokers that a snapshot is restored to.
@@ -55,7 +55,7 @@ type Target struct {
 	MemoryBudget int64
 }
 
-// Check returns why the snapshot doesn't fit these brokers, or nil.
+// Check returns an error if the snapshot cannot be restored on these brokers.
 func (t Target) Check(file []byte) error {
 	_, err := t.read(file)
 	return err

@@ -16,7 +16,8 @@ import (
 //	kbroker-replaced          has all previous contents. Everything beside it is new.
 //	kbroker-replaced-delete   is no longer needed.
 //
-// The first data directory decides: once it has neither of the first two, the new contents are committed in all.
+// The first data directory is the commit point: once it has neither of the first two subdirectories, the new contents
+// are committed in all directories.
 type Stash struct {
 	FS   vfs.FS
 	Dirs []string
@@ -31,7 +32,7 @@ const (
 )
 
 // Readable returns the stash without the directories that can't be read, which the broker takes offline. It fails if
-// that is the first one.
+// the first directory is unreadable.
 func (s Stash) Readable() (Stash, error) {
 	if _, _, err := s.has(s.Dirs[0]); err != nil {
 		return s, err
@@ -58,9 +59,9 @@ func (s Stash) syncDir(dir string) error {
 	return s.FS.SyncDir(dir)
 }
 
-// Put moves all contents away. No log may be open.
+// Put moves all contents into the stash. No log may be open.
 func (s Stash) Put() error {
-	if s.Interrupted() { // what an earlier commit has left must not be taken for these contents
+	if s.Interrupted() { // leftovers of an earlier commit must not be mistaken for these contents
 		if err := s.Recover(); err != nil {
 			return err
 		}
@@ -125,7 +126,7 @@ func (s Stash) Commit() error {
 	return nil
 }
 
-// Clean removes the previous contents after Commit. The next start removes what an error leaves behind.
+// Clean removes the previous contents after Commit. If it fails, the next startup removes the rest.
 func (s Stash) Clean() (err error) {
 	for _, dir := range s.Dirs {
 		err = errors.Join(err, s.FS.RemoveAll(dir+"/"+stashDeleted))
@@ -143,7 +144,7 @@ func (s Stash) Recover() error {
 		return err
 	}
 	back := replaced || moving
-	for _, dir := range slices.Backward(s.Dirs) { // the first one last, as it decides
+	for _, dir := range slices.Backward(s.Dirs) { // the first one last, since it is the commit point
 		replaced, moving, err := s.has(dir)
 		switch {
 		case err != nil:
@@ -153,12 +154,12 @@ func (s Stash) Recover() error {
 		case !back:
 			err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.FS.RemoveAll(dir+"/"+stashMoving), s.syncDir(dir))
 		case replaced && moving:
-			// An earlier version has left kbroker-replaced of the reset before. Nothing new exists yet.
+			// An older version left kbroker-replaced behind in the previous reset. Nothing new exists yet.
 			if err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.syncDir(dir)); err == nil {
-				err = s.back(dir, false)
+				err = s.rollBack(dir, false)
 			}
 		default:
-			err = s.back(dir, replaced)
+			err = s.rollBack(dir, replaced)
 		}
 		if err != nil {
 			return err
@@ -178,8 +179,8 @@ func (s Stash) has(dir string) (replaced, moving bool, err error) {
 	return replaced, moving, err
 }
 
-// back removes new contents of a directory, if there can be any, and moves the previous ones back.
-func (s Stash) back(dir string, replaced bool) error {
+// rollBack removes any new contents from a directory, and moves the previous contents back.
+func (s Stash) rollBack(dir string, replaced bool) error {
 	if replaced {
 		entries, err := s.FS.ReadDir(dir)
 		if err != nil {

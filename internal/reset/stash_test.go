@@ -53,7 +53,7 @@ func TestStash_crashes(t *testing.T) {
 	}
 }
 
-// crashAgain crashes the recovery once, too, and lets the next one end.
+// crashAgain also crashes the first recovery, and lets the second one complete.
 func crashAgain(t *testing.T, s *Stash, n int64) {
 	t.Helper()
 	fsys := s.FS.(*vfs.Mem)

@@ -15,12 +15,12 @@ type unloaded[T any] struct {
 
 type unloadedShard[T any] struct {
 	leaderEpoch int32
-	had         []T
+	contents    []T
 }
 
-// note keeps what a shard had, unless a later leader's is kept already. inherit, unless nil, adds to the later of two
-// what only the earlier one knows.
-func (u *unloaded[T]) note(partition, leaderEpoch int32, had []T, inherit func(later, earlier []T)) {
+// record records a shard's contents, unless those from a later leader epoch are already recorded. If there are two
+// versions and inherit is not nil, it copies the information that only the earlier one has into the later one.
+func (u *unloaded[T]) record(partition, leaderEpoch int32, had []T, inherit func(later, earlier []T)) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.shards == nil {
@@ -31,7 +31,7 @@ func (u *unloaded[T]) note(partition, leaderEpoch int32, had []T, inherit func(l
 		later, earlier = earlier, later
 	}
 	if inherit != nil {
-		inherit(later.had, earlier.had)
+		inherit(later.contents, earlier.contents)
 	}
 	u.shards[partition] = later
 }
@@ -40,7 +40,7 @@ func (u *unloaded[T]) all() (all []T) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, s := range u.shards {
-		all = append(all, s.had...)
+		all = append(all, s.contents...)
 	}
 	return all
 }
@@ -51,7 +51,8 @@ func (u *unloaded[T]) clear() {
 	u.shards = nil
 }
 
-// inheritLastEpochs adds the epochs that producers may still have. They aren't in the log that a coordinator loads.
+// inheritLastEpochs copies the previous epochs that producers may still use. They are not persisted, so a newly loaded
+// coordinator doesn't have them.
 func inheritLastEpochs(later, earlier []txncoord.Owner) {
 	last := make(map[txncoord.Producer]int16, len(earlier))
 	for _, o := range earlier {

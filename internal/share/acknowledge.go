@@ -6,17 +6,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Acknowledgement types, with Kafka's numbers.
+// Acknowledgement types. The values match Kafka's.
 const (
 	Gap     int8 = 0 // there is no record at the offset
 	Accept  int8 = 1
 	Release int8 = 2
 	Reject  int8 = 3
-	Renew   int8 = 4 // prolongs the lock (KIP-1222)
+	Renew   int8 = 4 // extends the acquisition lock (KIP-1222)
 )
 
-// Acknowledgement is a member's outcome for the records from First to Last. Types has one element for all of them, or
-// one for each.
+// Acknowledgement is a member's acknowledgement of the records from First to Last. Types has either a single element
+// that applies to all of them, or one element per record.
 type Acknowledgement struct {
 	First, Last int64
 	Types       []int8
@@ -29,7 +29,8 @@ func (a *Acknowledgement) kind(offset int64) int8 {
 	return a.Types[offset-a.First]
 }
 
-// sameKind returns the last offset from offset on, up to last, with the same type.
+// sameKind returns the end of the run of offsets, starting at offset and ending no later than last, that have the same
+// acknowledgement type.
 func (a *Acknowledgement) sameKind(offset, last int64) int64 {
 	if len(a.Types) == 1 {
 		return last
@@ -41,10 +42,10 @@ func (a *Acknowledgement) sameKind(offset, last int64) int64 {
 	return offset
 }
 
-// acknowledge takes a member's acknowledgements, which are in order. Either all are taken or none (SHARE-15). It
-// returns whether there is anything to be stored. Errors: INVALID_REQUEST for records that were never acquired,
-// INVALID_RECORD_STATE for those that the member doesn't hold (SHARE-14). Records before the start offset are finished,
-// which is no error.
+// acknowledge applies a member's acknowledgements, which must be in offset order. Either all are applied or none
+// (SHARE-15). It reports whether there are changes to persist. It fails with INVALID_REQUEST for records that were
+// never acquired, and with INVALID_RECORD_STATE for records that the member doesn't hold (SHARE-14). Acknowledging
+// records before the start offset is not an error.
 func (p *Partition) acknowledge(member string, acks []Acknowledgement, now time.Duration, rules *Rules) (save bool,
 	err *kerr.Error) {
 	before := int64(-1)
@@ -73,7 +74,7 @@ func (p *Partition) acknowledge(member string, acks []Acknowledgement, now time.
 				if kind := a.kind(r.first); kind == Renew {
 					done.deadline = now + rules.LockDuration
 				} else {
-					done.next, save = rules.acknowledged(kind, r.deliveries), true
+					done.next, save = rules.stateAfterAck(kind, r.deliveries), true
 					done.rejected = done.next == Archiving && kind == Reject
 				}
 				add(done)
@@ -83,7 +84,7 @@ func (p *Partition) acknowledge(member string, acks []Acknowledgement, now time.
 	return save, nil
 }
 
-// check reports whether the member holds all the records.
+// check returns an error unless the member holds all of the records.
 func (p *Partition) check(member string, a *Acknowledgement, rules *Rules) *kerr.Error {
 	if a.Last >= p.end {
 		if len(p.runs) == 0 {
@@ -106,41 +107,41 @@ func (p *Partition) check(member string, a *Acknowledgement, rules *Rules) *kerr
 	return nil
 }
 
-// acknowledged is what becomes of a record.
-func (r *Rules) acknowledged(kind int8, deliveries int16) State {
+// stateAfterAck returns the state that an acknowledgement moves a record to.
+func (r *Rules) stateAfterAck(kind int8, deliveries int16) State {
 	switch kind {
 	case Accept:
 		return Acknowledged
 	case Release:
-		return r.released(deliveries)
+		return r.stateAfterRelease(deliveries)
 	case Reject:
-		return r.giveUp()
+		return r.finalState()
 	default:
 		return Archived
 	}
 }
 
-// releaseAll releases the records that a member holds. It returns whether there are any.
+// releaseAll releases the records that a member holds, and reports whether there were any.
 func (p *Partition) releaseAll(member string, rules *Rules) (save bool) {
 	for i := range p.runs {
 		if r := &p.runs[i]; r.state == Acquired && r.idle() && r.member == member {
-			r.next, save = rules.released(r.deliveries), true
+			r.next, save = rules.stateAfterRelease(r.deliveries), true
 		}
 	}
 	return save
 }
 
-// write is what the share coordinator has to store.
-type write struct {
+// stateWrite is a state change to be persisted by the share coordinator.
+type stateWrite struct {
 	Start int64
-	// Complete is how many records from Start on are finished, or will be once this is stored (KIP-1226).
+	// Complete is the number of records from Start on that are complete once this write is persisted (KIP-1226).
 	Complete int32
 	Ranges   []Stored
 }
 
-// takeWrite returns what changed since the last call; ok is false if that is nothing. saved has to be called before the
-// next call.
-func (p *Partition) takeWrite() (w write, ok bool) {
+// takeWrite returns the changes since the last call; ok is false if there are none. The caller must report the result
+// of the write before it calls takeWrite again.
+func (p *Partition) takeWrite() (w stateWrite, ok bool) {
 	w.Start = p.start
 	complete := int64(0)
 	for i := range p.runs {
@@ -167,10 +168,10 @@ func (p *Partition) takeWrite() (w write, ok bool) {
 	return w, len(w.Ranges) > 0
 }
 
-// saved reports whether the last write was stored. If it wasn't, its records are as they were before they were
-// acknowledged. It returns whether records have become available, or may now be acquired because the start offset
-// moved.
-func (p *Partition) saved(ok bool) (more bool) {
+// onWriteDone applies the result of the last write. If the write failed, its records are rolled back to their state
+// before the acknowledgement. It reports whether more records can now be acquired, because they became available or the
+// start offset advanced.
+func (p *Partition) onWriteDone(ok bool) (more bool) {
 	first, last := int64(-1), int64(-1)
 	for i := range p.runs {
 		if r := &p.runs[i]; r.writing {
@@ -185,9 +186,9 @@ func (p *Partition) saved(ok bool) (more bool) {
 			if r.writing {
 				switch {
 				case ok:
-					r.become(r.next)
+					r.setState(r.next)
 					more = more || r.state == Available
-				case r.state != Acquired: // it is buried, or its last lock has ended: the next write has it again
+				case r.state != Acquired: // dead-lettered, or its last lock expired: the next write retries it
 					r.writing = false
 				default:
 					r.next, r.writing, r.rejected = unchanged, false, false
@@ -196,7 +197,7 @@ func (p *Partition) saved(ok bool) (more bool) {
 			add(r)
 		})
 	}
-	p.mayHave = p.mayHave || more
+	p.mayHaveAvailable = p.mayHaveAvailable || more
 	start := p.start
 	p.advance()
 	return more || p.start != start

@@ -8,7 +8,7 @@ import (
 // Batch is the range of offsets of a record batch in the log.
 type Batch struct {
 	First, Last int64
-	// Aborted reports that the batch belongs to an aborted transaction and that the group reads committed records only.
+	// Aborted is set if the batch belongs to an aborted transaction and the group uses read_committed.
 	Aborted bool
 }
 
@@ -17,14 +17,14 @@ type Acquisition struct {
 	Member string
 	Now    time.Duration
 	Rules  *Rules
-	// MaxRecords is exceeded in order to acquire whole batches, unless Exact is set (KIP-1206).
+	// MaxRecords may be exceeded in order to acquire whole batches, unless Exact is set (KIP-1206).
 	MaxRecords int64
 	Exact      bool
-	// BatchSize is the number of new records that are acquired, and later released, together if possible.
+	// BatchSize is the preferred number of new records that are acquired, and later released, as a unit.
 	BatchSize int64
 	// Offset is the offset that Next returned.
 	Offset int64
-	// Batches is what the log has from there on, at least up to the end that Next returned.
+	// Batches are the log's batches from Offset on, at least up to the end that Next returned.
 	Batches []Batch
 }
 
@@ -34,65 +34,66 @@ type Delivery struct {
 	Deliveries  int16
 }
 
-// acquiring is an Acquisition that is being executed.
-type acquiring struct {
+// acquirer holds the state of an Acquisition while it is being executed.
+type acquirer struct {
 	*Acquisition
 	p *Partition
-	// taken are the ranges that change, in order; among them those that Exact leaves available.
-	taken []run
-	// deliveries are the ranges that the member gets.
+	// modified are the modified ranges, in offset order. They include ranges that remain available because of Exact.
+	modified []run
+	// deliveries are the ranges that the member acquires.
 	deliveries []Delivery
-	count      int64 // of records in deliveries
+	count      int64 // number of records in deliveries
 }
 
-// acquire gives records to a member, first those that were released, and returns them in order (SHARE-05, SHARE-16). A
-// record that has been delivered often is sent with few others, and by itself on its last delivery, so that a poison
-// record doesn't fail others too.
+// acquire acquires records for a member, starting with previously released ones, and returns them in offset order
+// (SHARE-05, SHARE-16). A record with a high delivery count is delivered with fewer other records, and alone on its
+// last attempt, so that a poison record doesn't cause others to fail too.
 func (p *Partition) acquire(a Acquisition) []Delivery {
 	n := len(a.Batches)
 	if a.MaxRecords <= 0 || n == 0 || a.Batches[n-1].Last < p.start {
 		return nil
 	}
 	limit, last := min(a.MaxRecords, a.Rules.MaxInFlight-(p.end-p.start)), a.Batches[n-1].Last
-	if limit <= 0 { // only what is in flight already
+	if limit <= 0 { // the in-flight limit is reached; only redeliver
 		if a.Offset >= p.end {
 			return nil
 		}
 		limit, last = min(a.MaxRecords, p.end-a.Offset), min(last, p.end-1)
 	}
 	from := max(a.Batches[0].First, p.start)
-	p.missing(a.Offset, from)
-	w := acquiring{Acquisition: &a, p: p}
-	if w.again(from, last, limit) && w.count < limit && last >= p.end {
+	p.archiveMissing(a.Offset, from)
+	w := acquirer{Acquisition: &a, p: p}
+	if w.reacquire(from, last, limit) && w.count < limit && last >= p.end {
 		first := max(from, p.end)
 		if len(p.runs) == 0 {
 			p.start, p.end = first, first
 		}
-		p.fill(first, Archived) // the log has nothing there
-		w.fresh(first, last, limit-w.count)
+		p.fill(first, Archived) // the log has no records in this range
+		w.acquireNew(first, last, limit-w.count)
 	}
-	p.take(w.taken)
+	p.replaceRuns(w.modified)
 	w.dropAborted()
 	p.advance()
 	return w.deliveries
 }
 
-// missing archives available records before offset to: the log doesn't have them any more, because it was compacted.
-func (p *Partition) missing(from, to int64) {
+// archiveMissing archives the available records before offset to, which log compaction has removed.
+func (p *Partition) archiveMissing(from, to int64) {
 	from, to = max(from, p.start), min(to, p.end)
 	if from >= to {
 		return
 	}
 	p.rewrite(from, to-1, func(r run, add func(run)) {
 		if r.available() {
-			r.become(Archived)
+			r.setState(Archived)
 		}
 		add(r)
 	})
 }
 
-// again acquires records that were in flight before. It returns false if there must be no others with them.
-func (w *acquiring) again(from, last, limit int64) bool {
+// reacquire reacquires records that were in flight before. It returns false if no other records may be delivered with
+// them.
+func (w *acquirer) reacquire(from, last, limit int64) bool {
 	p := w.p
 	if from >= p.end {
 		return true
@@ -103,15 +104,15 @@ func (w *acquiring) again(from, last, limit int64) bool {
 		case !r.available() || r.last < from:
 			i++
 		case r.size == 0: // never acquired
-			w.fresh(max(r.first, from), min(r.last, last), limit-w.count)
+			w.acquireNew(max(r.first, from), min(r.last, last), limit-w.count)
 			i++
 		default:
-			j, most := p.together(i, from, last)
+			j, most := p.acquiredTogether(i, from, last)
 			throttled := most >= w.Rules.throttledFrom()
 			if throttled && w.count > 0 {
 				return false
 			}
-			got := w.group(i, j, from, last, limit-w.count)
+			got := w.acquireUnit(i, j, from, last, limit-w.count)
 			if throttled && got > 0 {
 				return false
 			}
@@ -121,27 +122,27 @@ func (w *acquiring) again(from, last, limit int64) bool {
 	return true
 }
 
-// together returns where the runs end that were first acquired together with run i, and how often the available ones
-// between from and last were delivered at most.
-func (p *Partition) together(i int, from, last int64) (end int, most int16) {
+// acquiredTogether returns the end of the runs that were originally acquired together with run i, and the highest
+// delivery count among their available records between from and last.
+func (p *Partition) acquiredTogether(i int, from, last int64) (end int, limit int16) {
 	for end = i; end < len(p.runs); end++ {
 		r := &p.runs[end]
 		if !r.state.finished() && r.batch != p.runs[i].batch {
 			break
 		}
 		if r.available() && r.last >= from && r.first <= last {
-			most = max(most, r.deliveries)
+			limit = max(limit, r.deliveries)
 		}
 	}
-	return end, most
+	return end, limit
 }
 
-// throttledFrom is the number of deliveries from which on a record is delivered with fewer others each time.
+// throttledFrom returns the delivery count from which each attempt delivers a record with fewer others.
 func (r *Rules) throttledFrom() int16 { return max(2, (r.DeliveryLimit+1)/2) }
 
-// group acquires the available records of the runs i to j, which were first acquired together.
-func (w *acquiring) group(i, j int, from, last, limit int64) (got int64) {
-	most := int64(-1) // how many of the group may be acquired, if it is throttled
+// acquireUnit acquires the available records of runs i to j, which were originally acquired together.
+func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
+	most := int64(-1) // limit on the acquired records if delivery is throttled
 	rules := w.Rules
 	begin := len(w.deliveries)
 	for _, r := range w.p.runs[i:j] {
@@ -170,7 +171,7 @@ func (w *acquiring) group(i, j int, from, last, limit int64) (got int64) {
 		}
 		r.first, r.last = first, first+n-1
 		r.deliveries++
-		w.taken = append(w.taken, w.held(r))
+		w.modified = append(w.modified, w.locked(r))
 		w.deliver(r.first, r.last, r.deliveries, begin)
 		got += n
 		if alone || got == most || w.Exact && got == limit {
@@ -180,8 +181,8 @@ func (w *acquiring) group(i, j int, from, last, limit int64) (got int64) {
 	return got
 }
 
-// deliver adds a range to the deliveries. It continues the last one if that isn't before begin.
-func (w *acquiring) deliver(first, last int64, deliveries int16, begin int) {
+// deliver adds a range to the deliveries. It extends the last delivery if that one's index is at least begin.
+func (w *acquirer) deliver(first, last int64, deliveries int16, begin int) {
 	w.count += last - first + 1
 	if n := len(w.deliveries); n > begin {
 		if d := &w.deliveries[n-1]; d.Last+1 == first && d.Deliveries == deliveries {
@@ -192,16 +193,16 @@ func (w *acquiring) deliver(first, last int64, deliveries int16, begin int) {
 	w.deliveries = append(w.deliveries, Delivery{first, last, deliveries})
 }
 
-// held returns the run as the member holds it.
-func (w *acquiring) held(r run) run {
+// locked returns the run in the Acquired state, locked by the member.
+func (w *acquirer) locked(r run) run {
 	r.state, r.next, r.unsaved, r.member = Acquired, unchanged, false, w.Member
 	r.deadline = w.Now + w.Rules.LockDuration
 	return r
 }
 
-// fresh acquires records that were never acquired, all between first and last: as many as limit, and the rest of the
-// batch in which that ends.
-func (w *acquiring) fresh(first, last, limit int64) {
+// acquireNew acquires records between first and last that were never acquired before. It acquires limit records,
+// rounded up to the end of a batch.
+func (w *acquirer) acquireNew(first, last, limit int64) {
 	if limit < last-first+1 {
 		at := first + limit - 1
 		last = min(last, w.endOfBatch(at))
@@ -213,32 +214,33 @@ func (w *acquiring) fresh(first, last, limit int64) {
 				break
 			}
 			if b.First > begin && b.First-begin >= w.BatchSize {
-				w.first(begin, b.First-1, b.First-1)
+				w.acquireFirstTime(begin, b.First-1, b.First-1)
 				begin = b.First
 			}
 		}
 	}
 	if w.Exact {
-		w.first(begin, last, min(last, begin+limit-1))
+		w.acquireFirstTime(begin, last, min(last, begin+limit-1))
 		return
 	}
-	w.first(begin, last, last)
+	w.acquireFirstTime(begin, last, last)
 }
 
-// first acquires the records up to last, which lie in one range with those up to end.
-func (w *acquiring) first(first, end, last int64) {
+// acquireFirstTime acquires the records from first to last for the first time. They form one unit with the records up
+// to end.
+func (w *acquirer) acquireFirstTime(first, end, last int64) {
 	r := run{first: first, last: last, next: unchanged, deliveries: 1, batch: first, size: size32(first, end)}
-	w.taken = append(w.taken, w.held(r))
+	w.modified = append(w.modified, w.locked(r))
 	w.deliver(first, last, 1, len(w.deliveries))
 	if last < end {
 		r.first, r.last, r.deliveries = last+1, end, 0
-		w.taken = append(w.taken, r)
-		w.p.mayHave = true
+		w.modified = append(w.modified, r)
+		w.p.mayHaveAvailable = true
 	}
 }
 
 // endOfBatch returns the last offset of the batch that contains offset, or offset if there is none.
-func (w *acquiring) endOfBatch(offset int64) int64 {
+func (w *acquirer) endOfBatch(offset int64) int64 {
 	i, _ := slices.BinarySearchFunc(w.Batches, offset, func(b Batch, offset int64) int {
 		if b.Last < offset {
 			return -1
@@ -251,8 +253,8 @@ func (w *acquiring) endOfBatch(offset int64) int64 {
 	return offset
 }
 
-// take puts the ranges in the place of what they were.
-func (p *Partition) take(taken []run) {
+// replaceRuns replaces the affected runs with the modified ranges.
+func (p *Partition) replaceRuns(taken []run) {
 	n := 0
 	for n < len(taken) && taken[n].first < p.end {
 		n++
@@ -280,8 +282,8 @@ func (p *Partition) take(taken []run) {
 	}
 }
 
-// dropAborted archives the records of aborted transactions among those that were acquired (SHARE-09).
-func (w *acquiring) dropAborted() {
+// dropAborted archives the records of aborted transactions among the acquired ones (SHARE-09).
+func (w *acquirer) dropAborted() {
 	if !slices.ContainsFunc(w.Batches, func(b Batch) bool { return b.Aborted }) {
 		return
 	}
@@ -302,7 +304,7 @@ func (w *acquiring) dropAborted() {
 				kept = append(kept, Delivery{d.First, b.First - 1, d.Deliveries})
 			}
 			w.p.rewrite(max(b.First, d.First), min(b.Last, d.Last), func(r run, add func(run)) {
-				r.become(Archived)
+				r.setState(Archived)
 				add(r)
 			})
 			d.First = b.Last + 1

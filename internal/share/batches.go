@@ -11,21 +11,20 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// scanBuffer is how many bytes of records are read at a time to find their batches. Of large batches only the headers
-// are read.
+// scanBuffer is how many bytes are read at a time to locate batches. For large batches, only the header is read.
 const scanBuffer = 8 << 10
 
 var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
 
 var errBatches = errors.New("incomplete record batch")
 
-// foundBatch is a batch with its place in what was read.
+// foundBatch is a batch with its byte range in the fetched data.
 type foundBatch struct {
 	Batch
 	from, to int64
 }
 
-// findBatches appends to found the batches of records up to the one that contains offset upTo.
+// findBatches appends the batches in r to found, up to the one that contains offset upTo.
 func findBatches(found []foundBatch, r *storage.Records, aborted []storage.AbortedTxn, upTo int64) ([]foundBatch,
 	error) {
 	buf := scanBuffers.Get().(*[scanBuffer]byte)
@@ -50,7 +49,7 @@ func findBatches(found []foundBatch, r *storage.Records, aborted []storage.Abort
 		if size = h.Size(); size < batch.HeaderSize || h.LastOffset() < h.BaseOffset {
 			return found, errBatches
 		}
-		found = append(found, foundBatch{Batch{First: h.BaseOffset, Last: h.LastOffset(), Aborted: txns.have(&h)},
+		found = append(found, foundBatch{Batch{First: h.BaseOffset, Last: h.LastOffset(), Aborted: txns.contains(&h)},
 			pos, pos + int64(size)})
 		if h.LastOffset() >= upTo {
 			break
@@ -59,7 +58,7 @@ func findBatches(found []foundBatch, r *storage.Records, aborted []storage.Abort
 	return found, nil
 }
 
-// abortedTxns are aborted transactions by producer, in order. Those of one producer don't overlap.
+// abortedTxns holds aborted transactions by producer ID, in offset order. One producer's transactions don't overlap.
 type abortedTxns map[int64][]storage.AbortedTxn
 
 func abortedByProducer(aborted []storage.AbortedTxn) abortedTxns {
@@ -73,8 +72,8 @@ func abortedByProducer(aborted []storage.AbortedTxn) abortedTxns {
 	return txns
 }
 
-// have reports whether a batch belongs to one of the transactions.
-func (t abortedTxns) have(h *batch.Header) bool {
+// contains reports whether a batch belongs to one of the transactions.
+func (t abortedTxns) contains(h *batch.Header) bool {
 	if t == nil || !h.IsTransactional() || h.IsControl() {
 		return false
 	}
@@ -106,8 +105,8 @@ func ReadChunks(chunks []vfs.Chunk, b []byte, pos int64) error {
 	return io.ErrUnexpectedEOF
 }
 
-// cutChunks returns the bytes between two positions. It changes the slice.
-func cutChunks(chunks []vfs.Chunk, from, to int64) []vfs.Chunk {
+// sliceChunks returns the bytes between two positions. It modifies chunks in place.
+func sliceChunks(chunks []vfs.Chunk, from, to int64) []vfs.Chunk {
 	kept := chunks[:0]
 	at := int64(0)
 	for _, c := range chunks {

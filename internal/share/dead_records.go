@@ -4,29 +4,30 @@ package share
 type DeadRecords struct {
 	First, Last int64
 	Deliveries  int16
-	// Rejected reports that a member has rejected them. Otherwise they were delivered as often as is allowed.
+	// Rejected is set if a member has rejected the records. Otherwise they have reached the delivery count limit.
 	Rejected bool
 }
 
-// takeDead returns the records that are to be written to the dead-letter topic, each once. buried has to be called for
-// each range.
+// takeDead returns the records that must be written to the dead-letter topic. It returns each range only once, and the
+// caller must report when each has been written.
 func (p *Partition) takeDead(rules *Rules) (dead []DeadRecords) {
 	for i := range p.runs {
 		r := &p.runs[i]
-		if r.state != Archiving || r.buried || !r.idle() {
+		if r.state != Archiving || r.deadLettering || !r.idle() {
 			continue
 		}
-		r.buried = true
+		r.deadLettering = true
 		dead = append(dead, DeadRecords{r.first, r.last, r.deliveries, r.rejected || r.deliveries < rules.DeliveryLimit})
 	}
 	return dead
 }
 
-// buried archives records that were written to the dead-letter topic, or that can't be. That has to be stored.
-func (p *Partition) buried(first, last int64) {
+// onDeadLettered archives records once they have been written to the dead-letter topic, or that write has failed. The
+// change still has to be persisted.
+func (p *Partition) onDeadLettered(first, last int64) {
 	first, last = max(first, p.start), min(last, p.end-1)
 	if first > last {
-		return // the log doesn't have them any more
+		return // the records have been deleted from the log
 	}
 	p.rewrite(first, last, func(r run, add func(run)) {
 		if r.state == Archiving && r.idle() {

@@ -1,25 +1,26 @@
-// Package share hands out the records of a partition to share groups (KIP-932): any member of a group may get any
-// record, and acknowledges each one individually.
+// Package share delivers the records of a partition to share groups (KIP-932). Any member of a group may acquire any
+// record, and acknowledges each record individually.
 //
-//	Partition   the core: what one group has of one partition. No I/O, no goroutine, no clock
-//	Sessions    the share sessions of a broker, one for each member of a group
-//	Service     the shell: the partitions that this broker leads, loaded from the share coordinator at first use and
-//	            written through it before an acknowledgement succeeds
+//	Partition   one group's state for one partition, like Kafka's SharePartition. No I/O, goroutines or clock
+//	Sessions    a broker's share sessions, one for each group member
+//	Service     the share partitions that this broker leads. Each is loaded from the share coordinator on first use,
+//	            and its changes are persisted there before an acknowledgement succeeds
 //
-// # What becomes of a record
+// # Record states
 //
 //	Available -> Acquired -> Acknowledged                    accepted
 //	                      -> Available                       released, or its lock has expired
-//	                      -> Archived                        rejected, a gap, or delivered as often as is allowed
+//	                      -> Archived                        rejected, a gap, or the delivery count limit is reached
 //	                      -> Archiving -> Archived           the same, while it is written to the dead-letter topic
 //
 // # Invariants
 //
-//   - The runs of a Partition cover its offsets from start to end without gaps. Neighbours that are alike are one run,
-//     so memory and time depend on how differently records were treated, not on how many there are.
-//   - An acknowledgement changes a record's state only once the share coordinator has stored it. Until then the record
-//     is neither handed out nor acknowledged again.
-//   - The start offset moves over finished records only, and not before the share coordinator has stored that they were
-//     delivered as often as is allowed.
-//   - Delivery counts are stored with the acknowledgement or the expiry, not with the delivery, as in Kafka.
+//   - The runs of a Partition cover its offsets from start to end without gaps. Adjacent records with the same state
+//     are merged into one run, so memory and time depend on the number of distinct states, not on the number of
+//     records.
+//   - An acknowledgement changes a record's state only once the share coordinator has persisted it. Until then, the
+//     record can be neither acquired nor acknowledged again.
+//   - The start offset advances only over complete records. For records that have reached the delivery count limit, it
+//     advances only once the share coordinator has persisted that.
+//   - As in Kafka, delivery counts are persisted on acknowledgement or lock expiration, not on delivery.
 package share

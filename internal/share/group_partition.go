@@ -14,65 +14,66 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Log is the log of a partition, as its leader has it (*replica.Partition).
+// Log is the leader's log of a partition (*replica.Partition).
 type Log interface {
 	LeaderEpoch() int32
 	Serving() error
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
 	Offsets() (logStart, highWatermark, lastStable int64)
-	// OffsetsKnown returns an error while a new leader doesn't know yet how far the log is committed.
+	// OffsetsKnown returns an error while a new leader has not established its high watermark yet.
 	OffsetsKnown() error
 	OffsetForTimestamp(timestampMillis int64, iso replica.Isolation) (storage.TimestampOffset, error)
 	Watch(w replica.Watcher)
 	Unwatch(w replica.Watcher)
 }
 
-// GroupPartition is a partition as one share group has it, on the broker that leads it.
+// GroupPartition is one share group's state for a partition, on the partition's leader.
 type GroupPartition struct {
 	svc   *Service
 	group *group
 	key   Key
 	log   Log
-	// epoch is the leader epoch in which it was loaded. It ends with it.
+	// epoch is the leader epoch in which the state was loaded. The state is discarded when that epoch ends.
 	epoch int32
 
-	// reading is held while a fetch reads the log and acquires what it found, so that no two read the same in vain. It is
-	// locked before mu.
+	// reading is held while a fetch reads the log and acquires the records, so that concurrent fetches don't read the same
+	// data. It is acquired before mu.
 	reading sync.Mutex
 
 	mu         sync.Mutex
 	state      *Partition  // nil while it is being loaded
-	failed     *kerr.Error // why it isn't of use any more
+	failed     *kerr.Error // set once the partition is no longer usable
 	stateEpoch int32
-	// saving reports that the share coordinator is storing something. What is acknowledged meanwhile is stored together.
+	// saving is set while a write to the share coordinator is in flight. Acknowledgements that arrive in the meantime are
+	// batched into the next write.
 	saving bool
-	// saveAgain reports that there may be more to store after that.
+	// saveAgain is set if another write may be needed after the current one.
 	saveAgain bool
-	// saved are called once what is being stored is stored; unsaved wait for the next write.
-	saved, unsaved []func(*kerr.Error)
-	// mayBury reports that there may be records for the dead-letter topic; burying counts the ranges that are being
-	// written there.
-	mayBury bool
-	burying int
+	// savingCallbacks holds the callbacks of the in-flight write, and unsaved those of the next write.
+	savingCallbacks, nextCallbacks []func(*kerr.Error)
+	// mayDeadLetter is set if there may be records for the dead-letter topic. burying counts the ranges that are being
+	// written to it.
+	mayDeadLetter bool
+	deadLettering int
 
-	timer   coord.Alarm   // ends locks
+	timer   coord.Alarm   // expires acquisition locks
 	timerAt time.Duration // when the timer fires; 0 if it isn't set
 
-	// waiters are the parked fetches (Waiter), the one that has waited longest first.
+	// waiters holds the delayed fetches (Waiter), oldest first.
 	waiters list.List
-	waiting atomic.Int32 // their number
-	// serving reports that a goroutine serves the waiters, again that there may be more for them.
-	serving, again bool
+	waiting atomic.Int32 // the length of waiters
+	// serving is set while a goroutine is serving the waiters. again is set if more records may have arrived for them.
+	serving, serveAgain bool
 }
 
-// Waiter is a fetch that waits for records.
+// Waiter is a delayed fetch that is waiting for records.
 type Waiter interface {
-	// Look makes the fetch look again for records. It may complete the fetch and end its waits.
+	// Look makes the fetch check for records again. It may complete the fetch and cancel its waits.
 	Look()
 }
 
-// Wait has w look once there may be records for it. The fetches that wait for a partition are served one after the
-// other, as long as there are records: an append doesn't wake them all.
+// Wait registers w to be notified when there may be records for it. A partition's delayed fetches are served one at a
+// time for as long as records remain, so an append doesn't wake them all.
 func (p *GroupPartition) Wait(w Waiter) *list.Element {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,7 +81,7 @@ func (p *GroupPartition) Wait(w Waiter) *list.Element {
 	return p.waiters.PushBack(w)
 }
 
-// EndWait ends a wait.
+// EndWait cancels a wait.
 func (p *GroupPartition) EndWait(e *list.Element) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,7 +109,7 @@ func (p *GroupPartition) checkLeadership() {
 	p.serve(false)
 }
 
-// fail ends the use of the partition. Those who wait for it learn why.
+// fail marks the partition as unusable, and passes the error to everything that is waiting for it.
 func (p *GroupPartition) fail(why *kerr.Error) {
 	p.svc.drop(p)
 	p.mu.Lock()
@@ -123,10 +124,10 @@ func (p *GroupPartition) fail(why *kerr.Error) {
 	p.serve(false)
 }
 
-// serve has the waiting fetches look for records, on this goroutine if now is set.
+// serve makes the delayed fetches check for records. If now is set, it does so on the calling goroutine.
 func (p *GroupPartition) serve(now bool) {
 	p.mu.Lock()
-	p.again = true
+	p.serveAgain = true
 	begin := !p.serving && p.waiters.Len() > 0
 	p.serving = p.serving || begin
 	p.mu.Unlock()
@@ -143,12 +144,12 @@ func (p *GroupPartition) serve(now bool) {
 func (p *GroupPartition) serveWaiters() {
 	for {
 		p.mu.Lock()
-		if !p.again || p.waiters.Len() == 0 {
+		if !p.serveAgain || p.waiters.Len() == 0 {
 			p.serving = false
 			p.mu.Unlock()
 			return
 		}
-		p.again = false
+		p.serveAgain = false
 		left := p.waiters.Len()
 		p.mu.Unlock()
 		for ; left > 0 && p.hasMore(); left-- {
@@ -166,7 +167,7 @@ func (p *GroupPartition) serveWaiters() {
 	}
 }
 
-// hasMore reports whether a fetch would find something: records, or an error.
+// hasMore reports whether a fetch would return records or an error.
 func (p *GroupPartition) hasMore() bool {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {
@@ -184,13 +185,13 @@ func (p *GroupPartition) hasMore() bool {
 	if err != nil {
 		return true
 	}
-	return offset < readable(&r, g.Isolation)
+	return offset < readableEnd(&r, g.Isolation)
 }
 
 // FetchRequest requests records for a member.
 type FetchRequest struct {
 	Member string
-	// MaxBytes is exceeded by the first batch if AtLeastOne is set.
+	// MaxBytes may be exceeded by the first batch if AtLeastOne is set.
 	MaxBytes   int64
 	AtLeastOne bool
 	// MaxRecords, Exact and BatchSize are as in Acquisition.
@@ -201,11 +202,11 @@ type FetchRequest struct {
 	Acknowledged bool
 }
 
-// Fetched is what a member got: whole batches of the log, and which of their records it has acquired.
+// Fetched is the result of a fetch: complete record batches, and the ranges in them that the member has acquired.
 type Fetched struct {
 	Records    storage.Records
 	Deliveries []Delivery
-	Count      int64 // of the records that it has acquired
+	Count      int64 // number of acquired records
 }
 
 // Fetch acquires records for a member. It doesn't wait for any: the result may be empty. Errors are those of the log,
@@ -230,12 +231,12 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 		r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: f.MaxBytes, AtLeastOne: f.AtLeastOne,
 			Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Acknowledged: f.Acknowledged,
 			Enough: upTo})
-		if errors.Is(err, replica.ErrRemotePending) { // the log wakes the partition when it has them
+		if errors.Is(err, replica.ErrRemotePending) { // the log wakes the partition once they are downloaded
 			return Fetched{}, nil
 		}
 		if errors.Is(err, storage.ErrOffsetOutOfRange) {
 			if logStart, _, _ := p.log.Offsets(); logStart > offset {
-				p.logStartsAt(logStart)
+				p.advanceLogStart(logStart)
 				continue
 			}
 		}
@@ -252,12 +253,12 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 		}
 		got := p.acquire(&f, g, offset, r.LogStartOffset, found)
 		if len(got.Deliveries) > 0 {
-			from, to := found.around(got.Deliveries)
-			got.Records = storage.Records{Chunks: cutChunks(r.Records.Chunks, from, to), Bytes: to - from,
+			from, to := found.byteRangeOf(got.Deliveries)
+			got.Records = storage.Records{Chunks: sliceChunks(r.Records.Chunks, from, to), Bytes: to - from,
 				Release: r.Records.Release}
 			return got, nil
 		}
-		r.Records.Release() // all of it was aborted; or a member's lock has expired, so there is something before it
+		r.Records.Release() // all records were aborted, or an expired lock made earlier ones available
 	}
 }
 
@@ -280,7 +281,7 @@ func (p *GroupPartition) acquire(f *FetchRequest, g *Settings, offset, logStart 
 	if p.failed != nil {
 		return Fetched{}
 	}
-	p.state.logStartsAt(logStart)
+	p.state.advanceLogStart(logStart)
 	now := p.svc.now()
 	got.Deliveries = p.state.acquire(Acquisition{Member: f.Member, Now: now, Rules: &g.Rules, MaxRecords: f.MaxRecords,
 		Exact: f.Exact, BatchSize: f.BatchSize, Offset: offset, Batches: found.batches})
@@ -293,11 +294,11 @@ func (p *GroupPartition) acquire(f *FetchRequest, g *Settings, offset, logStart 
 	return got
 }
 
-func (p *GroupPartition) logStartsAt(offset int64) {
+func (p *GroupPartition) advanceLogStart(offset int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.state != nil {
-		p.state.logStartsAt(offset)
+		p.state.advanceLogStart(offset)
 	}
 }
 
@@ -309,8 +310,8 @@ type batchLists struct {
 
 var foundBatches = sync.Pool{New: func() any { return new(batchLists) }}
 
-// around returns the position of the batches that contain the deliveries.
-func (b *batchLists) around(deliveries []Delivery) (from, to int64) {
+// byteRangeOf returns the byte range of the batches that contain the deliveries.
+func (b *batchLists) byteRangeOf(deliveries []Delivery) (from, to int64) {
 	first, last := deliveries[0].First, deliveries[len(deliveries)-1].Last
 	from = -1
 	for i := range b.found {
@@ -340,7 +341,7 @@ func (p *GroupPartition) setTimer(at time.Duration) {
 	}
 }
 
-// expire releases records whose locks have ended.
+// expire releases records whose locks have expired.
 func (p *GroupPartition) expire() {
 	p.mu.Lock()
 	p.timerAt = 0
@@ -358,8 +359,8 @@ func (p *GroupPartition) expire() {
 	}
 }
 
-// Available returns how many bytes a member could acquire that wants at least enough and at most most. It returns
-// enough if waiting wouldn't yield more right away, and if there is an error to be reported.
+// Available returns how many bytes a member could acquire, given its minimum (enough) and maximum (most) fetch size. It
+// returns enough if waiting would not yield more data soon, or if there is an error to report.
 func (p *GroupPartition) Available(enough, most int64) int64 {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {
@@ -384,14 +385,14 @@ func (p *GroupPartition) Available(enough, most int64) int64 {
 		return enough
 	}
 	r.Records.Release()
-	if r.OlderSegment || r.Records.Bytes > 0 && r.Records.Next < readable(&r, g.Isolation) {
+	if r.OlderSegment || r.Records.Bytes > 0 && r.Records.Next < readableEnd(&r, g.Isolation) {
 		return enough
 	}
 	return r.Records.Bytes
 }
 
-// readable is the end of what a group may read.
-func readable(r *replica.ReadResult, iso replica.Isolation) int64 {
+// readableEnd returns the offset up to which a group may read at its isolation level.
+func readableEnd(r *replica.ReadResult, iso replica.Isolation) int64 {
 	if iso == replica.ReadCommitted {
 		return r.LastStableOffset
 	}

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// loadTries is how often a partition is loaded while its leader doesn't know yet how far the log is committed,
-	// or looks up the group's first offset in tiered storage.
-	loadTries = 8
-	// loadBackoff is the time before the second try. It doubles with each.
+	// loadAttempts is the maximum number of load attempts while the leader has not established its high watermark yet, or
+	// is looking up the group's start offset in tiered storage.
+	loadAttempts = 8
+	// loadBackoff is the initial retry backoff, which doubles with each retry.
 	loadBackoff = 50 * time.Millisecond
 )
 
@@ -34,10 +34,10 @@ func (p *GroupPartition) load(tries int) {
 		row := &resp.Topics[0].Partitions[0]
 		err := stateError(row.ErrorCode)
 		if err == nil {
-			err = p.loaded(row)
+			err = p.onLoaded(row)
 		}
 		switch {
-		case err == kerr.OffsetNotAvailable && tries+1 < loadTries:
+		case err == kerr.OffsetNotAvailable && tries+1 < loadAttempts:
 			p.svc.host.AfterReal(loadBackoff<<tries, func() { p.load(tries + 1) })
 		case err != nil:
 			p.fail(err)
@@ -45,8 +45,9 @@ func (p *GroupPartition) load(tries int) {
 	})
 }
 
-// loaded takes up the state. OffsetNotAvailable means that it can't yet.
-func (p *GroupPartition) loaded(row *kmsg.ReadShareGroupStateResponseTopicPartition) *kerr.Error {
+// onLoaded installs the state that the share coordinator returned. OffsetNotAvailable means that the load must be
+// retried.
+func (p *GroupPartition) onLoaded(row *kmsg.ReadShareGroupStateResponseTopicPartition) *kerr.Error {
 	start := row.StartOffset
 	if start < 0 {
 		var err error
@@ -70,17 +71,17 @@ func (p *GroupPartition) loaded(row *kmsg.ReadShareGroupStateResponseTopicPartit
 	var dead []DeadRecords
 	if p.failed == nil {
 		p.state, p.stateEpoch = state, row.StateEpoch
-		p.mayBury = slices.ContainsFunc(stored, func(s Stored) bool { return s.State == Archiving })
+		p.mayDeadLetter = slices.ContainsFunc(stored, func(s Stored) bool { return s.State == Archiving })
 		dead = p.takeDead()
 	}
 	p.mu.Unlock()
-	p.bury(dead)
+	p.writeDeadLetters(dead)
 	p.serve(false)
 	p.svc.retire(p) // the group may have left meanwhile
 	return nil
 }
 
-// firstOffset is where a group begins that has never read the partition (SHARE-08).
+// firstOffset returns the start offset for a group that has never read the partition (SHARE-08).
 func (p *GroupPartition) firstOffset() (int64, error) {
 	if err := p.log.OffsetsKnown(); err != nil {
 		return 0, err

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// modelRecord is what the model knows of one record.
+// modelRecord is the model's state of one record.
 type modelRecord struct {
 	state      State
 	next       State
@@ -31,7 +31,7 @@ func (m *model) advance() {
 	}
 }
 
-// compare checks that the partition and the model have the same of every record.
+// compare checks that the partition and the model agree on every record.
 func (m *model) compare(p *Partition) error {
 	if p.start != m.start || p.end != m.end {
 		return fmt.Errorf("covers %d to %d, want %d to %d", p.start, p.end, m.start, m.end)
@@ -45,12 +45,12 @@ func (m *model) compare(p *Partition) error {
 			want := *m.records[at]
 			got := modelRecord{r.state, r.next, r.writing, r.unsaved, r.deliveries, r.member, r.deadline}
 			if want.state.finished() && want.next == unchanged {
-				want.deliveries, got.deliveries = 0, 0 // nobody needs them
+				want.deliveries, got.deliveries = 0, 0 // no longer needed
 			}
 			if got != want {
 				return fmt.Errorf("record %d is %+v, want %+v", at, got, want)
 			}
-			if r.available() && !p.mayHave {
+			if r.available() && !p.mayHaveAvailable {
 				return fmt.Errorf("record %d is available, but won't be looked for", at)
 			}
 		}
@@ -61,8 +61,8 @@ func (m *model) compare(p *Partition) error {
 	return nil
 }
 
-// TestPartitionMatchesModel does random things to a partition and to a model with one entry a record (SHARE-04,
-// SHARE-05, SHARE-07, SHARE-14, SHARE-15, SHARE-20).
+// TestPartitionMatchesModel applies random operations to a partition and to a model with one entry per record
+// (SHARE-04, SHARE-05, SHARE-07, SHARE-14, SHARE-15, SHARE-20).
 func TestPartitionMatchesModel(t *testing.T) {
 	for seed := range uint64(100) {
 		if err := playAgainstModel(rand.New(rand.NewPCG(seed, 1))); err != nil {
@@ -121,7 +121,7 @@ func playAgainstModel(rng *rand.Rand) error {
 		case 5:
 			if !written {
 				what = "write"
-				var w write
+				var w stateWrite
 				if w, written = p.takeWrite(); written {
 					m.write(w)
 				}
@@ -129,7 +129,7 @@ func playAgainstModel(rng *rand.Rand) error {
 			}
 			what, written = "saved", false
 			ok := rng.IntN(4) > 0
-			p.saved(ok)
+			p.onWriteDone(ok)
 			m.saved(ok)
 		case 6:
 			what = "expire"
@@ -141,14 +141,14 @@ func playAgainstModel(rng *rand.Rand) error {
 			case 0:
 				what = "log start"
 				to := m.start + rng.Int64N(10)
-				p.logStartsAt(to)
+				p.advanceLogStart(to)
 				m.logStartsAt(to)
 			case 1:
 				what = "release all"
 				p.releaseAll(member, rules)
 				for _, r := range m.records {
 					if r.state == Acquired && r.next == unchanged && r.member == member {
-						r.next = rules.released(r.deliveries)
+						r.next = rules.stateAfterRelease(r.deliveries)
 					}
 				}
 			}
@@ -160,7 +160,7 @@ func playAgainstModel(rng *rand.Rand) error {
 	return nil
 }
 
-// acquire checks what a member got and notes it.
+// acquire checks and records what a member acquired.
 func (m *model) acquire(got []Delivery, member string, now time.Duration, rules *Rules, limit int64, exact bool,
 	offset, batchOf, end int64) error {
 	if len(got) == 0 || got[0].First != offset {
@@ -217,14 +217,14 @@ func (m *model) acknowledge(a Acknowledgement, now time.Duration, rules *Rules) 
 		case Accept:
 			r.next = Acknowledged
 		case Release:
-			r.next = rules.released(r.deliveries)
+			r.next = rules.stateAfterRelease(r.deliveries)
 		default:
 			r.next = Archived
 		}
 	}
 }
 
-func (m *model) write(w write) {
+func (m *model) write(w stateWrite) {
 	for _, s := range w.Ranges {
 		for o := s.First; o <= s.Last; o++ {
 			r := m.records[o]
@@ -251,7 +251,7 @@ func (m *model) saved(ok bool) {
 func (m *model) expire(now time.Duration, rules *Rules) {
 	for _, r := range m.records {
 		if r.state == Acquired && r.next == unchanged && r.deadline <= now {
-			*r = modelRecord{state: rules.released(r.deliveries), deliveries: r.deliveries, next: unchanged}
+			*r = modelRecord{state: rules.stateAfterRelease(r.deliveries), deliveries: r.deliveries, next: unchanged}
 			if r.state == Available {
 				r.unsaved = true
 			} else {

@@ -8,46 +8,46 @@ import (
 	"time"
 )
 
-// Rules are a group's settings, as of one moment.
+// Rules is a snapshot of the group configs that govern record delivery.
 type Rules struct {
 	// LockDuration is how long a member may hold a record (share.record.lock.duration.ms).
 	LockDuration time.Duration
-	// DeliveryLimit is how often a record is delivered at most (share.delivery.count.limit).
+	// DeliveryLimit is the maximum number of delivery attempts for a record (share.delivery.count.limit).
 	DeliveryLimit int16
-	// MaxInFlight is how many records may lie between the start offset and the last acquired one
+	// MaxInFlight is the maximum number of records between the start offset and the last acquired record
 	// (share.partition.max.record.locks).
 	MaxInFlight int64
-	// Renewals reports whether members may prolong their locks (share.renew.acknowledge.enable).
+	// Renewals is set if members may renew their locks (share.renew.acknowledge.enable).
 	Renewals bool
-	// DeadLetters reports whether rejected records go to a dead-letter topic.
+	// DeadLetters is set if rejected records go to a dead-letter topic.
 	DeadLetters bool
 }
 
-// giveUp is what becomes of a record that isn't delivered again.
-func (r *Rules) giveUp() State {
+// finalState returns the next state of a record that will not be delivered again.
+func (r *Rules) finalState() State {
 	if r.DeadLetters {
 		return Archiving
 	}
 	return Archived
 }
 
-// released is the next state of a record that was not acknowledged as done.
-func (r *Rules) released(deliveries int16) State {
+// stateAfterRelease returns the next state of a record that is released, or whose lock expires.
+func (r *Rules) stateAfterRelease(deliveries int16) State {
 	if deliveries >= r.DeliveryLimit {
-		return r.giveUp()
+		return r.finalState()
 	}
 	return Available
 }
 
-// Partition is what a share group has of a partition: which records are held by whom, and which are finished. The
-// caller serialises all calls. Times are those of any clock that doesn't go back.
+// Partition is a share group's state for one partition: which member holds which records, and which records are
+// complete. The caller must serialize all calls. Times may come from any monotonic clock.
 type Partition struct {
 	// runs cover the offsets from start to end, in order.
 	runs       []run
 	start, end int64
-	// mayHave reports that there may be available records before end. If it isn't set, there are none.
-	mayHave bool
-	spare   []run // buffer for rewrite
+	// mayHaveAvailable is set if there may be available records before end. If it is false, there are none.
+	mayHaveAvailable bool
+	spare            []run // buffer for rewrite
 }
 
 // Stored is a range of records as the share coordinator stores it.
@@ -59,8 +59,8 @@ type Stored struct {
 
 var errStored = errors.New("invalid stored share partition state")
 
-// New returns the partition that the share coordinator has stored. Offsets between the stored ranges were delivered,
-// but their outcome is unknown: they are available, as if they were new.
+// New builds a Partition from the share coordinator's persisted state. Offsets between the persisted ranges were
+// delivered, but their outcome is unknown, so they are treated as available and never delivered.
 func New(start int64, stored []Stored) (*Partition, error) {
 	p := &Partition{start: start, end: start}
 	for _, s := range stored {
@@ -77,11 +77,11 @@ func New(start int64, stored []Stored) (*Partition, error) {
 		r := run{first: s.First, last: s.Last, state: s.State, next: unchanged, deliveries: s.Deliveries, batch: s.First,
 			size: size32(s.First, s.Last)}
 		if s.State.finished() {
-			r.become(s.State)
+			r.setState(s.State)
 		}
 		p.add(r)
 	}
-	p.mayHave = len(p.runs) > 0
+	p.mayHaveAvailable = len(p.runs) > 0
 	p.advance()
 	return p, nil
 }
@@ -105,20 +105,20 @@ func (p *Partition) fill(to int64, s State) {
 
 func size32(first, last int64) int32 { return int32(min(last-first+1, math.MaxInt32)) }
 
-// Start is the offset before which all records are finished.
+// Start returns the share-partition start offset, before which all records are complete.
 func (p *Partition) Start() int64 { return p.start }
 
-// End is the offset after the last record that was ever acquired.
+// End returns the offset after the last record that was ever acquired.
 func (p *Partition) End() int64 { return p.end }
 
-// Next returns the offset at which to read in order to acquire up to limit records, and up to which offset, inclusive,
-// batches are of use for that. ok is false if nothing may be acquired before something is acknowledged.
+// Next returns the offset from which to read in order to acquire up to limit records, and the last offset (inclusive)
+// that the read needs to cover. ok is false if nothing can be acquired until some records are acknowledged.
 func (p *Partition) Next(limit int64, rules *Rules) (offset, upTo int64, ok bool) {
 	if limit <= 0 {
 		return 0, 0, false
 	}
 	offset = -1
-	if p.mayHave {
+	if p.mayHaveAvailable {
 		left := limit
 		for i := range p.runs {
 			r := &p.runs[i]
@@ -129,7 +129,7 @@ func (p *Partition) Next(limit int64, rules *Rules) (offset, upTo int64, ok bool
 				offset = r.first
 			}
 			n := r.last - r.first + 1
-			if n >= left { // what was acquired together is acquired together again
+			if n >= left { // records acquired together are redelivered together
 				return offset, max(r.first+left-1, r.batch+int64(r.size)-1), true
 			}
 			left -= n
@@ -137,7 +137,7 @@ func (p *Partition) Next(limit int64, rules *Rules) (offset, upTo int64, ok bool
 		limit = left
 	}
 	if offset < 0 {
-		p.mayHave = false
+		p.mayHaveAvailable = false
 		if p.end-p.start >= rules.MaxInFlight {
 			return 0, 0, false
 		}
@@ -149,8 +149,8 @@ func (p *Partition) Next(limit int64, rules *Rules) (offset, upTo int64, ok bool
 	return offset, p.end + limit - 1, true
 }
 
-// logStartsAt drops records that the log no longer has (SHARE-20).
-func (p *Partition) logStartsAt(offset int64) {
+// advanceLogStart drops records below the new log start offset (SHARE-20).
+func (p *Partition) advanceLogStart(offset int64) {
 	if offset <= p.start {
 		return
 	}
@@ -165,8 +165,8 @@ func (p *Partition) logStartsAt(offset int64) {
 	p.advance()
 }
 
-// expire releases the records whose locks have ended by now. It returns whether there were any, and when the next lock
-// ends; 0 means that there is none.
+// expire releases the records whose locks have expired. It reports whether there were any, and returns when the next
+// lock expires, or 0 if there is none.
 func (p *Partition) expire(now time.Duration, rules *Rules) (released bool, next time.Duration) {
 	expired := func(r *run) bool { return r.state == Acquired && r.idle() && r.deadline <= now }
 	first, last := int64(-1), int64(-1)
@@ -187,16 +187,16 @@ func (p *Partition) expire(now time.Duration, rules *Rules) (released bool, next
 	p.rewrite(first, last, func(r run, add func(run)) {
 		if expired(&r) {
 			deliveries := r.deliveries
-			r.become(rules.released(deliveries))
+			r.setState(rules.stateAfterRelease(deliveries))
 			r.deliveries = deliveries
 			if r.state == Available {
 				r.unsaved = true
 			} else {
-				r.next = r.state // the start offset stays before it until that is stored
+				r.next = r.state // the start offset must not pass it until that is persisted
 			}
 		}
 		add(r)
 	})
-	p.mayHave = true
+	p.mayHaveAvailable = true
 	return true, next
 }

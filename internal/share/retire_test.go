@@ -32,8 +32,9 @@ func (unreadLog) LeaderEpoch() int32      { return 0 }
 func (unreadLog) Watch(replica.Watcher)   {}
 func (unreadLog) Unwatch(replica.Watcher) {}
 
-// Two members acknowledge at once, and one write has both. The group's last session ends meanwhile.
-func TestService_forgets_a_group_without_sessions(t *testing.T) {
+// Two members acknowledge concurrently, and one write contains both acknowledgements. The group's last session closes
+// in the meantime.
+func TestService_evicts_a_group_without_sessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		settings := &Settings{Rules: Rules{LockDuration: time.Minute, DeliveryLimit: 5, MaxInFlight: 100}}
 		s := NewService(slowStates{}, nil, func(string) *Settings { return settings }, 1)
@@ -48,7 +49,7 @@ func TestService_forgets_a_group_without_sessions(t *testing.T) {
 		p.state.acquire(Acquisition{Member: "m", Rules: &settings.Rules, MaxRecords: 1, BatchSize: 1,
 			Batches: []Batch{{First: 0, Last: 0}}})
 		p.Acknowledge("m", []Acknowledgement{{Types: []int8{Accept}}}, func(*kerr.Error) {})
-		p.save() // the other member's, which finds nothing to write once it has its turn
+		p.save() // the other member's write, which finds nothing left to write
 		endConnection()
 		time.Sleep(2 * time.Second)
 		synctest.Wait()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// State is a record's delivery state, with the numbers that the share coordinator stores.
+// State is a record's delivery state. The values are those that the share coordinator persists.
 type State int8
 
 // The states of a record.
@@ -14,33 +14,33 @@ const (
 	Available    State = 0
 	Acquired     State = 1
 	Acknowledged State = 2
-	// Archiving is a record that is being written to the dead-letter topic.
+	// Archiving is the state of a record that is being written to the dead-letter topic.
 	Archiving State = 3
 	Archived  State = 4
 
 	unchanged State = -1
 )
 
-// finished reports whether nothing more happens to a record.
+// finished reports whether the state is terminal.
 func (s State) finished() bool { return s == Acknowledged || s == Archived }
 
-// run is a range of records that were treated alike.
+// run is a range of consecutive records with the same state.
 type run struct {
 	first, last int64
 	state       State
-	// next is the state that the records get once it is stored, or unchanged. It is the same as state for records whose
-	// last lock has ended.
+	// next is the state that the records move to once it is persisted, or unchanged. It equals state for records whose
+	// lock expired on their last delivery attempt.
 	next State
-	// writing reports that the share coordinator is storing next.
+	// writing is set while the share coordinator is persisting next.
 	writing bool
-	// unsaved reports that the share coordinator doesn't know yet that the records are available again.
+	// unsaved is set if the records have become available again, and that has not been persisted yet.
 	unsaved bool
-	// rejected reports that a member has rejected the records; buried that they are being written to the dead-letter
+	// rejected is set if a member has rejected the records. buried is set while they are being written to the dead-letter
 	// topic.
-	rejected, buried bool
-	deliveries       int16
-	// batch and size are the first offset and the number of the records that were first acquired together: they are
-	// acquired again together. size is 0 if the records were never acquired.
+	rejected, deadLettering bool
+	deliveries              int16
+	// batch and size are the first offset and the number of the records that were originally acquired together, and are
+	// therefore redelivered together. size is 0 if the records were never acquired.
 	size  int32
 	batch int64
 	// member holds the records until deadline, while they are Acquired.
@@ -48,16 +48,16 @@ type run struct {
 	deadline time.Duration
 }
 
-// idle reports whether no change of state has to be stored first.
+// idle reports whether the run has no state transition waiting to be persisted.
 func (r *run) idle() bool { return r.next == unchanged }
 
 func (r *run) available() bool { return r.state == Available && r.idle() }
 
-// become gives the records a state that isn't Acquired.
-func (r *run) become(s State) {
+// setState moves the records to a state other than Acquired.
+func (r *run) setState(s State) {
 	r.state, r.next, r.writing, r.member, r.deadline = s, unchanged, false, "", 0
 	if s != Archiving {
-		r.rejected, r.buried = false, false
+		r.rejected, r.deadLettering = false, false
 	}
 	if s.finished() {
 		r.deliveries, r.batch, r.size = 0, 0, 0
@@ -75,10 +75,10 @@ func (p *Partition) find(offset int64) int {
 	return sort.Search(len(p.runs), func(i int) bool { return p.runs[i].first > offset }) - 1
 }
 
-// rewrite replaces the records from first to last, which lie between start and end. For each run of them it calls fn,
-// which adds what the run becomes. It takes one pass, however many runs that are.
+// rewrite replaces the records from first to last, which must lie between start and end. It calls fn for each of their
+// runs, and fn adds the replacement runs. It makes a single pass, regardless of the number of runs.
 func (p *Partition) rewrite(first, last int64, fn func(r run, add func(run))) {
-	i, j := max(p.find(first)-1, 0), min(p.find(last)+2, len(p.runs)) // with their neighbours, which may become alike
+	i, j := max(p.find(first)-1, 0), min(p.find(last)+2, len(p.runs)) // include the neighbors, which may be merged
 	changed := p.spare[:0]
 	add := func(r run) {
 		if n := len(changed); n > 0 && changed[n-1].sameTreatment(r) {
@@ -107,18 +107,18 @@ func (p *Partition) rewrite(first, last int64, fn func(r run, add func(run))) {
 		}
 	}
 	p.runs = slices.Replace(p.runs, i, j, changed...)
-	clear(changed) // of the members' names
+	clear(changed) // drop the references to member IDs
 	p.spare = changed[:0]
 	if cap(changed) > maxSpareRuns {
 		p.spare = nil
 	}
 }
 
-// maxSpareRuns is how many runs a partition keeps capacity for between two changes.
+// maxSpareRuns limits the capacity of the run buffer that a partition retains between changes.
 const maxSpareRuns = 256
 
-// advance moves the start offset over finished records. It stops at those that the share coordinator may not know to be
-// finished: the next leader would deliver them again.
+// advance moves the start offset past complete records. It stops at records whose completion may not be persisted yet,
+// because the next leader would deliver them again.
 func (p *Partition) advance() {
 	n := 0
 	for n < len(p.runs) && p.runs[n].state.finished() && p.runs[n].idle() {

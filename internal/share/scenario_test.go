@@ -19,7 +19,7 @@ import (
 //	release MEMBER      write      saved      failed      tick MILLIS      log-start OFFSET
 //	dead                buried FIRST-LAST
 //
-// Each command shows what it gives, and the partition if it has changed.
+// Each command prints its result, and the partition if it has changed.
 func TestScenarios(t *testing.T) {
 	scenario.Run(t, "testdata", func(*testing.T) scenario.Driver {
 		d := &driver{rules: Rules{LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxInFlight: 2000, Renewals: true}}
@@ -102,20 +102,20 @@ func (d *driver) run(command string) (out []string) {
 		}
 		say("%s", s)
 	case "saved", "failed":
-		d.p.saved(words[0] == "saved")
+		d.p.onWriteDone(words[0] == "saved")
 	case "tick":
 		n, _ := strconv.ParseInt(args[0], 10, 64)
 		d.now += time.Duration(n) * time.Millisecond
 		d.p.expire(d.now, &d.rules)
 	case "log-start":
 		n, _ := strconv.ParseInt(args[0], 10, 64)
-		d.p.logStartsAt(n)
+		d.p.advanceLogStart(n)
 	case "dead":
 		for _, x := range d.p.takeDead(&d.rules) {
 			say("%d-%d*%d rejected=%v", x.First, x.Last, x.Deliveries, x.Rejected)
 		}
 	case "buried":
-		d.p.buried(offsets(args[0]))
+		d.p.onDeadLettered(offsets(args[0]))
 	default:
 		panic("no command " + words[0])
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// States is the share coordinator, which looks for a while if it is moving. done is called exactly once, from any
-// goroutine, possibly before the method returns.
+// States is the share coordinator. Calls are retried for a while if the coordinator is moving. done is called exactly
+// once, from any goroutine, possibly before the method returns.
 type States interface {
 	Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse))
 	Write(r *kmsg.WriteShareGroupStateRequest, done func(*kmsg.WriteShareGroupStateResponse))
@@ -38,18 +38,18 @@ type DeadLetters struct {
 type Settings struct {
 	Rules
 	Isolation replica.Isolation
-	// Reset is where a group starts that has never read a partition.
+	// Reset determines where a group starts in a partition that it has never read.
 	Reset Reset
 }
 
 // Reset is share.auto.offset.reset. The zero value means the end of the log.
 type Reset struct {
 	Earliest bool
-	// Since, unless 0, means the first record that isn't older.
+	// Since, if not 0, selects the first record that is no older than this (by_duration).
 	Since time.Duration
 }
 
-// Key names a partition.
+// Key identifies a partition by topic ID.
 type Key struct {
 	Topic     [16]byte
 	Partition int32
@@ -59,28 +59,28 @@ func (k Key) compare(l Key) int {
 	return cmp.Or(bytes.Compare(k.Topic[:], l.Topic[:]), cmp.Compare(k.Partition, l.Partition))
 }
 
-// Service has the sessions of share groups and the partitions that they read, as far as this broker leads them.
+// Service manages the share sessions on this broker, and the share partitions that it leads.
 type Service struct {
 	states      States
 	deadLetters DeadLetterTopics
 	settingsOf  func(group string) *Settings
 	host        coord.Host
-	// background has the service's goroutines. They are short, and nothing waits for them.
+	// background tracks the service's goroutines. They are short-lived, and nothing waits for them.
 	background sync.WaitGroup
 
-	mu     sync.Mutex // locked before that of a GroupPartition
+	mu     sync.Mutex // acquired before GroupPartition.mu
 	groups map[string]*group
-	// sessions and partitions count those of all groups. A partition counts once for each session.
+	// sessions and partitions are totals over all groups. A partition counts once for each session that includes it.
 	sessions, partitions, maxSessions int
 	closed                            bool
 }
 
-// group has what this broker has of a share group.
+// group is this broker's state for a share group.
 type group struct {
 	id         string
 	settings   atomic.Pointer[Settings]
 	sessions   map[string]*session // by member
-	members    atomic.Int32        // len(sessions), to read without the service's mu
+	members    atomic.Int32        // len(sessions), readable without Service.mu
 	partitions map[Key]*GroupPartition
 }
 
@@ -91,15 +91,15 @@ func NewService(states States, deadLetters DeadLetterTopics, settings func(group
 	return NewHosted(coord.Host{}, states, deadLetters, settings, maxSessions)
 }
 
-// NewHosted returns a service whose time, timers and goroutines come from a host. Go must not run the function before
-// it returns.
+// NewHosted is like NewService, with the clock, timers and goroutines of host. host.Go must run its function
+// asynchronously.
 func NewHosted(host coord.Host, states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
 	return &Service{states: states, deadLetters: deadLetters, settingsOf: settings, maxSessions: maxSessions,
 		host: host.OrProcess(), groups: map[string]*group{}}
 }
 
-// now is the time on a clock that doesn't go back.
+// now returns the monotonic time.
 func (s *Service) now() time.Duration { return time.Duration(s.host.NowMillis()) * time.Millisecond }
 
 // start runs a function in the background.
@@ -116,7 +116,7 @@ func (s *Service) Settings(id string) *Settings {
 	return s.settingsOf(id)
 }
 
-// SettingsChanged reads the settings of a group again, or of all if ID is "".
+// SettingsChanged reloads the settings of a group, or of all groups if id is "".
 func (s *Service) SettingsChanged(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +131,7 @@ func (s *Service) SettingsChanged(id string) {
 	}
 }
 
-// Partition returns a partition as a group with a session has it, and begins to load it if need be.
+// Partition returns a group's share partition, and starts loading it if necessary. The group must have a session.
 func (s *Service) Partition(groupID string, key Key, log Log) *GroupPartition {
 	epoch := log.LeaderEpoch()
 	s.mu.Lock()
@@ -155,14 +155,14 @@ func (s *Service) Partition(groupID string, key Key, log Log) *GroupPartition {
 	p.mu.Lock()
 	over := p.failed != nil
 	p.mu.Unlock()
-	if over { // the watch came too late to be ended with it
+	if over { // it failed before the watch was registered, so remove the watch
 		log.Unwatch(p)
 	}
 	p.load(0)
 	return p
 }
 
-// Loaded returns a partition if the group has it.
+// Loaded returns a group's share partition if it is in memory.
 func (s *Service) Loaded(groupID string, key Key) *GroupPartition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,15 +189,16 @@ func (s *Service) evictGroup(g *group) {
 	}
 }
 
-// retire drops a partition whose group has no session any more, once everything is stored: until a member reads again,
-// an administrator may change the group's offsets.
+// retire drops a partition whose group has no sessions left, once all changes are persisted. An administrator may
+// change the group's offsets before a member reads again.
 func (s *Service) retire(p *GroupPartition) {
-	if p.group.members.Load() > 0 { // almost always; when the last session ends, it calls retire again
+	if p.group.members.Load() > 0 { // the usual case; retire is called again when the last session ends
 		return
 	}
 	s.mu.Lock()
 	p.mu.Lock()
-	over := len(p.group.sessions) == 0 && p.failed == nil && p.state != nil && !p.saving && !p.saveAgain && p.burying == 0
+	over := len(p.group.sessions) == 0 && p.failed == nil && p.state != nil && !p.saving && !p.saveAgain &&
+		p.deadLettering == 0
 	p.mu.Unlock()
 	if over {
 		delete(p.group.partitions, p.key)
@@ -209,7 +210,7 @@ func (s *Service) retire(p *GroupPartition) {
 	}
 }
 
-// Close ends all locks and waits. The share coordinator must still respond.
+// Close releases all locks and cancels all waits. The share coordinator must still be running.
 func (s *Service) Close() {
 	s.mu.Lock()
 	s.closed = true

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxSessionPartitions limits the partitions of all sessions together.
+	// maxSessionPartitions limits the total number of partitions in all sessions.
 	maxSessionPartitions = 300_000
 	// maxGroupID is the longest group ID in bytes, as in Kafka's other requests.
 	maxGroupID = math.MaxInt16
@@ -17,26 +17,26 @@ const (
 	OpenEpoch, FinalEpoch int32 = 0, -1
 )
 
-// session is a member's share session: which partitions it reads. It belongs to a connection, and ends with it
-// (SHARE-10, SHARE-13).
+// session is a member's share session, which tracks the partitions that it reads. It is bound to a connection, and is
+// closed with it (SHARE-10, SHARE-13).
 type session struct {
 	group      *group
 	member     string
-	epoch      int32 // that of the next request
+	epoch      int32 // the expected epoch of the next request
 	partitions []SessionPartition
-	// withdraw cancels the call at the end of the connection.
-	withdraw func()
+	// cancelOnClose unregisters the callback for the connection's close.
+	cancelOnClose func()
 }
 
 // SessionPartition is a partition of a session.
 type SessionPartition struct {
 	Key
-	// Added reports that the request has added the partition, so that its response has to name it.
+	// Added is set if the request added the partition, in which case the response must include it.
 	Added bool
 }
 
-// Open opens a member's session, in the place of one that it had. That one continues if there is no capacity for the
-// new one. onClose registers a function for the end of the member's connection.
+// Open opens a member's session, replacing its previous one. If there is no capacity for the new session, the previous
+// one is kept. onClose registers a callback for when the member's connection closes.
 func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) (cancel func())) *kerr.Error {
 	if len(groupID) > maxGroupID {
 		return kerr.InvalidRequest
@@ -66,7 +66,7 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 	x := &session{group: g, member: member, epoch: 1}
 	x.change(keys, nil)
 	for i := range x.partitions {
-		x.partitions[i].Added = false // the first response is about all of them
+		x.partitions[i].Added = false // the first response includes all partitions anyway
 	}
 	g.sessions[member] = x
 	g.members.Store(int32(len(g.sessions)))
@@ -76,7 +76,7 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 
 	withdraw := onClose(func() { s.end(x) })
 	s.mu.Lock()
-	x.withdraw = withdraw
+	x.cancelOnClose = withdraw
 	over := g.sessions[member] != x
 	s.mu.Unlock()
 	if over {
@@ -85,14 +85,14 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 	return nil
 }
 
-// remove deletes a session. What the member holds stays locked.
+// remove deletes a session. The member's acquired records stay locked.
 func (s *Service) remove(x *session) {
 	delete(x.group.sessions, x.member)
 	x.group.members.Store(int32(len(x.group.sessions)))
 	s.sessions--
 	s.partitions -= len(x.partitions)
-	if x.withdraw != nil {
-		s.start(x.withdraw) // it takes the connection's lock
+	if x.cancelOnClose != nil {
+		s.start(x.cancelOnClose) // it takes the connection's lock
 	}
 }
 
@@ -118,8 +118,8 @@ func (x *session) next() {
 	x.epoch++
 }
 
-// Continue continues with a session: it adds and removes partitions, and returns all that the member reads. With
-// FinalEpoch there are none.
+// Continue advances a session: it adds and removes partitions, and returns all partitions of the session. With
+// FinalEpoch, it returns none.
 func (s *Service) Continue(groupID, member string, epoch int32, add, forget []Key) ([]SessionPartition, *kerr.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -168,31 +168,31 @@ func (x *session) change(add, forget []Key) {
 		}
 	}
 	if len(forget) > 0 {
-		gone := make(map[Key]bool, len(forget))
+		forgotten := make(map[Key]bool, len(forget))
 		for _, k := range forget {
-			gone[k] = true
+			forgotten[k] = true
 		}
-		x.partitions = slices.DeleteFunc(x.partitions, func(p SessionPartition) bool { return gone[p.Key] })
+		x.partitions = slices.DeleteFunc(x.partitions, func(p SessionPartition) bool { return forgotten[p.Key] })
 	}
 }
 
-// Reported records that errors were sent to the member: the next response names these partitions too.
+// Reported records the partitions for which the member was sent errors, so that the next response includes them too.
 func (s *Service) Reported(groupID, member string, failed []Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if g := s.groups[groupID]; g != nil && g.sessions[member] != nil {
-		told := make(map[Key]bool, len(failed))
+		reported := make(map[Key]bool, len(failed))
 		for _, k := range failed {
-			told[k] = true
+			reported[k] = true
 		}
 		x := g.sessions[member]
 		for i := range x.partitions {
-			x.partitions[i].Added = x.partitions[i].Added || told[x.partitions[i].Key]
+			x.partitions[i].Added = x.partitions[i].Added || reported[x.partitions[i].Key]
 		}
 	}
 }
 
-// Acknowledges continues with a session that only acknowledges.
+// Acknowledges advances a session for a ShareAcknowledge request.
 func (s *Service) Acknowledges(groupID, member string, epoch int32) *kerr.Error {
 	if epoch == OpenEpoch {
 		return kerr.InvalidShareSessionEpoch
@@ -206,7 +206,7 @@ func (s *Service) Acknowledges(groupID, member string, epoch int32) *kerr.Error 
 	return err
 }
 
-// CloseSession ends a member's session and releases what it holds.
+// CloseSession closes a member's session and releases its acquired records.
 func (s *Service) CloseSession(groupID, member string) {
 	s.mu.Lock()
 	var x *session
@@ -219,7 +219,7 @@ func (s *Service) CloseSession(groupID, member string) {
 	}
 }
 
-// end ends a session, unless another one has taken its place.
+// end closes a session, unless another one has replaced it.
 func (s *Service) end(x *session) {
 	s.mu.Lock()
 	if x.group.sessions[x.member] != x {
@@ -229,10 +229,10 @@ func (s *Service) end(x *session) {
 	s.remove(x)
 	held := make([]*GroupPartition, 0, len(x.partitions))
 	if len(x.group.sessions) == 0 {
-		for _, p := range x.group.partitions { // also those that the session has given back
+		for _, p := range x.group.partitions { // including those removed from the session
 			held = append(held, p)
 		}
-		slices.SortFunc(held, func(p, q *GroupPartition) int { return p.key.compare(q.key) }) // not in a map's order
+		slices.SortFunc(held, func(p, q *GroupPartition) int { return p.key.compare(q.key) }) // for a deterministic order
 	} else {
 		for _, p := range x.partitions {
 			if gp := x.group.partitions[p.Key]; gp != nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A member that asks for more partitions than there is room for keeps the session that it has.
-func TestOpen_refused_leaves_the_old_session(t *testing.T) {
+// A member that requests more partitions than the limit allows keeps its existing session.
+func TestOpen_keeps_the_old_session_if_rejected(t *testing.T) {
 	s := NewService(slowStates{}, nil, func(string) *Settings { return &Settings{} }, 1)
 	open := func(n int) *kerr.Error {
 		keys := make([]Key, n)

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ownLogs are partitions of this broker with one producer, whose last markers stand at these offsets.
+// ownLogs simulates local partitions with one producer, whose last markers are at these offsets.
 type ownLogs struct {
 	mu     sync.Mutex
 	last   map[TopicPartition]int64

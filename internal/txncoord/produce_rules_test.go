@@ -35,7 +35,7 @@ func TestProduceRules_TXN_15_16_first_record_of_a_transaction_is_verified(t *tes
 func TestProduceRules_TXN_16_17_map_coordinator_errors(t *testing.T) {
 	for _, c := range []struct {
 		said, old, newer *kerr.Error
-		message          string // part of what older clients are told
+		message          string // part of the error message for older clients
 	}{
 		{kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, ""},
 		{kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, ""},

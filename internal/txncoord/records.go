@@ -42,7 +42,7 @@ func (m *image) record(id string) coord.Record {
 	return coord.Record{Key: recordKey(id), Value: v.AppendTo(nil)}
 }
 
-// decodeRecord reads a record. The image is nil for a tombstone. id is empty for an unknown kind of record.
+// decodeRecord decodes a record. m is nil for a tombstone. id is empty for an unknown record type.
 func decodeRecord(key, value []byte) (id string, m *image, err error) {
 	k, ok, err := schema.ReadTxnMetadataKey(key)
 	if !ok {

@@ -11,8 +11,8 @@ import (
 )
 
 // TestRecovery_TXN_27_TXN_24_after_every_record stops a coordinator after each of its records, as kill -9 does, and
-// starts another one. The new one must carry out every decision in the log, with all markers and the same outcome, and
-// nothing else. No epoch of a producer may be assigned twice.
+// starts another one. The new one must complete every prepared transaction in the log, with all markers and the same
+// outcome, and nothing else. No epoch of a producer may be assigned twice.
 func TestRecovery_TXN_27_TXN_24_after_every_record(t *testing.T) {
 	life := []string{
 		"init a x", "add b x 1000/0 t:0 t:1", "add c x 1000/0 u:0", "commit d x 1000/0 v1", "marked 1",
@@ -73,7 +73,7 @@ func TestRecovery_TXN_27_TXN_24_after_every_record(t *testing.T) {
 				if !ok || x.State != want {
 					t.Fatalf("%s is %v after %v", id, x.State, m.state)
 				}
-				// A new client of the id must fence everything earlier.
+				// A new producer with the transactional ID must fence all earlier ones.
 				d.Take()
 				orders := len(d.orders)
 				d.run([]string{"init", "again", id})

@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// benchQuestions is how many questions come while a broker answers an earlier request.
+// benchQuestions is the number of requests that arrive while an earlier one is in flight.
 const benchQuestions = 100
 
-// BenchmarkAdmission asks another broker about 100 transactions, 99 of which share a request.
+// BenchmarkAdmission verifies 100 transactions with another broker, 99 of which share a request.
 func BenchmarkAdmission(b *testing.B) {
 	peers := &brokers{}
 	a := NewAdmission(1, &ownCoordinator{}, func(int32) (int32, bool) { return 2, true }, peers, coord.Host{})

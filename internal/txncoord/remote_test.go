@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// brokers are the other brokers. The test answers their requests by hand, in order.
+// brokers simulates the other brokers. The test responds to their requests explicitly, in order.
 type brokers struct {
 	t     *testing.T
 	asked []sentRequest
@@ -65,7 +65,7 @@ func markersText(q sentRequest) string {
 	return fmt.Sprintf("to %d: %s", q.node, strings.Join(words, "; "))
 }
 
-// answerMarkers answers with these error codes for the partitions that codes names, and 0 for all others.
+// answerMarkers responds with these error codes for the partitions that codes names, and 0 for all others.
 func answerMarkers(q sentRequest, codes map[string]*kerr.Error) {
 	req := q.req.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
@@ -141,7 +141,7 @@ func TestClusterMarkers_TXN_23_are_batched_per_leader(t *testing.T) {
 	b := coord.Marker{ProducerID: 8, Epoch: 1, CoordinatorEpoch: 9}
 	k.write("t", a, 0, 1, 2, 3, 4, 5)
 	k.want(t, "t-4: "+replica.ErrNotLeader.Error(), "t-5: "+ErrGone.Error(), "t-0: <nil>")
-	// While a request is under way, further markers wait for the next one.
+	// While a request is in flight, further markers wait for the next one.
 	k.write("u", a, 0)
 	k.write("t", b, 1)
 	first, other := k.peers.next(), k.peers.next()
@@ -168,8 +168,8 @@ func TestClusterMarkers_TXN_23_are_batched_per_leader(t *testing.T) {
 	k.peers.wantNobody()
 }
 
-// An earlier transaction's marker that still waits can't share a request with the next transaction's: the answer
-// couldn't tell them apart.
+// A queued marker of an earlier transaction cannot share a request with the next transaction's marker, because the
+// response could not distinguish them.
 func TestClusterMarkers_TXN_24_distinguishes_two_transactions_of_a_producer(t *testing.T) {
 	k := newMarkersKit(t)
 	for p := range int32(3) {
@@ -177,7 +177,7 @@ func TestClusterMarkers_TXN_24_distinguishes_two_transactions_of_a_producer(t *t
 	}
 	before := coord.Marker{ProducerID: 7, Epoch: 3, Commit: true, CoordinatorEpoch: 5, RaisedEpoch: true}
 	now := coord.Marker{ProducerID: 7, Epoch: 4, CoordinatorEpoch: 7, RaisedEpoch: true}
-	k.write("t", before, 2) // this one is under way when the others come
+	k.write("t", before, 2) // this one is in flight when the others arrive
 	k.write("t", now, 0)
 	k.write("t", before, 1)
 	k.write("t", before, 0)
@@ -228,7 +228,7 @@ func TestClusterMarkers_are_bounded(t *testing.T) {
 	tp := TopicPartition{Topic: "t"}
 	k.leaders[tp] = 2
 	done, refused := 0, 0
-	for i := range 1 + maxQueuedMarkers + 3 { // the first one is under way when the others come
+	for i := range 1 + maxQueuedMarkers + 3 { // the first one is in flight when the others arrive
 		k.WriteMarkers([]TopicPartition{tp}, coord.Marker{ProducerID: int64(i)}, func(_ TopicPartition, err error) {
 			if errors.Is(err, interbroker.ErrQueueFull) {
 				refused++
@@ -252,7 +252,7 @@ func TestClusterMarkers_are_bounded(t *testing.T) {
 	}
 }
 
-// handHost is a coord.Host whose time the test moves.
+// handHost is a coord.Host with a manual clock.
 type handHost struct {
 	now    int64
 	alarms []*handAlarm
@@ -283,7 +283,7 @@ func (h *handHost) host() coord.Host {
 	return host
 }
 
-// next moves the time to the next alarm. It returns false if there is none.
+// next advances the clock to the next timer. It returns false if there is none.
 func (h *handHost) next() bool {
 	for len(h.alarms) > 0 {
 		a := h.alarms[0]
@@ -297,7 +297,7 @@ func (h *handHost) next() bool {
 	return false
 }
 
-// ownCoordinator is this broker's own coordinator. It answers at once.
+// ownCoordinator is the local coordinator. It responds immediately.
 type ownCoordinator struct {
 	code  int16
 	asked int
@@ -362,7 +362,7 @@ func (k *admissionKit) want(t *testing.T, want ...string) {
 	k.replies = nil
 }
 
-// answerAdmission answers with an error code for each partition of each transaction.
+// answerAdmission responds with an error code for each partition of each transaction.
 func answerAdmission(q sentRequest, code func(id string, partition int32) *kerr.Error) {
 	req := q.req.(*kmsg.AddPartitionsToTxnRequest)
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
@@ -450,7 +450,7 @@ func TestAdmission_retries_while_the_coordinator_moves(t *testing.T) {
 func TestAdmission_patience(t *testing.T) {
 	for _, c := range []struct {
 		code *kerr.Error
-		want int64 // how long the question is repeated
+		want int64 // how long the request is retried
 	}{
 		{kerr.NotCoordinator, admissionTimeoutMillis}, {kerr.CoordinatorNotAvailable, admissionTimeoutMillis},
 		{kerr.UnknownTopicOrPartition, admissionTimeoutMillis},
@@ -496,7 +496,8 @@ func TestAdmission_is_bounded_and_times_out(t *testing.T) {
 	k.want(t, "z: COORDINATOR_NOT_AVAILABLE")
 }
 
-// A question from another broker doesn't wait for markers: it would delay the other questions in the same request.
+// A request from another broker does not wait for markers, because that would delay the other transactions in the same
+// request.
 func TestVerify_NoWait_returns_CONCURRENT_TRANSACTIONS_immediately(t *testing.T) {
 	d := newDriver(t)
 	for _, line := range []string{"init a x", "add b x 1000/0 t:0", "commit c x 1000/0 v1"} {

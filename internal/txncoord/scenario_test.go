@@ -46,7 +46,7 @@ type driver struct {
 	lives  uint32
 	orders []Markers
 	shown  int
-	// alone is what Standalone returns. owing are the producers whose last markers aren't committed.
+	// alone is the result of Standalone. owing holds the producers whose last markers are not committed yet.
 	alone bool
 	owing map[int64]bool
 }
@@ -238,7 +238,7 @@ func (d *driver) init(words []string) {
 	d.Do(func(s *Shard, out *coord.Output) { s.initProducerID(out, &r) })
 }
 
-// replyTo returns a Reply that notes the producer or the error under a request's name.
+// replyTo returns a Reply that records the producer or the error under a request's name.
 func (d *driver) replyTo(name string) func(Producer, int16) {
 	return func(p Producer, code int16) {
 		if code != 0 {

@@ -23,7 +23,7 @@ var (
 	t1 = TopicPartition{Topic: "t", Partition: 1}
 )
 
-// surroundings are what a Service needs from the broker. The test controls them.
+// surroundings fakes the broker dependencies of a Service.
 type surroundings struct {
 	mu     sync.Mutex
 	nextID int64
@@ -32,7 +32,7 @@ type surroundings struct {
 	writes []string
 	// fail holds the errors for partitions whose markers can't be written.
 	fail map[TopicPartition]error
-	// held are the answers that are held back while hold is set.
+	// held contains the responses that are withheld while hold is set.
 	held []func()
 	hold bool
 }
@@ -89,7 +89,7 @@ func newService(x *surroundings) (*Service, *coordtest.Log) {
 	return s, log
 }
 
-// answer is a reply that must come exactly once.
+// answer is a reply that must arrive exactly once.
 type answer struct {
 	t     *testing.T
 	mu    sync.Mutex
@@ -195,7 +195,7 @@ func TestMarkers_TXN_23_are_retried_until_written(t *testing.T) {
 		x.set(t1, errors.New("its leader is away"))
 		a := &answer{t: t}
 		s.EndTxn(EndTxn{ID: "x", Producer: p, Commit: true, V2: true, Reply: a.end})
-		a.none() // the answer waits for the markers
+		a.none() // the response waits for the markers
 		time.Sleep(time.Second)
 		a.want(Producer{p.ID, 1}, nil) // but not forever, because the decision is committed
 		if got := state(t, s); got != PrepareCommit {
@@ -282,7 +282,7 @@ func TestMarkers_of_an_earlier_shard_incarnation_are_ignored(t *testing.T) {
 		synctest.Wait()
 		s.Runtime().Unload(0)
 		a.want(p, nil)
-		s.Runtime().Load(0, 9, log) // TXN-27: it carries out the decision
+		s.Runtime().Load(0, 9, log) // TXN-27: it completes the prepared transaction
 		s.Runtime().AwaitLoads()
 		if x.written() != 2 {
 			t.Fatal(x.writes)
@@ -364,7 +364,7 @@ func TestService_a_transaction_too_large_for_a_record(t *testing.T) {
 type memoryPartition struct {
 	got     []replica.AppendRequest
 	err     error
-	waiting func(error) // called when the held commit comes
+	waiting func(error) // called when the withheld commit happens
 	slow    bool
 	open    bool // the producer has an open transaction with the marker's epoch
 }

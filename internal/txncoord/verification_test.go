@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Each step of a case is what the shell finds in the partition before a question, or after a yes.
+// Each step of a case is the partition state before a verification request, or after a successful one.
 func TestVerification_TXN_20_confirmation_applies_to_the_point_read_before_the_query(t *testing.T) {
 	type step struct {
 		point   storage.TxnPoint
@@ -44,7 +44,7 @@ func TestVerification_TXN_20_confirmation_applies_to_the_point_read_before_the_q
 	}
 }
 
-// threePoints returns where a producer stands in a log before a marker, after it, and after a second one.
+// threePoints returns a producer's position in a log before a marker, after it, and after a second marker.
 func threePoints(t *testing.T) (points [3]storage.TxnPoint) {
 	t.Helper()
 	fs := vfs.NewMem(vfs.MemOptions{})

@@ -21,7 +21,7 @@ const (
 	write   = kmsg.ACLOperationWrite
 )
 
-// follower changes ACLs as a cluster does, and has an Authorizer follow.
+// follower changes ACLs as a cluster does and applies the changes to an Authorizer.
 type follower struct {
 	t   testing.TB
 	img *metadata.Image
@@ -220,7 +220,7 @@ func TestAllowedOnAny_ACL_07(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a := follow(t, Config{OpenWithoutACL: c.open}, c.acls...)
-			for range 2 { // the second answer is remembered
+			for range 2 { // the second result is cached
 				if got := a.AllowedOnAny(client("alice", "::1"), write, topic); got != c.want {
 					t.Errorf("it is %t", got)
 				}
@@ -246,7 +246,7 @@ func TestApplyDelta_ACL_10_takes_effect_immediately(t *testing.T) {
 	}
 }
 
-// model is an authorizer that looks at each entry.
+// model is a reference authorizer that scans all entries.
 type model []metadata.ACL
 
 func (m model) allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string, open bool) bool {
@@ -288,14 +288,14 @@ func hostMatches(pattern string, host netip.Addr) bool {
 	return err == nil && p.Contains(host)
 }
 
-// Many small names, so that entries meet. Changes come one by one and together.
+// Many short names make the entries overlap. Changes are applied both singly and in batches.
 func TestAllowed_matches_a_linear_scan_of_all_entries(t *testing.T) {
 	names := []string{"a", "aa", "aaa", "aab", "ab", "abc", "b", "ba", "*", "*a", "c"}
 	hosts := []string{"*", "10.0.0.1", "10.0.0.0/8", "10.0.0.0/31", "0.0.0.0/0", "::1", "::/0", "host"}
 	users := []string{"User:*", "User:x", "User:y", "Team:x"}
 	asked := append([]string{"zz"}, names...)
 	for _, name := range names {
-		asked = append(asked, name+"~") // only prefixes are about it
+		asked = append(asked, name+"~") // only prefixed entries match it
 	}
 	rapid.Check(t, func(r *rapid.T) {
 		open := rapid.Bool().Draw(r, "open")

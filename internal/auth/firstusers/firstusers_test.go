@@ -56,7 +56,7 @@ func TestSave(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // as often as one likes
+	for range 2 { // the call is idempotent
 		if err := Save(dir, []User{u}); err != nil {
 			t.Fatal(err)
 		}

@@ -79,7 +79,7 @@ func (p *provider) checker(t *testing.T) *Signed {
 		UserClaim: "sub", ScopeClaim: "scp"}
 }
 
-// good returns the claims of a good token, changed; nil removes a claim.
+// good returns the claims of a valid token with the given changes; nil removes a claim.
 func good(changes map[string]any) map[string]any {
 	claims := map[string]any{"sub": "alice", "iss": "https://id.example", "aud": "kafka", "iat": now.Unix() - 10,
 		"exp": now.Unix() + 60}
@@ -94,7 +94,7 @@ func good(changes map[string]any) map[string]any {
 
 func response(token string) []byte { return []byte("n,,\x01auth=Bearer " + token + "\x01\x01") }
 
-// login sends a token, and confirms a refusal. It returns the login, or what the client learns.
+// login sends a token and acknowledges a failure. It returns the login, or the error sent to the client.
 func login(c Checker, message []byte) (l *sasl.Login, told string) {
 	e := New(c).Begin()
 	answer, l, err := e.Next(message, now)
@@ -118,7 +118,7 @@ func TestSigned_SASL_10(t *testing.T) {
 		name    string
 		key     string
 		changes map[string]any
-		want    string // what the client learns
+		want    string // the error sent to the client
 	}{
 		{"good", "ec", nil, ""},
 		{"good, with RSA", "rsa", nil, ""},

@@ -52,7 +52,7 @@ func TestTracker_QUOTA_02_most_specific_quota_applies(t *testing.T) {
 func TestTracker_QUOTA_02_which_clients_share_a_quota(t *testing.T) {
 	for _, c := range []struct {
 		metadata.QuotaEntity
-		together string // of alice/app, alice/other and bob/app, those that count with alice/app
+		together string // which of alice/app, alice/other and bob/app share a quota with alice/app
 	}{
 		{entity("alice", "app", ""), "alice/app"}, {entity("alice", "*", ""), "alice/app"},
 		{entity("alice", "", ""), "alice/app alice/other"}, {entity("*", "app", ""), "alice/app"},
@@ -74,7 +74,7 @@ func TestTracker_QUOTA_02_which_clients_share_a_quota(t *testing.T) {
 	}
 }
 
-// The times are those that Apache Kafka answers.
+// The throttle times are those that Apache Kafka returns.
 func TestTracker_QUOTA_05_rates_are_measured_over_the_windows(t *testing.T) {
 	type use struct {
 		at    time.Duration
@@ -100,7 +100,8 @@ func TestTracker_QUOTA_05_rates_are_measured_over_the_windows(t *testing.T) {
 	}
 }
 
-// A client that keeps to its pauses gets about its rate, whatever it sends and however the windows are set.
+// A client that honors its throttle times achieves approximately its quota, regardless of its request sizes and the
+// window settings.
 func TestTracker_QUOTA_05_clients_get_their_rate_in_the_long_run(t *testing.T) {
 	const perSecond, during = 50_000, 10 * time.Minute
 	random := rand.New(rand.NewPCG(1, 2))
@@ -131,7 +132,7 @@ func TestTracker_QUOTA_08_request_time_throttling_is_capped_at_one_window(t *tes
 func TestTracker_QUOTA_09_mutations_are_allowed_while_tokens_remain(t *testing.T) {
 	b, alice := newBook(), Client{User: "alice"}
 	b.Set(entity("alice", "", ""), map[string]float64{metadata.ControllerMutationRate: 2})
-	if wait := b.mutate(alice, 100, 0); wait != 0 { // of a credit of 22
+	if wait := b.mutate(alice, 100, 0); wait != 0 { // out of 22 tokens
 		t.Error("the first request waits", wait)
 	}
 	if wait := b.mutate(alice, 1, time.Second); wait != 38*time.Second {

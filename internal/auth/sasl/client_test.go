@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// logIn carries the tokens of a client to a server and back.
+// logIn runs the token exchange between a client and a server.
 func logIn(t *testing.T, p Password, m Mechanism) (*Login, error) {
 	t.Helper()
 	next, server := p.Begin(m.Name()), m.Begin()

@@ -34,7 +34,7 @@ func (p passwords) Token(mechanism, id string) (Credential, Login, bool) {
 
 func (passwords) SaltKey() []byte { return NewSaltKey("x") }
 
-// scramLogin logs in as a client does, and returns how many tokens the server took.
+// scramLogin authenticates as a client and returns the number of tokens that the server accepted.
 func scramLogin(t *testing.T, m Mechanism, client scram.Auth) (*Login, int, error) {
 	t.Helper()
 	mechanism := client.AsSha256Mechanism()
@@ -114,7 +114,7 @@ func TestScram_unknown_users_have_a_stable_salt(t *testing.T) {
 	}
 }
 
-// RFC 7677 has this login. The server's part of the nonce is random otherwise.
+// This exchange is the example in RFC 7677. Normally the server's part of the nonce is random.
 func TestScram_matches_the_RFC_example(t *testing.T) {
 	const first, last = "n,,n=user,r=rOprNGfwEbeRWgbNEkqO",
 		"c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
@@ -153,7 +153,7 @@ func TestScram_rejects_invalid_messages(t *testing.T) {
 	}
 }
 
-// Everything that a client sends is refused or answered; nothing makes the server panic.
+// The server rejects or responds to any client input and never panics.
 func FuzzScram(f *testing.F) {
 	f.Add("n,,n=alice,r=abc,tokenauth=true", "c=biws,r=abc,p=AAAA")
 	m := NewScram(ScramSHA256, passwords{})

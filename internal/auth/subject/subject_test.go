@@ -77,7 +77,7 @@ func FuzzRules(f *testing.F) {
 		if again, still := rules.Apply(name); again != first || still != matched {
 			t.Errorf("%q, then %q", first, again)
 		}
-		// DEFAULT behind all rules lets every name through, and changes nothing for those that matched before.
+		// A trailing DEFAULT rule accepts every name and does not affect names that an earlier rule matches.
 		open, err := ParseRules(text + ",DEFAULT")
 		if err != nil {
 			t.Fatalf("with DEFAULT behind: %v", err)

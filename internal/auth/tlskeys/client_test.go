@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// patient is one end of a pipe whose writes never wait, so that both ends can write at once.
+// patient is one end of a pipe whose writes never block, so that both ends can write concurrently.
 type patient struct {
 	net.Conn
 	out chan []byte

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// made returns the settings of a certificate for some names that Make made in a new folder.
+// made generates a certificate for the names in a new directory and returns its settings.
 func made(t *testing.T, names ...string) (map[string]string, Settings) {
 	t.Helper()
 	m, err := Make(t.TempDir(), names, time.Now())

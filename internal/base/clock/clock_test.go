@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// diary notes what happens, with the clock's time since it was made.
+// diary records events with the clock time elapsed since its creation.
 type diary struct {
 	c     *Clock
 	began time.Duration
@@ -66,7 +66,7 @@ func TestAdvance_fires_every_timer_at_its_deadline(t *testing.T) {
 		if c.Elapsed() != time.Hour || c.Now().Sub(wall) != time.Hour {
 			t.Errorf("it is %v, %v after the start", c.Now(), c.Elapsed())
 		}
-		time.Sleep(time.Hour) // the rest passes by itself
+		time.Sleep(time.Hour) // the remaining time elapses in real time
 		synctest.Wait()
 		d.want(t, "2h0m0s moved")
 	})
@@ -96,7 +96,7 @@ func TestAdvance_waits_for_the_work_that_it_triggered(t *testing.T) {
 	})
 }
 
-// Clients always have some work under way, so there may never be a moment without any.
+// Clients may always have work in progress, so the clock may never be idle.
 func TestAdvance_completes_while_other_work_continues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()
@@ -197,7 +197,7 @@ func TestRounds_without_work_are_skipped(t *testing.T) {
 		c := New()
 		d := &diary{c: c}
 		start := c.NowMillis()
-		// Something is due after 3 days, and what is done about it has a consequence 1 day later.
+		// A timer fires after 3 days and schedules another one for 1 day later.
 		due := start + (72 * time.Hour).Milliseconds()
 		asked := 0
 		r := c.Rounds(30*time.Second, 15*time.Second, func(wallMillis int64) bool { asked++; return wallMillis >= due })
@@ -241,7 +241,7 @@ func TestAdvance_finishes_with_a_round_for_due_work(t *testing.T) {
 				select {
 				case <-r.C:
 					d.note("round")
-					r.Over(false) // what is due stays so
+					r.Over(false) // an expired timer stays expired
 				case <-stop:
 					return
 				}

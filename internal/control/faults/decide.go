@@ -17,12 +17,12 @@ type Topics interface {
 	HasTopic(name string) bool
 }
 
-// request is a request as rules see it.
+// request is the view of a request that rules are matched against.
 type request struct {
 	api, version int16
 	clientID     string
 	broker       int32
-	ofBroker     bool         // another broker has sent it
+	fromBroker   bool         // sent by another broker
 	body         kmsg.Request // nil for an ApiVersions request of an unknown version
 	topics       Topics
 	rows         []message.Row
@@ -31,12 +31,12 @@ type request struct {
 	hit func() Hit
 }
 
-// answersAll lists the APIs whose responses can have rows that the request doesn't name.
-var answersAll = map[int16]bool{int16(kmsg.Metadata): true, int16(kmsg.OffsetFetch): true,
+// respondsWithAll lists the APIs whose responses can include resources that the request doesn't name.
+var respondsWithAll = map[int16]bool{int16(kmsg.Metadata): true, int16(kmsg.OffsetFetch): true,
 	int16(kmsg.DescribeTopicPartitions): true, int16(kmsg.DescribeLogDirs): true}
 
-// asksForAll reports whether a request covers all topics.
-func asksForAll(req kmsg.Request) bool {
+// coversAllTopics reports whether a request covers all topics.
+func coversAllTopics(req kmsg.Request) bool {
 	switch req := req.(type) {
 	case *kmsg.MetadataRequest:
 		return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
@@ -51,7 +51,7 @@ func asksForAll(req kmsg.Request) bool {
 	return false
 }
 
-// mayHit reports whether some fault may still hit requests of an API, of brokers or of clients.
+// mayHit reports whether some fault may still hit requests of an API, sent by either brokers or clients.
 func (l *List) mayHit(api int16, ofBroker bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,15 +62,15 @@ func (l *List) mayHit(api int16, ofBroker bool) bool {
 
 // action is what a fault does to one request.
 type action struct {
-	*checked
+	*checkedRule
 	// delay includes the jitter.
-	delay time.Duration
-	line  *sharedBandwidth // nil: no bandwidth
-	// lasts is cancelled when the fault is removed.
-	lasts context.Context
+	delay     time.Duration
+	bandwidth *sharedBandwidth // nil if the bandwidth is unlimited
+	// ctx is canceled when the fault is removed.
+	ctx context.Context
 }
 
-// decide returns what happens to a request; nil if no rule acts on it. It counts hits.
+// decide returns the action for a request, or nil if no rule applies. It also counts the hits.
 func (l *List) decide(q *request) *action {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,14 +79,14 @@ func (l *List) decide(q *request) *action {
 			continue
 		}
 		c := f.narrowed(q)
-		if c.only != nil && len(c.only) == 0 || c.code != 0 && c.place(q) == nowhere {
+		if c.only != nil && len(c.only) == 0 || c.code != 0 && c.placement(q) == nowhere {
 			continue
 		}
-		if f.passed < f.Skip {
-			f.passed++
+		if f.skipped < f.Skip {
+			f.skipped++
 			continue
 		}
-		if f.Probability > 0 && f.chances.Float64() >= float64(f.Probability) {
+		if f.Probability > 0 && f.random.Float64() >= float64(f.Probability) {
 			continue
 		}
 		f.hits++
@@ -99,9 +99,9 @@ func (l *List) decide(q *request) *action {
 		f.last = append(f.last, q.hit())
 		l.wakeWatchers()
 		if !f.Observe {
-			a := &action{checked: c, delay: f.Delay, line: f.line, lasts: f.lasts}
+			a := &action{checkedRule: c, delay: f.Delay, bandwidth: f.bandwidth, ctx: f.ctx}
 			if f.Jitter > 0 {
-				a.delay += time.Duration(f.chances.Int64N(int64(f.Jitter) + 1))
+				a.delay += time.Duration(f.random.Int64N(int64(f.Jitter) + 1))
 			}
 			return a
 		}
@@ -109,11 +109,11 @@ func (l *List) decide(q *request) *action {
 	return nil
 }
 
-// matches reports whether a request is one that the rule names.
-func (c *checked) matches(q *request) bool {
+// matches reports whether the rule selects a request.
+func (c *checkedRule) matches(q *request) bool {
 	if c.api >= 0 && c.api != q.api || c.Version != nil && *c.Version != q.version ||
 		c.ClientID != "" && c.ClientID != q.clientID || c.Broker != nil && *c.Broker != q.broker ||
-		(c.From == Brokers) != q.ofBroker {
+		(c.From == Brokers) != q.fromBroker {
 		return false
 	}
 	if c.Topic == "" && c.Group == "" && c.TransactionalID == "" {
@@ -123,22 +123,22 @@ func (c *checked) matches(q *request) bool {
 		if r.Topic == "" && q.all && q.topics.HasTopic(c.Topic) {
 			r.Topic = c.Topic
 		}
-		if r.Partition < 0 && answersAll[q.api] && c.Partition != nil {
+		if r.Partition < 0 && respondsWithAll[q.api] && c.Partition != nil {
 			r.Partition = *c.Partition
 		}
 		return c.matchesRow(r)
 	})
 }
 
-// matchesRow reports whether the rule selects a row. The row must have its topic's name.
-func (c *checked) matchesRow(r message.Row) bool {
+// matchesRow reports whether the rule selects a row. The row's topic name must be resolved.
+func (c *checkedRule) matchesRow(r message.Row) bool {
 	return (c.Topic == "" || c.Topic == r.Topic) && (c.Partition == nil || *c.Partition == r.Partition) &&
 		(c.Group == "" || c.Group == r.Group) && (c.TransactionalID == "" || c.TransactionalID == r.TransactionalID) &&
 		(c.only == nil || c.only[partition{r.Topic, r.Partition}])
 }
 
-// named returns the row with its topic's name, if it has only the ID.
-func named(r message.Row, topics Topics) message.Row {
+// withTopicName returns the row with its topic name resolved from the topic ID, if necessary.
+func withTopicName(r message.Row, topics Topics) message.Row {
 	if r.Topic == "" && r.TopicID != [16]byte{} {
 		r.Topic = topics.TopicName(r.TopicID)
 	}

@@ -10,27 +10,27 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// Broker is what rules ask of the broker that has got a request.
+// Broker is the interface through which rules query the broker that received a request.
 type Broker interface {
 	Topics
-	// Session lists the partitions that a fetch is about although it doesn't name them.
+	// Session lists the partitions that an incremental fetch covers without naming them.
 	Session(fetch kmsg.Request) []message.Row
 }
 
-// server is a broker's server, and what applies the rules to its requests.
+// server is a broker's wire server, with the interceptor that applies the rules to its requests.
 type server struct {
 	*wire.Server
 	interceptor wire.Interceptor
 	wants       func(api int16) bool
 }
 
-// Attach applies the rules to a broker's requests until detach is called. The broker is asked for with each request,
-// since a reset replaces it. While there are no faults, the server knows nothing of them.
+// Attach applies the rules to a broker's requests until detach is called. The broker function is called for each
+// request, since a reset replaces the broker. While there are no faults, no interceptor is installed.
 func (l *List) Attach(s *wire.Server, id int32, broker func() Broker) (detach func()) {
 	return l.attach(&server{s, l.interceptor(id, broker), func(api int16) bool { return l.mayHit(api, false) }})
 }
 
-// AttachPeers is Attach for the server that other brokers ask.
+// AttachPeers is like Attach, for the inter-broker server.
 func (l *List) AttachPeers(s *wire.Server, id int32, broker func() Broker) (detach func()) {
 	return l.attach(&server{s, l.interceptor(id, broker), func(api int16) bool { return l.mayHit(api, true) }})
 }
@@ -50,8 +50,8 @@ func (l *List) attach(attached *server) (detach func()) {
 	}
 }
 
-// intercept begins or ends the interception of all requests, after the first fault came or the last one went. l.mu is
-// held.
+// intercept installs the interceptors after the first fault is added, and uninstalls them after the last one is
+// removed. The caller holds l.mu.
 func (l *List) intercept() {
 	for _, s := range l.servers {
 		if len(l.faults) > 0 {
@@ -70,19 +70,19 @@ func (l *List) interceptor(id int32, broker func() Broker) wire.Interceptor {
 			handle(r)
 			return
 		}
-		c.act(q, r, handle)
+		c.apply(q, r, handle)
 	}
 }
 
 func newRequest(r *wire.Request, id int32, broker Broker) *request {
 	q := &request{api: r.Key, version: r.Version, clientID: r.ClientID, broker: id, body: r.Body, topics: broker,
-		ofBroker: r.Internal()}
+		fromBroker: r.Internal()}
 	if r.Body != nil {
 		q.rows = rowsOf(r.Body, broker)
 		for i := range q.rows {
-			q.rows[i] = named(q.rows[i], broker)
+			q.rows[i] = withTopicName(q.rows[i], broker)
 		}
-		q.all = asksForAll(r.Body)
+		q.all = coversAllTopics(r.Body)
 	}
 	q.hit = func() Hit {
 		h := Hit{Time: r.Received, Broker: id, API: message.APIName(r.Key), Version: r.Version, ClientID: r.ClientID,
@@ -99,7 +99,7 @@ func newRequest(r *wire.Request, id int32, broker Broker) *request {
 	return q
 }
 
-// rowsOf lists what a request is about.
+// rowsOf lists the resources that a request covers.
 func rowsOf(req kmsg.Request, broker Broker) []message.Row {
 	var named, forgotten []message.Row
 	switch req := req.(type) {
@@ -127,11 +127,12 @@ func rowsOf(req kmsg.Request, broker Broker) []message.Row {
 	return named
 }
 
-// followerPause slows down a follower whose fetches fail. It would ask again at once, for its other partitions.
-const followerPause = 10 * time.Millisecond
+// followerBackoff delays the failed fetches of a follower, which would otherwise immediately fetch again for its other
+// partitions.
+const followerBackoff = 10 * time.Millisecond
 
-// act does to a request what the rule says.
-func (c *action) act(q *request, r *wire.Request, handle func(*wire.Request)) {
+// apply applies the rule's action to a request.
+func (c *action) apply(q *request, r *wire.Request, handle func(*wire.Request)) {
 	if c.Throttle > 0 {
 		r.Throttle(c.Throttle)
 	}
@@ -140,23 +141,23 @@ func (c *action) act(q *request, r *wire.Request, handle func(*wire.Request)) {
 		return
 	}
 	r.OnAnswer(func(a *wire.Answer) {
-		a.LetGoWith(c.lasts)
+		a.LetGoWith(c.ctx)
 		switch {
 		case c.Close == After:
 			a.Close(wire.ErrInjected)
-		case a.Outcome != wire.Replied: // there is no answer to hold back
+		case a.Outcome != wire.Replied: // there is no response to delay
 		case c.NoAnswer:
 			a.Withhold()
-		case c.line != nil:
-			a.Delay(c.delay + c.line.send(time.Now(), int64(r.Bytes)+a.Size()))
-		case c.code != 0 && q.ofBroker && isFetch(q.api):
-			a.Delay(max(c.delay, followerPause))
+		case c.bandwidth != nil:
+			a.Delay(c.delay + c.bandwidth.send(time.Now(), int64(r.Bytes)+a.Size()))
+		case c.code != 0 && q.fromBroker && isFetch(q.api):
+			a.Delay(max(c.delay, followerBackoff))
 		default:
 			a.Delay(c.delay)
 		}
 	})
 	if c.code != 0 {
-		c.refuse(q, r, handle)
+		c.injectError(q, r, handle)
 		return
 	}
 	handle(r)

@@ -19,7 +19,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// failing is a server whose requests fail by the rules of its list.
+// failing is a server whose requests fail according to its fault rules.
 type failing struct {
 	List
 	t       *testing.T
@@ -67,7 +67,7 @@ func (f *failing) connect() {
 	f.nc, f.r = nc, bufio.NewReader(nc)
 }
 
-// ask sends a request and returns the answer; nil if the connection ends instead.
+// ask sends a request and returns the response, or nil if the connection is closed.
 func (f *failing) ask(req kmsg.Request) kmsg.Response {
 	f.t.Helper()
 	if _, err := f.nc.Write(new(kmsg.RequestFormatter).AppendRequest(nil, req, 7)); err != nil {
@@ -151,7 +151,7 @@ func TestFaults_every_version_of_every_API_can_fail(t *testing.T) {
 	}
 }
 
-func TestFaults_leave_a_server_alone_that_has_none(t *testing.T) {
+func TestFaults_install_no_interceptor_without_faults(t *testing.T) {
 	f := serve(t, nil)
 	id := mustAdd(t, &f.List, Rule{Observe: true, Times: Always})
 	f.ask(commit("billing", 1))
@@ -164,7 +164,7 @@ func TestFaults_leave_a_server_alone_that_has_none(t *testing.T) {
 	}
 }
 
-func TestFaults_without_an_answer_an_error_ends_the_connection(t *testing.T) { // PROD-02
+func TestFaults_error_closes_the_connection_if_there_is_no_response(t *testing.T) { // PROD-02
 	produced := make(chan int, 2)
 	f := serve(t, func(r *wire.Request) {
 		produced <- len(r.Body.(*kmsg.ProduceRequest).Topics[0].Partitions)
@@ -188,7 +188,7 @@ func TestFaults_without_an_answer_an_error_ends_the_connection(t *testing.T) { /
 	}
 }
 
-func TestFaults_errors_in_answers_about_all_topics(t *testing.T) {
+func TestFaults_errors_in_responses_that_cover_all_topics(t *testing.T) {
 	f := serve(t, func(r *wire.Request) {
 		resp := kmsg.NewPtrMetadataResponse()
 		for _, name := range []string{"bills", "orders"} {

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// maxFaults is how many faults a List holds. Exhausted faults are evicted for new ones.
+	// maxFaults is the maximum number of faults in a List. Exhausted faults are evicted to make space for new ones.
 	maxFaults = 500
-	// maxHits is how many requests are listed for each fault.
+	// maxHits is the number of requests that are retained for each fault.
 	maxHits = 20
-	// maxRemoved is how many removed faults History has.
+	// maxRemoved is the number of removed faults that History retains.
 	maxRemoved = 20
-	// maxRequestBytes limits what is kept of a request. Larger ones are listed without their fields.
+	// maxRequestBytes limits the size of a retained request. Larger ones are listed without their fields.
 	maxRequestBytes = 8 << 10
 )
 
-// Fault is a rule, and what it has done so far.
+// Fault is a rule together with its hits.
 type Fault struct {
 	ID int `json:"id"`
 	Rule
@@ -47,7 +47,7 @@ type Hit struct {
 	Request json.RawMessage `json:"request,omitempty" jsonschema:"the request's fields by name, with sizes and offsets in place of record batches"`
 }
 
-// List has the faults of a cluster. It is safe for concurrent use. The zero value is ready for use.
+// List holds the faults of a cluster. It is safe for concurrent use. The zero value is ready to use.
 type List struct {
 	mu     sync.Mutex
 	faults []*fault
@@ -60,17 +60,17 @@ type List struct {
 
 // fault is an active Fault. List.mu guards it.
 type fault struct {
-	checked
-	id      int
-	passed  int // matching requests that weren't hit because of Skip
-	hits    int
-	left    int // -1 means no limit
-	last    []Hit
-	chances *rand.Rand
-	line    *sharedBandwidth
-	// end cancels lasts, which releases what the fault holds back.
-	lasts context.Context
-	end   context.CancelFunc
+	checkedRule
+	id        int
+	skipped   int // matching requests that weren't hit because of Skip
+	hits      int
+	left      int // -1 means no limit
+	last      []Hit
+	random    *rand.Rand
+	bandwidth *sharedBandwidth
+	// cancel cancels ctx, which releases the responses that the fault is delaying or withholding.
+	ctx    context.Context
+	cancel context.CancelFunc
 }
 
 func (f *fault) state() Fault {
@@ -86,21 +86,21 @@ func (l *List) Add(r Rule) (Fault, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.faults) >= maxFaults {
-		spent := slices.IndexFunc(l.faults, func(f *fault) bool { return f.left == 0 })
-		if spent < 0 {
+		exhausted := slices.IndexFunc(l.faults, func(f *fault) bool { return f.left == 0 })
+		if exhausted < 0 {
 			return Fault{}, &rest.Problem{Status: http.StatusTooManyRequests,
 				Text: fmt.Sprintf("the limit of %d active faults is reached; remove some with DELETE /v1/faults", maxFaults)}
 		}
-		l.remove(spent, spent+1)
+		l.remove(exhausted, exhausted+1)
 	}
 	if (c.Probability > 0 && c.Probability < 1 || c.Jitter > 0) && c.Seed == 0 {
 		c.Seed = uint64(rand.Uint32()) + 1 // reported, so that the run can be reproduced
 	}
 	l.lastID++
-	f := &fault{checked: c, id: l.lastID, left: int(c.Times), chances: rand.New(rand.NewPCG(c.Seed, 0))}
-	f.lasts, f.end = context.WithCancel(context.Background())
+	f := &fault{checkedRule: c, id: l.lastID, left: int(c.Times), random: rand.New(rand.NewPCG(c.Seed, 0))}
+	f.ctx, f.cancel = context.WithCancel(context.Background())
 	if c.Bandwidth > 0 {
-		f.line = &sharedBandwidth{bytesPerSecond: c.Bandwidth}
+		f.bandwidth = &sharedBandwidth{bytesPerSecond: c.Bandwidth}
 	}
 	l.faults = append(l.faults, f)
 	if len(l.faults) == 1 {
@@ -131,7 +131,7 @@ func (l *List) Get(id int) (Fault, error) {
 	for i, f := range l.faults {
 		ids[i] = strconv.Itoa(f.id)
 	}
-	return Fault{}, rest.Missing("fault "+strconv.Itoa(id), ids)
+	return Fault{}, rest.NotFound("fault "+strconv.Itoa(id), ids)
 }
 
 // find returns the index of a fault, or -1. l.mu is held.
@@ -146,7 +146,7 @@ func (l *List) Remove(id int) {
 	defer l.mu.Unlock()
 	if i := l.find(id); i >= 0 {
 		l.remove(i, i+1)
-		l.gone()
+		l.onRemoved()
 	}
 }
 
@@ -156,14 +156,14 @@ func (l *List) Clear() int {
 	defer l.mu.Unlock()
 	n := len(l.faults)
 	l.remove(0, n)
-	l.gone()
+	l.onRemoved()
 	return n
 }
 
 // remove removes a range of faults. l.mu is held.
 func (l *List) remove(from, to int) {
 	for _, f := range l.faults[from:to] {
-		f.end()
+		f.cancel()
 		l.removed = append(l.removed, f.state())
 	}
 	l.removed = slices.Delete(l.removed, 0, max(0, len(l.removed)-maxRemoved))
@@ -182,15 +182,15 @@ func (l *List) History() []Fault {
 	return all
 }
 
-// ForgetRemoved drops the removed faults from the History.
-func (l *List) ForgetRemoved() {
+// ClearRemoved drops the removed faults from the History.
+func (l *List) ClearRemoved() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.removed = nil
 }
 
-// gone is called after a fault was removed. l.mu is held.
-func (l *List) gone() {
+// onRemoved is called after a fault was removed. l.mu is held.
+func (l *List) onRemoved() {
 	if len(l.faults) == 0 {
 		l.intercept()
 	}

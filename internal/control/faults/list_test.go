@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// catalog is a Broker that has these topics. Their ids are their names, filled up with zeros.
+// catalog is a Broker with these topics. Their IDs are their names, padded with zeros.
 type catalog []string
 
 func (c catalog) TopicName(id [16]byte) string {
@@ -37,13 +37,13 @@ func idOf(topic string) (id [16]byte) {
 	return id
 }
 
-// asked makes a request as rules see it.
+// asked builds a request in the form that rules match against.
 func asked(body kmsg.Request) *request {
 	topics := catalog{"orders", "bills"}
 	q := &request{api: body.Key(), version: body.GetVersion(), clientID: "app", broker: 1, body: body, topics: topics,
-		rows: rowsOf(body, topics), all: asksForAll(body), hit: func() Hit { return Hit{} }}
+		rows: rowsOf(body, topics), all: coversAllTopics(body), hit: func() Hit { return Hit{} }}
 	for i := range q.rows {
-		q.rows[i] = named(q.rows[i], topics)
+		q.rows[i] = withTopicName(q.rows[i], topics)
 	}
 	return q
 }
@@ -66,7 +66,7 @@ func mustAdd(t *testing.T, l *List, r Rule) int {
 	return f.ID
 }
 
-func TestRule_matches_what_it_names(t *testing.T) {
+func TestRule_matches_its_selectors(t *testing.T) {
 	byID := kmsg.NewPtrProduceRequest()
 	byID.Version, byID.TransactionID = 13, new("tx")
 	byID.Topics = []kmsg.ProduceRequestTopic{{TopicID: idOf("bills"),
@@ -117,7 +117,7 @@ func TestRule_matches_what_it_names(t *testing.T) {
 	}
 }
 
-func TestList_tries_rules_in_order_until_one_acts(t *testing.T) {
+func TestList_tries_rules_in_order_until_one_applies(t *testing.T) {
 	var l List
 	counts := mustAdd(t, &l, Rule{API: "OffsetCommit", Observe: true, Times: Always})
 	later := mustAdd(t, &l, Rule{Error: "NOT_COORDINATOR", Skip: 2, Times: 2})
@@ -165,7 +165,7 @@ func TestList_the_same_seed_hits_the_same_requests(t *testing.T) {
 	}
 }
 
-func TestRule_problems_say_what_is_possible(t *testing.T) {
+func TestRule_errors_list_the_valid_values(t *testing.T) {
 	for _, test := range []struct {
 		rule          string
 		want, allowed string
@@ -177,7 +177,7 @@ func TestRule_problems_say_what_is_possible(t *testing.T) {
 		{`{"close":"after","noAnswer":true}`, "only one of", ""},
 		{`{"close":"after","delay":5}`, "combined with error only", ""},
 		{`{"api":"Heartbeat","topic":"orders","observe":true}`, "Heartbeat has no topic", "group"},
-		{`{"api":"Heartbeat","version":40,"observe":true}`, "Heartbeat has no version 40; it has 0 to 4", ""},
+		{`{"api":"Heartbeat","version":40,"observe":true}`, "Heartbeat has no version 40; its versions are 0 to 4", ""},
 		{`{"partition":1,"observe":true}`, "partition requires a topic", ""},
 		{`{"times":-1,"observe":true}`, "invalid times -1", ""},
 		{`{"probability":0,"observe":true}`, "invalid probability 0", ""},
@@ -196,7 +196,7 @@ func TestRule_problems_say_what_is_possible(t *testing.T) {
 	}
 }
 
-func TestRule_in_JSON_hits_once_or_with_0_always(t *testing.T) {
+func TestRule_JSON_times_defaults_to_one_and_0_is_unlimited(t *testing.T) {
 	for given, want := range map[string]string{`{"observe":true}`: `"times":1`, `{"observe":true,"times":3}`: `"times":3`,
 		`{"observe":true,"times":0}`: `"times":0`} {
 		var r Rule
@@ -209,7 +209,7 @@ func TestRule_in_JSON_hits_once_or_with_0_always(t *testing.T) {
 	}
 }
 
-func TestList_makes_room_for_new_faults(t *testing.T) {
+func TestList_evicts_exhausted_faults(t *testing.T) {
 	var l List
 	for range maxFaults + 1 {
 		mustAdd(t, &l, Rule{Observe: true})

@@ -15,8 +15,8 @@ import (
 // maxBatchBytes limits the compressed batches that rules inspect. A larger one matches no rule.
 const maxBatchBytes = 64 << 20
 
-// ofRecords reports whether the rule selects by record contents.
-func (r *Rule) ofRecords() bool {
+// selectsByRecord reports whether the rule selects by record contents.
+func (r *Rule) selectsByRecord() bool {
 	return r.Key != nil || r.Value != nil || r.Contains != "" || len(r.Headers) > 0
 }
 
@@ -41,15 +41,15 @@ type partition struct {
 var errFound = errors.New("a record matches")
 
 // narrowed restricts the rule to the partitions of one request whose batch has a matching record.
-func (c *checked) narrowed(q *request) *checked {
+func (c *checkedRule) narrowed(q *request) *checkedRule {
 	produce, ok := q.body.(*kmsg.ProduceRequest)
-	if !ok || !c.ofRecords() {
+	if !ok || !c.selectsByRecord() {
 		return c
 	}
 	n := *c
 	n.only = map[partition]bool{}
 	for _, t := range produce.Topics {
-		name := named(message.Row{Topic: t.Topic, TopicID: t.TopicID}, q.topics).Topic
+		name := withTopicName(message.Row{Topic: t.Topic, TopicID: t.TopicID}, q.topics).Topic
 		for _, p := range t.Partitions {
 			if !c.matchesRow(message.Row{Topic: name, Partition: p.Partition, TransactionalID: c.TransactionalID}) {
 				continue

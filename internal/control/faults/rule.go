@@ -45,7 +45,8 @@ type Rule struct {
 	Observe   bool          `json:"observe,omitempty" jsonschema:"only counts requests; later rules still apply"`
 }
 
-// Times is how many requests a rule hits: 0 is one, Always is all. In JSON, 0 is all.
+// Times is the number of requests that a rule hits. In Go, 0 means one and Always means unlimited. In JSON, 0 means
+// unlimited.
 type Times int
 
 // Always makes a rule hit all requests.
@@ -84,9 +85,9 @@ func (c *Chance) UnmarshalJSON(b []byte) error {
 type Moment string
 
 const (
-	// Before the request is executed, so it has no effect.
+	// Before closes the connection before the request is processed, so the request has no effect.
 	Before Moment = "before"
-	// After the request was executed, so only its response is lost.
+	// After closes the connection after the request is processed, so only the response is lost.
 	After Moment = "after"
 )
 
@@ -96,7 +97,7 @@ type Sender string
 const (
 	// Clients is the default.
 	Clients Sender = "clients"
-	// Brokers send each other requests for replication, transactions and share groups.
+	// Brokers selects inter-broker requests, for replication, transactions and share groups.
 	Brokers Sender = "brokers"
 )
 
@@ -106,19 +107,19 @@ const maxPatternBytes = 1 << 20
 // maxDelay limits delays and throttle times.
 const maxDelay = 24 * time.Hour
 
-// checked is a validated Rule.
-type checked struct {
+// checkedRule is a validated Rule.
+type checkedRule struct {
 	Rule
-	api  int16 // -1: any
+	api  int16 // -1 matches any API
 	code int16
-	// only, unless nil, has the partitions of one request that the rule is about.
+	// only, if not nil, restricts the rule to these partitions of one request.
 	only map[partition]bool
 }
 
 // check validates a rule.
-func (r Rule) check() (c checked, err error) {
-	c = checked{Rule: r, api: -1}
-	if r.API == "" && r.ofRecords() {
+func (r Rule) check() (c checkedRule, err error) {
+	c = checkedRule{Rule: r, api: -1}
+	if r.API == "" && r.selectsByRecord() {
 		r.API = kmsg.Produce.Name()
 	}
 	if r.API != "" {
@@ -129,7 +130,7 @@ func (r Rule) check() (c checked, err error) {
 			return c, p
 		}
 		c.API = message.APIName(c.api)
-		if problem := r.fits(c.api); problem != nil {
+		if problem := r.checkAPI(c.api); problem != nil {
 			return c, problem
 		}
 	}
@@ -145,11 +146,11 @@ func (r Rule) check() (c checked, err error) {
 	if r.Times == 0 {
 		c.Times = 1
 	}
-	return c, r.checkAct()
+	return c, r.checkAction()
 }
 
-// checkAct validates the rule's trigger and effect.
-func (r Rule) checkAct() error {
+// checkAction validates the rule's trigger and effect.
+func (r Rule) checkAction() error {
 	ends := 0
 	for _, given := range []bool{r.Error != "", r.Close != "", r.NoAnswer, r.Observe} {
 		if given {
@@ -190,13 +191,13 @@ func (r Rule) checkAct() error {
 	return nil
 }
 
-// fits returns a problem if the API's requests don't have a field that the rule selects by.
-func (r Rule) fits(api int16) error {
+// checkAPI returns a problem if the API's requests don't have a field that the rule selects by.
+func (r Rule) checkAPI(api int16) error {
 	request := kmsg.RequestForKey(api)
 	if v := r.Version; v != nil && (*v < 0 || *v > request.MaxVersion()) && api != int16(kmsg.ApiVersions) {
-		return rest.Refuse("%s has no version %d; it has 0 to %d", message.APIName(api), *v, request.MaxVersion())
+		return rest.Refuse("%s has no version %d; its versions are 0 to %d", message.APIName(api), *v, request.MaxVersion())
 	}
-	if r.ofRecords() && api != int16(kmsg.Produce) {
+	if r.selectsByRecord() && api != int16(kmsg.Produce) {
 		return rest.Refuse("key, value, contains and headers apply only to Produce, not to %s",
 			message.APIName(api))
 	}

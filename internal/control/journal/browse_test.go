@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestNewest_goes_back_through_both_shares(t *testing.T) {
+func TestLatestFirst_merges_both_buffers(t *testing.T) {
 	j := New()
 	for _, e := range []*entry{commit("billing", 0, 0), heartbeat(), commit("shipping", 1, 16)} {
 		j.add(e)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// bulkAPIs carry records. Recording them takes about as long as handling them.
+// bulkAPIs are the APIs that carry records. Recording their requests takes about as long as handling them.
 var bulkAPIs = [...]int16{int16(kmsg.Produce), int16(kmsg.Fetch), int16(kmsg.ShareFetch), int16(kmsg.ShareAcknowledge)}
 
 // bulk tracks whether requests with records are recorded.
@@ -59,7 +59,7 @@ func (j *Journal) missed(f *filter) (apis []string) {
 	return apis
 }
 
-// incomplete is the error for counting requests of which some weren't recorded.
+// incomplete returns the error for a count that would miss unrecorded requests.
 func incomplete(apis []string) error {
 	return &rest.Problem{Status: http.StatusConflict, Text: "requests of " + strings.Join(apis, ", ") +
 		" are recorded only from now on; clear the requests (DELETE /v1/requests, or ClearRequests) before those that you " +

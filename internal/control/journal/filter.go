@@ -66,7 +66,7 @@ func (f *filter) matches(e *entry) bool {
 	if f.Topic != "" || f.Partition != nil || f.Group != "" || f.TransactionalID != "" {
 		rows := rowsOf(e.decodeRequest())
 		switch e.key {
-		case int16(kmsg.Fetch), int16(kmsg.ShareFetch): // a request in a session names only what is new
+		case int16(kmsg.Fetch), int16(kmsg.ShareFetch): // an incremental fetch lists only changed partitions
 			rows = append(rows, rowsOf(e.decodeResponse())...)
 		}
 		if !slices.ContainsFunc(rows, f.matchesRow) {
@@ -88,7 +88,7 @@ func (f *filter) matchesRow(r message.Row) bool {
 		(f.Group == "" || f.Group == r.Group) && (f.TransactionalID == "" || f.TransactionalID == r.TransactionalID)
 }
 
-// rowsOf is message.Rows, also for a body that wasn't kept.
+// rowsOf is like message.Rows, and also accepts a body that wasn't retained.
 func rowsOf(m message.Message) []message.Row {
 	if m == nil {
 		return nil
@@ -116,10 +116,10 @@ func (e *entry) decodeRequest() message.Message {
 
 // decodeResponse returns the response, or nil if there is none or it wasn't kept.
 func (e *entry) decodeResponse() message.Message {
-	if e.answer.bytes == nil {
+	if e.response.bytes == nil {
 		return nil
 	}
-	return decode(kmsg.ResponseForKey(e.key), e.answer.version, e.answer.bytes)
+	return decode(kmsg.ResponseForKey(e.key), e.response.version, e.response.bytes)
 }
 
 func decode(m message.Message, version int16, from []byte) message.Message {

@@ -36,7 +36,7 @@ const (
 	outlineBytes = 64 << 10
 )
 
-// Journal has the latest requests. It is safe for concurrent use.
+// Journal holds the most recent requests. It is safe for concurrent use.
 type Journal struct {
 	bulk bulk
 	// attached is set once a broker records its requests here.
@@ -46,7 +46,7 @@ type Journal struct {
 
 	mu       sync.Mutex
 	last     uint64 // sequence number of the latest request
-	shares   [2]buffer
+	buffers  [2]buffer
 	watchers map[chan struct{}]struct{}
 	clients  map[*wire.Conn]*client
 	// deleted has the names of deleted topics by ID; deletedIDs lists these IDs, oldest first.
@@ -68,25 +68,25 @@ type entry struct {
 	client       *client
 	end          wire.Outcome
 	request      body
-	answer       body
+	response     body
 }
 
 // body is an encoded request or response.
 type body struct {
 	version int16
 	bytes   []byte
-	// left is set if the body was too large to keep.
-	left bool
+	// omitted is set if the body was omitted because of its size.
+	omitted bool
 }
 
-// size is about how many bytes an entry takes.
-func (e *entry) size() int { return 250 + len(e.request.bytes) + len(e.answer.bytes) }
+// size estimates the memory used by an entry.
+func (e *entry) size() int { return 250 + len(e.request.bytes) + len(e.response.bytes) }
 
 // buffer is one buffer of the journal: the latest requests of some APIs, oldest first.
 type buffer struct {
 	entries []*entry
 	bytes   int
-	gone    uint64 // how many were evicted from entries
+	evicted uint64 // how many were evicted from entries
 	cleared uint64 // the value of gone when the journal was last cleared
 }
 
@@ -97,7 +97,7 @@ func (s *buffer) add(e *entry) {
 		s.bytes -= s.entries[0].size()
 		s.entries[0] = nil
 		s.entries = s.entries[1:]
-		s.gone++
+		s.evicted++
 	}
 }
 
@@ -110,9 +110,9 @@ var frequent = map[int16]bool{
 
 // add stores a request and wakes the watchers.
 func (j *Journal) add(e *entry) {
-	s := &j.shares[0]
+	s := &j.buffers[0]
 	if frequent[e.key] {
-		s = &j.shares[1]
+		s = &j.buffers[1]
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -149,10 +149,10 @@ func (j *Journal) Clear() {
 	j.bulk.missed.Store(0)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for i := range j.shares {
-		s := &j.shares[i]
-		s.gone += uint64(len(s.entries))
-		s.cleared = s.gone
+	for i := range j.buffers {
+		s := &j.buffers[i]
+		s.evicted += uint64(len(s.entries))
+		s.cleared = s.evicted
 		s.entries, s.bytes = nil, 0
 	}
 }
@@ -163,15 +163,15 @@ type reader struct{ next [2]uint64 }
 // read returns the requests since the last call, oldest first, and how many of them were already evicted.
 func (j *Journal) read(r *reader) (entries []*entry, gone uint64) {
 	j.mu.Lock()
-	for i := range j.shares {
-		s := &j.shares[i]
+	for i := range j.buffers {
+		s := &j.buffers[i]
 		from := max(r.next[i], s.cleared)
-		if from < s.gone {
-			gone += s.gone - from
-			from = s.gone
+		if from < s.evicted {
+			gone += s.evicted - from
+			from = s.evicted
 		}
-		entries = append(entries, s.entries[from-s.gone:]...)
-		r.next[i] = s.gone + uint64(len(s.entries))
+		entries = append(entries, s.entries[from-s.evicted:]...)
+		r.next[i] = s.evicted + uint64(len(s.entries))
 	}
 	j.mu.Unlock()
 	slices.SortFunc(entries, func(a, b *entry) int { return int(int64(a.number - b.number)) })

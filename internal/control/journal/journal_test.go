@@ -27,15 +27,15 @@ func commit(group string, partition int32, code int16) *entry {
 	resp.Topics = []kmsg.OffsetCommitResponseTopic{
 		{Topic: "orders", Partitions: []kmsg.OffsetCommitResponseTopicPartition{{Partition: partition, ErrorCode: code}}}}
 	return &entry{time: noon, broker: 1, key: req.Key(), version: 8, clientID: "till",
-		client: &client{id: "till", address: "127.0.0.1:5"}, request: encode(req), answer: encode(resp)}
+		client: &client{id: "till", address: "127.0.0.1:5"}, request: encode(req), response: encode(resp)}
 }
 
-// heartbeat returns a Heartbeat, which has another share of the journal.
+// heartbeat returns a Heartbeat, which is stored in a different buffer of the journal.
 func heartbeat() *entry {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Group = "billing"
 	return &entry{time: noon.Add(time.Hour), broker: 2, key: req.Key(), clientID: "box", client: &client{id: "box"},
-		request: encode(req), answer: encode(req.ResponseKind())}
+		request: encode(req), response: encode(req.ResponseKind())}
 }
 
 func count(t *testing.T, j *Journal, f Filter) int {
@@ -81,7 +81,7 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-func TestList_shows_the_newest_in_their_order(t *testing.T) {
+func TestList_returns_the_latest_requests_in_order(t *testing.T) {
 	j := New()
 	for partition := range int32(5) {
 		j.add(commit("billing", partition, 16))
@@ -101,7 +101,7 @@ func TestList_shows_the_newest_in_their_order(t *testing.T) {
 	}
 }
 
-func TestJournal_is_bounded_and_says_what_is_gone(t *testing.T) {
+func TestJournal_is_bounded_and_counts_evictions(t *testing.T) {
 	j := New()
 	j.add(commit("billing", 0, 0))
 	for range maxRequests + 3 {
@@ -120,7 +120,7 @@ func TestJournal_is_bounded_and_says_what_is_gone(t *testing.T) {
 	for range maxBytes/maxMessageBytes + 5 {
 		j.add(large)
 	}
-	if s := &j.shares[0]; s.bytes > maxBytes || len(s.entries) < 50 {
+	if s := &j.buffers[0]; s.bytes > maxBytes || len(s.entries) < 50 {
 		t.Errorf("%d requests take %d bytes", len(s.entries), s.bytes)
 	}
 	tooLarge := commit(strings.Repeat("x", maxMessageBytes), 0, 0)
@@ -167,7 +167,7 @@ func TestAwait_returns_with_the_nth_request(t *testing.T) {
 	})
 }
 
-func TestFollow_tells_a_slow_reader_what_it_missed(t *testing.T) {
+func TestFollow_reports_skipped_requests_to_a_slow_reader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := New()
 		j.add(commit("billing", 0, 0)) // was there before
@@ -188,7 +188,7 @@ func TestFollow_tells_a_slow_reader_what_it_missed(t *testing.T) {
 		}()
 		synctest.Wait()
 		j.add(heartbeat())
-		synctest.Wait() // the reader has it, and doesn't take more
+		synctest.Wait() // the reader has received it and stops reading
 		for range maxRequests + 10 {
 			j.add(heartbeat())
 		}
@@ -204,7 +204,7 @@ func TestFollow_tells_a_slow_reader_what_it_missed(t *testing.T) {
 	})
 }
 
-func TestJournal_refuses_to_count_what_it_has_missed(t *testing.T) {
+func TestJournal_rejects_counts_that_would_miss_requests(t *testing.T) {
 	j := New()
 	if !j.Wants(int16(kmsg.OffsetCommit)) || j.Wants(int16(kmsg.Produce)) {
 		t.Error("only requests with records wait until somebody asks")

@@ -35,9 +35,9 @@ func (e *entry) routine() bool {
 	if !frequent[e.key] || e.key == int16(kmsg.Produce) || e.key == int16(kmsg.ShareAcknowledge) || e.end == wire.Closed {
 		return false
 	}
-	answer := e.decodeResponse()
+	resp := e.decodeResponse()
 	records := false
-	switch fetched := answer.(type) {
+	switch fetched := resp.(type) {
 	case *kmsg.FetchResponse:
 		for _, t := range fetched.Topics {
 			for _, p := range t.Partitions {
@@ -51,7 +51,7 @@ func (e *entry) routine() bool {
 			}
 		}
 	}
-	return !records && len(errorsOf(answer)) == 0
+	return !records && len(errorsOf(resp)) == 0
 }
 
 func (e *entry) line(names TopicNames) string {

@@ -11,11 +11,12 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// maxTrackedPartitions is how many partitions Positions keeps, each counted once for a connection.
+// maxTrackedPartitions limits the partitions that Positions tracks, counted once per connection.
 const maxTrackedPartitions = 100_000
 
-// Question identifies a partition in a client's request. Newer request versions have the topic ID instead of the name.
-type Question struct {
+// ClientPartition identifies a partition in a client's request. Newer request versions carry the topic ID instead of
+// the name.
+type ClientPartition struct {
 	ClientID, Topic string
 	TopicID         [16]byte
 	Partition       int32
@@ -25,15 +26,16 @@ type Question struct {
 // offsets.
 type Positions struct {
 	mu    sync.Mutex
-	known map[Question]map[*wire.Conn]shown
+	known map[ClientPartition]map[*wire.Conn]shown
 	n     int
 }
 
-// shown is when a connection last showed a position.
+// shown records when a connection last revealed its position.
 type shown struct {
 	time time.Time
-	// fetch is set if that was a fetch; again, if it had no session, so that the next fetch repeats the partition.
-	fetch, again bool
+	// fetch is set if the request was a fetch. again is set if it was sessionless, so that the next fetch lists the
+	// partition again.
+	fetch, sessionless bool
 }
 
 // WatchPositions records positions until stop is called, and wakes the watchers. It returns nil if no broker records
@@ -42,23 +44,24 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	if !j.attached.Load() {
 		return nil, func() {}
 	}
-	p = &Positions{known: map[Question]map[*wire.Conn]shown{}}
-	j.positions.Store(p) // a later reset makes the wait of an earlier one pointless
+	p = &Positions{known: map[ClientPartition]map[*wire.Conn]shown{}}
+	j.positions.Store(p) // a later reset supersedes the wait of an earlier one
 	return p, func() { j.positions.CompareAndSwap(p, nil) }
 }
 
-// Shown reports whether all members that have a partition, and the same client id, have shown their positions since
-// they joined. Only their connections tell several of them apart, so each needs one that fetches.
-func (p *Positions) Shown(q Question, joined []time.Time) bool {
+// Shown reports whether all members with the same client ID that are assigned a partition have revealed their positions
+// since they joined. Such members can be told apart only by their connections, so each must have a connection that
+// fetches.
+func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	byName, byID := q, q
 	byName.TopicID, byID.Topic = [16]byte{}, ""
 	first, last := slices.MinFunc(joined, time.Time.Compare), slices.MaxFunc(joined, time.Time.Compare)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := 0
-	for _, q := range []Question{byName, byID} {
+	for _, q := range []ClientPartition{byName, byID} {
 		for _, s := range p.known[q] {
-			if (s.fetch || len(joined) == 1) && (s.time.After(last) || !s.again && s.time.After(first)) {
+			if (s.fetch || len(joined) == 1) && (s.time.After(last) || !s.sessionless && s.time.After(first)) {
 				n++
 			}
 		}
@@ -68,7 +71,7 @@ func (p *Positions) Shown(q Question, joined []time.Time) bool {
 
 // notePositions inspects an arriving request.
 func (j *Journal) notePositions(p *Positions, r *wire.Request) {
-	var asked []Question
+	var asked []ClientPartition
 	now := shown{time: r.Received}
 	note := func() {
 		p.mu.Lock()
@@ -90,17 +93,18 @@ func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 	}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
-		now.fetch, now.again = true, req.Version < 7 || req.SessionEpoch < 0
+		now.fetch, now.sessionless = true, req.Version < 7 || req.SessionEpoch < 0
 		for _, t := range req.Topics {
 			for _, row := range t.Partitions {
-				asked = append(asked, Question{r.ClientID, strings.Clone(t.Topic), t.TopicID, row.Partition})
+				asked = append(asked, ClientPartition{r.ClientID, strings.Clone(t.Topic), t.TopicID, row.Partition})
 			}
 		}
 		note()
 	case *kmsg.ListOffsetsRequest:
 		for _, t := range req.Topics {
 			for _, row := range t.Partitions {
-				asked = append(asked, Question{ClientID: r.ClientID, Topic: strings.Clone(t.Topic), Partition: row.Partition})
+				asked = append(asked, ClientPartition{ClientID: r.ClientID, Topic: strings.Clone(t.Topic),
+					Partition: row.Partition})
 			}
 		}
 		r.OnAnswer(func(*wire.Answer) { note() })

@@ -17,7 +17,7 @@ type View struct {
 	Records int
 }
 
-// names returns TopicNames, with the topics that were deleted.
+// names returns a TopicNames that also resolves deleted topics.
 func (j *Journal) names(v View) TopicNames {
 	return func(id [16]byte) string {
 		if v.TopicNames != nil {
@@ -29,7 +29,7 @@ func (j *Journal) names(v View) TopicNames {
 	}
 }
 
-// List has requests.
+// List is the result of a query for requests.
 type List struct {
 	Requests []Request `json:"requests"`
 	Gone     uint64    `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the journal"`
@@ -47,7 +47,7 @@ func (j *Journal) List(f Filter, v View, limit int) (List, error) {
 	if checked.api != nil && missed != nil {
 		return List{}, incomplete(missed)
 	}
-	entries, gone := j.read(new(reader))
+	entries, evicted := j.read(new(reader))
 	all := []Request{}
 	for _, e := range slices.Backward(entries) {
 		if len(all) == limit {
@@ -58,16 +58,16 @@ func (j *Journal) List(f Filter, v View, limit int) (List, error) {
 		}
 	}
 	slices.Reverse(all)
-	return List{all, gone, missed}, nil
+	return List{all, evicted, missed}, nil
 }
 
 // Counter counts requests. Only one goroutine may use it.
 type Counter struct {
-	j      *Journal
-	filter *filter
-	at     reader
-	n      int
-	gone   uint64
+	j       *Journal
+	filter  *filter
+	at      reader
+	n       int
+	evicted uint64
 }
 
 // Counter returns a counter of matching requests, including those that are already in the journal.
@@ -83,10 +83,10 @@ func (j *Journal) Counter(f Filter, v View) (*Counter, error) {
 	return &Counter{j: j, filter: checked}, nil
 }
 
-// Count returns how many requests match so far. It only looks at those that came since the last call.
+// Count returns how many requests match so far. It scans only the requests added since the last call.
 func (c *Counter) Count() int {
-	entries, gone := c.j.read(&c.at)
-	c.gone += gone
+	entries, evicted := c.j.read(&c.at)
+	c.evicted += evicted
 	for _, e := range entries {
 		if c.filter.matches(e) {
 			c.n++
@@ -96,7 +96,7 @@ func (c *Counter) Count() int {
 }
 
 // Gone returns how many requests of any kind were evicted before Count could inspect them.
-func (c *Counter) Gone() uint64 { return c.gone }
+func (c *Counter) Gone() uint64 { return c.evicted }
 
 // Await waits until Count returns n or more, and reports whether it does. It gives up when ctx ends.
 func (c *Counter) Await(ctx context.Context, n int) bool {
@@ -116,7 +116,7 @@ func (c *Counter) Await(ctx context.Context, n int) bool {
 // begin is called first, once no request can be missed. If requests arrive faster than each handles them, old ones are
 // evicted; gone is then the number of requests of any kind that were skipped before r.
 func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() error,
-	each func(r *Request, gone uint64) error) error {
+	each func(r *Request, evicted uint64) error) error {
 	checked, err := f.check(j.names(v))
 	if err != nil {
 		return err
@@ -130,9 +130,9 @@ func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() err
 		return err
 	}
 	for {
-		entries, gone := j.read(&at)
-		if gone > 0 {
-			if err := each(nil, gone); err != nil {
+		entries, evicted := j.read(&at)
+		if evicted > 0 {
+			if err := each(nil, evicted); err != nil {
 				return err
 			}
 		}
@@ -176,8 +176,8 @@ type Client struct {
 	Groups    []string `json:"groups" jsonschema:"the groups that it was recently a member of"`
 }
 
-// ofMembers lists the APIs that members of groups call.
-var ofMembers = map[int16]bool{
+// memberAPIs lists the APIs that group members call.
+var memberAPIs = map[int16]bool{
 	int16(kmsg.JoinGroup): true, int16(kmsg.SyncGroup): true, int16(kmsg.Heartbeat): true, int16(kmsg.OffsetCommit): true,
 	int16(kmsg.ConsumerGroupHeartbeat): true, int16(kmsg.ShareGroupHeartbeat): true, int16(kmsg.ShareFetch): true,
 	int16(kmsg.StreamsGroupHeartbeat): true,
@@ -213,7 +213,7 @@ func (j *Journal) Clients() []Client {
 		if api := message.APIName(e.key); len(c.APIs) < maxAPIs && !slices.Contains(c.APIs, api) {
 			c.APIs = append(c.APIs, api)
 		}
-		if !ofMembers[e.key] {
+		if !memberAPIs[e.key] {
 			continue
 		}
 		for _, row := range rowsOf(e.decodeRequest()) {

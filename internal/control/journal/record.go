@@ -15,8 +15,8 @@ import (
 // maxNames is how many deleted topics are remembered by name.
 const maxNames = 10_000
 
-// Record returns the interceptor that adds a broker's requests to the journal. It belongs at wire.ClientSide, for the
-// APIs that Wants selects.
+// Record returns the interceptor that adds a broker's requests to the journal. It must be installed at wire.ClientSide,
+// for the APIs that Wants selects.
 func (j *Journal) Record(broker int32) wire.Interceptor {
 	j.attached.Store(true)
 	return func(r *wire.Request, handle func(*wire.Request)) {
@@ -31,7 +31,7 @@ func (j *Journal) Record(broker int32) wire.Interceptor {
 		r.OnAnswer(func(a *wire.Answer) {
 			e.end, e.took = a.Outcome, time.Since(e.time)
 			if resp, err := a.Outline(outlineBytes); resp != nil && err == nil {
-				e.answer = encode(resp)
+				e.response = encode(resp)
 			}
 			j.add(e)
 		})
@@ -41,7 +41,7 @@ func (j *Journal) Record(broker int32) wire.Interceptor {
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// encode returns a body without secrets and large batches. Nothing of m is kept.
+// encode returns a body without secrets and large batches. It does not retain m.
 func encode(m message.Message) body {
 	m, err := message.Redact(m)
 	if err != nil {
@@ -49,7 +49,7 @@ func encode(m message.Message) body {
 	}
 	m = message.Condense(m, keptRecordBytes)
 	if message.LargerThan(m, maxMessageBytes) {
-		return body{left: true}
+		return body{omitted: true}
 	}
 	b := buffers.Get().(*[]byte)
 	defer buffers.Put(b)

@@ -41,12 +41,12 @@ func (e *entry) show(names TopicNames, records int) Request {
 		ClientID: e.clientID, Software: e.client.software, SoftwareVersion: e.client.version, Address: e.client.address,
 		User: e.client.user(), Took: e.took, Unanswered: unanswered(e.end),
 	}
-	answer := e.decodeResponse()
-	for _, code := range errorsOf(answer) {
+	resp := e.decodeResponse()
+	for _, code := range errorsOf(resp) {
 		r.Errors = append(r.Errors, message.ErrorName(code))
 	}
 	view := message.View{TopicName: names, Records: records}
-	r.Request, r.Response = e.request.show(view, e.decodeRequest()), e.answer.show(view, answer)
+	r.Request, r.Response = e.request.show(view, e.decodeRequest()), e.response.show(view, resp)
 	return r
 }
 
@@ -68,7 +68,7 @@ func (b *body) show(view message.View, m message.Message) json.RawMessage {
 	switch {
 	case m != nil:
 		return view.AppendJSON(nil, m)
-	case b.left:
+	case b.omitted:
 		return fmt.Appendf(nil, `{"left":"more than %d KiB"}`, maxMessageBytes>>10)
 	}
 	return nil

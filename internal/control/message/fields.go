@@ -1,7 +1,8 @@
 // Package message inspects requests and responses of any API by their field names: the resources that they name (Rows),
 // and their readable JSON form (AppendJSON). Redact and Condense prepare them for storage.
 //
-// It knows kmsg's types only by reflection, so a new API needs no change here. Fields that a message's version doesn't
+// A "row" is the part of a message that concerns one resource, such as a topic, partition or group. The package
+// accesses kmsg's types only by reflection, so a new API needs no change here. Fields that a message's version doesn't
 // have aren't shown.
 package message
 
@@ -23,7 +24,7 @@ type Message interface {
 	ReadFrom(from []byte) error
 }
 
-// role is what a field identifies in its row.
+// role is the kind of identifier that a field holds.
 type role int8
 
 const (
@@ -38,7 +39,7 @@ const (
 	errorCode
 )
 
-// roles has kmsg's names of fields, for one thing and for lists of them.
+// roles maps kmsg's field names, both singular and plural, to their roles.
 var roles = map[string]role{
 	"Topic": topicName, "TopicNames": topicName, "SubscribedTopicNames": topicName, "SubscribedTopics": topicName,
 	"TopicID": topicID, "Partition": partition, "Partitions": partition,
@@ -50,11 +51,11 @@ var roles = map[string]role{
 
 // field is a field of a struct.
 type field struct {
-	name  string // as kmsg has it
+	name  string // kmsg's field name
 	json  string
 	index int
 	role  role
-	rows  bool // it has structs in it, which may be rows
+	rows  bool // the field contains structs, which may be rows
 }
 
 var tagsType = reflect.TypeFor[kmsg.Tags]()

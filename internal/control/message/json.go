@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxShownBytes is how much is shown of a field that is opaque to Kafka.
+// maxShownBytes limits how much of an opaque bytes field is shown.
 const maxShownBytes = 1 << 10
 
 // maxDecodedBytes limits the subscriptions and assignments that are decoded.
@@ -21,9 +21,9 @@ const maxDecodedBytes = 64 << 10
 
 // View describes what is shown in addition to the fields.
 type View struct {
-	// TopicName returns the name of a topic by its ID, or "". Unless it is nil, names are shown beside IDs.
+	// TopicName returns the name of a topic by its ID, or "". If it is not nil, names are shown next to IDs.
 	TopicName func(id [16]byte) string
-	// Records is how many records are shown of a message.
+	// Records is the number of records to show per message.
 	Records int
 }
 
@@ -33,7 +33,7 @@ type View struct {
 // their count, size and offsets. Subscriptions and assignments of the classic group protocol are decoded. Passwords and
 // tokens are omitted.
 func (v View) AppendJSON(to []byte, m Message) []byte {
-	w := writer{View: v, b: to, has: knownOf(m)}
+	w := writer{View: v, b: to, has: versionFieldsOf(m)}
 	w.object(reflect.ValueOf(m).Elem())
 	return w.b
 }
@@ -41,7 +41,7 @@ func (v View) AppendJSON(to []byte, m Message) []byte {
 type writer struct {
 	View
 	b   []byte
-	has known // nil: all fields
+	has versionFields // nil means all fields
 }
 
 func (w *writer) object(v reflect.Value) {
@@ -87,7 +87,7 @@ func (w *writer) object(v reflect.Value) {
 	w.b = append(w.b, '}')
 }
 
-// hasName reports whether a struct has the topic's name as well, so that it needn't be looked up.
+// hasName reports whether a struct has the topic's name as well, so that it need not be looked up.
 func hasName(v reflect.Value, has []bool) bool {
 	for i, f := range fieldsOf(v.Type()) {
 		if f.name == "Topic" && (has == nil || has[i]) {
@@ -160,7 +160,7 @@ func (w *writer) text(s string) {
 
 // bytes appends a consumer's subscription or assignment as an object.
 func (w *writer) bytes(b []byte) {
-	if m := clientsMessage(b); m != nil {
+	if m := consumerProtocolMessage(b); m != nil {
 		has := w.has
 		w.has = nil
 		w.object(reflect.ValueOf(m).Elem())
@@ -194,8 +194,8 @@ func isText(b []byte) bool {
 	return bytes.IndexFunc(b, func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) }) < 0
 }
 
-// clientsMessage decodes the subscription or assignment of a consumer; nil if b is neither.
-func clientsMessage(b []byte) any {
+// consumerProtocolMessage decodes the subscription or assignment of a consumer, or returns nil if b is neither.
+func consumerProtocolMessage(b []byte) any {
 	if len(b) < 6 || len(b) > maxDecodedBytes || b[0] != 0 || b[1] > 3 {
 		return nil
 	}

@@ -68,7 +68,8 @@ func same(a, b reflect.Value) bool {
 	return equal
 }
 
-// kept are the fields that a row keeps when it becomes an error: a partition without a leader still has its replicas.
+// kept lists the fields that a row retains when it is turned into an error. For example, a partition without a leader
+// still has replicas.
 var kept = map[string]bool{"IsInternal": true, "Replicas": true, "ISR": true, "OfflineReplicas": true,
 	"EligibleLeaderReplicas": true, "LastKnownELR": true}
 
@@ -110,7 +111,7 @@ func (f Refusal) mark(v reflect.Value, in Row) {
 func Clone(resp kmsg.Response) kmsg.Response {
 	c := reflect.New(reflect.TypeOf(resp).Elem()).Interface().(kmsg.Response)
 	c.SetVersion(resp.GetVersion())
-	if c.ReadFrom(resp.AppendTo(nil)) != nil { // kmsg reads what it writes
+	if c.ReadFrom(resp.AppendTo(nil)) != nil { // cannot happen: kmsg decodes what it encodes
 		return resp
 	}
 	return c

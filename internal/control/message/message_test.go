@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// eachVersion calls f with a request and an answer of each version that is served. All of their fields have a value.
+// eachVersion calls f with a request and a response of each supported version, with all fields set.
 func eachVersion(f func(name string, m Message)) {
 	for _, api := range handlers.APIs() {
 		for version := api.Min; version <= api.Max; version++ {
@@ -24,7 +24,7 @@ func eachVersion(f func(name string, m Message)) {
 				fill(reflect.ValueOf(m).Elem(), true)
 				eachLeaf(reflect.ValueOf(m).Elem(), "", func(_ string, v reflect.Value) {
 					if v.Kind() == reflect.String {
-						v.SetString("retention.ms") // a setting that is no secret
+						v.SetString("retention.ms") // a non-sensitive config
 					}
 				})
 				m.SetVersion(version)
@@ -73,7 +73,7 @@ func change(v reflect.Value) {
 	}
 }
 
-// shown renders a message as its reader gets it.
+// shown renders a message as the API returns it.
 func shown(t *testing.T, m Message) (wire []byte, text string) {
 	t.Helper()
 	wire = m.AppendTo(nil)
@@ -135,7 +135,7 @@ func TestAppendJSON_shows_only_fields_of_the_version(t *testing.T) {
 
 func TestRedact_leaves_no_secret(t *testing.T) {
 	eachVersion(func(name string, m Message) {
-		if strings.Contains(name, "Streams") { // their topics' settings are no secret
+		if strings.Contains(name, "Streams") { // their topic configs are not sensitive
 			return
 		}
 		eachLeaf(reflect.ValueOf(m).Elem(), "", func(at string, v reflect.Value) {
@@ -157,7 +157,7 @@ func TestRedact_leaves_no_secret(t *testing.T) {
 	})
 }
 
-func TestAppendJSON_reads_like_this(t *testing.T) {
+func TestAppendJSON_examples(t *testing.T) {
 	id := [16]byte{1}
 	produce := kmsg.NewPtrProduceRequest()
 	produce.Topics = []kmsg.ProduceRequestTopic{{TopicID: id, Partitions: []kmsg.ProduceRequestTopicPartition{
@@ -198,7 +198,7 @@ func TestAppendJSON_reads_like_this(t *testing.T) {
 	}
 }
 
-func TestRows_say_what_a_message_is_about(t *testing.T) {
+func TestRows_identify_the_resources_of_a_message(t *testing.T) {
 	commit := kmsg.NewPtrOffsetCommitRequest()
 	commit.Group = "billing"
 	commit.Topics = []kmsg.OffsetCommitRequestTopic{
@@ -234,7 +234,7 @@ func TestRows_say_what_a_message_is_about(t *testing.T) {
 	}
 }
 
-func TestNames_find_what_they_name(t *testing.T) {
+func TestNames_are_resolved(t *testing.T) {
 	for _, api := range handlers.APIs() {
 		if key, ok := APIKey(api.Key.Name()); !ok || key != int16(api.Key) {
 			t.Errorf("%s is %d, %v", api.Key.Name(), key, ok)

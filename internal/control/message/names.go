@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// lastErrorCode is far above those of Kafka's errors.
+// lastErrorCode is an upper bound for Kafka's error codes.
 const lastErrorCode = 1000
 
 // APIKey finds an API by name or key, ignoring case and underscores: InitProducerId and INIT_PRODUCER_ID are the same.
@@ -45,12 +45,12 @@ func APINames() (all []string) {
 	return all
 }
 
-// ErrorName returns Kafka's name of an error: NONE, or such as NOT_COORDINATOR; the number if it has no name.
+// ErrorName returns Kafka's name for an error code, such as NONE or NOT_COORDINATOR, or the number if it has no name.
 func ErrorName(code int16) string {
 	switch code {
 	case 0:
 		return "NONE"
-	case kerr.NotLeaderForPartition.Code: // the only one that kerr has another name for
+	case kerr.NotLeaderForPartition.Code: // the only one that kerr names differently
 		return "NOT_LEADER_OR_FOLLOWER"
 	}
 	if e := kerr.TypedErrorForCode(code); e.Code == code {

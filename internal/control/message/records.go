@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// isRecords names the fields that hold record batches, where they are bytes.
+// isRecords lists the names of the bytes fields that hold record batches.
 var isRecords = map[string]bool{"Records": true, "RecordBatches": true}
 
 // maxShownRecordBytes limits the decompressed size of records that are shown.
 const maxShownRecordBytes = 1 << 20
 
-// maxShownHeaders is how many headers are shown of a record.
+// maxShownHeaders is the number of headers shown per record.
 const maxShownHeaders = 100
 
 // summary describes the record batches in a field.
@@ -27,7 +27,8 @@ type summary struct {
 	FirstOffset, LastOffset int64
 }
 
-// summaryMark starts a field that holds a summary instead of batches. As a batch's offset it would be negative.
+// summaryMark is the prefix of a field that holds a summary instead of batches. It would be a negative base offset, so
+// no batch starts with it.
 var summaryMark int64 = -0x73756d6d61727900
 
 // summarize reads the headers of record batches. The last batch of a response may be truncated.
@@ -57,8 +58,9 @@ func summarize(records []byte) summary {
 	}
 }
 
-// Condense returns m, or a copy of it in which batches of more than keep bytes are replaced by a summary. Where a
-// wire.Answer's outline has only the size of records, the copy has it, too. Bytes of m are used, but not changed.
+// Condense returns m, or a copy in which batches of more than keep bytes are replaced by a summary. If the response is
+// an outline that has only the size of its records, the summary has only that size too. The copy shares memory with m,
+// which is not modified.
 func Condense(m Message, keep int) Message {
 	switch m := m.(type) {
 	case *kmsg.ProduceRequest:
@@ -106,7 +108,8 @@ func condense[T, P any](topics *[]T, keep int, partitions func(*T) *[]P, records
 	return true
 }
 
-// isLarge reports whether records are to be replaced by a summary, or can't be kept since they aren't there.
+// isLarge reports whether records must be replaced by a summary, because they are too large or only their size is
+// known.
 func isLarge(records []byte, keep int) bool {
 	return len(records) > keep || wire.RecordBytes(records) != int64(len(records))
 }
@@ -121,7 +124,7 @@ func shorten(records []byte) []byte {
 	return b
 }
 
-// records appends what a field with batches holds.
+// records appends the contents of a record batch field.
 func (w *writer) records(b []byte) {
 	if b == nil {
 		w.b = append(w.b, "null"...)
@@ -141,9 +144,9 @@ func (w *writer) records(b []byte) {
 	w.b = append(w.b, '}')
 }
 
-var errEnough = errors.New("enough records are shown")
+var errRecordLimit = errors.New("enough records are shown")
 
-// eachRecord appends records until View.Records is used up. It ends early where records can't be read.
+// eachRecord appends up to View.Records records. It stops at the first record that can't be read.
 func (w *writer) eachRecord(batches []byte) {
 	first := true
 	for w.Records > 0 {
@@ -157,7 +160,7 @@ func (w *writer) eachRecord(batches []byte) {
 		}
 		err = batch.ScanRecords(one, maxShownRecordBytes, func(_ int, r batch.Record, headers batch.Headers) error {
 			if w.Records == 0 {
-				return errEnough
+				return errRecordLimit
 			}
 			w.Records--
 			if !first {

@@ -12,7 +12,8 @@ type Refusal struct {
 	Code int16
 	// Message accompanies the code where responses have an error message.
 	Message string
-	// Whole puts the code at the highest level that the response version has. Otherwise each rejected row has it.
+	// Whole sets the code at the highest level that the response version supports. Otherwise it is set on each rejected
+	// row.
 	Whole bool
 	// Match selects the rows to reject.
 	Match func(Row) bool
@@ -41,13 +42,13 @@ func (f Refusal) Answer(req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-// Take is Answer, but removes these rows from the request. rest reports whether others are left.
+// Take is like Answer, but also removes the rejected rows from the request. rest reports whether other rows remain.
 func (f Refusal) Take(req kmsg.Request) (resp kmsg.Response, rest bool) { return f.divide(req, true) }
 
 func (f Refusal) divide(req kmsg.Request, remove bool) (kmsg.Response, bool) {
 	resp := req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
-	d := division{Refusal: f, remove: remove, asks: knownOf(req), answers: knownOf(resp)}
+	d := division{Refusal: f, remove: remove, requestFields: versionFieldsOf(req), responseFields: versionFieldsOf(resp)}
 	hit, rest := d.part(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), Row{Partition: -1})
 	if !hit {
 		return nil, rest
@@ -55,11 +56,11 @@ func (f Refusal) divide(req kmsg.Request, remove bool) (kmsg.Response, bool) {
 	return resp, rest
 }
 
-// division divides one request.
+// division splits one request into its rejected and its remaining rows.
 type division struct {
 	Refusal
-	remove        bool
-	asks, answers known // the fields of the version
+	remove                        bool
+	requestFields, responseFields versionFields // the fields of this request and response version
 }
 
 // part splits a struct of the request within a row. resp is its counterpart in the response. hit and rest report
@@ -71,10 +72,10 @@ func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 		}
 	}
 	lists := d.lists(req, resp)
-	hasCode := d.answers.has(resp.Type(), "ErrorCode")
+	hasCode := d.responseFields.has(resp.Type(), "ErrorCode")
 	match := d.Match
 	if whole, is := req.Addr().Interface().(kmsg.Request); is && len(lists) == 0 {
-		// The resource may be named further down.
+		// The resource may be named in a nested struct.
 		match = func(Row) bool { return slices.ContainsFunc(Rows(whole), d.Match) }
 	}
 	if (len(lists) == 0 || d.Whole) && hasCode && match(in) {
@@ -100,7 +101,7 @@ type list struct {
 func (d *division) lists(req, resp reflect.Value) (all []list) {
 	for _, f := range fieldsOf(req.Type()) {
 		of := req.Field(f.index)
-		if of.Kind() != reflect.Slice || of.Type() == bytesType || !d.asks.has(req.Type(), f.name) {
+		if of.Kind() != reflect.Slice || of.Type() == bytesType || !d.requestFields.has(req.Type(), f.name) {
 			continue
 		}
 		if f.name == "Dirs" { // AlterReplicaLogDirs responds by topic
@@ -111,8 +112,8 @@ func (d *division) lists(req, resp reflect.Value) (all []list) {
 		if name, other := counterparts[to]; other {
 			to = name
 		}
-		if in, ok := resp.Type().FieldByName(to); ok && d.answers.has(resp.Type(), to) && in.Type.Kind() == reflect.Slice &&
-			d.hasCode(in.Type.Elem()) {
+		if in, ok := resp.Type().FieldByName(to); ok && d.responseFields.has(resp.Type(), to) &&
+			in.Type.Kind() == reflect.Slice && d.hasCode(in.Type.Elem()) {
 			all = append(all, list{f, to})
 		}
 	}
@@ -125,7 +126,7 @@ func (d *division) hasCode(t reflect.Type) bool {
 		return false
 	}
 	for _, f := range fieldsOf(t) {
-		if f.role == errorCode && d.answers.has(t, f.name) || f.rows && d.hasCode(t.Field(f.index).Type) {
+		if f.role == errorCode && d.responseFields.has(t, f.name) || f.rows && d.hasCode(t.Field(f.index).Type) {
 			return true
 		}
 	}
@@ -193,7 +194,7 @@ func identify(answer, asked reflect.Value) {
 	}
 }
 
-// assign sets a field from another one, either of which may be a pointer. It does nothing if they have other types.
+// assign sets a field from another one, either of which may be a pointer. It does nothing if their types differ.
 func assign(to, from reflect.Value) {
 	if from.Kind() == reflect.Pointer && to.Kind() != reflect.Pointer {
 		if from.IsNil() {
@@ -210,7 +211,7 @@ func assign(to, from reflect.Value) {
 	}
 }
 
-// unknown are the numbers that are -1 beside an error.
+// unknown lists the numeric fields that are set to -1 in an error row.
 var unknown = map[string]bool{
 	"BaseOffset": true, "Offset": true, "StartOffset": true, "EndOffset": true, "LogStartOffset": true,
 	"HighWatermark": true, "LastStableOffset": true, "LowWatermark": true, "Timestamp": true, "LogAppendTime": true,
@@ -242,7 +243,7 @@ func (f Refusal) fail(v reflect.Value) {
 }
 
 // has reports whether a struct has the field in this version.
-func (k known) has(t reflect.Type, name string) bool {
+func (k versionFields) has(t reflect.Type, name string) bool {
 	for i, f := range fieldsOf(t) {
 		if f.name == name {
 			return k == nil || k[t] != nil && k[t][i]

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// places says where answers have an error of the whole request, and an error of its rows, from a version on. Answers
-// that aren't listed have one code for all. DescribeLogDirs 1 has errors only for directories, which requests don't
+// places lists the first version in which each response has a top-level error and row-level errors. Responses that are
+// not listed have a single error code. DescribeLogDirs version 1 has errors only for directories, which requests do not
 // name.
 const places = `
 Produce 3: topics.partitions topics.partitions
@@ -86,7 +86,7 @@ func sent[M Message](t *testing.T, m M) M {
 	return got
 }
 
-// codesIn lists where an answer has an error.
+// codesIn lists the locations of the errors in a response.
 func codesIn(v reflect.Value, at string) (found []string) {
 	for _, f := range fieldsOf(v.Type()) {
 		of := v.Field(f.index)
@@ -100,7 +100,7 @@ func codesIn(v reflect.Value, at string) (found []string) {
 	return found
 }
 
-func TestRefusal_of_every_version_stands_in_its_place(t *testing.T) {
+func TestRefusal_sets_the_error_at_the_right_level_in_every_version(t *testing.T) {
 	var got strings.Builder
 	got.WriteByte('\n')
 	for _, api := range handlers.APIs() {
@@ -154,11 +154,11 @@ func double(v reflect.Value) {
 	}
 }
 
-func TestRefusal_takes_single_partitions_out_of_every_request(t *testing.T) {
+func TestRefusal_removes_single_partitions_from_every_request(t *testing.T) {
 	tested := 0
 	for _, api := range handlers.APIs() {
 		if api.Key == kmsg.Fetch || api.Key == kmsg.ShareFetch {
-			continue // they also name partitions that they are no longer about
+			continue // they also list forgotten partitions
 		}
 		for version := api.Min; version <= api.Max; version++ {
 			req := kmsg.RequestForKey(int16(api.Key))
@@ -169,14 +169,14 @@ func TestRefusal_takes_single_partitions_out_of_every_request(t *testing.T) {
 			f := Refusal{Code: 99, Match: func(r Row) bool { return r.Partition == 5 }}
 			refused, rest := f.Take(req)
 			if refused == nil || !rest {
-				continue // its answer has no partitions
+				continue // its response has no partitions
 			}
 			tested++
 			name := fmt.Sprintf("%s %d", api.Key.Name(), version)
 			if left := Rows(req); slices.ContainsFunc(left, f.Match) {
 				t.Errorf("%s: the request still has %+v", name, left)
 			}
-			answer := Refusal{Match: func(Row) bool { return true }}.Answer(req) // as if all went well
+			answer := Refusal{Match: func(Row) bool { return true }}.Answer(req) // a successful response
 			Merge(answer, refused)
 			answer = sent(t, answer)
 			for _, r := range Rows(answer) {

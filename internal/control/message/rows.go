@@ -8,10 +8,10 @@ import (
 
 // Row is a part of a request or response, with the resource that it or its enclosing structs name.
 type Row struct {
-	// Topic is empty if there is none, or only its ID.
+	// Topic is empty if the row has no topic, or only a topic ID.
 	Topic   string
 	TopicID [16]byte
-	// Partition is -1 if the row isn't about one.
+	// Partition is -1 if the row has no partition.
 	Partition              int32
 	Group, TransactionalID string
 	// ErrorCode points into the response. It is nil if the row has none.
@@ -26,7 +26,7 @@ func Rows(m Message) []Row {
 	return rows
 }
 
-// collect appends the rows of a struct that is in a row.
+// collect appends the rows of a struct that is nested in the row in.
 func collect(v reflect.Value, in Row, rows *[]Row) {
 	fields := fieldsOf(v.Type())
 	in.ErrorCode = nil
@@ -73,7 +73,7 @@ func each(v reflect.Value, f func(reflect.Value)) {
 	}
 }
 
-// read copies what a single field of the struct v identifies.
+// read copies the identifier in field f of the struct v into the row.
 func (r *Row) read(v reflect.Value, f field) {
 	of := v.Field(f.index)
 	if of.Kind() == reflect.Pointer {

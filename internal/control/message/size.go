@@ -5,7 +5,7 @@ import "reflect"
 // LargerThan reports whether m exceeds about this many bytes. It doesn't allocate, and stops counting at the limit.
 func LargerThan(m Message, bytes int) bool { return spend(reflect.ValueOf(m).Elem(), bytes) < 0 }
 
-// spend subtracts the size of v from left, as long as anything is left.
+// spend subtracts the size of v from left, and stops early once the result is negative.
 func spend(v reflect.Value, left int) int {
 	switch v.Kind() {
 	case reflect.Struct:

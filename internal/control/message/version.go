@@ -11,29 +11,29 @@ type version struct {
 	number int16
 }
 
-// known records which fields the structs of a version have, in the order of fieldsOf.
-type known map[reflect.Type][]bool
+// versionFields records which fields the structs of a version have, in the order of fieldsOf.
+type versionFields map[reflect.Type][]bool
 
-// versions caches knownOf.
+// versions caches versionFieldsOf.
 var versions sync.Map
 
-// knownOf determines which fields the version of m has: those that survive encoding and decoding a message with all
-// fields set.
-func knownOf(m Message) known {
+// versionFieldsOf determines which fields the version of m has: those that survive encoding and decoding a message with
+// all fields set.
+func versionFieldsOf(m Message) versionFields {
 	v := version{reflect.TypeOf(m).Elem(), m.GetVersion()}
 	if k, ok := versions.Load(v); ok {
-		return k.(known)
+		return k.(versionFields)
 	}
-	has := known{}
-	for _, yes := range []bool{true, false} { // a field that isn't there may have either as its default
+	has := versionFields{}
+	for _, yes := range []bool{true, false} { // an absent boolean field may default to either value
 		written, read := reflect.New(v.of), reflect.New(v.of)
 		fill(written.Elem(), yes)
 		written.Interface().(Message).SetVersion(v.number)
 		read.Interface().(Message).SetVersion(v.number)
 		if err := read.Interface().(Message).ReadFrom(written.Interface().(Message).AppendTo(nil)); err != nil {
-			return nil // kmsg can't read what it writes: all fields are shown
+			return nil // kmsg can't decode its own output, so show all fields
 		}
-		survived := known{}
+		survived := versionFields{}
 		compare(written.Elem(), read.Elem(), survived)
 		for t, fields := range survived {
 			if has[t] == nil {
@@ -79,8 +79,8 @@ func fill(v reflect.Value, yes bool) {
 	}
 }
 
-// compare notes which fields have the same value in both structs.
-func compare(written, read reflect.Value, same known) {
+// compare records which fields have the same value in both structs.
+func compare(written, read reflect.Value, same versionFields) {
 	fields := fieldsOf(written.Type())
 	if same[written.Type()] == nil {
 		same[written.Type()] = make([]bool, len(fields))

@@ -1,4 +1,4 @@
-// Command openapi writes the OpenAPI description of the control API, read from the types of its calls.
+// Command openapi writes the OpenAPI description of the control API, derived from the types of its calls.
 package main
 
 import (
@@ -26,7 +26,7 @@ func main() {
 
 type object = map[string]any
 
-// describe returns the document, in the same order each time.
+// describe returns the document. The output is deterministic.
 func describe(routes []rest.Route) ([]byte, error) {
 	paths, c := map[string]object{}, newComponents()
 	for _, r := range routes {
@@ -100,8 +100,8 @@ func (c *components) operation(r rest.Route) (object, error) {
 	if len(parameters) > 0 {
 		call["parameters"] = parameters
 	}
-	answers, err := c.responses(r, slices.Contains(in.PropertyOrder, "timeout"))
-	call["responses"] = answers
+	responses, err := c.responses(r, slices.Contains(in.PropertyOrder, "timeout"))
+	call["responses"] = responses
 	return call, err
 }
 
@@ -132,7 +132,8 @@ func (c *components) responses(r rest.Route, waits bool) (object, error) {
 	return all, nil
 }
 
-// bytesOf describes a body that isn't JSON. Generators know few types, so a file is also described as any bytes.
+// bytesOf describes a body that isn't JSON. Code generators support few media types, so a file is also described as
+// generic binary data.
 func bytesOf(media string) object {
 	if strings.HasPrefix(media, "text/") {
 		return object{media: object{"schema": object{"type": "string"}}}

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestOpenAPI_is_written_from_the_calls_as_they_are(t *testing.T) {
+func TestOpenAPI_is_up_to_date(t *testing.T) {
 	document, err := describe(control.New(control.Config{}).Routes())
 	testkit.Check(t, err)
 	if there, err := os.ReadFile("../openapi.json"); err != nil || string(there) != string(document) {
@@ -18,7 +18,7 @@ func TestOpenAPI_is_written_from_the_calls_as_they_are(t *testing.T) {
 	}
 }
 
-func TestOpenAPI_names_each_object_and_sizes_each_number(t *testing.T) {
+func TestOpenAPI_names_each_object_and_gives_each_number_a_format(t *testing.T) {
 	document, err := describe(control.New(control.Config{}).Routes())
 	testkit.Check(t, err)
 	var all object

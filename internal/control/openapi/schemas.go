@@ -21,7 +21,7 @@ func ref(name string) *jsonschema.Schema {
 	return &jsonschema.Schema{Ref: "#/components/schemas/" + name}
 }
 
-// simple are the types that are no objects, and that the library would describe less exactly.
+// simple holds the schemas of non-object types that the library would describe less precisely.
 var simple = map[reflect.Type]*jsonschema.Schema{
 	reflect.TypeFor[time.Duration]():   ref("Duration"),
 	reflect.TypeFor[control.Data]():    ref("Data"),
@@ -30,7 +30,7 @@ var simple = map[reflect.Type]*jsonschema.Schema{
 	reflect.TypeFor[json.RawMessage](): {Description: "any JSON"},
 	reflect.TypeFor[int16]():           {Type: "integer", Format: "int32"},
 	reflect.TypeFor[int32]():           {Type: "integer", Format: "int32"},
-	reflect.TypeFor[int]():             {Type: "integer", Format: "int32"}, // counts and ids, all far below 2^31
+	reflect.TypeFor[int]():             {Type: "integer", Format: "int32"}, // counts and IDs, all far below 2^31
 	reflect.TypeFor[int64]():           {Type: "integer", Format: "int64"},
 	reflect.TypeFor[uint64]():          {Type: "integer", Format: "int64"},
 	reflect.TypeFor[float64]():         {Type: "number", Format: "double"},
@@ -52,16 +52,16 @@ var renamed = map[reflect.Type]string{
 	reflect.TypeFor[control.Header]():  "RecordHeader",
 }
 
-// components has each object once, by its name.
+// components holds the named object schemas.
 type components struct {
 	schemas map[string]*jsonschema.Schema
 	types   map[string]reflect.Type
-	// answers has the names of those that appear in responses.
-	answers map[string]bool
+	// inResponses holds the names of the schemas that appear in responses.
+	inResponses map[string]bool
 }
 
 func newComponents() *components {
-	return &components{types: map[string]reflect.Type{}, answers: map[string]bool{},
+	return &components{types: map[string]reflect.Type{}, inResponses: map[string]bool{},
 		schemas: map[string]*jsonschema.Schema{
 			"Duration": {Type: "string", Examples: []any{"500ms", "2h30m", "7d", "PT5S"},
 				Description: "a duration such as 500ms, 2h30m or 7d, or in ISO 8601, such as PT5S"},
@@ -103,7 +103,8 @@ func structsIn(t reflect.Type) (all []reflect.Type) {
 	return all
 }
 
-// flat returns a struct with the fields of its embedded ones, which may have names of their own elsewhere.
+// flat returns a struct type with the fields of embedded structs inlined, because those structs may have named schemas
+// of their own.
 func flat(t reflect.Type) reflect.Type {
 	if t.Kind() != reflect.Struct {
 		return t
@@ -113,7 +114,7 @@ func flat(t reflect.Type) reflect.Type {
 	}))
 }
 
-// unnamed describes a type in place, and the structs in it by their names.
+// unnamed returns an inline schema for a type. Nested structs are referenced by name.
 func (c *components) unnamed(t reflect.Type, answer bool) (*jsonschema.Schema, error) {
 	known := maps.Clone(simple)
 	for _, inner := range structsIn(t) {
@@ -133,27 +134,27 @@ func (c *components) unnamed(t reflect.Type, answer bool) (*jsonschema.Schema, e
 	return s, nil
 }
 
-// named is unnamed, but a struct itself is described by its name, too.
+// named is like unnamed, but also references t itself by name if it is a struct.
 func (c *components) named(t reflect.Type, answer bool) (*jsonschema.Schema, error) {
 	if t.Kind() != reflect.Struct {
 		return c.unnamed(t, answer)
 	}
 	name := nameOf(t)
-	if c.types[name] == t && (c.answers[name] || !answer) {
+	if c.types[name] == t && (c.inResponses[name] || !answer) {
 		return ref(name), nil
 	}
 	s, err := c.unnamed(t, answer)
 	if err != nil {
 		return nil, err
 	}
-	c.answers[name] = answer
+	c.inResponses[name] = answer
 	if answer {
 		addDurations(s)
 	}
 	return c.add(name, t, s)
 }
 
-// add gives a schema of a type its name.
+// add registers the schema of a type under a name.
 func (c *components) add(name string, t reflect.Type, s *jsonschema.Schema) (*jsonschema.Schema, error) {
 	if c.schemas[name] != nil && c.types[name] != t {
 		return nil, fmt.Errorf("%v and %v have the same name", t, c.types[name])
@@ -186,7 +187,7 @@ func withoutNull(s *jsonschema.Schema) {
 	if len(s.Types) == 2 && s.Types[0] == "null" {
 		s.Type, s.Types = s.Types[1], nil
 	}
-	if len(s.Types) == 1 && s.Types[0] == "null" { // a pointer to what has a name
+	if len(s.Types) == 1 && s.Types[0] == "null" { // a pointer to a named schema
 		s.Types = nil
 	}
 	for _, field := range s.Properties {

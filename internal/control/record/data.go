@@ -1,4 +1,4 @@
-// Package record has the parts of a record as the control API reads and writes them.
+// Package record defines the parts of a record as the control API reads and writes them.
 package record
 
 import (
@@ -17,15 +17,15 @@ type Header struct {
 	Value Data   `json:"value"`
 }
 
-// Data is the key or value of a record or header; nil is null. In JSON it is text. Bytes that aren't text are an object
-// with base64. Given any other JSON, the record gets that document, byte for byte.
+// Data is the key or value of a record or header; nil is null. In JSON, it is a string, or an object with a base64
+// field if the bytes aren't text. Any other JSON value is stored in the record byte for byte.
 type Data []byte
 
 type binary struct {
 	Base64 []byte `json:"base64"`
 }
 
-// MarshalJSON is part of json.Marshaler.
+// MarshalJSON implements json.Marshaler.
 func (d Data) MarshalJSON() ([]byte, error) {
 	switch {
 	case d == nil:
@@ -36,7 +36,7 @@ func (d Data) MarshalJSON() ([]byte, error) {
 	return json.Marshal(binary{d})
 }
 
-// UnmarshalJSON is part of json.Unmarshaler.
+// UnmarshalJSON implements json.Unmarshaler.
 func (d *Data) UnmarshalJSON(b []byte) error {
 	b = bytes.TrimSpace(b)
 	switch {

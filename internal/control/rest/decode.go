@@ -29,10 +29,10 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 	if f, ok := BodyField(t); ok && given != nil {
 		given = document(map[string]json.RawMessage{f: given})
 	}
-	if given, err = withAddress(given, t, r); err != nil || given == nil {
+	if given, err = withParameters(given, t, r); err != nil || given == nil {
 		return in, err
 	}
-	fitting, err := fit(given, t, "")
+	fitting, err := coerce(given, t, "")
 	if err != nil {
 		return in, err
 	}
@@ -42,9 +42,9 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 	return in, nil
 }
 
-// withAddress adds the fields that are in the path and the query to a body. Where the call takes a list, they are those
-// of one object.
-func withAddress(given json.RawMessage, t reflect.Type, r *http.Request) (json.RawMessage, error) {
+// withParameters merges the path and query parameters into a body. If the call takes a list, they form a single
+// element.
+func withParameters(given json.RawMessage, t reflect.Type, r *http.Request) (json.RawMessage, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil { // unparsable parameters would be dropped
 		return nil, Refuse("malformed query: %v; escape %% as %%25 and ; as %%3B", err)
@@ -63,7 +63,7 @@ func withAddress(given json.RawMessage, t reflect.Type, r *http.Request) (json.R
 		return given, nil // fit reports the error
 	}
 	for name, values := range query {
-		f, err := known(t, name)
+		f, err := fieldByName(t, name)
 		if err != nil {
 			return nil, err
 		}
@@ -81,8 +81,8 @@ func withAddress(given json.RawMessage, t reflect.Type, r *http.Request) (json.R
 	return document(all), nil
 }
 
-// BodyField returns the JSON name of the field that takes the whole body of a call. ok is false if there is none: the
-// body names its fields.
+// BodyField returns the JSON name of the field that takes the whole body of a call. ok is false if there is no such
+// field, in which case the body is an object with the call's fields.
 func BodyField(t reflect.Type) (name string, ok bool) {
 	if t.Kind() != reflect.Struct {
 		return "", false
@@ -119,7 +119,7 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	if err != nil || len(bytes.TrimSpace(content)) == 0 {
 		return nil, err
 	}
-	if !isJSON(r) { // browsers send other types for any web page
+	if !isJSON(r) { // CSRF protection: any web page can send the other types
 		return nil, &Problem{Status: http.StatusUnsupportedMediaType,
 			Text: "the body's content type must be application/json: use curl --json '...' or -H 'Content-Type: " +
 				"application/json'"}
@@ -142,8 +142,8 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	return given, nil
 }
 
-// known returns a struct's field by its JSON name, ignoring case.
-func known(t reflect.Type, name string) (field, error) {
+// fieldByName returns a struct's field by its JSON name, ignoring case.
+func fieldByName(t reflect.Type, name string) (field, error) {
 	var names []string
 	for _, f := range fields(t) {
 		if strings.EqualFold(f.name, name) {

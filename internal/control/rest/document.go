@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// document returns the JSON of a value that consists of JSON and simple types. JSON in it stays as it was written;
-// json.Marshal would remove its spaces.
+// document encodes a value that consists of raw JSON and simple types. Raw JSON is copied unchanged, whereas
+// json.Marshal would remove its white space.
 func document(v any) json.RawMessage { return appendDocument(nil, v) }
 
 func appendDocument(d []byte, v any) []byte {
@@ -55,7 +55,7 @@ func Text(given []byte) (s string, err error) {
 	if err := json.Unmarshal(given, &s); err != nil {
 		return "", err
 	}
-	unit := func(at int) rune { // of the escape \uXXXX there; 0 if there is none
+	unit := func(at int) rune { // the value of the \uXXXX escape at that index, or 0
 		if at+6 > len(given) || given[at] != '\\' || given[at+1] != 'u' {
 			return 0
 		}

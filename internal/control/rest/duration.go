@@ -9,10 +9,10 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// AtOnce is what a given duration of 0 becomes. In Go, 0 stands for a call's default.
+// AtOnce replaces an explicit duration of 0, because in Go, 0 selects a call's default.
 const AtOnce = time.Nanosecond
 
-// The endings of the two fields that stand beside each duration of an answer.
+// The suffixes of the two fields that accompany each duration in a response.
 const (
 	MillisSuffix = "Millis"
 	ISOSuffix    = "Iso"
@@ -29,7 +29,7 @@ func duration(s, at string) (any, error) {
 	return int64(cmp.Or(d, AtOnce)), nil
 }
 
-// iso writes a duration as ISO 8601 does, such as P7D or PT1M0.5S.
+// iso formats a duration in ISO 8601, such as P7D or PT1M0.5S.
 func iso(d time.Duration) string {
 	s := "P"
 	if d < 0 {

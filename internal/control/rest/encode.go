@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// encode is json.Marshal, but durations become text such as "5s". A field took is accompanied by tookMillis and
-// tookIso.
+// encode is like json.Marshal, but writes durations as text such as "5s". A duration field such as "took" is
+// accompanied by "tookMillis" and "tookIso".
 func encode(v any) ([]byte, error) {
 	var b bytes.Buffer
 	if err := write(&b, reflect.ValueOf(v)); err != nil {
@@ -47,7 +47,7 @@ func write(b *bytes.Buffer, v reflect.Value) error {
 	return err
 }
 
-// Marshal is json.Marshal, but leaves <, > and & as they are.
+// Marshal is like json.Marshal, but does not escape <, > and &.
 func Marshal(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -105,7 +105,7 @@ func writeObject(b *bytes.Buffer, v reflect.Value) error {
 	return nil
 }
 
-// Brief shows the fields of a struct that are set, for people: api="Fetch" delay="2s".
+// Brief formats the non-zero fields of a struct for display, such as api="Fetch" delay="2s".
 func Brief(of any) string {
 	var parts []string
 	v := reflect.ValueOf(of)
@@ -126,7 +126,7 @@ func empty(v reflect.Value) bool {
 	return v.IsZero()
 }
 
-// field is a field of a struct as JSON shows it.
+// field is a struct field that appears in JSON.
 type field struct {
 	name      string
 	index     []int
@@ -136,7 +136,7 @@ type field struct {
 	of   reflect.Type
 }
 
-// fields lists the fields of a struct that JSON shows, those of embedded structs too.
+// fields lists the fields of a struct that appear in JSON, including those of embedded structs.
 func fields(t reflect.Type) (all []field) {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")

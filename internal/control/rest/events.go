@@ -52,7 +52,7 @@ func WithEvents[In any](route Route, follow func(ctx context.Context, in In, sen
 			})
 		}()
 		err = s.write(followed, cancel)
-		if s.begun {
+		if s.started {
 			return nil // closing the stream is the only way to signal an error
 		}
 		return err
@@ -70,13 +70,13 @@ func encodeEvent(name string, data any) ([]byte, error) {
 
 // stream writes events to a client.
 type stream struct {
-	w      http.ResponseWriter
-	c      *http.ResponseController
-	events chan []byte
-	begun  bool
+	w       http.ResponseWriter
+	c       *http.ResponseController
+	events  chan []byte
+	started bool
 }
 
-// write sends events until followed yields. If the client doesn't read them, it calls stop.
+// write sends events until followed receives a value. If the client stops reading, it calls stop.
 func (s *stream) write(followed <-chan error, stop context.CancelCauseFunc) error {
 	quiet := time.NewTicker(keepAliveInterval)
 	defer quiet.Stop()
@@ -97,8 +97,8 @@ func (s *stream) write(followed <-chan error, stop context.CancelCauseFunc) erro
 }
 
 func (s *stream) send(event []byte) error {
-	if !s.begun {
-		s.begun = true
+	if !s.started {
+		s.started = true
 		s.w.Header().Set("Content-Type", "text/event-stream")
 		s.w.Header().Set("Cache-Control", "no-store")
 	}

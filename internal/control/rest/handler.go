@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxCalls is how many calls may run at the same time. Most of them wait for something.
+	// maxCalls is the maximum number of concurrent calls. Most of them are waits.
 	maxCalls = 1000
 	// bodyReadTimeout is how long a client may take to send a body.
 	bodyReadTimeout = time.Minute
@@ -46,7 +46,7 @@ func Handler(routes func() []Route, describe func() []byte, log *slog.Logger) ht
 				"is reached"}, log)
 			return
 		}
-		c := http.NewResponseController(w) // calls may wait longer than other pages take
+		c := http.NewResponseController(w) // calls may outlast the server's usual timeouts
 		_ = c.SetWriteDeadline(time.Time{})
 		_ = c.SetReadDeadline(time.Now().Add(bodyReadTimeout))
 		if _, pattern := mux().Handler(r); pattern == "" {
@@ -71,11 +71,11 @@ func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 			log.Warn("control API call failed", "method", r.Method, "path", r.URL.Path, "error", err)
 		}
 	}
-	_ = answer(w, p.Status, failure{text.Printable(p.Text), p.Allowed, p.State})
+	_ = writeJSON(w, p.Status, failure{text.Printable(p.Text), p.Allowed, p.State})
 }
 
-// answer writes a result as JSON with a trailing newline, for terminals.
-func answer(w http.ResponseWriter, status int, result any) error {
+// writeJSON writes a result as JSON with a trailing newline, for terminals.
+func writeJSON(w http.ResponseWriter, status int, result any) error {
 	document, err := encode(result)
 	if err != nil {
 		return err

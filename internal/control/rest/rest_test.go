@@ -32,7 +32,7 @@ type side struct {
 	Name string `json:"name"`
 }
 
-// note has a field that reads its JSON itself.
+// note has a field with a custom JSON decoder.
 type note struct {
 	Text verbatim `json:"text"`
 }
@@ -158,8 +158,8 @@ func answer(h http.Handler, r *http.Request) string {
 	return status + " " + strings.TrimSpace(string(body))
 }
 
-// A browser sends forms and plain text to any address for any page, but JSON only where it is allowed.
-func TestHandler_takes_only_JSON(t *testing.T) {
+// Browsers let any page send forms and plain text to any address, but send JSON only where CORS allows it.
+func TestHandler_accepts_only_JSON(t *testing.T) {
 	h := handler()
 	for _, c := range []struct{ name, media, want string }{
 		{"a form", "application/x-www-form-urlencoded", "415"},
@@ -181,7 +181,7 @@ func TestHandler_takes_only_JSON(t *testing.T) {
 }
 
 // curl -T sends a file without a type, others with one of many.
-func TestUpload_takes_a_file_of_any_type(t *testing.T) {
+func TestUpload_accepts_a_file_of_any_type(t *testing.T) {
 	type upload struct {
 		Name string `json:"name"`
 		File string `json:"file,omitempty"`
@@ -209,7 +209,7 @@ func TestUpload_takes_a_file_of_any_type(t *testing.T) {
 	}
 }
 
-func TestHandler_a_body_has_a_limit(t *testing.T) {
+func TestHandler_limits_the_body_size(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/menu", io.LimitReader(spaces{}, 33<<20))
 	r.Header.Set("Content-Type", "application/json")
 	if got := answer(handler(), r); got != `413 {"error":"the body is larger than 33554432 bytes"}` {
@@ -226,8 +226,8 @@ func (spaces) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// A call that waits takes its place among the running ones until it ends.
-func TestHandler_has_a_limit_of_running_calls(t *testing.T) {
+// A blocking call counts toward the concurrency limit until it returns.
+func TestHandler_limits_concurrent_calls(t *testing.T) {
 	began, end := make(chan struct{}), make(chan struct{})
 	h := rest.Handler(func() []rest.Route {
 		return []rest.Route{rest.Call("GET", "/wait", "", func(context.Context, rest.Nothing) (rest.Nothing, error) {
@@ -255,8 +255,9 @@ func TestHandler_has_a_limit_of_running_calls(t *testing.T) {
 	}
 }
 
-// A call may take longer than its body: the server ends a request when the time for reading is over.
-func TestHandler_limits_only_the_time_for_the_body(t *testing.T) {
+// A call may outlast the read timeout of its body, although the server cancels a request when the read deadline
+// expires.
+func TestHandler_times_out_only_the_body_read(t *testing.T) {
 	w := &deadlines{ResponseWriter: httptest.NewRecorder()}
 	h := rest.Handler(func() []rest.Route {
 		return []rest.Route{rest.Call("GET", "/wait", "", func(context.Context, rest.Nothing) (rest.Nothing, error) {
@@ -270,7 +271,7 @@ func TestHandler_limits_only_the_time_for_the_body(t *testing.T) {
 	}
 }
 
-// deadlines notes what happens to the time for reading.
+// deadlines records changes to the read deadline.
 type deadlines struct {
 	http.ResponseWriter
 	now []string

@@ -1,13 +1,13 @@
-// Package rest serves typed calls over HTTP. A Route is made of a function that takes a struct and returns one:
+// Package rest serves typed calls over HTTP. A Route is built from a function that takes a struct and returns one:
 //
 //	rest.Call("POST", "/topics/{topic}/empty", "Removes a topic's records.", c.Empty)
 //
-// The fields of the argument, by their json names, come from the path's parts in braces, from the query and from the
-// JSON body. A field with the tag rest:"body" takes the whole body. Durations are text such as "5s" or "PT5S". Where a
-// list is wanted, one object will do.
-// Unknown fields are refused with a list of those that are known. An error of type Problem says which status it has.
+// The argument's fields are filled, by their json names, from the path parameters in braces, the query and the JSON
+// body. A field with the tag rest:"body" takes the whole body. Durations are strings such as "5s" or "PT5S". A single
+// object is accepted in place of a list. Unknown fields are rejected with a list of the valid ones. An error of type
+// Problem determines the HTTP status.
 //
-// Package openapi describes the same functions, so the description can't differ from what is served.
+// Package openapi generates its description from the same functions, so the description always matches what is served.
 package rest
 
 import (
@@ -19,15 +19,15 @@ import (
 
 // Route is one call.
 type Route struct {
-	// Method and Path are those of http.ServeMux.
+	// Method and Path use the syntax of http.ServeMux.
 	Method, Path string
-	// Summary is one sentence for people.
+	// Summary is a one-sentence description.
 	Summary string
-	// In and Out are the types of argument and result. Out is nil where the result isn't JSON.
+	// In and Out are the types of the argument and the result. Out is nil if the result isn't JSON.
 	In, Out reflect.Type
-	// Media is the type of a result that isn't JSON.
+	// Media is the media type of a result that isn't JSON.
 	Media string
-	// Upload is the type of a body that isn't JSON; empty if there is none.
+	// Upload is the media type of a body that isn't JSON, or empty.
 	Upload string
 	// Events is set if clients that accept text/event-stream get a stream of events.
 	Events bool
@@ -46,7 +46,7 @@ func Call[In, Out any](method, path, summary string, do func(context.Context, In
 			if err != nil {
 				return err
 			}
-			return answer(w, http.StatusOK, out)
+			return writeJSON(w, http.StatusOK, out)
 		}}
 }
 
@@ -87,14 +87,14 @@ func Upload[In, Out any](method, path, summary, media string, maxBytes int64,
 			if err != nil {
 				return err
 			}
-			return answer(w, http.StatusOK, out)
+			return writeJSON(w, http.StatusOK, out)
 		}}
 }
 
 // Nothing is the argument of calls that need none, and the result of those that have none.
 type Nothing struct{}
 
-// Problem is an error with a status. Its text tells a person what to do.
+// Problem is an error with an HTTP status. Its text tells the user what to do.
 type Problem struct {
 	Status int
 	Text   string
@@ -111,7 +111,7 @@ func Refuse(format string, args ...any) *Problem {
 	return &Problem{Status: http.StatusBadRequest, Text: fmt.Sprintf(format, args...)}
 }
 
-// Missing returns a Problem with status 404 for a resource that doesn't exist. allowed lists those that do.
-func Missing(what string, allowed []string) *Problem {
+// NotFound returns a Problem with status 404 for a resource that doesn't exist. allowed lists those that do.
+func NotFound(what string, allowed []string) *Problem {
 	return &Problem{Status: http.StatusNotFound, Text: "there is no " + what, Allowed: allowed}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The kinds of records that kmsg has types for. A kind is the version of the record's key.
+// The record types that kmsg can decode. A record's type is the version of its key.
 const (
 	// In __consumer_offsets.
 	KindOffsetCommitV0 int16 = 0
@@ -25,8 +25,8 @@ const (
 	maxTxnMetadataVersion   = 1
 )
 
-// ReadOffsetCommitKey decodes a key of __consumer_offsets. ok is false on an error, and if the record is not a committed
-// offset.
+// ReadOffsetCommitKey decodes a key of __consumer_offsets. ok is false on an error, and if the record is not a
+// committed offset.
 func ReadOffsetCommitKey(b []byte) (k kmsg.OffsetCommitKey, ok bool, err error) {
 	ok, err = readKey(b, k.ReadFrom, KindOffsetCommitV0, KindOffsetCommit)
 	return k, ok, err

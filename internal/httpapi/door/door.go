@@ -1,5 +1,5 @@
-// Package door authorizes all HTTP requests of a broker: where a request may come from, who its caller is, and what
-// that caller may do. docs/running/security.md describes the rules for users.
+// Package door implements access control for a broker's HTTP server: cross-site protection, authentication and
+// authorization. docs/running/security.md describes the rules for users.
 //
 // Guard wraps every path and rejects cross-site browser requests. Login wraps the paths that show records or change
 // something. In their handlers, CallerOf returns the authenticated caller, and Caller.May checks the cluster's ACLs.
@@ -17,7 +17,7 @@ import (
 
 // Config configures a Door. The zero value has no users, no ACLs and no host names.
 type Config struct {
-	// Names are the host names at which browsers may reach the broker, in addition to those that no public site can have.
+	// Names lists the host names at which browsers may reach the broker, in addition to IP addresses and non-public names.
 	Names []string
 	// Password reports whether a user has this password. If it is nil, there are no users and callers are anonymous.
 	Password func(user, password string) bool
@@ -34,7 +34,7 @@ func New(cfg Config) *Door { return &Door{cfg: cfg} }
 // Refusal writes the response to a rejected request, in the error format of its path.
 type Refusal func(w http.ResponseWriter, status int, reason string)
 
-// Guard rejects requests from web pages of other sites, and passes on all others.
+// Guard rejects cross-site browser requests, and passes on all others.
 func (d *Door) Guard(next http.Handler, refuse Refusal) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if reason := d.crossSiteReason(r); reason != "" {
@@ -45,7 +45,8 @@ func (d *Door) Guard(next http.Handler, refuse Refusal) http.Handler {
 	})
 }
 
-// Login passes on the requests of the broker's users, or all requests if it has none. Each then has its Caller.
+// Login requires basic authentication as one of the broker's users, unless the broker has none. It attaches a Caller to
+// each request.
 func (d *Door) Login(next http.Handler, refuse Refusal) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil}, door: d}
@@ -66,8 +67,8 @@ func (d *Door) Login(next http.Handler, refuse Refusal) http.Handler {
 	})
 }
 
-// Admin is Login for paths that bypass all ACLs, such as the control API. The user needs Alter on the cluster, which
-// would let them grant themselves any other permission too.
+// Admin is like Login, for paths that bypass all ACLs, such as the control API. The user needs Alter on the cluster,
+// which would let them grant themselves any other permission too.
 func (d *Door) Admin(next http.Handler, refuse Refusal) http.Handler {
 	return d.Login(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
@@ -101,7 +102,7 @@ func (c Caller) May(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string
 	return c.door != nil && (c.door.cfg.Allowed == nil || c.door.cfg.Allowed(&c.Session, op, kind, name))
 }
 
-// MayOnCluster is May for the cluster.
+// MayOnCluster is like May, for the cluster resource.
 func (c Caller) MayOnCluster(op kmsg.ACLOperation) bool {
 	return c.May(op, kmsg.ACLResourceTypeCluster, "kafka-cluster")
 }

@@ -54,8 +54,8 @@ func (d *Door) ownOrigin(origin string, r *http.Request) bool {
 }
 
 // fromBrowser reports whether a request may come from a browser. A page's script can change some of these headers, but
-// cannot omit Accept-Language or add Sec-Fetch-Mode. Node's fetch sends both, and no Sec-Fetch-Site; PowerShell calls
-// itself Mozilla.
+// cannot omit Accept-Language or add Sec-Fetch-Mode. Node's fetch sends both, and no Sec-Fetch-Site; PowerShell's
+// User-Agent starts with Mozilla.
 func fromBrowser(h http.Header) bool {
 	has := func(name string) bool { _, ok := h[name]; return ok }
 	agent := h.Get("User-Agent")
@@ -68,7 +68,7 @@ func hostOf(address string) string {
 	return strings.TrimSuffix(strings.ToLower((&url.URL{Host: address}).Hostname()), ".")
 }
 
-// named reports whether the broker's settings have this name. "*.example.com" matches all names under example.com.
+// named reports whether host is one of the configured names. "*.example.com" matches all names under example.com.
 func (d *Door) named(host string) bool {
 	return slices.ContainsFunc(d.cfg.Names, func(name string) bool {
 		if domain, wild := strings.CutPrefix(name, "*"); wild {

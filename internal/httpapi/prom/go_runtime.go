@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// goMetrics are the metrics of Go's runtime: each is the sum of some that package runtime/metrics has.
+// goMetrics lists the Go runtime metrics. Each is the sum of one or more runtime/metrics values.
 var goMetrics = []struct {
 	name, help string
 	counter    bool
@@ -19,11 +19,11 @@ var goMetrics = []struct {
 		[]string{"/gc/gomemlimit:bytes"}},
 	{"go_goroutines", "Number of goroutines.", false, []string{"/sched/goroutines:goroutines"}},
 	{"go_memstats_alloc_bytes", "Bytes of heap objects that are in use.", false, []string{heapObjects}},
-	{"go_memstats_alloc_bytes_total", "Bytes of heap objects allocated since the start.", true,
+	{"go_memstats_alloc_bytes_total", "Bytes of heap objects allocated since startup.", true,
 		[]string{"/gc/heap/allocs:bytes"}},
 	{"go_memstats_buck_hash_sys_bytes", "Memory of the tables for profiling.", false,
 		[]string{"/memory/classes/profiling/buckets:bytes"}},
-	{"go_memstats_frees_total", "Heap objects freed since the start.", true,
+	{"go_memstats_frees_total", "Heap objects freed since startup.", true,
 		[]string{"/gc/heap/frees:objects", "/gc/heap/tiny/allocs:objects"}},
 	{"go_memstats_gc_sys_bytes", "Memory of garbage collection metadata.", false,
 		[]string{"/memory/classes/metadata/other:bytes"}},
@@ -36,7 +36,7 @@ var goMetrics = []struct {
 		[]string{heapReleased}},
 	{"go_memstats_heap_sys_bytes", "Address space of the heap.", false,
 		[]string{heapObjects, heapUnused, heapReleased, heapFree}},
-	{"go_memstats_mallocs_total", "Heap objects allocated since the start.", true,
+	{"go_memstats_mallocs_total", "Heap objects allocated since startup.", true,
 		[]string{"/gc/heap/allocs:objects", "/gc/heap/tiny/allocs:objects"}},
 	{"go_memstats_mcache_inuse_bytes", "Memory of mcache structures that are in use.", false,
 		[]string{"/memory/classes/metadata/mcache/inuse:bytes"}},
@@ -67,7 +67,7 @@ const (
 	stacks       = "/memory/classes/heap/stacks:bytes"
 )
 
-// AddGo adds the metrics of Go's runtime. They have the names that Prometheus' client library gives them.
+// AddGo adds the metrics of Go's runtime. The names match those of Prometheus' client library.
 func (p *Page) AddGo() {
 	for _, g := range goMetrics {
 		read := make([]metrics.Sample, len(g.sources))

@@ -1,7 +1,8 @@
-// Package prom writes metrics in Prometheus' text format: those that its caller adds to a Page, and those that any
-// program has (AddGo, AddProcess). It has no registry and no state: a page is built for each request and written once.
+// Package prom writes metrics in Prometheus' text format: those that its caller adds to a Page, and the standard
+// runtime and process metrics (AddGo, AddProcess). It has no registry and no state: a page is built for each request
+// and written once.
 //
-// docs/contributing/adr/0005-metrics-are-written-without-client-golang.md explains why it replaces that library.
+// docs/contributing/adr/0005-metrics-are-written-without-client-golang.md explains why client_golang is not used.
 package prom
 
 import (
@@ -24,8 +25,8 @@ type Metric struct {
 	byName     []int // indexes of labels, in the order of their names
 }
 
-// New describes a metric. help is one line without backslashes. Values of labels are given in the order of labels, and
-// written in the order of their names.
+// New describes a metric. help must be one line without backslashes. Label values are passed in the order of labels,
+// and written sorted by label name.
 func New(name, help string, labels ...string) *Metric {
 	m := &Metric{name: name, help: help, labels: labels, byName: make([]int, len(labels))}
 	for i := range labels {
@@ -35,7 +36,7 @@ func New(name, help string, labels ...string) *Metric {
 	return m
 }
 
-// Page is one response with metrics. The zero value has none. Its methods may not be called concurrently.
+// Page is the body of one metrics response. The zero value is empty. It is not safe for concurrent use.
 type Page struct {
 	families map[*Metric]*family
 
@@ -53,7 +54,7 @@ type family struct {
 
 // sample is a line for one set of labels, or the lines of a histogram or summary.
 type sample struct {
-	labels string // as they are written, without braces
+	labels string // in exposition format, without braces
 	value  float64
 	lines  string
 }
@@ -76,7 +77,7 @@ type Bucket struct {
 	Value float64
 }
 
-// Histogram adds a histogram of count observations. The bucket without a bound is added here.
+// Histogram adds a histogram of count observations. It adds the +Inf bucket itself.
 func (p *Page) Histogram(m *Metric, buckets []Bucket, sum float64, count uint64, labels ...string) {
 	buckets = append(slices.Clip(buckets), Bucket{math.Inf(1), float64(count)})
 	p.distribution(m, "histogram", "_bucket", "le", buckets, sum, count, labels)
@@ -117,7 +118,7 @@ func (p *Page) add(m *Metric, kind string, s sample) {
 	f.samples = append(f.samples, s)
 }
 
-// escaped returns a label's value as it is written.
+// escaped escapes a label value for the exposition format.
 func escaped(value string) string {
 	if !strings.ContainsAny(value, "\\\n\"") {
 		return value
@@ -125,7 +126,7 @@ func escaped(value string) string {
 	return strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`).Replace(value)
 }
 
-// join returns labels as they are written.
+// join formats labels for the exposition format.
 func (p *Page) join(m *Metric, values []string) string {
 	if len(m.labels) == 0 {
 		return ""
@@ -147,8 +148,8 @@ func (p *Page) join(m *Metric, values []string) string {
 	return p.lastLabels
 }
 
-// Write writes the page, sorted by names and labels. Of samples with the same labels it writes the first: Prometheus
-// would reject the whole page for another.
+// Write writes the page, sorted by name and labels. If several samples have the same labels, it writes only the first,
+// because Prometheus would reject the whole page for a duplicate.
 func (p *Page) Write(to io.Writer) error {
 	families := make([]*family, 0, len(p.families))
 	for _, f := range p.families {
@@ -169,7 +170,7 @@ func (p *Page) Write(to io.Writer) error {
 			}
 		}
 	}
-	return w.Flush() // has the error of any write
+	return w.Flush() // returns the error of any earlier write
 }
 
 func appendLine(line []byte, name, labels string, v float64) []byte {
@@ -182,5 +183,5 @@ func appendLine(line []byte, name, labels string, v float64) []byte {
 	return append(appendNumber(append(line, ' '), v), '\n')
 }
 
-// appendNumber appends a number as Prometheus reads it. Go writes the infinite ones and NaN in the same way.
+// appendNumber appends a number in Prometheus' format, which matches Go's for infinities and NaN.
 func appendNumber(b []byte, v float64) []byte { return strconv.AppendFloat(b, v, 'g', -1, 64) }

@@ -17,7 +17,7 @@ func written(t *testing.T, p *Page) string {
 	return b.String()
 }
 
-func TestPage_is_what_Prometheus_reads(t *testing.T) {
+func TestPage_is_valid_exposition_format(t *testing.T) {
 	var p Page
 	size, users := New("size_bytes", "Size of a thing.", "topic", "partition"), New("users", "Users.")
 	p.Gauge(users, 1e6)
@@ -61,7 +61,7 @@ type broken struct{}
 
 func (broken) Write([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
-func TestPage_says_that_it_could_not_be_written(t *testing.T) {
+func TestPage_returns_write_errors(t *testing.T) {
 	var p Page
 	p.AddGo()
 	if err := p.Write(broken{}); !errors.Is(err, errors.ErrUnsupported) {

@@ -4,11 +4,11 @@ package prom
 type process struct {
 	cpuSeconds, openFiles, maxFiles   float64
 	virtual, maxVirtual, resident     float64 // bytes
-	startSeconds                      float64 // since 1970
+	startSeconds                      float64 // Unix time
 	networkReceived, networkSentBytes float64
 }
 
-// AddProcess adds the metrics of this process. They have the names that Prometheus' client library gives them.
+// AddProcess adds the metrics of this process. The names match those of Prometheus' client library.
 func (p *Page) AddProcess() {
 	s := process{-1, -1, -1, -1, -1, -1, -1, -1, -1}
 	s.read()

@@ -17,7 +17,7 @@ func (s *process) read() {
 	}
 	if open, err := os.Open("/dev/fd"); err == nil {
 		if names, err := open.Readdirnames(0); err == nil {
-			s.openFiles = float64(len(names) - 1) // without the folder itself
+			s.openFiles = float64(len(names) - 1) // excluding the directory's own descriptor
 		}
 		_ = open.Close()
 	}

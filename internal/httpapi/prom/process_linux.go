@@ -12,7 +12,7 @@ import (
 const clockTicks = 100
 
 func (s *process) read() {
-	// The program's name is in brackets and may contain anything, so fields are counted from the last bracket.
+	// The program's name is in parentheses and may contain anything, so count the fields from the last ')'.
 	stat := procFile("/proc/self/stat")
 	if fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]); len(fields) > 21 {
 		s.cpuSeconds = (number(fields[11]) + number(fields[12])) / clockTicks
@@ -24,7 +24,7 @@ func (s *process) read() {
 	}
 	if open, err := os.Open("/proc/self/fd"); err == nil {
 		if names, err := open.Readdirnames(0); err == nil {
-			s.openFiles = float64(len(names) - 1) // without the folder itself
+			s.openFiles = float64(len(names) - 1) // excluding the directory's own descriptor
 		}
 		_ = open.Close()
 	}
@@ -38,7 +38,7 @@ func (s *process) read() {
 	s.readNetwork(procFile("/proc/self/net/netstat"))
 }
 
-// readNetwork takes the bytes from a file that has pairs of lines: names, then their values.
+// readNetwork parses the byte counters from a file with pairs of lines: one with names, then one with their values.
 func (s *process) readNetwork(netstat string) {
 	lines := strings.Split(netstat, "\n")
 	for i := 0; i+1 < len(lines); i += 2 {
@@ -57,7 +57,7 @@ func (s *process) readNetwork(netstat string) {
 	}
 }
 
-// procFile returns what a file contains, nothing if it can't be read.
+// procFile returns a file's contents, or "" if it can't be read.
 func procFile(name string) string {
 	content, _ := os.ReadFile(name)
 	return string(content)

@@ -12,7 +12,7 @@ const maxHandles = 16 << 20
 
 // memoryCounters is Windows' PROCESS_MEMORY_COUNTERS_EX.
 type memoryCounters struct {
-	size, _       uint32 // then page faults
+	size, _       uint32 // the second field counts page faults
 	_, workingSet uintptr
 	_             [6]uintptr
 	private       uintptr

@@ -1,25 +1,26 @@
 // Package inspect examines data directories that may be corrupt, without changing anything. Dump shows the contents of
-// files. Verify finds what is wrong with them, and reports what a broker would do about it when it starts.
+// files. Verify finds what is wrong with them, and reports what a broker would do about it at startup.
 //
 // The files may contain any bytes. The package never panics or loops endlessly, and its memory use doesn't depend on
 // what a file claims. It reads files in chunks. It reads and decompresses a whole batch only up to Limits, and never
 // trusts a count that a file contains. The work is linear in the size of a file. A running broker may be using the
-// directory; data that it is just writing don't count as corrupt.
+// directory; data that it is currently writing doesn't count as corrupt.
 //
 // # How corruption is assessed
 //
-// Verify uses two methods. It reads every file itself and compares them with each other. And it lets storage open each
-// log as at a broker's start, on a vfs.Overlay that keeps all changes in memory. Whatever recovery truncates or rejects
-// there counts as corruption, for whatever reason. So Verify always agrees with what a start does.
+// Verify uses two methods. It reads every file itself and compares them with each other. It also has package storage
+// open each log as it would at broker startup, on a vfs.Overlay that keeps all changes in memory. Whatever recovery
+// truncates or rejects there counts as corruption, for whatever reason. Verify therefore always agrees with what
+// startup does.
 //
-// A Finding is Damage if records are lost, unreadable or wrong, or would be after a start. It is Mend if the affected
-// file contains no records, and a start or the next reader rebuilds it. It is Note for everything else that is worth
-// knowing.
+// A Finding is Damage if records are lost, unreadable or wrong, or would be after a restart. It is Mend if the affected
+// file contains no records, and is rebuilt at startup or by the next reader. It is Note for everything else that is
+// worth knowing.
 //
-// # Resynchronising
+// # Resynchronizing
 //
-// After a bad batch, both functions continue at the next position that has a complete batch with a correct checksum. If
-// a start reads the bad batch again, it truncates everything from there on. Here, the later batches are still found.
+// After a bad batch, both functions continue at the next position that has a complete batch with a correct checksum.
+// Log recovery would truncate everything from the bad batch on, whereas this package still finds the later batches.
 //
-// A value may be used by one goroutine only. The package has no state of its own.
+// The package's types are not safe for concurrent use. It has no global state.
 package inspect

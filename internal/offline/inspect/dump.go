@@ -74,7 +74,7 @@ type dumper struct {
 	o      DumpOptions
 	out    printer
 	shown  int64
-	unread []error // files that couldn't be read
+	unread []error // errors of files that couldn't be read
 }
 
 // count counts a batch or record that is about to be shown. It returns errLimit if Limit is reached.
@@ -89,7 +89,7 @@ func (d *dumper) count() error {
 // onlyRecords reports whether only records are shown, without batches and other files.
 func (d *dumper) onlyRecords() bool { return d.o.Key != nil }
 
-// dumpDir dumps the files in a directory, and in its directories down to the partitions.
+// dumpDir dumps the files in a directory, and in its subdirectories down to the partition level.
 func (d *dumper) dumpDir(dir string, depth int) error {
 	entries, err := d.fs.ReadDir(dir)
 	if err != nil {
@@ -103,7 +103,7 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 			return err
 		}
 		if e.IsDir() {
-			if f := parseDirName(e.Name()); f.set {
+			if f := parseDirName(e.Name()); f.isPartition {
 				folders = append(folders, e.Name())
 			}
 			continue
@@ -123,7 +123,7 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 			return err
 		}
 	}
-	if depth+1 >= maxDepth || folder.set {
+	if depth+1 >= maxDepth || folder.isPartition {
 		return nil
 	}
 	for _, name := range folders {
@@ -193,8 +193,8 @@ func orderFiles(entries []fs.DirEntry) []fs.DirEntry {
 // errFile means that a file couldn't be read.
 var errFile = errors.New("can't be read")
 
-// file dumps one file. named means that the user named this file directly.
-func (d *dumper) file(name string, in folder, named bool) error {
+// file dumps one file. named is true if the user specified this file explicitly.
+func (d *dumper) file(name string, in directory, named bool) error {
 	n, known := dirs.ParseFileName(path.Base(name))
 	f, size, err := openFile(d.fs, name)
 	if err != nil {
@@ -213,8 +213,8 @@ func (d *dumper) file(name string, in folder, named bool) error {
 		return fmt.Errorf("%s: unknown file type", name)
 	}
 	head := newItem("file").add("file", name, 0).add("type", kind, 0).add("bytes", size, 0).with("leftover", n.Leftover)
-	if in.aside != "" {
-		head.add("folder", strings.TrimPrefix(in.aside, "-"), 0)
+	if in.suffix != "" {
+		head.add("folder", strings.TrimPrefix(in.suffix, "-"), 0)
 	}
 	fd := fileDump{dumper: d, f: f, size: size, name: n, path: name, topic: in.partition.Topic, head: head}
 	if !d.onlyRecords() {
@@ -275,7 +275,7 @@ func (d *fileDump) countEntry() error {
 	return nil
 }
 
-// bad prints what is wrong with the file.
+// bad prints a problem with the file.
 func (d *fileDump) bad(pos int64, reason string) error {
 	if err := d.begin(); err != nil {
 		return err

@@ -37,7 +37,7 @@ func (d *fileDump) inRange(offset int64) bool {
 }
 
 // show prints an entry if it is in the range and within the limit, followed by what is wrong with it.
-func (d *fileDump) show(it *item, offset, pos int64, wrong string) error {
+func (d *fileDump) show(it *item, offset, pos int64, problem string) error {
 	if d.inRange(offset) {
 		if err := d.countEntry(); err != nil {
 			return err
@@ -46,8 +46,8 @@ func (d *fileDump) show(it *item, offset, pos int64, wrong string) error {
 			return err
 		}
 	}
-	if wrong != "" {
-		return d.bad(pos, wrong)
+	if problem != "" {
+		return d.bad(pos, problem)
 	}
 	return nil
 }
@@ -57,13 +57,13 @@ func (d *fileDump) offsetIndex() error {
 	return d.entries(storage.OffsetIndexEntrySize, func(i int64, b []byte) error {
 		e := storage.DecodeOffsetIndexEntry(b)
 		offset := d.name.Base + int64(e.RelativeOffset)
-		wrong := ""
+		problem := ""
 		if e.RelativeOffset <= last.RelativeOffset || e.Position <= last.Position {
-			wrong = fmt.Sprintf("entry %d is out of order", i)
+			problem = fmt.Sprintf("entry %d is out of order", i)
 		}
 		last = e
 		it := newItem("entry").add("file", jsonOnly{d.path}, 0).add("offset", offset, 20).add("position", e.Position, 0)
-		return d.show(it, offset, i*storage.OffsetIndexEntrySize, wrong)
+		return d.show(it, offset, i*storage.OffsetIndexEntrySize, problem)
 	})
 }
 
@@ -72,14 +72,14 @@ func (d *fileDump) timeIndex() error {
 	return d.entries(storage.TimeIndexEntrySize, func(i int64, b []byte) error {
 		e := storage.DecodeTimeIndexEntry(b)
 		offset := d.name.Base + int64(e.RelativeOffset)
-		wrong := ""
+		problem := ""
 		if e.TimestampMillis <= last.TimestampMillis || e.RelativeOffset <= last.RelativeOffset {
-			wrong = fmt.Sprintf("entry %d is out of order", i)
+			problem = fmt.Sprintf("entry %d is out of order", i)
 		}
 		last = e
 		it := newItem("entry").add("file", jsonOnly{d.path}, 0).add("timestamp", jsonOnly{e.TimestampMillis}, 0).
 			add("time", textOnly{millis(e.TimestampMillis)}, 0).add("offset", offset, 0)
-		return d.show(it, offset, i*storage.TimeIndexEntrySize, wrong)
+		return d.show(it, offset, i*storage.TimeIndexEntrySize, problem)
 	})
 }
 
@@ -87,18 +87,18 @@ func (d *fileDump) txnIndex() error {
 	last := int64(-1)
 	return d.entries(storage.TxnIndexEntrySize, func(i int64, b []byte) error {
 		t, version := storage.DecodeTxnIndexEntry(b)
-		wrong := ""
+		problem := ""
 		switch {
 		case version != 0:
-			wrong = fmt.Sprintf("entry %d has version %d", i, version)
+			problem = fmt.Sprintf("entry %d has version %d", i, version)
 		case t.LastOffset <= last || t.FirstOffset > t.LastOffset:
-			wrong = fmt.Sprintf("entry %d is out of order", i)
+			problem = fmt.Sprintf("entry %d is out of order", i)
 		}
 		last = t.LastOffset
 		it := newItem("aborted").add("file", jsonOnly{d.path}, 0).add("producer_id", t.ProducerID, 18).add("first_offset",
 			t.FirstOffset, 24).
 			add("last_offset", t.LastOffset, 24).add("last_stable_offset", t.LastStableOffset, 0)
-		return d.show(it, t.LastOffset, i*storage.TxnIndexEntrySize, wrong)
+		return d.show(it, t.LastOffset, i*storage.TxnIndexEntrySize, problem)
 	})
 }
 
@@ -130,7 +130,7 @@ func (d *fileDump) snapshot() error {
 	return nil
 }
 
-// small dumps files that are small enough to be read as a whole.
+// small dumps files that are small enough to be read into memory.
 func (d *fileDump) small() error {
 	b, err := readSmall(d.fs, d.path, maxSmallFile)
 	if err != nil {
@@ -200,7 +200,7 @@ func (d *fileDump) metadataCheckpoint(index uint64) error {
 		return d.bad(-1, err.Error())
 	}
 	if img.Index != index {
-		if err := d.bad(-1, fmt.Sprintf("it declares %d as its last entry", img.Index)); err != nil {
+		if err := d.bad(-1, fmt.Sprintf("the snapshot declares %d as its last entry", img.Index)); err != nil {
 			return err
 		}
 	}

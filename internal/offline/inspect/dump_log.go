@@ -37,7 +37,7 @@ func (d *fileDump) log() error {
 // errPastEnd ends the dump of a file after the last offset to show.
 var errPastEnd = errors.New("past the last offset")
 
-// badBatch marks a place without a good batch, and shows what can be read there.
+// badBatch marks a position that has no valid batch, and shows what can be read there.
 func (d *fileDump) badBatch(b *scanned) error {
 	if err := d.begin(); err != nil {
 		return err
@@ -70,7 +70,7 @@ func (d *fileDump) batch(b *scanned) error {
 		return d.bad(b.pos, err.Error())
 	}
 	h := &b.header
-	var failed error // an error in writing, or the limit
+	var failed error // a write error, or errLimit
 	err = batch.ScanRecords(whole, d.o.MaxDecompressedBytes, func(_ int, r batch.Record, headers batch.Headers) error {
 		failed = d.record(b, h, r, headers)
 		return failed

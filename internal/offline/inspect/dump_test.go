@@ -31,7 +31,7 @@ func TestDump_shows_a_data_directory_as_text_and_as_JSON(t *testing.T) {
 	}
 }
 
-func TestDump_marks_the_bad_batch_and_goes_on_behind_it(t *testing.T) {
+func TestDump_marks_a_corrupt_batch_and_continues(t *testing.T) {
 	fsys := dataDir(t)
 	file := logs(t, fsys)[0]
 	whole := slurp(t, fsys, file)
@@ -111,7 +111,7 @@ func TestDump_filters(t *testing.T) {
 	}
 }
 
-func TestDump_bytes_that_are_no_text_are_base64(t *testing.T) {
+func TestDump_shows_binary_data_in_base64(t *testing.T) {
 	tests := []struct {
 		b    string
 		most int
@@ -234,7 +234,7 @@ func TestDump_decodes_control_records(t *testing.T) {
 	}
 }
 
-func TestDump_unpacks_no_more_than_its_limit(t *testing.T) {
+func TestDump_limits_decompression(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	testkit.Check(t, fsys.MkdirAll("/data/t-0"))
 	const file = "/data/t-0/00000000000000000000.log"
@@ -251,7 +251,7 @@ func TestDump_unpacks_no_more_than_its_limit(t *testing.T) {
 	}
 }
 
-func TestDump_refuses_files_that_it_knows_nothing_of(t *testing.T) {
+func TestDump_rejects_unknown_file_types(t *testing.T) {
 	fsys := dataDir(t)
 	spit(t, fsys, "/data/notes.txt", []byte("x"))
 	if err := Dump(context.Background(), fsys, "/data/notes.txt", &bytes.Buffer{},

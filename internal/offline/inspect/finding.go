@@ -9,9 +9,10 @@ import (
 type Severity string
 
 const (
-	// Damage means that records are lost, unreadable or wrong, or would be after a start.
+	// Damage means that records are lost, unreadable or wrong, or would be after a restart.
 	Damage Severity = "damage"
-	// Mend means that a file without records is wrong. A start, or the next reader, rebuilds it.
+	// Mend means that a file without records, such as an index, is invalid. It is rebuilt at startup or by the next
+	// reader.
 	Mend Severity = "mend"
 	// Note means that the finding is worth knowing, but not a problem.
 	Note Severity = "note"

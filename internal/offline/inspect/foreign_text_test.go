@@ -12,7 +12,7 @@ import (
 
 // Clients and file systems can use any names. None may appear in the output as a terminal command, a new line or
 // invalid text.
-func TestDump_and_verify_show_foreign_text_as_text(t *testing.T) {
+func TestDump_and_verify_escape_untrusted_text(t *testing.T) {
 	const evil = "a\x1b[2J\n\u009b31m\u202e\x7fb"
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	testkit.Check(t, fsys.MkdirAll("/data/orders-0"))

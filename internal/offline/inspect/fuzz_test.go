@@ -74,7 +74,7 @@ func FuzzDump(f *testing.F) {
 }
 
 // Whatever the bytes of a file in a data directory are, Verify ends without a panic and changes nothing. It reports
-// damage if a start would lose something.
+// corruption if startup would lose data.
 func FuzzVerify(f *testing.F) {
 	addSeeds(f)
 	built := dataDir(f)

@@ -179,7 +179,7 @@ func plain(s string) bool {
 // quoted is a string that always has quotes in text output.
 type quoted string
 
-// millis is a timestamp in ms since 1970: a number in JSON, a readable time in text output.
+// millis is a timestamp in Unix milliseconds: a number in JSON, a readable time in text output.
 type millis int64
 
 func (m millis) String() string {
@@ -193,8 +193,8 @@ func (m millis) String() string {
 	return time.UnixMilli(int64(m)).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// addBytes appends a record's bytes. They are shown as text if they are UTF-8, otherwise in base64, with a suffix to
-// the name. nil is shown as null. If b is longer than most bytes, only the beginning is shown, and the length.
+// addBytes appends a record's bytes: as text if they are UTF-8, and otherwise in base64, with a suffix on the name. nil
+// is shown as null. If b exceeds the size limit, only its beginning and its length are shown.
 func (it *item) addBytes(name string, b []byte, most int) *item {
 	if b == nil {
 		return it.add(name, nil, 0)

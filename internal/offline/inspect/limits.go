@@ -2,8 +2,8 @@ package inspect
 
 // Limits bound the memory and time for examining files.
 type Limits struct {
-	// MaxBatchBytes is the largest batch whose records are read. For larger batches, only the header and the checksum
-	// are.
+	// MaxBatchBytes is the largest batch whose records are read. For larger batches, only the header and the checksum are
+	// checked.
 	MaxBatchBytes int
 	// MaxDecompressedBytes limits the decompressed size of a batch's records.
 	MaxDecompressedBytes int
@@ -26,15 +26,15 @@ const (
 	maxHeadersShown = 256
 	// maxSmallFile limits the size of checkpoint files and others that are read as a whole.
 	maxSmallFile = 64 << 20
-	// maxResyncBytes is how far after a bad batch the search for the next good one goes.
+	// maxResyncBytes limits how far past a corrupt batch the search for the next valid one goes.
 	maxResyncBytes = 1 << 30
 	// maxFindingsOfAKind is how many findings of one kind are reported for each file. Further ones are only counted.
 	maxFindingsOfAKind = 20
 	// maxOpenTxns limits how many open transactions are tracked in a log.
 	maxOpenTxns = 1 << 20
-	// maxTriedBytes limits how many bytes a trial start may write in memory for each partition.
-	maxTriedBytes = 256 << 20
-	// maxWarnings limits how many warnings of a trial start are kept.
+	// maxSimulatedBytes limits how many bytes the simulated startup may write in memory for each partition.
+	maxSimulatedBytes = 256 << 20
+	// maxWarnings limits how many warnings of the simulated startup are kept.
 	maxWarnings = 100
 	// maxDepth is how many levels of directories are searched: the data directory and its partitions.
 	maxDepth = 2

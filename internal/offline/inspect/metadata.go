@@ -138,8 +138,8 @@ func decodeMetadataCheckpoint(b []byte) (voters []uint64, img *metadata.Image, e
 }
 
 // readMetadata returns the image that results from the metadata log in a directory. If the log can't be read to its
-// end, it returns the image up to there, and the error. It reads only files, so it also applies entries that were never
-// committed.
+// end, it returns the image up to there, and the error. It has no access to the quorum, so it also applies entries that
+// were never committed.
 func readMetadata(fsys vfs.FS, dir string, limits Limits) (*metadata.Image, error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestReadMetadata_zeros_that_a_broker_has_written_ahead_are_the_end(t *testing.T) {
+func TestReadMetadata_treats_preallocated_zeros_as_the_end(t *testing.T) {
 	entry := metadata.EncodeRecords([]byte{entryNormal},
 		[]metadata.Record{metadata.TopicRecord{Name: "a", ID: metadata.TopicID{1}}})
 	log := batch.NewBuilder().Append(now, nil, entry).Build()

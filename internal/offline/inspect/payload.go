@@ -375,7 +375,7 @@ func topicPartitions(c *schema.Codec) object {
 	return o
 }
 
-// skipTags skips tagged fields. It skips no more fields than there are bytes, whatever their number claims.
+// skipTags skips tagged fields. It skips no more fields than there are bytes, regardless of the declared count.
 func skipTags(r *kbin.Reader) {
 	for range min(r.Uvarint(), uint32(len(r.Src))) {
 		r.Uvarint()

@@ -18,19 +18,19 @@ type logScan struct {
 	// base is the segment's base offset; -1 if unknown. next is the smallest valid offset for the next batch.
 	base, next int64
 	size       int64
-	// left is how many bytes may still be read in searches after bad batches. It keeps the work linear in the size of
-	// the file.
+	// left is the remaining byte budget for searches after corrupt batches. It keeps the work linear in the size of the
+	// file.
 	left int64
-	// closed means that the segment is known not to be the log's last one, where a broker may have written zeros ahead.
+	// closed is set if the segment is known not to be the active one, which a broker may have preallocated with zeros.
 	closed bool
 }
 
-// scanned is a batch, or a place without a valid one.
+// scanned is a batch, or a position that has no valid batch.
 type scanned struct {
 	pos    int64
 	header batch.Header
-	// whole means that the header and size are plausible, so that there is something to show. badCRC means that the
-	// checksum is wrong.
+	// whole is set if the header and size are plausible, so that there is something to show. badCRC is set if the checksum
+	// is wrong.
 	whole, badCRC bool
 	// bad is the reason why recovery would truncate the log here; nil for a good batch.
 	bad error
@@ -50,10 +50,10 @@ func newLogScan(f vfs.File, base, size int64) *logScan {
 // resyncChunk is how many bytes are searched at a time.
 const resyncChunk = 1 << 20
 
-// run calls fn for each batch and each bad place.
+// run calls fn for each valid batch and each corrupt position.
 func (s *logScan) run(ctx context.Context, fn func(b *scanned) error) error {
 	for pos := int64(0); pos < s.size; {
-		next, err := s.stretch(ctx, pos, fn)
+		next, err := s.scanValid(ctx, pos, fn)
 		if err != nil {
 			return err
 		}
@@ -62,8 +62,8 @@ func (s *logScan) run(ctx context.Context, fn func(b *scanned) error) error {
 	return nil
 }
 
-// stretch reads batches up to the first bad one. It returns the position to continue at.
-func (s *logScan) stretch(ctx context.Context, pos int64, fn func(b *scanned) error) (int64, error) {
+// scanValid reads batches up to the first corrupt one, and returns the position at which to continue.
+func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) error) (int64, error) {
 	walk := storage.NewBatches(s.file, pos, s.size)
 	defer walk.Close()
 	for walk.Next() {
@@ -94,7 +94,7 @@ func (s *logScan) stretch(ctx context.Context, pos int64, fn func(b *scanned) er
 		}
 		after := b.pos + b.size()
 		if !b.badCRC {
-			// The batch is intact except for its offset. So the following batches are checked against this offset.
+			// The batch is intact except for its offset, so the following batches are checked against this offset.
 			b.resume, b.how = after, "the following batch"
 			if s.base < 0 || h.LastOffset()-s.base <= storage.MaxRelativeOffset {
 				s.next = h.NextOffset()
@@ -221,7 +221,7 @@ func (s *logScan) goodAt(pos int64) (bool, error) {
 	return walk.ValidCRC()
 }
 
-// readBatch reads a whole batch, if it isn't larger than most bytes.
+// readBatch reads a whole batch, if it isn't larger than the limit.
 func readBatch(f vfs.File, b *scanned, most int) ([]byte, error) {
 	if b.size() > int64(most) {
 		return nil, fmt.Errorf("a batch of %s exceeds the read limit of %s", sizeText(b.size()), sizeText(int64(most)))

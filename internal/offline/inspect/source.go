@@ -52,10 +52,10 @@ const entryBlock = 34 * 8 * 12 * 20
 type entryReader struct {
 	file  vfs.File
 	entry int
-	size  int64 // without an incomplete entry at the end
-	pos   int64 // of the entry that next returns
+	size  int64 // excluding an incomplete entry at the end
+	pos   int64 // file position of the next entry
 	buf   []byte
-	at    int // of the next entry, in buf
+	at    int // index of the next entry in buf
 	err   error
 }
 
@@ -90,18 +90,19 @@ func (r *entryReader) next() []byte {
 	return b
 }
 
-// folder describes a partition's directory or a data directory, from its name.
-type folder struct {
+// directory describes a partition's directory or a data directory, from its name.
+type directory struct {
 	path      string
 	partition storage.TopicPartition
-	// set means that the name is a partition's. aside is the suffix of a directory that is stray or waits for deletion.
-	set   bool
-	aside string
+	// isPartition is true if the name is that of a partition directory. aside is the suffix of a directory that is stray
+	// or awaiting deletion.
+	isPartition bool
+	suffix      string
 }
 
 // parseDirName parses the name of a directory.
-func parseDirName(p string) folder {
-	f := folder{path: p}
+func parseDirName(p string) directory {
+	f := directory{path: p}
 	name := path.Base(p)
 	for _, suffix := range []string{"-delete", "-stray", "-future"} {
 		rest, ok := strings.CutSuffix(name, suffix)
@@ -109,9 +110,9 @@ func parseDirName(p string) folder {
 			continue
 		}
 		if i := strings.LastIndexByte(rest, '.'); i > 0 {
-			name, f.aside = rest[:i], suffix
+			name, f.suffix = rest[:i], suffix
 		}
 	}
-	f.partition, f.set = storage.ParsePartitionDir(name)
+	f.partition, f.isPartition = storage.ParsePartitionDir(name)
 	return f
 }

@@ -16,9 +16,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// tryStart opens the log as a broker would when it starts, and reports what that did. All changes stay in memory.
-func (p *partition) tryStart() error {
-	over := vfs.NewOverlay(p.fs, maxTriedBytes, p.o.Now)
+// simulateStartup opens the log as a broker would at startup, and reports what that changed. All changes stay in
+// memory.
+func (p *partition) simulateStartup() error {
+	over := vfs.NewOverlay(p.fs, maxSimulatedBytes, p.o.Now)
 	warnings := &warnings{}
 	var cuts []storage.Cut
 	cfg := storage.DefaultLogConfig()
@@ -29,7 +30,7 @@ func (p *partition) tryStart() error {
 		Logger:     slog.New(warnings), OnCut: func(c storage.Cut) { cuts = append(cuts, c) },
 	}
 	if p.tp.Topic == quorum.MetadataTopic && !p.report.Running && p.fitsInMemory() {
-		// TryOpen meets any other error, too.
+		// TryOpen reports all other errors too.
 		if err := quorum.FindDamage(over, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataDamaged) {
 			return p.tell("", Damage, "start-fails", -1, -1, "startup would fail: %v", err)
 		}
@@ -37,7 +38,7 @@ func (p *partition) tryStart() error {
 	_, err := storage.TryOpen(over, p.dir, p.tp, storage.TopicID{}, cfg, o)
 	if errors.Is(err, vfs.ErrBudget) {
 		return p.tell("", Note, "start-unknown", -1, -1,
-			"startup wasn't simulated: it would write more than %s", sizeText(maxTriedBytes))
+			"startup wasn't simulated: it would write more than %s", sizeText(maxSimulatedBytes))
 	}
 	for _, c := range cuts {
 		if c.Ahead {
@@ -65,10 +66,10 @@ func (p *partition) tryStart() error {
 	return p.changes(over, cuts)
 }
 
-// maxSearchedFile is the largest file of the metadata log that is read as a whole. Its segments have 8 MiB.
+// maxSearchedFile is the size of the largest metadata log file that is read into memory. Its segments are 8 MiB.
 const maxSearchedFile = 16 << 20
 
-// fitsInMemory reports whether each of the directory's files may be read as a whole.
+// fitsInMemory reports whether each of the directory's files is small enough to be read into memory.
 func (p *partition) fitsInMemory() bool {
 	entries, err := p.fs.ReadDir(p.dir)
 	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
@@ -77,12 +78,12 @@ func (p *partition) fitsInMemory() bool {
 	})
 }
 
-// reportTruncation reports the records that a start would truncate.
+// reportTruncation reports the records that startup would truncate.
 func (p *partition) reportTruncation(c storage.Cut) error {
 	name := storage.SegmentFileName(c.Segment, storage.FileLog)
 	s := Damage
 	if p.report.Running && c.Segments == 0 {
-		s = Note // data that are just being written look incomplete
+		s = Note // data that is currently being written looks incomplete
 	}
 	if c.Segments > 0 {
 		return p.tell(name, s, "start-drops", c.Position, c.Offset,
@@ -92,7 +93,7 @@ func (p *partition) reportTruncation(c storage.Cut) error {
 		"startup would truncate %d bytes (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
 }
 
-// changes reports the files that a start would change, except for truncations.
+// changes reports the files that startup would change, except for truncations.
 func (p *partition) changes(over *vfs.Overlay, cuts []storage.Cut) error {
 	changes, err := over.Changes()
 	if err != nil {
@@ -147,7 +148,7 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 		if a.Key != "partition" {
 			text += fmt.Sprintf(" %s=%v", a.Key, a.Value)
 		}
-		isCut = isCut || a.Key == "bytes" || a.Key == "segments" // already reported by cut
+		isCut = isCut || a.Key == "bytes" || a.Key == "segments" // already reported by reportTruncation
 		return true
 	})
 	if !isCut {

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-func TestVerify_says_that_damaged_metadata_refuse_the_start(t *testing.T) {
+func TestVerify_reports_that_corrupt_metadata_fails_startup(t *testing.T) {
 	fsys, folder := dataDir(t), "/data/"+quorum.MetadataTopic+"-0"
 	testkit.Check(t, fsys.MkdirAll(folder))
 	var log []byte

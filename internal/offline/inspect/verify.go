@@ -25,7 +25,7 @@ type VerifyOptions struct {
 	Limits
 	// Found is called with each finding. If it returns an error, the verification ends.
 	Found func(Finding) error
-	// Now is the current time. A trial start needs it for logs that start empty.
+	// Now is the current time. The simulated startup needs it for logs that start empty.
 	Now time.Time
 	// Records also reads the records in each batch, not only the checksums.
 	Records bool
@@ -34,14 +34,14 @@ type VerifyOptions struct {
 }
 
 // Verify checks a data directory, or the directory of one partition. It checks everything that recovery would check,
-// and more, and reports what a broker would do when it starts. It changes nothing. An error means that the check
-// couldn't be made. Problems in the files are in the findings and the report.
+// and more, and reports what a broker would do at startup. It changes nothing. An error means that the check couldn't
+// be made. Problems in the files are in the findings and the report.
 func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Report, error) {
 	o.Limits = o.withDefaults()
 	if o.Found == nil {
 		o.Found = func(Finding) error { return nil }
 	}
-	v := &verifier{ctx: ctx, fs: fsys, o: o, told: map[string]int{}}
+	v := &verifier{ctx: ctx, fs: fsys, o: o, counts: map[string]int{}}
 	dir = path.Clean(dir)
 	info, err := fsys.Stat(dir)
 	if err != nil {
@@ -54,7 +54,7 @@ func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Repo
 	if err != nil {
 		return v.report, err
 	}
-	if folder := parseDirName(dir); folder.set && isPartition(entries) {
+	if folder := parseDirName(dir); folder.isPartition && isPartition(entries) {
 		err = v.onePartition(folder)
 	} else {
 		err = v.dataDir(dir, entries)
@@ -79,7 +79,7 @@ type verifier struct {
 	o      VerifyOptions
 	report Report
 	dir    dirState
-	told   map[string]int // number of findings, by file and code
+	counts map[string]int // number of findings, by file and code
 }
 
 // dirState is what the files of a data directory record about its partitions.
@@ -95,11 +95,11 @@ type dirState struct {
 // found reports a finding, or only counts it if there were too many of its kind.
 func (v *verifier) found(f Finding) error {
 	key := f.File + "\x00" + f.Code
-	switch v.told[key]++; {
-	case v.told[key] == maxFindingsOfAKind+1:
+	switch v.counts[key]++; {
+	case v.counts[key] == maxFindingsOfAKind+1:
 		f.Message = "further findings of this kind are only counted"
 		f.Position, f.Offset = -1, -1
-	case v.told[key] > maxFindingsOfAKind:
+	case v.counts[key] > maxFindingsOfAKind:
 		v.count(f.Severity)
 		return nil
 	}
@@ -127,7 +127,7 @@ func (v *verifier) foundIn(file string, severity Severity, code, format string, 
 }
 
 // onePartition verifies a partition's directory, using the information in its data directory.
-func (v *verifier) onePartition(f folder) error {
+func (v *verifier) onePartition(f directory) error {
 	parent := path.Dir(f.path)
 	entries, err := v.fs.ReadDir(parent)
 	if err != nil {
@@ -158,24 +158,24 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 		}
 		f := parseDirName(p)
 		switch {
-		case f.aside == "-future":
+		case f.suffix == "-future":
 			if err := v.foundIn(p, Note, "future-folder",
 				"a future replica of an unfinished move; startup resumes or removes it"); err != nil {
 				return err
 			}
 			continue
-		case f.aside == "-delete":
+		case f.suffix == "-delete":
 			if err := v.foundIn(p, Note, "deleted-folder",
 				"a deleted partition that awaits removal; startup removes it"); err != nil {
 				return err
 			}
 			continue
-		case f.aside != "":
+		case f.suffix != "":
 			if err := v.foundIn(p, Note, "stray-folder", "a stray partition directory; startup ignores it"); err != nil {
 				return err
 			}
 			continue
-		case !f.set:
+		case !f.isPartition:
 			if err := v.foundIn(p, Note, "foreign-folder",
 				"not a partition directory; startup ignores it"); err != nil {
 				return err

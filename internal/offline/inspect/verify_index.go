@@ -84,7 +84,7 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 	} {
 		f, n, err := openFile(p.fs, x.path(c.kind))
 		if errors.Is(err, fs.ErrNotExist) {
-			// If this is only a note, the trial start reports it.
+			// If this is only a note, the simulated startup reports it.
 			if c.kind != storage.FileTxnIndex && size > 0 && x.severity() != Note {
 				if err := x.report(c.kind, x.severity(), -1, "missing; it is rebuilt from the log"); err != nil {
 					return x, err
@@ -119,21 +119,21 @@ func (x *indexes) path(kind storage.FileKind) string {
 }
 
 // severity returns the severity of a problem with a whole index.
-func (x *indexes) severity() Severity { return x.p.auxiliary(x.base, x.active) }
+func (x *indexes) severity() Severity { return x.p.auxiliarySeverity(x.base, x.active) }
 
 func (x *indexes) report(kind storage.FileKind, s Severity, pos int64, format string, args ...any) error {
 	return x.p.tell(storage.SegmentFileName(x.base, kind), s, string(kind), pos, -1, format, args...)
 }
 
-// giveUp stops comparing one index, because the entry that its reader returned last is wrong.
-func (x *indexes) giveUp(kind storage.FileKind, r **entryReader, format string, args ...any) error {
+// abandon stops comparing one index, because the entry that its reader returned last is wrong.
+func (x *indexes) abandon(kind storage.FileKind, r **entryReader, format string, args ...any) error {
 	pos := (*r).pos - int64((*r).entry)
 	if x.p.report.Running && x.active {
 		*r = nil
 		return nil
 	}
 	*r = nil
-	return x.report(kind, x.p.auxiliary(x.p.next, x.active), pos,
+	return x.report(kind, x.p.auxiliarySeverity(x.p.next, x.active), pos,
 		"entry %s; the file is rebuilt from the log when the broker detects this, or when you remove it",
 		fmt.Sprintf(format, args...))
 }
@@ -204,7 +204,7 @@ func (x *indexes) compareOffsets(b *scanned) error {
 	rel := b.header.LastOffset() - x.base
 	if e.RelativeOffset <= x.lastOffset.RelativeOffset || e.Position <= x.lastOffset.Position ||
 		int64(e.Position) != b.pos || int64(e.RelativeOffset) != rel {
-		err := x.giveUp(storage.FileIndex, &x.offsets, "offset %d at %d points to no batch that ends there",
+		err := x.abandon(storage.FileIndex, &x.offsets, "offset %d at %d points to no batch that ends there",
 			x.base+int64(e.RelativeOffset), e.Position)
 		x.offset = nil
 		return err
@@ -218,28 +218,28 @@ func (x *indexes) compareTimes(b *scanned) error {
 	h := &b.header
 	last := h.LastOffset() - x.base
 	e := x.time
-	wrong := ""
+	problem := ""
 	switch {
 	case e == nil:
 		return nil
 	case e.RelativeOffset <= x.lastTime.RelativeOffset || e.TimestampMillis <= x.lastTime.TimestampMillis:
-		wrong = fmt.Sprintf("timestamp %d of offset %d is out of order", e.TimestampMillis, x.base+int64(e.RelativeOffset))
+		problem = fmt.Sprintf("timestamp %d of offset %d is out of order", e.TimestampMillis, x.base+int64(e.RelativeOffset))
 	case int64(e.RelativeOffset) < h.BaseOffset-x.base:
-		wrong = fmt.Sprintf("timestamp %d of offset %d: no batch has that offset", e.TimestampMillis,
+		problem = fmt.Sprintf("timestamp %d of offset %d: no batch has that offset", e.TimestampMillis,
 			x.base+int64(e.RelativeOffset))
 	case int64(e.RelativeOffset) > last:
 		x.largest = max(x.largest, h.MaxTimestamp)
 		return nil
 	case x.largest > e.TimestampMillis:
-		wrong = fmt.Sprintf("timestamp %d of offset %d: there is a larger one, %d, before it", e.TimestampMillis,
+		problem = fmt.Sprintf("timestamp %d of offset %d: there is a larger one, %d, before it", e.TimestampMillis,
 			x.base+int64(e.RelativeOffset), x.largest)
 	case h.MaxTimestamp != e.TimestampMillis:
-		wrong = fmt.Sprintf("timestamp %d of offset %d: the batch there has %d", e.TimestampMillis,
+		problem = fmt.Sprintf("timestamp %d of offset %d: the batch there has %d", e.TimestampMillis,
 			x.base+int64(e.RelativeOffset), h.MaxTimestamp)
 	}
 	x.largest = max(x.largest, h.MaxTimestamp)
-	if wrong != "" {
-		err := x.giveUp(storage.FileTimeIndex, &x.times, "%s", wrong)
+	if problem != "" {
+		err := x.abandon(storage.FileTimeIndex, &x.times, "%s", problem)
 		x.time = nil
 		return err
 	}
@@ -255,7 +255,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 	for e := x.abortedTxn; e != nil && e.LastOffset < h.BaseOffset; e = x.abortedTxn {
 		// Compaction removes markers that are no longer needed, so their entries are skipped.
 		if e.LastOffset <= x.lastAborted || e.LastOffset < x.base || e.FirstOffset > e.LastOffset {
-			err := x.giveUp(storage.FileTxnIndex, &x.aborted, "of producer %d with offsets %d to %d is invalid",
+			err := x.abandon(storage.FileTxnIndex, &x.aborted, "of producer %d with offsets %d to %d is invalid",
 				e.ProducerID, e.FirstOffset, e.LastOffset)
 			x.abortedTxn = nil
 			return err
@@ -267,7 +267,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 		abort := ended != nil || x.p.txns.empty
 		if !abort || e.ProducerID != h.ProducerID || e.LastOffset != h.LastOffset() || ended != nil && !x.p.txns.full &&
 			e.FirstOffset > ended.first {
-			err := x.giveUp(storage.FileTxnIndex, &x.aborted,
+			err := x.abandon(storage.FileTxnIndex, &x.aborted,
 				"of producer %d with offsets %d to %d has no abort marker", e.ProducerID, e.FirstOffset, e.LastOffset)
 			x.abortedTxn = nil
 			return err
@@ -280,7 +280,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 		return nil
 	}
 	// A transaction was aborted, but the index doesn't have it.
-	s := x.p.auxiliary(h.LastOffset(), x.active)
+	s := x.p.auxiliarySeverity(h.LastOffset(), x.active)
 	if s == Mend {
 		s = Damage
 		if x.aborted == nil && x.p.files[storage.SegmentFileName(x.base, storage.FileTxnIndex)] {
@@ -299,13 +299,13 @@ func (x *indexes) end() error {
 		return nil
 	}
 	if e := x.offset; e != nil {
-		if err := x.giveUp(storage.FileIndex, &x.offsets, "offset %d at %d is beyond the log end offset",
+		if err := x.abandon(storage.FileIndex, &x.offsets, "offset %d at %d is beyond the log end offset",
 			x.base+int64(e.RelativeOffset), e.Position); err != nil {
 			return err
 		}
 	}
 	if e := x.time; e != nil {
-		if err := x.giveUp(storage.FileTimeIndex, &x.times, "timestamp %d of offset %d is beyond the log end offset",
+		if err := x.abandon(storage.FileTimeIndex, &x.times, "timestamp %d of offset %d is beyond the log end offset",
 			e.TimestampMillis, x.base+int64(e.RelativeOffset)); err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ type partition struct {
 	dir  string
 	tp   storage.TopicPartition
 	name string
-	// recoveryPoint is the offset from which a start after a crash reads the log; -1 if unknown. logStart is the
+	// recoveryPoint is the offset from which the log is recovered after a crash; -1 if unknown. logStart is the
 	// checkpointed log start offset; 0 if there is none.
 	recoveryPoint, logStart int64
 	hasLogStart             bool
@@ -36,11 +36,11 @@ type partition struct {
 	txns       openTxns
 	next       int64 // the offset after the last good batch
 	epoch      int32 // leader epoch of the last batch
-	damaged    bool  // there was a bad batch
+	corrupt    bool  // there was a bad batch
 }
 
 // partition verifies one partition.
-func (v *verifier) partition(f folder) error {
+func (v *verifier) partition(f directory) error {
 	p := &partition{verifier: v, dir: f.path, tp: f.partition, name: f.partition.String(), recoveryPoint: -1, epoch: -1,
 		files: map[string]bool{},
 		txns:  openTxns{first: map[int64]int64{}}}
@@ -49,7 +49,7 @@ func (v *verifier) partition(f folder) error {
 	}
 	p.logStart, p.hasLogStart = v.dir.logStarts[p.tp]
 	if p.tp.Topic == quorum.MetadataTopic {
-		p.recoveryPoint = 0 // every start reads the whole metadata log
+		p.recoveryPoint = 0 // the whole metadata log is read at every startup
 	}
 	p.compacted = v.compacted(p.tp)
 	v.report.Partitions++
@@ -62,7 +62,7 @@ func (v *verifier) partition(f folder) error {
 	}
 	for _, step := range []func() error{
 		func() error { return p.list(entries) }, p.identity, p.readEpochs, p.readSegments, p.checkEnds, p.checkSnapshots,
-		p.tryStart, p.checkRemote,
+		p.simulateStartup, p.checkRemote,
 	} {
 		if err := v.ctx.Err(); err != nil {
 			return err
@@ -81,13 +81,13 @@ func (p *partition) tell(name string, s Severity, code string, pos, offset int64
 		Message: fmt.Sprintf(format, args...)})
 }
 
-// crashed reports whether a start would read the log from the recovery point.
+// crashed reports whether startup would recover the log from the recovery point.
 func (p *partition) crashed() bool { return !p.report.Clean || p.tp.Topic == quorum.MetadataTopic }
 
-// auxiliary returns the severity of a problem with an index or similar file, at an offset. After the recovery point it
-// is only a note, because a start rebuilds that part anyway. So is it for the active segment of a running broker, which
-// may still have the data in memory.
-func (p *partition) auxiliary(offset int64, active bool) Severity {
+// auxiliarySeverity returns the severity of a problem with an index or similar file at an offset. After the recovery
+// point it is only a note, because startup rebuilds that part anyway. The same applies to the active segment of a
+// running broker, which may still have the data in memory.
+func (p *partition) auxiliarySeverity(offset int64, active bool) Severity {
 	if p.report.Running && active || p.crashed() && offset >= p.recoveryPoint {
 		return Note
 	}
@@ -249,14 +249,14 @@ func (p *partition) readSegments() error {
 	return nil
 }
 
-// gap reports a gap between two segments. tryStart reports what a start does about it.
+// gap reports a gap between two segments. simulateStartup reports what startup does about it.
 func (p *partition) gap(base int64) error {
 	name := storage.SegmentFileName(base, storage.FileLog)
 	switch {
 	case base < p.next:
 		return p.tell(name, Damage, "overlap", -1, base,
 			"the segment starts at offset %d, but the previous one extends to %d", base, p.next-1)
-	case p.damaged:
+	case p.corrupt:
 		return nil // already reported
 	case p.compacted:
 		return p.tell(name, Note, "gap", -1, base, "offsets %d to %d are missing, as expected after compaction",
@@ -316,14 +316,14 @@ type foundError struct{ error }
 
 func (e *foundError) Unwrap() error { return e.error }
 
-// badBatch reports a place without a good batch.
+// badBatch reports a position that has no valid batch.
 func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, size int64) error {
 	torn := errors.Is(b.bad, storage.ErrTornBatch)
 	if p.report.Running && active && b.resume == size && (torn || b.badCRC || errors.Is(b.bad, storage.ErrZeroedBatch)) {
 		return p.tell(name, Note, "active-tail", b.pos, p.next,
 			"the last %d bytes are an incomplete batch that the broker is writing", size-b.pos)
 	}
-	p.damaged = true
+	p.corrupt = true
 	code := "invalid-batch"
 	switch {
 	case torn:
@@ -355,7 +355,7 @@ func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) 
 	if p.epochsRead && h.LeaderEpoch >= 0 && h.LastOffset() >= p.logStart {
 		if at := epochOf(p.epochs, max(h.BaseOffset, p.logStart)); at != h.LeaderEpoch {
 			file := string(storage.FileLeaderEpochs)
-			if err := p.tell(file, p.auxiliary(h.LastOffset(), active), "leader-epochs", -1, h.BaseOffset,
+			if err := p.tell(file, p.auxiliarySeverity(h.LastOffset(), active), "leader-epochs", -1, h.BaseOffset,
 				"it has epoch %d for offset %d, but the log has %d", at, h.BaseOffset, h.LeaderEpoch); err != nil {
 				return err
 			}
@@ -440,7 +440,7 @@ func (p *partition) checkEnds() error {
 		return nil
 	}
 	d := p.dir0()
-	if point, ok := d.recoveryPoints[p.tp]; ok && point > p.next && !p.damaged {
+	if point, ok := d.recoveryPoints[p.tp]; ok && point > p.next && !p.corrupt {
 		if err := p.tell("", Damage, "short", -1, p.next, "the log ends at offset %d, but was durable up to %d", p.next,
 			point); err != nil {
 			return err
@@ -460,7 +460,7 @@ func (p *partition) checkEnds() error {
 		}
 	}
 	if n := len(p.epochs); n > 0 && p.epochs[n-1].StartOffset > p.next {
-		return p.tell(string(storage.FileLeaderEpochs), p.auxiliary(p.next, true), "leader-epochs", -1, p.next,
+		return p.tell(string(storage.FileLeaderEpochs), p.auxiliarySeverity(p.next, true), "leader-epochs", -1, p.next,
 			"epoch %d starts at offset %d, beyond the log end offset %d; startup drops it", p.epochs[n-1].Epoch,
 			p.epochs[n-1].StartOffset, p.next)
 	}
@@ -480,7 +480,7 @@ func (p *partition) checkSnapshots() error {
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		s := p.auxiliary(offset, false)
+		s := p.auxiliarySeverity(offset, false)
 		beyond := ""
 		if err == nil {
 			err = storage.ReadProducerSnapshot(f, func(e storage.ProducerSnapshotEntry) error {

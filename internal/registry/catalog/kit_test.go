@@ -27,7 +27,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture { return &fixture{Catalog: New(""), t: t} }
 
-// want compares the prints of got and want.
+// want compares the printed forms of got and want.
 func (f *fixture) want(got, want any) {
 	f.t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
@@ -60,7 +60,7 @@ func (f *fixture) append(r Record) error {
 	return f.Apply(r)
 }
 
-// write appends another writer's record, and reports whether it counts. The value "null" is a tombstone.
+// write appends another writer's record, and reports whether it takes effect. The value "null" is a tombstone.
 func (f *fixture) write(key, value string) bool {
 	r := Record{Key: []byte(key), Value: []byte(value)}
 	if value == "null" {

@@ -155,7 +155,7 @@ func TestApply_skips_what_lost_a_race_in_Redpanda(t *testing.T) {
 		f.write(key("c-value", "2"), `{"id":2,"schema":"\"string\""}`), f.store("seq", 1, 3, v1, "")},
 		"[true false true true]")
 	f.want([]any{f.Subjects("", All), f.latest("c-value").Text}, `[[a-value c-value seq] "string"]`)
-	f.want([]any{f.drop("a-value", 1, false), f.Subjects("", Live)}, "[[1] [c-value seq]]") // our own record counts
+	f.want([]any{f.drop("a-value", 1, false), f.Subjects("", Live)}, "[[1] [c-value seq]]") // our own record takes effect
 	f.write(key("c-value", "2"), "null")
 	moved := newFixture(t)
 	moved.write(`{"keytype":"NOOP"}`, "null")

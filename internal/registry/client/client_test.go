@@ -20,7 +20,7 @@ type transport func(*http.Request) (*http.Response, error)
 
 func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// connect returns a client whose requests go to the handler, through no network.
+// connect returns a client whose requests go directly to the handler, without a network.
 func connect(t testing.TB, urls string, handler http.HandlerFunc) *Client {
 	c, err := New(urls, Options{})
 	testkit.Check(t, err)

@@ -111,7 +111,7 @@ func TestProperty_AValueRoundTripsOrIsRejectedByName(t *testing.T) {
 	}
 }
 
-// storedExactly reports whether the typed number is exactly a float, of which read is the shortest print.
+// storedExactly reports whether the typed number is exactly representable as a float whose shortest form is read.
 func storedExactly(s *schema.Schema, typed, read string) bool {
 	a, okA := new(big.Rat).SetString(typed)
 	b, okB := new(big.Rat).SetString(read)

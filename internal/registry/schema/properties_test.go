@@ -27,7 +27,7 @@ func reparse(t testing.TB, typ schema.Type, text string) *schema.Schema {
 	return s
 }
 
-// checkPrints checks what holds for every valid schema.
+// checkPrints checks the invariants of every valid schema.
 func checkPrints(t testing.TB, s *schema.Schema) {
 	t.Helper()
 	canonical, normalized := reparse(t, s.Type(), s.Canonical()), reparse(t, s.Type(), s.Normalized())

@@ -52,7 +52,7 @@ func refused(t *testing.T, typ schema.Type, cases map[string]string) {
 	}
 }
 
-// change is a step from one version to the next, with the names of the reasons against it in each direction.
+// change is a transition from one version to the next, with the expected incompatibility types in each direction.
 type change struct{ what, old, new, backward, forward string }
 
 func reasonNames(reasons []string) string {

@@ -1,10 +1,10 @@
-// Package statefile has the format of snapshots: everything that the brokers of a cluster hold, in one file.
+// Package statefile defines the snapshot file format, which stores all data of a cluster's brokers in one file.
 //
 // A snapshot is a tar archive, so tar lists and unpacks it, and Kafka's tools read the unpacked logs:
 //
-//	kbroker-snapshot.json    about the rest; always the first 1024 bytes of the file
-//	1/metadata               broker 1: the cluster's metadata, as metadata.Image.EncodeSnapshot writes them
-//	1/logs/orders-0/...      its partitions' folders, in Kafka's formats
+//	kbroker-snapshot.json    the header; always the first 1024 bytes of the file
+//	1/metadata               broker 1: the cluster's metadata, as metadata.Image.EncodeSnapshot writes it
+//	1/logs/orders-0/...      its partition directories, in Kafka's formats
 //	1/logs/...-checkpoint    its checkpoints, in Kafka's formats
 //	1/remote/...             the cluster's objects in tiered storage, only with the first broker
 //	2/metadata               the same for the cluster's other brokers
@@ -13,11 +13,11 @@
 //
 //	{"version": 1,           2 if it has objects; other versions are rejected
 //	 "bytes": 10485760,      the file's size
-//	 "crc32c": 3735928559,   CRC-32C of everything behind the first 1024 bytes
-//	 "program": "1.4.0"}     the version of kbroker that has written it
+//	 "crc32c": 3735928559,   CRC-32C of everything after the first 1024 bytes
+//	 "program": "1.4.0"}     the version of kbroker that wrote it
 //
-// Decode refuses a file that is damaged, cut, too large or newer. It believes no size that a file names: it allocates
-// only what the file's bytes fill.
+// Decode rejects a file that is corrupt, truncated, too large or of a newer format. It does not trust the sizes that a
+// file declares, and allocates memory only for bytes that are present.
 package statefile
 
 import (
@@ -40,23 +40,23 @@ const (
 	// A snapshot has baseVersion, which all releases read, unless it has objects.
 	baseVersion, version = 1, 2
 
-	aboutName  = "kbroker-snapshot.json"
-	aboutBytes = 512 // of the document with its padding
-	restBegins = 2 * aboutBytes
-	metadata   = "metadata"
-	logs       = "logs/"
-	remote     = "remote/"
+	headerName  = "kbroker-snapshot.json"
+	headerBytes = 512 // size of the JSON document, including padding
+	bodyStart   = 2 * headerBytes
+	metadata    = "metadata"
+	logs        = "logs/"
+	remote      = "remote/"
 )
 
 // Errors of Decode.
 var (
-	ErrNoSnapshot = errors.New("this is no snapshot of kbroker")
-	ErrDamaged    = errors.New("the snapshot is damaged")
-	ErrNewer      = errors.New("the snapshot is of a newer version of kbroker")
+	ErrNoSnapshot = errors.New("not a kbroker snapshot")
+	ErrDamaged    = errors.New("the snapshot is corrupt")
+	ErrNewer      = errors.New("the snapshot was written by a newer version of kbroker")
 	errTooLarge   = fmt.Errorf("the snapshot is larger than %d bytes", MaxBytes)
 )
 
-// Broker is what one broker holds.
+// Broker is the data of one broker.
 type Broker struct {
 	NodeID int32
 	// Metadata is an encoded metadata.Image.
@@ -66,7 +66,7 @@ type Broker struct {
 	Objects []dirs.StoredFile
 }
 
-// Size returns how many bytes the broker's files have together.
+// Size returns the total size of the broker's files.
 func (b *Broker) Size() (bytes int64) {
 	for _, f := range b.Files {
 		bytes += int64(len(f.Bytes))
@@ -74,7 +74,7 @@ func (b *Broker) Size() (bytes int64) {
 	return bytes
 }
 
-type about struct {
+type header struct {
 	Version int    `json:"version"`
 	Bytes   int64  `json:"bytes"`
 	CRC     uint32 `json:"crc32c"`
@@ -85,7 +85,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Encode returns the file. program is the version of the program that writes it.
 func Encode(brokers []Broker, program string) ([]byte, error) {
-	size, format := int64(restBegins+2*aboutBytes), baseVersion
+	size, format := int64(bodyStart+2*headerBytes), baseVersion
 	for _, b := range brokers {
 		size += int64(len(b.Metadata)) + 3*512
 		for _, f := range b.Files {
@@ -107,7 +107,7 @@ func Encode(brokers []Broker, program string) ([]byte, error) {
 		_, err := w.Write(contents)
 		return err
 	}
-	if err := add(aboutName, make([]byte, aboutBytes)); err != nil {
+	if err := add(headerName, make([]byte, headerBytes)); err != nil {
 		return nil, err
 	}
 	for _, b := range brokers {
@@ -130,14 +130,14 @@ func Encode(brokers []Broker, program string) ([]byte, error) {
 		return nil, err
 	}
 	file := out.Bytes()
-	document, err := json.Marshal(about{format, int64(len(file)), crc32.Checksum(file[restBegins:], castagnoli), program})
+	document, err := json.Marshal(header{format, int64(len(file)), crc32.Checksum(file[bodyStart:], castagnoli), program})
 	if err != nil {
 		return nil, err
 	}
-	if len(document) >= aboutBytes {
+	if len(document) >= headerBytes {
 		return nil, fmt.Errorf("the program's version %q is too long", program)
 	}
-	padded := file[aboutBytes:restBegins]
+	padded := file[headerBytes:bodyStart]
 	copy(padded, document)
 	for i := len(document); i < len(padded); i++ {
 		padded[i] = ' '
@@ -151,32 +151,33 @@ func Decode(file []byte) ([]Broker, error) {
 	if len(file) > MaxBytes {
 		return nil, errTooLarge
 	}
-	if len(file) < restBegins {
+	if len(file) < bodyStart {
 		return nil, fmt.Errorf("%w: it has %d bytes", ErrNoSnapshot, len(file))
 	}
 	first, err := tar.NewReader(bytes.NewReader(file)).Next()
-	if err != nil || first.Name != aboutName || first.Size != aboutBytes {
+	if err != nil || first.Name != headerName || first.Size != headerBytes {
 		return nil, ErrNoSnapshot
 	}
-	var a about
-	if err := json.Unmarshal(file[aboutBytes:restBegins], &a); err != nil {
+	var a header
+	if err := json.Unmarshal(file[headerBytes:bodyStart], &a); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	switch {
 	case a.Version > version:
-		return nil, fmt.Errorf("%w: %q has format %d, this one reads up to %d", ErrNewer, a.Program, a.Version, version)
+		return nil, fmt.Errorf("%w: version %q wrote format %d, but this version supports up to %d", ErrNewer, a.Program,
+			a.Version, version)
 	case a.Version < baseVersion:
 		return nil, fmt.Errorf("%w: it has format %d", ErrDamaged, a.Version)
 	case a.Bytes != int64(len(file)):
 		return nil, fmt.Errorf("%w: it has %d bytes instead of %d", ErrDamaged, len(file), a.Bytes)
-	case a.CRC != crc32.Checksum(file[restBegins:], castagnoli):
+	case a.CRC != crc32.Checksum(file[bodyStart:], castagnoli):
 		return nil, fmt.Errorf("%w: its checksum is wrong", ErrDamaged)
 	}
 	return brokersIn(file)
 }
 
 func brokersIn(file []byte) (brokers []Broker, err error) {
-	in := bytes.NewReader(file[restBegins:])
+	in := bytes.NewReader(file[bodyStart:])
 	for r := tar.NewReader(in); ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -187,22 +188,22 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 		}
 		from := int64(len(file)) - int64(in.Len())
 		if h.Size < 0 || h.Size > int64(in.Len()) || h.Typeflag != tar.TypeReg {
-			return nil, fmt.Errorf("%w: the entry %q", ErrDamaged, h.Name)
+			return nil, fmt.Errorf("%w: invalid entry %q", ErrDamaged, h.Name)
 		}
 		contents := file[from : from+h.Size : from+h.Size]
 		node, name, _ := strings.Cut(h.Name, "/")
 		id, err := strconv.ParseInt(node, 10, 32)
 		switch {
 		case err != nil || id < 0:
-			return nil, fmt.Errorf("%w: the entry %q", ErrDamaged, h.Name)
+			return nil, fmt.Errorf("%w: invalid entry %q", ErrDamaged, h.Name)
 		case name == metadata:
 			brokers = append(brokers, Broker{NodeID: int32(id), Metadata: contents})
 			continue
 		}
 		name, isLog := strings.CutPrefix(name, logs)
 		object, isObject := strings.CutPrefix(h.Name, node+"/"+remote)
-		if len(brokers) == 0 || brokers[len(brokers)-1].NodeID != int32(id) || !isObject && (!isLog || !plain(name)) {
-			return nil, fmt.Errorf("%w: the entry %q", ErrDamaged, h.Name)
+		if len(brokers) == 0 || brokers[len(brokers)-1].NodeID != int32(id) || !isObject && (!isLog || !isSafePath(name)) {
+			return nil, fmt.Errorf("%w: invalid entry %q", ErrDamaged, h.Name)
 		}
 		b := &brokers[len(brokers)-1]
 		if isObject {
@@ -212,13 +213,13 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 		}
 	}
 	if len(brokers) == 0 {
-		return nil, fmt.Errorf("%w: it has no broker", ErrDamaged)
+		return nil, fmt.Errorf("%w: it contains no brokers", ErrDamaged)
 	}
 	return brokers, nil
 }
 
-// plain reports whether a name stays in the directory that it is unpacked into: FILE or DIRECTORY/FILE.
-func plain(name string) bool {
+// isSafePath reports whether a name stays in the directory that it is unpacked into: FILE or DIRECTORY/FILE.
+func isSafePath(name string) bool {
 	parts := strings.Split(name, "/")
 	for _, p := range parts {
 		if p == "" || p == "." || p == ".." || strings.ContainsAny(p, "\\\x00") {

@@ -8,17 +8,18 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// originals reads records again, for letters that carry them. It keeps the records of one batch.
+// originals rereads the original records for dead-letter records that copy them. It caches one batch.
 type originals struct {
 	ctx context.Context // ends waits for tiered storage
 	log share.Log
-	// maxBytes limits a batch, as it is stored and unpacked: larger records don't fit into a letter.
+	// maxBytes limits the compressed and decompressed size of a batch. Larger records don't fit into the dead-letter
+	// topic.
 	maxBytes    int
 	first, last int64 // the offsets of the batch
 	records     map[int64]batch.Record
 }
 
-// record returns a record's key and value, nil if it can't be read.
+// record returns a record's key and value, or nil if it can't be read.
 func (o *originals) record(offset int64) (key, value []byte) {
 	if o.records == nil || offset < o.first || offset > o.last {
 		o.first, o.last, o.records = offset, offset, map[int64]batch.Record{}

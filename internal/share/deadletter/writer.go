@@ -1,13 +1,13 @@
-// Package deadletter writes records that a share group has rejected or could not process to the group's dead-letter
+// Package deadletter writes records that a share group has rejected or failed to process to the group's dead-letter
 // topic (KIP-1191).
 //
-// A dead letter's headers state where the record was, how often it was delivered and why it failed. Its key and value
-// are the record's own if the group wants that, else null. The letters of a partition all go to one partition of the
-// topic.
+// The headers of a dead-letter record give the original record's position, its delivery count and the cause of the
+// failure. The key and value are copied from the original if the group is configured to do so, and are otherwise null.
+// All dead-letter records from one partition go to the same partition of the dead-letter topic.
 //
-// Each group has one goroutine while it has letters, so one group's broken topic holds up no other group. How many
-// letters wait is bounded by how many records the group may have in flight. A letter may be written twice, if the
-// broker dies before the share coordinator knows of it, and is dropped if the topic rejects it.
+// Each group with pending records has its own goroutine, so a problem with one group's topic doesn't block other
+// groups. The number of pending records is bounded by the group's in-flight record limit. A record may be written twice
+// if the broker crashes before the share coordinator has persisted the result, and is dropped if the topic rejects it.
 package deadletter
 
 import (
@@ -38,7 +38,7 @@ type Topic struct {
 	Partitions int32
 	// MaxBatchBytes is the topic's max.message.bytes.
 	MaxBatchBytes int
-	// CopyRecords reports that letters have the records' keys and values (errors.deadletterqueue.copy.record.enable).
+	// CopyRecords is set if the original keys and values are copied (errors.deadletterqueue.copy.record.enable).
 	CopyRecords bool
 }
 
@@ -49,12 +49,12 @@ type Cluster interface {
 	Topic(ctx context.Context, group string) (Topic, error)
 	// TopicName returns the name of a topic, or its ID if it was deleted.
 	TopicName(id [16]byte) string
-	// Append appends a batch to a partition, whichever broker leads it, and waits until it is committed. ErrTryAgain
-	// means that this may work later.
+	// Append appends a batch to a partition, whichever broker leads it, and waits until it is committed. ErrTryAgain means
+	// that the append can be retried.
 	Append(ctx context.Context, topic string, partition int32, batch []byte) error
 }
 
-// ErrTryAgain reports that a partition can't take records at the moment.
+// ErrTryAgain means that a partition is temporarily unable to accept records.
 var ErrTryAgain = errors.New("the dead-letter partition has no leader")
 
 // Writer writes dead letters (share.DeadLetterTopics).
@@ -65,32 +65,32 @@ type Writer struct {
 	now     func() time.Time
 
 	mu     sync.Mutex
-	groups map[string][]letters // of groups whose goroutine runs
+	groups map[string][]pendingRange // pending records of the groups that have a running goroutine
 }
 
-// letters are dead letters that wait to be written.
-type letters struct {
+// pendingRange is a range of records waiting to be written to the dead-letter topic.
+type pendingRange struct {
 	share.DeadLetters
 	done func()
 }
 
-// New returns a writer. It drops all letters when ctx is canceled.
+// New returns a writer. It drops all pending records when ctx is canceled.
 func New(ctx context.Context, cluster Cluster, log *slog.Logger, now func() time.Time) *Writer {
-	return &Writer{ctx: ctx, cluster: cluster, log: log, now: now, groups: map[string][]letters{}}
+	return &Writer{ctx: ctx, cluster: cluster, log: log, now: now, groups: map[string][]pendingRange{}}
 }
 
-// Bury is part of share.DeadLetterTopics.
+// Bury implements share.DeadLetterTopics.
 func (w *Writer) Bury(d share.DeadLetters, done func()) {
 	w.mu.Lock()
 	waiting, runs := w.groups[d.Group]
-	w.groups[d.Group] = append(waiting, letters{d, done})
+	w.groups[d.Group] = append(waiting, pendingRange{d, done})
 	w.mu.Unlock()
 	if !runs {
 		go w.run(d.Group)
 	}
 }
 
-// run writes a group's letters until there are none.
+// run writes a group's pending records until none are left.
 func (w *Writer) run(group string) {
 	for {
 		w.mu.Lock()
@@ -106,13 +106,13 @@ func (w *Writer) run(group string) {
 	}
 }
 
-func (w *Writer) write(group string, all []letters) {
+func (w *Writer) write(group string, all []pendingRange) {
 	topic, err := w.cluster.Topic(w.ctx, group)
 	if err != nil {
 		w.log.Error("archiving rejected share group records without writing them to the dead-letter topic",
 			"group", group, "error", err)
 	}
-	byPartition := map[int32][]letters{}
+	byPartition := map[int32][]pendingRange{}
 	for _, l := range all {
 		if err != nil {
 			l.done()
@@ -122,7 +122,7 @@ func (w *Writer) write(group string, all []letters) {
 		byPartition[to] = append(byPartition[to], l)
 	}
 	for to, some := range byPartition {
-		p := post{w: w, topic: topic, to: to, builder: batch.NewBuilder()}
+		p := batchWriter{w: w, topic: topic, to: to, builder: batch.NewBuilder()}
 		for _, l := range some {
 			p.add(l)
 		}
@@ -130,19 +130,19 @@ func (w *Writer) write(group string, all []letters) {
 	}
 }
 
-// post collects the letters for one partition into batches.
-type post struct {
+// batchWriter collects the dead-letter records for one partition into batches.
+type batchWriter struct {
 	w       *Writer
 	topic   Topic
 	to      int32
 	builder *batch.Builder
-	done    []func() // of the letters that are whole once the batch is written
+	done    []func() // callbacks of the ranges that this batch completes
 }
 
-// recordOverhead is more than a record's fields take besides its key, value and headers.
+// recordOverhead is an upper bound for a record's size without its key, value and headers.
 const recordOverhead = 64
 
-func (p *post) add(l letters) {
+func (p *batchWriter) add(l pendingRange) {
 	read := originals{ctx: p.w.ctx, log: l.Log, maxBytes: p.topic.MaxBatchBytes}
 	about := p.headers(&l)
 	for offset := l.First; offset <= l.Last; offset++ {
@@ -154,7 +154,7 @@ func (p *post) add(l letters) {
 		var key, value []byte
 		if p.topic.CopyRecords {
 			if key, value = read.record(offset); batch.HeaderSize+size+len(key)+len(value) > p.topic.MaxBatchBytes {
-				key, value = nil, nil // the topic couldn't take it
+				key, value = nil, nil // too large for the topic
 			}
 		}
 		if p.builder.Len() > 0 && p.builder.Size()+size+len(key)+len(value) > p.topic.MaxBatchBytes {
@@ -165,38 +165,38 @@ func (p *post) add(l letters) {
 	p.done = append(p.done, l.done)
 }
 
-// offsetHeader is the place of the only header that differs from letter to letter.
+// offsetHeader is the index of the only header that differs between the records of a range.
 const offsetHeader = 2
 
-// headers returns the headers of the letters, with the words that Kafka's have, because applications may look for them.
-func (p *post) headers(l *letters) []batch.RecordHeader {
-	why := "Offset delivery count exceeded the threshold."
+// headers returns the headers for a range of records. The texts match Kafka's, because applications may depend on them.
+func (p *batchWriter) headers(l *pendingRange) []batch.RecordHeader {
+	reason := "Offset delivery count exceeded the threshold."
 	if l.Rejected {
-		why = "Offset rejected by client."
+		reason = "Offset rejected by client."
 	}
 	text := func(key, value string) batch.RecordHeader { return batch.RecordHeader{Key: key, Value: []byte(value)} }
 	return []batch.RecordHeader{
 		text(headerTopic, p.w.cluster.TopicName(l.Topic)), text(headerPartition, strconv.Itoa(int(l.Partition))),
 		text(headerOffset, ""), text(headerGroup, l.Group),
-		text(headerDeliveries, strconv.Itoa(int(l.Deliveries))), text(headerMessage, why),
+		text(headerDeliveries, strconv.Itoa(int(l.Deliveries))), text(headerMessage, reason),
 	}
 }
 
 const (
-	// appendTries is how often a batch is sent.
-	appendTries = 5
-	// appendBackoff is the time before the second try. It doubles with each.
+	// appendAttempts is the maximum number of attempts to append a batch.
+	appendAttempts = 5
+	// appendBackoff is the initial retry backoff, which doubles with each retry.
 	appendBackoff = time.Second
 )
 
 // flush writes the batch.
-func (p *post) flush() {
+func (p *batchWriter) flush() {
 	if p.builder.Len() > 0 {
 		raw := p.builder.Build()
 		var err error
-		for try := range appendTries {
+		for try := range appendAttempts {
 			err = p.w.cluster.Append(p.w.ctx, p.topic.Name, p.to, raw)
-			if !errors.Is(err, ErrTryAgain) || try == appendTries-1 || p.w.ctx.Err() != nil {
+			if !errors.Is(err, ErrTryAgain) || try == appendAttempts-1 || p.w.ctx.Err() != nil {
 				break
 			}
 			select {

@@ -85,7 +85,7 @@ func TestWriter_SHARE_25(t *testing.T) {
 		"once there is a leader": {cluster: &memoryCluster{failures: []error{ErrTryAgain, ErrTryAgain}},
 			after: 3 * time.Second, want: []string{"dlq.g/1 =" + about + ", =" + about + ", =" + about}},
 		"never, if there is no leader for long": {cluster: &memoryCluster{failures: slices.Repeat([]error{ErrTryAgain},
-			appendTries)}, after: 15 * time.Second},
+			appendAttempts)}, after: 15 * time.Second},
 		"never, if the partition refuses them": {cluster: &memoryCluster{failures: []error{errors.New("no")}}},
 		"never, if there is no topic":          {cluster: &memoryCluster{refuses: errors.New("no")}},
 	}

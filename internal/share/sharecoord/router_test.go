@@ -16,13 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// pair is a cluster of two brokers. Broker 1 asks; leader coordinates everything.
+// pair is a cluster of two brokers. Broker 1 sends the requests, and leader coordinates all keys.
 type pair struct {
 	leader  atomic.Int32 // -1: nobody
 	missing atomic.Bool  // the state topic doesn't exist
-	old     atomic.Bool  // broker 2 doesn't know the requests
-	lost    int          // how many requests are carried out without an answer
-	// requests counts what broker 2 was asked.
+	old     atomic.Bool  // broker 2 does not support the requests
+	lost    int          // the number of requests that are executed but get no response
+	// requests counts the requests that broker 2 received.
 	requests int
 	remote   Requests
 	router   *Router
@@ -87,7 +87,7 @@ func (p *pair) Request(_ int32, r kmsg.Request, done func(kmsg.Response, error))
 	}
 }
 
-// do carries out operations on broker 1 and waits for their answers.
+// do executes operations on broker 1 and waits for their results.
 func (p *pair) do(ops ...*Operation) []Answer {
 	answers := make([]Answer, len(ops))
 	done := make(chan struct{})
@@ -127,7 +127,7 @@ func TestRouter_forwards_to_other_brokers(t *testing.T) {
 		if answers[2].Code != kerr.FencedLeaderEpoch.Code || answers[3].Code != 0 {
 			t.Errorf("an earlier leader: %+v, delete: %+v", answers[2], answers[3])
 		}
-		if p.requests != 6 { // one for each kind that comes in a row
+		if p.requests != 6 { // one request per run of operations of the same kind
 			t.Errorf("%d requests", p.requests)
 		}
 	})
@@ -164,7 +164,7 @@ func TestRouter_finds_a_coordinator_that_moves(t *testing.T) {
 	})
 }
 
-// If an answer is lost, nobody knows whether the request arrived. Only what does no harm twice is repeated.
+// If a response is lost, it is unknown whether the request arrived. Only idempotent operations are retried.
 func TestRouter_retries_only_idempotent_operations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
@@ -180,7 +180,7 @@ func TestRouter_retries_only_idempotent_operations(t *testing.T) {
 	})
 }
 
-// Another broker's request doesn't wait for a commit that doesn't come.
+// A request from another broker does not wait indefinitely for a commit.
 func TestWithin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, log := newService(t, func(*Config) {})

@@ -25,9 +25,9 @@ import (
 //	read GROUP/TOPIC [leader=]
 //	write GROUP/TOPIC [epoch=] [leader=] [start=] [complete=] [FIRST-LAST:STATE:COUNT ...]
 //	delete GROUP/TOPIC       summary GROUP/TOPIC
-//	together COMMAND; COMMAND; ...       operations that come together
-//	delete-topic TOPIC ...               with "quietly", nobody coordinates meanwhile
-//	expect-topic TOPIC                   the topic isn't there yet, but will come
+//	together COMMAND; COMMAND; ...       operations that arrive in one batch
+//	delete-topic TOPIC ...               with "quietly", no coordinator is loaded at the time
+//	expect-topic TOPIC                   the topic does not exist yet, but is expected
 //	tick MILLIS       hold (holds commits back)     release       fail (the next append)      restart
 //	log               shows what was written since the last log command
 func TestScenarios(t *testing.T) {
@@ -37,12 +37,12 @@ func TestScenarios(t *testing.T) {
 	})
 }
 
-// driver runs a shard by hand.
+// driver runs a shard deterministically.
 type driver struct {
 	coordtest.Driver[*Shard]
 	cfg  Config
 	gone map[[16]byte]bool
-	// expected are those of gone that will come.
+	// expected holds the topics in gone that are expected to be created.
 	expected map[[16]byte]bool
 	shown    int
 }

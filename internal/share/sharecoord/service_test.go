@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// newService makes a coordinator whose state topic has one partition, which it leads.
+// newService creates a coordinator whose state topic has one partition, which it leads.
 func newService(t *testing.T, change func(*Config)) (*Service, *coordtest.Log) {
 	cfg := DefaultConfig()
 	change(&cfg)
@@ -30,7 +30,7 @@ func initialization(group string, done func(Answer)) []*Operation {
 	return []*Operation{{Kind: Initialize, Key: Key{Group: group}, Done: done}}
 }
 
-// A record's key has no room for a longer name, so nothing could be kept of the group.
+// A longer name does not fit in a record key, so the group's state could not be stored.
 func TestService_rejects_group_IDs_too_long_for_a_record_key(t *testing.T) {
 	s, log := newService(t, func(*Config) {})
 	for length, want := range map[int]int16{1 << 15: kerr.InvalidRequest.Code, 1<<15 - 1: 0} {
@@ -45,7 +45,7 @@ func TestService_rejects_group_IDs_too_long_for_a_record_key(t *testing.T) {
 	}
 }
 
-// Operations that come while others are written share the next batch.
+// Operations that arrive during a write share the next batch.
 func TestService_batches_operations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, log := newService(t, func(*Config) {})

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// fromText makes JSON's value of a field from the text of a query or path. A field of bytes gets the text as it is.
+// fromText converts a query or path parameter to the JSON value of a field. A bytes field gets the text unchanged.
 func fromText(f field, values []string) (json.RawMessage, error) {
 	t, v := f.of, values[len(values)-1]
 	for t.Kind() == reflect.Pointer {
@@ -33,20 +33,20 @@ func fromText(f field, values []string) (json.RawMessage, error) {
 		return document(list), nil
 	}
 	if t.Kind() != reflect.String && t.Kind() != reflect.Slice && t != durationType && json.Valid([]byte(v)) {
-		return json.RawMessage(strings.TrimSpace(v)), nil // a number or truth value
+		return json.RawMessage(strings.TrimSpace(v)), nil // a number or boolean
 	}
 	return document(v), nil
 }
 
-// fit checks the names and types of fields, and turns durations into numbers. It accepts what is clear: one value where
-// a list is wanted, a number or truth value where text is and the other way round, and milliseconds since 1970 where a
-// time is. at names the value for people; "" is the whole body.
-func fit(given json.RawMessage, t reflect.Type, at string) (any, error) {
+// coerce checks field names and types, and converts durations to numbers. It coerces unambiguous input: a single value
+// to a list, a number or boolean to a string and vice versa, and Unix milliseconds to a time. at is the value's path
+// for error messages; "" is the whole body.
+func coerce(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) && t.Kind() != reflect.Struct {
-		return given, nil // as it was written
+		return given, nil // keep it as it was written
 	}
 	if string(given) == "null" {
 		return nil, nil
@@ -54,17 +54,17 @@ func fit(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	switch t.Kind() {
 	case reflect.Struct, reflect.Map:
 		if t != timeType {
-			return fitObject(given, t, at)
+			return coerceObject(given, t, at)
 		}
 	case reflect.Slice:
 		if t.Elem().Kind() != reflect.Uint8 {
-			return fitList(given, t, at)
+			return coerceList(given, t, at)
 		}
 	}
 	var s string
 	switch given[0] {
 	case '{', '[':
-		return nil, misfit(at, given, t)
+		return nil, typeError(at, given, t)
 	case '"':
 		var err error
 		if s, err = Text(given); err != nil {
@@ -73,35 +73,35 @@ func fit(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	default:
 		s = string(given)
 	}
-	fitting, err := fitText(s, t, at)
+	fitting, err := coerceText(s, t, at)
 	if p := (*Problem)(nil); err != nil && !errors.As(err, &p) {
-		return nil, misfit(at, given, t)
+		return nil, typeError(at, given, t)
 	}
 	return fitting, err
 }
 
-// fitObject fits the fields of a struct, or the values of a map.
-func fitObject(given json.RawMessage, t reflect.Type, at string) (any, error) {
+// coerceObject applies fit to the fields of a struct or the values of a map.
+func coerceObject(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	var object map[string]json.RawMessage
 	if json.Unmarshal(given, &object) != nil {
-		return nil, misfit(at, given, t)
+		return nil, typeError(at, given, t)
 	}
 	fitting := make(map[string]any, len(object))
 	for name, value := range object {
 		f, err := field{name: name}, error(nil)
 		if t.Kind() == reflect.Map {
 			f.of = t.Elem()
-		} else if f, err = known(t, name); err != nil {
+		} else if f, err = fieldByName(t, name); err != nil {
 			return nil, err
 		}
-		if fitting[f.name], err = fit(value, f.of, inside(at, name)); err != nil {
+		if fitting[f.name], err = coerce(value, f.of, inside(at, name)); err != nil {
 			return nil, err
 		}
 	}
 	return fitting, nil
 }
 
-func fitList(given json.RawMessage, t reflect.Type, at string) (any, error) {
+func coerceList(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	list := []json.RawMessage{given}
 	if given[0] == '[' {
 		if err := json.Unmarshal(given, &list); err != nil {
@@ -111,20 +111,20 @@ func fitList(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	fitting := make([]any, len(list))
 	for i, value := range list {
 		var err error
-		if fitting[i], err = fit(value, t.Elem(), at); err != nil {
+		if fitting[i], err = coerce(value, t.Elem(), at); err != nil {
 			return nil, err
 		}
 	}
 	return fitting, nil
 }
 
-// fitText makes a value of a simple type from its text. Errors other than a Problem say nothing more.
-func fitText(s string, t reflect.Type, at string) (any, error) {
+// coerceText parses a value of a simple type. Errors other than a Problem carry no useful message.
+func coerceText(s string, t reflect.Type, at string) (any, error) {
 	switch {
 	case t == durationType:
 		return duration(s, at)
 	case t == timeType:
-		return timeOfDay(s, at)
+		return parseTime(s, at)
 	}
 	switch t.Kind() {
 	case reflect.Bool:
@@ -139,7 +139,7 @@ func fitText(s string, t reflect.Type, at string) (any, error) {
 	return s, nil
 }
 
-// inside names a field of what at names.
+// inside returns the path of a field of the value at the path at.
 func inside(at, name string) string {
 	if at == "" {
 		return name
@@ -147,8 +147,8 @@ func inside(at, name string) string {
 	return at + "." + name
 }
 
-// timeOfDay parses a time, in UTC if it has no zone, or milliseconds since 1970.
-func timeOfDay(s, at string) (any, error) {
+// parseTime parses a time, in UTC if it has no zone, or Unix milliseconds.
+func parseTime(s, at string) (any, error) {
 	if ms, err := strconv.ParseInt(s, 10, 64); err == nil {
 		return time.UnixMilli(ms).UTC(), nil
 	}
@@ -159,11 +159,11 @@ func timeOfDay(s, at string) (any, error) {
 	return t, nil
 }
 
-// maxShown is how many bytes of a wrong value an error shows.
+// maxShown is how many bytes of an invalid value an error quotes.
 const maxShown = 40
 
-// misfit says that a value has the wrong type.
-func misfit(at string, given json.RawMessage, t reflect.Type) error {
+// typeError returns the error for a value of the wrong type.
+func typeError(at string, given json.RawMessage, t reflect.Type) error {
 	shown := string(given)
 	switch {
 	case given[0] == '{':
@@ -176,7 +176,7 @@ func misfit(at string, given json.RawMessage, t reflect.Type) error {
 	return Refuse("%s can't be %s; it must be %s", cmp.Or(at, "the body"), shown, typeName(t))
 }
 
-// typeName names a type for people who write JSON.
+// typeName returns the JSON name of a type, for error messages.
 func typeName(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Bool:

@@ -7,26 +7,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// saveRetry is the wait before a failed write to the share coordinator is retried.
+// saveRetry is the backoff before a failed write to the share coordinator is retried.
 const saveRetry = time.Second
 
-// Acknowledge takes a member's acknowledgements. done is called once, with nil after the share coordinator has stored
-// them, possibly before Acknowledge returns.
+// Acknowledge applies a member's acknowledgements. done is called exactly once, possibly before Acknowledge returns. It
+// receives nil once the share coordinator has persisted them.
 func (p *GroupPartition) Acknowledge(member string, acks []Acknowledgement, done func(*kerr.Error)) {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {
-		why := p.failed
+		cause := p.failed
 		p.mu.Unlock()
-		if why == nil {
-			why = kerr.InvalidRecordState // no member can hold records of a partition that isn't loaded
+		if cause == nil {
+			cause = kerr.InvalidRecordState // no member can hold records of a partition that isn't loaded
 		}
-		done(why)
+		done(cause)
 		return
 	}
 	now, rules := p.svc.now(), &p.group.settings.Load().Rules
 	save, err := p.state.acknowledge(member, acks, now, rules)
 	if save {
-		p.unsaved = append(p.unsaved, done)
+		p.nextCallbacks = append(p.nextCallbacks, done)
 	}
 	p.mu.Unlock()
 	if !save {
@@ -41,7 +41,7 @@ func (p *GroupPartition) release(member string, done func()) {
 	p.mu.Lock()
 	save := p.failed == nil && p.state != nil && p.state.releaseAll(member, &p.group.settings.Load().Rules)
 	if save {
-		p.unsaved = append(p.unsaved, func(*kerr.Error) { done() })
+		p.nextCallbacks = append(p.nextCallbacks, func(*kerr.Error) { done() })
 	}
 	p.mu.Unlock()
 	if !save {
@@ -51,8 +51,8 @@ func (p *GroupPartition) release(member string, done func()) {
 	p.save()
 }
 
-// save has the share coordinator store what has changed, unless it is storing something already: then the rest follows
-// with the next write.
+// save sends the pending changes to the share coordinator. If a write is already in flight, they are sent with the next
+// one.
 func (p *GroupPartition) save() {
 	p.mu.Lock()
 	if p.saving || p.state == nil {
@@ -61,15 +61,15 @@ func (p *GroupPartition) save() {
 		return
 	}
 	w, ok := p.state.takeWrite()
-	done := p.unsaved
-	p.unsaved = nil
-	if !ok { // the log has dropped the records meanwhile, or the last write had the changes
+	done := p.nextCallbacks
+	p.nextCallbacks = nil
+	if !ok { // the records were deleted, or the last write included the changes
 		p.mu.Unlock()
 		completeAll(done, nil)
 		p.svc.retire(p) // the last session may have ended during the last write
 		return
 	}
-	p.saving, p.saved = true, done
+	p.saving, p.savingCallbacks = true, done
 	row := kmsg.NewWriteShareGroupStateRequestTopicPartition()
 	row.Partition, row.StateEpoch, row.LeaderEpoch = p.key.Partition, p.stateEpoch, p.epoch
 	p.mu.Unlock()
@@ -84,14 +84,14 @@ func (p *GroupPartition) save() {
 	req.Version, req.GroupID = 1, p.group.id
 	req.Topics = []kmsg.WriteShareGroupStateRequestTopic{{TopicID: p.key.Topic,
 		Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{row}}}
-	hold := p.svc.host.Hold() // locks may have ended
+	hold := p.svc.host.Hold() // the write may have been triggered by a lock expiration
 	p.svc.states.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) {
 		defer hold.Release()
 		err := kerr.UnknownServerError
 		if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
 			err = stateError(resp.Topics[0].Partitions[0].ErrorCode)
 		}
-		p.stored(err)
+		p.onWriteDone(err)
 	})
 }
 
@@ -101,31 +101,31 @@ func completeAll(done []func(*kerr.Error), err *kerr.Error) {
 	}
 }
 
-// stored ends a write, and begins the next one if something has changed meanwhile.
-func (p *GroupPartition) stored(err *kerr.Error) {
+// onWriteDone completes a write, and starts the next one if there are new changes.
+func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 	p.mu.Lock()
-	more := p.state.saved(err == nil)
-	if err != nil && p.failed == nil { // locks may have ended while it was tried
+	more := p.state.onWriteDone(err == nil)
+	if err != nil && p.failed == nil { // locks may have expired during the write
 		released, next := p.state.expire(p.svc.now(), &p.group.settings.Load().Rules)
 		p.setTimer(next)
 		p.saveAgain, more = p.saveAgain || released, true
 	}
 	dead, usable := p.takeDead(), p.failed == nil
-	done, again := p.saved, p.saveAgain
-	p.saved, p.saving, p.saveAgain = nil, false, false
+	done, again := p.savingCallbacks, p.saveAgain
+	p.savingCallbacks, p.saving, p.saveAgain = nil, false, false
 	p.mu.Unlock()
 	switch {
 	case err == nil:
-	case fences(err):
+	case isStaleState(err):
 		p.fail(err)
 	case usable: // nothing else would retry the write for records that finished without an acknowledgement
 		p.svc.host.AfterReal(saveRetry, p.save)
 	}
 	completeAll(done, err)
-	p.bury(dead)
+	p.writeDeadLetters(dead)
 	if again {
 		hold := p.svc.host.Hold()
-		p.svc.start(func() { // not here: the coordinator may respond synchronously, which would recurse
+		p.svc.start(func() { // in the background: a synchronous response would recurse
 			defer hold.Release()
 			p.save()
 		})
@@ -140,23 +140,23 @@ func (p *GroupPartition) stored(err *kerr.Error) {
 // takeDead returns the records that are to be written to the dead-letter topic.
 func (p *GroupPartition) takeDead() []DeadRecords {
 	g := p.group.settings.Load()
-	if !g.DeadLetters && !p.mayBury || p.failed != nil {
+	if !g.DeadLetters && !p.mayDeadLetter || p.failed != nil {
 		return nil
 	}
-	p.mayBury = true // also once the setting is taken back, for those that are left
+	p.mayDeadLetter = true // keep going even if the config is disabled, until none are left
 	dead := p.state.takeDead(&g.Rules)
-	p.burying += len(dead)
+	p.deadLettering += len(dead)
 	return dead
 }
 
-// bury has records written to the dead-letter topic, and archives them after that, whether it worked or not.
-func (p *GroupPartition) bury(dead []DeadRecords) {
+// writeDeadLetters writes records to the dead-letter topic and then archives them, even if the write failed.
+func (p *GroupPartition) writeDeadLetters(dead []DeadRecords) {
 	for _, d := range dead {
 		hold := p.svc.host.Hold()
 		p.svc.deadLetters.Bury(DeadLetters{DeadRecords: d, Group: p.group.id, Key: p.key, Log: p.log}, func() {
 			p.mu.Lock()
-			p.burying--
-			p.state.buried(d.First, d.Last)
+			p.deadLettering--
+			p.state.onDeadLettered(d.First, d.Last)
 			p.mu.Unlock()
 			p.save()
 			hold.Release()
@@ -164,7 +164,7 @@ func (p *GroupPartition) bury(dead []DeadRecords) {
 	}
 }
 
-// stateError is what a client learns of an error of the share coordinator.
+// stateError maps a share coordinator error to the error for the client.
 func stateError(code int16) *kerr.Error {
 	switch code {
 	case 0:
@@ -182,7 +182,7 @@ func stateError(code int16) *kerr.Error {
 	}
 }
 
-// fences reports whether the state is another one now, so that it has to be loaded again.
-func fences(err *kerr.Error) bool {
+// isStaleState reports whether an error means that the in-memory state is stale and must be reloaded.
+func isStaleState(err *kerr.Error) bool {
 	return err == kerr.NotLeaderForPartition || err == kerr.GroupIDNotFound || err == kerr.UnknownTopicOrPartition
 }

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// SHARE-25: records that are in the dead-letter topic are archived, even if the first attempt to store that fails. Else
-// the start offset would stay before them.
-func TestPartition_archives_what_is_buried(t *testing.T) {
+// SHARE-25: records that are in the dead-letter topic are archived, even if the first attempt to store that fails.
+// Otherwise the start offset would never advance past them.
+func TestPartition_archives_dead_lettered_records(t *testing.T) {
 	rules := &Rules{LockDuration: time.Minute, DeliveryLimit: 5, MaxInFlight: 100, DeadLetters: true}
 	p, err := New(0, nil)
 	if err != nil {
@@ -19,16 +19,16 @@ func TestPartition_archives_what_is_buried(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.takeWrite()
-	p.saved(true)
+	p.onWriteDone(true)
 	for _, d := range p.takeDead(rules) {
-		p.buried(d.First, d.Last)
+		p.onDeadLettered(d.First, d.Last)
 	}
 	for _, stored := range []bool{false, true} {
 		w, _ := p.takeWrite()
 		if want := []Stored{{0, 2, Archived, 1}}; !slices.Equal(w.Ranges, want) {
 			t.Fatalf("the write has %v, not %v", w.Ranges, want)
 		}
-		p.saved(stored)
+		p.onWriteDone(stored)
 	}
 	if p.Start() != 3 {
 		t.Errorf("the start offset is %d", p.Start())

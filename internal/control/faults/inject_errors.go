@@ -11,11 +11,11 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// refusalText stands beside the error codes of faults, where answers have a text.
-const refusalText = "a test has set this fault"
+// injectedErrorMessage is the error message of an injected error, in responses that have a message field.
+const injectedErrorMessage = "error injected by a kbroker fault rule"
 
-// ofRows has the errors that Kafka reports of single topics, partitions and resources, not of a whole request.
-var ofRows = codes(
+// rowLevelErrors holds the errors that Kafka reports per topic, partition or resource, rather than for a whole request.
+var rowLevelErrors = codes(
 	kerr.OffsetOutOfRange, kerr.CorruptMessage, kerr.UnknownTopicOrPartition, kerr.InvalidFetchSize,
 	kerr.LeaderNotAvailable, kerr.NotLeaderForPartition, kerr.ReplicaNotAvailable, kerr.MessageTooLarge,
 	kerr.OffsetMetadataTooLarge, kerr.InvalidTopicException, kerr.RecordListTooLarge, kerr.NotEnoughReplicas,
@@ -37,52 +37,54 @@ func codes(errs ...*kerr.Error) map[int16]bool {
 	return all
 }
 
-// atTop has the APIs of whose errors only this one isn't reported in rows.
-var atTop = map[int16]*kerr.Error{int16(kmsg.Metadata): kerr.RebootstrapRequired,
+// topLevelError maps APIs to the only error that they report at the top level. All of their other errors are reported
+// per row.
+var topLevelError = map[int16]*kerr.Error{int16(kmsg.Metadata): kerr.RebootstrapRequired,
 	int16(kmsg.AddPartitionsToTxn): kerr.ClusterAuthorizationFailed}
 
 // refusal returns the rule's error for requests of an API.
-func (c *checked) refusal(q *request) message.Refusal {
-	whole := c.Topic == "" && c.only == nil && !ofRows[c.code]
-	if only := atTop[q.api]; only != nil {
-		whole = only.Code == c.code
+func (c *checkedRule) refusal(q *request) message.Refusal {
+	topLevel := c.Topic == "" && c.only == nil && !rowLevelErrors[c.code]
+	if only := topLevelError[q.api]; only != nil {
+		topLevel = only.Code == c.code
 	}
-	return message.Refusal{Code: c.code, Message: refusalText, Whole: whole, Match: func(r message.Row) bool {
-		return c.matchesRow(named(r, q.topics))
+	return message.Refusal{Code: c.code, Message: injectedErrorMessage, Whole: topLevel, Match: func(r message.Row) bool {
+		return c.matchesRow(withTopicName(r, q.topics))
 	}}
 }
 
-// place is how an error gets into an answer.
-type place int
+// placement is the method by which an error is inserted into a response.
+type placement int
 
 const (
-	nowhere place = iota // the answer has no place for it
-	// taken: the rows concerned are taken out of the request, and refused.
+	nowhere placement = iota // the response has no field for the error
+	// taken means that the selected rows are removed from the request and rejected.
 	taken
-	// marked: the request is handled, and rows of its answer become errors.
+	// marked means that the request is handled, and the selected rows of its response are turned into errors.
 	marked
-	// added: the same, but the answer may lack the rows: in a session, a fetch gets only those with news.
+	// added is like marked, but adds rows that the response omits. An incremental fetch response has only the partitions
+	// that changed.
 	added
 )
 
-func (c *checked) place(q *request) place {
+func (c *checkedRule) placement(q *request) placement {
 	if q.body == nil {
 		return nowhere
 	}
 	f := c.refusal(q)
-	dirs := q.api == int16(kmsg.DescribeLogDirs) // whatever it asks for, the answer has all directories
+	dirs := q.api == int16(kmsg.DescribeLogDirs) // the response always lists all directories
 	switch {
 	case isFetch(q.api) && !f.Whole:
 		if slices.ContainsFunc(q.rows, func(r message.Row) bool { return r.Partition >= 0 }) {
 			return added
 		}
-	case answersAll[q.api] && !f.Whole:
+	case respondsWithAll[q.api] && !f.Whole:
 		if q.all || dirs || slices.ContainsFunc(q.rows, func(r message.Row) bool { return r.Topic != "" }) {
 			return marked
 		}
 	case f.Answer(q.body) != nil:
 		return taken
-	case dirs || answersAll[q.api] && q.all:
+	case dirs || respondsWithAll[q.api] && q.all:
 		return marked
 	}
 	return nowhere
@@ -90,8 +92,8 @@ func (c *checked) place(q *request) place {
 
 func isFetch(api int16) bool { return api == int16(kmsg.Fetch) || api == int16(kmsg.ShareFetch) }
 
-// refuse answers a request with the rule's error, and has the handler do what isn't concerned.
-func (c *checked) refuse(q *request, r *wire.Request, handle func(*wire.Request)) {
+// injectError responds with the rule's error for the selected rows, and passes the rest of the request to the handler.
+func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire.Request)) {
 	f := c.refusal(q)
 	change := func(do func(kmsg.Response)) {
 		r.OnAnswer(func(a *wire.Answer) {
@@ -108,12 +110,13 @@ func (c *checked) refuse(q *request, r *wire.Request, handle func(*wire.Request)
 		})
 		handle(r)
 	}
-	switch c.place(q) {
+	switch c.placement(q) {
 	case nowhere:
 		handle(r)
 	case taken:
-		refused, rest := f.Take(q.body)
-		if p, ok := q.body.(*kmsg.ProduceRequest); ok && p.Acks == 0 { // the client can notice an error only by this
+		rejected, rest := f.Take(q.body)
+		// With acks=0, closing the connection is the only way to signal an error.
+		if p, ok := q.body.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
 			r.OnAnswer(func(a *wire.Answer) { a.Close(wire.ErrInjected) })
 			if !rest {
 				r.NoReply()
@@ -124,28 +127,28 @@ func (c *checked) refuse(q *request, r *wire.Request, handle func(*wire.Request)
 		}
 		if !rest {
 			r.SetResult(c.code)
-			r.Reply(refused)
+			r.Reply(rejected)
 			return
 		}
-		refused = message.Clone(refused) // the request's memory is used again before the answer is ready
-		change(func(resp kmsg.Response) { message.Merge(resp, refused) })
+		rejected = message.Clone(rejected) // the request's buffer is reused before the response is ready
+		change(func(resp kmsg.Response) { message.Merge(resp, rejected) })
 	case marked:
 		f.Match = func(row message.Row) bool {
-			row.Group = cmp.Or(row.Group, c.Group) // older answers don't repeat the group
-			return q.api == int16(kmsg.DescribeLogDirs) || c.matchesRow(named(row, q.topics))
+			row.Group = cmp.Or(row.Group, c.Group) // older response versions don't repeat the group ID
+			return q.api == int16(kmsg.DescribeLogDirs) || c.matchesRow(withTopicName(row, q.topics))
 		}
 		change(f.Mark)
 	case added:
-		refused := f.Answer(c.askFor(q))
+		rejected := f.Answer(c.failingFetch(q))
 		change(func(resp kmsg.Response) {
 			if !failed(resp) {
-				message.Merge(resp, refused)
+				message.Merge(resp, rejected)
 			}
 		})
 	}
 }
 
-// failed reports whether the answer to a fetch refuses it as a whole. It has no rows then.
+// failed reports whether a fetch response has a top-level error, in which case it has no partitions.
 func failed(fetched kmsg.Response) bool {
 	switch resp := fetched.(type) {
 	case *kmsg.FetchResponse:
@@ -156,9 +159,9 @@ func failed(fetched kmsg.Response) bool {
 	return false
 }
 
-// askFor returns a fetch that names the partitions that fail. The fetch itself isn't to wait for records, since an
-// error is answered at once.
-func (c *checked) askFor(q *request) kmsg.Request {
+// failingFetch returns a fetch request for the partitions that fail. It also stops the original fetch from waiting for
+// records, since errors are returned immediately.
+func (c *checkedRule) failingFetch(q *request) kmsg.Request {
 	var rows []message.Row
 	for _, r := range q.rows {
 		if r.Partition >= 0 && c.matchesRow(r) {
@@ -176,7 +179,7 @@ func (c *checked) askFor(q *request) kmsg.Request {
 		}
 		return named
 	case *kmsg.ShareFetchRequest:
-		req.MaxWaitMillis, req.MaxRecords = 0, 0 // whoever gets an error acquires no records
+		req.MaxWaitMillis, req.MaxRecords = 0, 0 // a failed fetch must not acquire records
 		named := kmsg.NewPtrShareFetchRequest()
 		named.Version = req.Version
 		for _, r := range rows {

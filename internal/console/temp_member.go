@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	// returnTime is how long to wait for evicted members. By default, clients send a heartbeat every 3 seconds.
-	returnTime = 10 * time.Second
-	// standInBeat is the stand-in's heartbeat interval, which determines how soon it notices that a member has
-	// rejoined.
-	standInBeat = 50 * time.Millisecond
+	// rejoinTimeout is how long to wait for evicted members to rejoin. By default, clients send a heartbeat every 3
+	// seconds.
+	rejoinTimeout = 10 * time.Second
+	// tempMemberHeartbeat is the temporary member's heartbeat interval, which determines how soon it notices that a member
+	// has rejoined.
+	tempMemberHeartbeat = 50 * time.Millisecond
 )
 
 // cooperative reports whether the members of a group keep their partitions while they rejoin.
@@ -23,24 +24,26 @@ func (g *group) cooperative() bool {
 	return g.Type == classicGroup && len(g.Members) > 0 && strings.Contains(g.Assignor, "cooperative")
 }
 
-// standIn is the console as a member of a cooperative group whose members it has evicted.
+// tempMember is a temporary member with which the console joins a cooperative group after evicting its members.
 //
-// Such a member may rejoin as if it still had its partitions. If it gets them again, it never fetches the offsets, and
-// commits its own position over them; franz-go does that when a commit learns of the eviction before a heartbeat. So
-// the stand-in leads the group and assigns nothing, until all have released their partitions.
-type standIn struct {
+// An evicted member may rejoin as if it still owned its partitions. If it is assigned them again, it never fetches the
+// committed offsets, and overwrites them with its own position. franz-go does that if a commit detects the eviction
+// before a heartbeat does. The temporary member therefore leads the group and assigns nothing until all members have
+// released their partitions.
+type tempMember struct {
 	*call
 	group *group
 	id    string
-	// generation is the last one that it led; noGeneration before the first.
+	// generation is the last generation that it led, or noGeneration before the first.
 	generation int32
 }
 
-// commitAsStandIn is commitOffsets for a cooperative group. absent counts the members that may still have partitions.
-func (c *call) commitAsStandIn(g *group, moves []move) (code int16, absent int, err error) {
-	s := &standIn{call: c, group: g, generation: noGeneration}
+// commitAsTempMember is like commitOffsets, for a cooperative group. absent counts the members that may still own
+// partitions.
+func (c *call) commitAsTempMember(g *group, moves []move) (code int16, absent int, err error) {
+	s := &tempMember{call: c, group: g, generation: noGeneration}
 	absent = s.takePartitions()
-	if s.generation == noGeneration { // the group's settings reject the stand-in
+	if s.generation == noGeneration { // the group's configs reject the temporary member
 		s.leaveGroup()
 		code, err = c.commitOffsets(g, "", noGeneration, moves)
 		return code, absent, err
@@ -50,10 +53,10 @@ func (c *call) commitAsStandIn(g *group, moves []move) (code int16, absent int, 
 	return code, absent, err
 }
 
-// takePartitions leads the group until all members have rejoined without partitions, or for returnTime. It returns how
-// many have not.
-func (s *standIn) takePartitions() (absent int) {
-	wait, cancel := context.WithTimeout(s.ctx, returnTime)
+// takePartitions leads the group until all members have rejoined without partitions, or until rejoinTimeout has
+// elapsed. It returns how many have not.
+func (s *tempMember) takePartitions() (absent int) {
+	wait, cancel := context.WithTimeout(s.ctx, rejoinTimeout)
 	defer cancel()
 	for absent = len(s.group.Members); ; s.awaitRebalance(wait) {
 		members, err := s.lead(wait)
@@ -83,9 +86,9 @@ func ownsPartitions(m kmsg.ConsumerMemberMetadata) bool {
 }
 
 // lead creates a generation in which no member has a partition, and returns its members.
-func (s *standIn) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, error) {
-	subscription, nothing := kmsg.ConsumerMemberMetadata{Version: 1}, kmsg.ConsumerMemberAssignment{Version: 1}
-	millis := int32(returnTime.Milliseconds())
+func (s *tempMember) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, error) {
+	subscription, emptyAssignment := kmsg.ConsumerMemberMetadata{Version: 1}, kmsg.ConsumerMemberAssignment{Version: 1}
+	millis := int32(rejoinTimeout.Milliseconds())
 	for wait.Err() == nil {
 		joined, err := ask[*kmsg.JoinGroupResponse](wait, s.kafka, s.group.Node, 9, &kmsg.JoinGroupRequest{
 			Group: s.group.Name, MemberID: s.id, SessionTimeoutMillis: millis, RebalanceTimeoutMillis: millis,
@@ -109,7 +112,7 @@ func (s *standIn) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, er
 		req := &kmsg.SyncGroupRequest{Group: s.group.Name, MemberID: s.id, Generation: joined.Generation}
 		for _, m := range joined.Members {
 			req.GroupAssignment = append(req.GroupAssignment,
-				kmsg.SyncGroupRequestGroupAssignment{MemberID: m.MemberID, MemberAssignment: nothing.AppendTo(nil)})
+				kmsg.SyncGroupRequestGroupAssignment{MemberID: m.MemberID, MemberAssignment: emptyAssignment.AppendTo(nil)})
 		}
 		synced, err := ask[*kmsg.SyncGroupResponse](s.ctx, s.kafka, s.group.Node, 4, req)
 		if err != nil {
@@ -124,12 +127,12 @@ func (s *standIn) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, er
 }
 
 // awaitRebalance returns when a heartbeat fails or wait is done.
-func (s *standIn) awaitRebalance(wait context.Context) {
+func (s *tempMember) awaitRebalance(wait context.Context) {
 	for {
 		select {
 		case <-wait.Done():
 			return
-		case <-time.After(standInBeat):
+		case <-time.After(tempMemberHeartbeat):
 		}
 		resp, err := ask[*kmsg.HeartbeatResponse](wait, s.kafka, s.group.Node, 4,
 			&kmsg.HeartbeatRequest{Group: s.group.Name, MemberID: s.id, Generation: s.generation})
@@ -139,7 +142,8 @@ func (s *standIn) awaitRebalance(wait context.Context) {
 	}
 }
 
-// leaveGroup leaves the group, even if the browser has disconnected. If that fails, the stand-in's session times out.
-func (s *standIn) leaveGroup() {
+// leaveGroup leaves the group, even if the browser has disconnected. If that fails, the temporary member's session
+// times out.
+func (s *tempMember) leaveGroup() {
 	_, _ = s.leave(s.Context(), s.group, &member{ID: s.id})
 }
