@@ -24,6 +24,10 @@ func (p *partition) simulateStartup() error {
 	var cuts []storage.Cut
 	cfg := storage.DefaultLogConfig()
 	cfg.Compact = p.compacted
+	if img := p.dir0().image; img != nil {
+		info := img.Partition(p.tp.Topic, p.tp.Partition)
+		cfg.Tiering.Enabled = info != nil && info.Remote.Active()
+	}
 	o := storage.OpenOptions{
 		NowMillis: p.o.Now.UnixMilli(), CleanShutdown: !p.crashed(), RecoveryPoint: p.recoveryPoint, LogStart: p.logStart,
 		FirstDirty: p.dir0().cleaned[p.tp],
