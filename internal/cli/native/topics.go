@@ -33,8 +33,8 @@ type partition struct {
 	InSync    []int32 `json:"inSync"`
 	Start     int64   `json:"startOffset"`
 	End       int64   `json:"endOffset"`
-	// LocalStart is the first offset on the leader's disk, and RemoteEnd the one after the last in tiered storage. They
-	// are set only for a tiered topic.
+	// LocalStart is the first offset on the leader's disk, and RemoteEnd the one after the last copied record, or
+	// 0. They are set only for a tiered topic.
 	LocalStart *int64 `json:"localStartOffset,omitempty"`
 	RemoteEnd  *int64 `json:"remoteEndOffset,omitempty"`
 }
@@ -189,21 +189,21 @@ func (s *Session) describeTopic(ctx context.Context, args []string) error {
 	return nil
 }
 
-// addTierOffsets adds to each partition and its row where the local log starts and the remote log ends. An offset is
-// unknown if the broker is too old to report it, or if nothing has been copied.
+// addTierOffsets adds to each partition and its row where the local log starts and the remote log ends.
 func (s *Session) addTierOffsets(ctx context.Context, t *topic, rows [][]string) {
+	// An error leaves the offsets unknown: older brokers reject these requests.
 	locals, _ := s.admin.ListLocalLogStartOffsets(ctx, t.Name)
 	remotes, _ := s.admin.ListLatestRemoteOffsets(ctx, t.Name)
-	offset := func(listed kadm.ListedOffsets, partition int32, add int64) int64 {
-		if o, ok := listed.Lookup(t.Name, partition); ok && o.Err == nil && o.Offset >= 0 {
-			return o.Offset + add
-		}
-		return unknown
-	}
 	rows[0] = append(rows[0], "LOCAL START", "REMOTE END")
 	for i := range t.Rows {
 		p := &t.Rows[i]
-		p.LocalStart, p.RemoteEnd = new(offset(locals, p.Partition, 0)), new(offset(remotes, p.Partition, 1))
+		p.LocalStart, p.RemoteEnd = new(int64(unknown)), new(int64(unknown))
+		if o, ok := locals.Lookup(t.Name, p.Partition); ok && o.Err == nil {
+			p.LocalStart = &o.Offset
+		}
+		if o, ok := remotes.Lookup(t.Name, p.Partition); ok && o.Err == nil {
+			p.RemoteEnd = new(o.Offset + 1)
+		}
 		rows[i+1] = append(rows[i+1], formatCount(*p.LocalStart), formatCount(*p.RemoteEnd))
 	}
 }
