@@ -24,6 +24,8 @@ const (
 	lateWatchTime = time.Hour
 	// recoveryLockTime is how long a recovery that makes no progress keeps others out.
 	recoveryLockTime = time.Minute
+	// maxEmptyFetchTime is how long a source may return no records below its end. It is well within recoveryLockTime.
+	maxEmptyFetchTime = 30 * time.Second
 	// recoveredBatchBytes is the size at which a batch of recovered records is written. It fits most topics' limits.
 	recoveredBatchBytes = 16 << 10
 )
@@ -311,6 +313,7 @@ func (l *link) readSource(ctx context.Context, tp partition, address string, off
 	}
 	conn := &fetchConn{source: l.source, address: address, byName: true}
 	defer conn.close()
+	progressAt := time.Now()
 	for offset < end.offset {
 		r, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.FetchOffset, p.PartitionMaxBytes = tp.Partition, offset, partitionBytes
@@ -329,13 +332,18 @@ func (l *link) readSource(ctx context.Context, tp partition, address string, off
 		row.RecordBatches = slices.Clone(row.RecordBatches)
 		fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset,
 			IsolationLevel: kgo.ReadCommitted()}, row, kgo.DefaultDecompressor(), nil)
+		// A source responds without records while it downloads them from tiered storage.
+		if fetched.Err == nil && next <= offset && time.Since(progressAt) < maxEmptyFetchTime &&
+			sleep(ctx, fetchMaxWait, nil) {
+			continue
+		}
 		if fetched.Err != nil || next <= offset {
 			return cmp.Or(fetched.Err, fmt.Errorf("the source returns no records at offset %d of %v", offset, tp))
 		}
 		if err := handle(fetched.Records, next); err != nil {
 			return err
 		}
-		offset = next
+		offset, progressAt = next, time.Now()
 	}
 	return nil
 }

@@ -361,6 +361,21 @@ func TestRecover_fails_once_if_the_source_has_deleted_late_records(t *testing.T)
 	}
 }
 
+func TestRecover_waits_for_a_source_that_reads_from_tiered_storage(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start(Start{})
+		testkit.Check(t, w.promote(Promote{}))
+		w.source.write("orders", 0, "late")
+		w.source.change(func() { w.source.fetchesStall = true })
+		w.wantError(w.service().Recover(t.Context(), "prod"), "returns no records at offset 0")
+		recovered := background(func() error { return w.service().Recover(t.Context(), "prod") })
+		time.Sleep(maxEmptyFetchTime / 2)
+		w.source.change(func() { w.source.fetchesStall = false })
+		testkit.Check(t, recovered())
+		w.want(w.values("orders", 0), "[late]")
+	})
+}
+
 func TestStop_needs_accept_loss_while_there_are_late_records(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.start(Start{Interval: "1h"})

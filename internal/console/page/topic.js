@@ -87,10 +87,9 @@ const sizeColumn = { head: "Size", look: "num s minor", cell: (p) => bytes(p.byt
 
 /** @type {import("./lists.js").Column<Partition>[]} */
 const tierColumns = [
-  { head: "Local start", look: "num m minor", cell: (p) => number(p.localStart ?? -1) },
+  { head: "Local start", look: "num s minor", cell: (p) => number(p.localStart ?? -1) },
   { head: "Local size", look: "num s minor", cell: (p) => bytes(p.bytes) },
-  { head: "Remote records", look: "num m minor", cell: (p) => number(p.remote?.records ?? -1) },
-  { head: "Remote size", look: "num m minor", cell: (p) => bytes(p.remote?.bytes ?? -1) },
+  { head: "Remote size", look: "num s minor", cell: (p) => bytes(p.remote?.bytes ?? -1) },
 ];
 
 /** @param {Page} page @param {string} topic */
