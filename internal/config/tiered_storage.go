@@ -55,8 +55,9 @@ type TieredStorage struct {
 // IsS3 reports whether the store is a bucket.
 func (t TieredStorage) IsS3() bool { return strings.HasPrefix(t.Location, "s3://") }
 
-// tieredStorage reads --tiered-storage, or else the properties of a plug-in. It sets remote.log.storage.system.enable to
-// whether there is a store, and removes the plug-in properties that it has used, so that their secrets go no further.
+// tieredStorage reads --tiered-storage, or else the properties of a plug-in. It sets remote.log.storage.system.enable
+// to whether there is a store, and removes the plug-in properties that it has used, so that their secrets go no
+// further.
 func (b *builder) tieredStorage(c *Config) (err error) {
 	enable, _ := b.get(tieringEnable)
 	v := b.own[ownTieredStorage]
