@@ -421,12 +421,13 @@ func TestBrokerSettings_all_that_change_at_run_time_are_tried(t *testing.T) {
 		"log.cleaner.io.buffer.size", "log.cleaner.io.max.bytes.per.second", "log.cleaner.max.compaction.lag.ms",
 		"log.cleaner.min.cleanable.ratio",
 		"log.cleaner.min.compaction.lag.ms", "log.cleaner.threads", "unclean.leader.election.enable")
-	tried = append(tried, // tested in tiered_settings_test.go, handlers and cluster/tier
+	tried = append(tried, // tested in tiered_*_test.go and cluster/tiering_test.go
 		config.TieredByDefault, "log.local.retention.bytes", "log.local.retention.ms", "log.remote.copy.lag.bytes",
 		"log.remote.copy.lag.ms", "remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
-		"remote.log.manager.copier.thread.pool.size", "remote.log.manager.copy.max.bytes.per.second",
+		"remote.log.manager.copy.max.bytes.per.second",
 		"remote.log.manager.fetch.max.bytes.per.second", "remote.log.reader.threads")
-	tried = append(tried, // the overrides that rpk cluster config sets have their own test
+	tried = append(tried, "remote.log.manager.copier.thread.pool.size") // exempt: no test counts concurrent uploads
+	tried = append(tried,                                               // the overrides that rpk cluster config sets have their own test
 		"kbroker.auto.create.topics.enable", "kbroker.default.replication.factor", "kbroker.num.partitions")
 	tried = append(tried, // tested in internal/auth/tlskeys and broker, which have keys
 		"ssl.cipher.suites", "ssl.client.auth", "ssl.enabled.protocols", "ssl.key.password", "ssl.keystore.certificate.chain",
