@@ -43,6 +43,21 @@ func awaitLocalStart(t *testing.T, addr string, want int64) {
 
 func objectsIn(store string) []string { return testkit.Must(filepath.Glob(store + "/*/*/*/*.segment")) }
 
+// callHTTP sends a request that has to succeed, and returns the response's body.
+func callHTTP(t *testing.T, b *proc.Broker, method, path, body string) string {
+	t.Helper()
+	request := testkit.Must(http.NewRequestWithContext(t.Context(), method, "http://"+b.HTTP+path,
+		strings.NewReader(body)))
+	request.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(request)
+	testkit.Check(t, err)
+	defer response.Body.Close()
+	if response.StatusCode >= http.StatusMultipleChoices {
+		t.Fatalf("%s: %s", path, response.Status)
+	}
+	return string(testkit.Must(io.ReadAll(response.Body)))
+}
+
 func says(t *testing.T, out string, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
@@ -81,11 +96,8 @@ func TestTiered_commands_show_both_tiers_and_report_damage(t *testing.T) {
 	says(t, run(t, "topic", "describe", "orders", "--broker", b.Addr), "START END LOCAL START REMOTE END 0 1 1 1 0 5 4 4")
 	status, _ := b.Command(t, "status", b.HTTP) // the machine's disk may be nearly full
 	says(t, status, "tier 2.3 MiB of 1 partition in the object store, 0.0 MiB to copy")
-	request := testkit.Must(http.NewRequestWithContext(t.Context(), http.MethodGet,
-		"http://"+b.HTTP+"/ui/api/topic?topic=orders", nil))
-	response := testkit.Must(http.DefaultClient.Do(request))
-	defer response.Body.Close()
-	says(t, string(testkit.Must(io.ReadAll(response.Body))), `"records":5,`, `"remote":{"records":4,`, `"localStart":4`)
+	says(t, callHTTP(t, b, http.MethodGet, "/ui/api/topic?topic=orders", ""), `"records":5,`, `"remote":{"records":4,`,
+		`"localStart":4`)
 
 	b.Stop()
 	says(t, run(t, "log", "verify", b.Dir), "offsets 0 to 3 are in 4 segments in tiered storage", "remote_unchecked=4")
@@ -122,15 +134,8 @@ func TestTiered_copy_of_a_data_directory_deletes_no_objects(t *testing.T) {
 		})
 	}
 	run(t, "topic", "delete", "orders", "--broker", copied.Addr)
-	for _, call := range [][2]string{{"clock", `{"advance": "1h"}`}, {"reset", "{}"}} {
-		request := testkit.Must(http.NewRequestWithContext(t.Context(), http.MethodPost,
-			"http://"+copied.HTTP+"/v1/"+call[0], strings.NewReader(call[1])))
-		request.Header.Set("Content-Type", "application/json")
-		response := testkit.Must(http.DefaultClient.Do(request))
-		if _ = response.Body.Close(); response.StatusCode >= http.StatusMultipleChoices {
-			t.Fatalf("%s: %s", call[0], response.Status)
-		}
-	}
+	callHTTP(t, copied, http.MethodPost, "/v1/clock", `{"advance": "1h"}`)
+	callHTTP(t, copied, http.MethodPost, "/v1/reset", "{}")
 	copied.Stop()
 	holds(t, original, values)
 }

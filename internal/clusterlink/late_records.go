@@ -294,8 +294,8 @@ func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.R
 
 // readSource passes a partition's committed records to handle, from an offset up to the current last stable offset.
 // next is where to continue after them. It first calls deleted if the source's log starts after the offset.
-func (l *link) readSource(ctx context.Context, tp partition, address string, offset int64, deleted func(first, end int64),
-	handle func(records []*kgo.Record, next int64) error) error {
+func (l *link) readSource(ctx context.Context, tp partition, address string, offset int64,
+	deleted func(first, end int64), handle func(records []*kgo.Record, next int64) error) error {
 	one := map[partition]int32{tp: -1}
 	start := l.listSource(ctx, one, earliest)[tp]
 	end := listOffsets{partitions: one, timestamp: latest, readCommitted: true}.send(ctx, l.source)[tp]

@@ -342,9 +342,9 @@ func TestLate_records_of_a_recreated_topic_do_not_count(t *testing.T) {
 
 func TestRecover_fails_once_if_the_source_has_deleted_late_records(t *testing.T) {
 	for want, lose := range map[string]func(s *fakeSource){
-		"orders-0, offsets 0 to 0":                          func(s *fakeSource) { s.topics["orders"].partitions[0].start = 1 },
-		"orders was deleted when 2 offsets are only at the": func(s *fakeSource) { delete(s.topics, "orders") },
-		"orders was re-created when 2 offsets are only at":  func(s *fakeSource) { s.createLocked("orders", 2) },
+		"orders-0, offsets 0 to 0":             func(s *fakeSource) { s.topics["orders"].partitions[0].start = 1 },
+		"orders was deleted when 2 offsets":    func(s *fakeSource) { delete(s.topics, "orders") },
+		"orders was re-created when 2 offsets": func(s *fakeSource) { s.createLocked("orders", 2) },
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.start(Start{})
