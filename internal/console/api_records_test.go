@@ -242,3 +242,20 @@ func TestRecordsAreEncodedAndDecodedWithTheirSchema(t *testing.T) {
 		f.expect("GET record?topic=orders&partition=0&offset=0", `{"value": {"form": "hex", "schema": null}}`)
 	})
 }
+
+func TestSearchContinuesIfRecordsAreDeletedMeanwhile(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "a", "b", "c")
+		// The search learns of the offsets before the deletion, and fetches after it.
+		f.fail(faults.Rule{API: "ListOffsets", Delay: time.Second, Times: 2})
+		time.AfterFunc(time.Second/2, func() {
+			var offsets kadm.Offsets
+			offsets.AddOffset("orders", 0, 2, -1)
+			testkit.Must(f.admin.DeleteRecords(f.t.Context(), offsets))
+		})
+		const search = "POST records/search?topic=orders&from=start {}"
+		f.expect(search, `{"ranges": {"0": [0, 3]}, "rows": [{"offset": 2}]}`)
+		f.fail(faults.Rule{API: "Fetch", Error: "OFFSET_OUT_OF_RANGE"})
+		f.rejects(http.StatusConflict, search)
+	})
+}
