@@ -351,6 +351,23 @@ func TestJoinStepAdmitsANodeOnlyWithAnIDThatIsFree(t *testing.T) {
 	}
 }
 
+func TestTheIDOfADedicatedControllerIsFreeAfterASessionOfSilence(t *testing.T) {
+	c := newCluster(t).form(3)
+	dedicated := metadatatest.ID(700)
+	_, _, err := c.join(quorum.JoinRequest{NodeID: 3, Directory: dedicated, New: true})
+	testkit.Check(t, err)
+	testkit.Check(t, c.nodes[0].do(metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 3,
+		Directory: dedicated}}))
+	c.nodes[0].Receive(3, raftMessage(raftpb.MsgHeartbeatResp, 3, 0, uint64(c.nodes[0].Quorum().LeaderEpoch)))
+	replacement := quorum.JoinRequest{NodeID: 3, Directory: metadatatest.ID(900), New: true}
+	c.run(time.Duration(quorum.SessionMillis(c.static))*time.Millisecond - step)
+	_, _, err = c.nodes[0].JoinStep(replacement)
+	wantErr(t, "within the session", err, quorum.ErrNodeIDTaken)
+	c.run(step)
+	_, _, err = c.join(replacement)
+	wantErr(t, "after it", err, nil)
+}
+
 func TestNodesThatJoinBecomeVoters(t *testing.T) {
 	c := newCluster(t).form(1)
 	for id := int32(1); id <= 2; id++ {
