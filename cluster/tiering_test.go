@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -72,6 +75,47 @@ func TestTiering_deletes_nothing_locally_while_uploads_fail(t *testing.T) {
 			}
 		})
 	}
+}
+
+// hangingStore never answers the uploads of segments while hangs is set.
+type hangingStore struct {
+	objectstore.Memory
+	hangs   atomic.Bool
+	hanging atomic.Int32
+}
+
+func (s *hangingStore) Put(ctx context.Context, name string, data []byte) error {
+	if !s.hangs.Load() || !strings.HasSuffix(name, ".segment") {
+		return s.Memory.Put(ctx, name, data)
+	}
+	s.hanging.Add(1)
+	defer s.hanging.Add(-1)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// With Aiven's plug-in, an upload that never returned stopped its partition's copying for good.
+func TestTiering_uploads_are_limited_in_number_and_time(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &hangingStore{}
+		store.hangs.Store(true)
+		n := runNode(t, newMem(), withStore(t, store, "remote.log.manager.copier.thread.pool.size", "2"))
+		n.create("t", 3)
+		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"}, metadata.RemoteStorageEnable, "true")
+		for partition := range int32(3) {
+			mustAppend(t, n.partition("t", partition), "a")
+		}
+		testkit.Check(t, n.RollTopic("t"))
+		rounds(5)
+		if got := store.hanging.Load(); got != 2 {
+			t.Errorf("%d uploads run at the same time", got)
+		}
+		store.hangs.Store(false)
+		rounds(35)
+		if got := n.Image().NumRemoteSegments(); got != 3 {
+			t.Errorf("%d segments were copied", got)
+		}
+	})
 }
 
 // KAFKA-20732, KAFKA-17062: retention.bytes counted segments in both tiers twice.
@@ -318,6 +362,30 @@ func TestTiering_splits_a_large_segment_into_few_objects(t *testing.T) {
 		if s := n.status(); s.CopyRequests != 2 || s.Partitions[0].RemoteSegments != 2 {
 			n.t.Errorf("%+v", s)
 		}
+	})
+}
+
+func TestTiering_dedicated_controllers_need_no_store(t *testing.T) {
+	withNet(t, func(t *testing.T, net *testNet) {
+		net.controllersBelow(t, 10)
+		controller := net.start(t, 1, newMem(), 1)
+		registered(t, controller)
+		store := &testStore{}
+		net.config = func(c *Config) {
+			c.Newcomer = true
+			withStore(t, store.faulty())(c)
+		}
+		n := &tieredNode{testNode: net.join(t, controller, 11), store: store}
+		up(t, n.testNode)
+		rounds(1)
+		created := n.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1,
+			Configs: []metadata.ConfigValue{{Key: metadata.RemoteStorageEnable, Value: new("true")}}}}})
+		if refusal := created.([]metadata.CreatedTopic)[0].Refusal; refusal != nil {
+			t.Fatal(refusal)
+		}
+		n.write(3)
+		rounds(2)
+		n.want(0, 0, 4)
 	})
 }
 
