@@ -69,8 +69,8 @@ func (i *tieredImage) advance(start int64) {
 
 func (i *tieredImage) want(start, end int64, segments int) {
 	i.t.Helper()
-	if r := i.remote(); r.Start != start || r.End != end || len(r.Segments) != segments || r.Bytes != int64(segments)*100 ||
-		i.NumRemoteSegments() != segments {
+	if r := i.remote(); r.Start != start || r.End != end || len(r.Segments) != segments ||
+		r.Bytes != int64(segments)*100 || i.NumRemoteSegments() != segments {
 		i.t.Fatalf("%+v; want start %d, end %d and %d segments", r, start, end, segments)
 	}
 }
