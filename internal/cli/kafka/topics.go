@@ -82,8 +82,8 @@ func topicsTool() tool {
 // validateTopicOptions rejects options that belong to a different action and would have no effect.
 func (c *call) validateTopicOptions(action string) error {
 	if action == "alter" && c.has("config") {
-		return usageErrorf("Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\" (To " +
-			"alter topic configurations, the kafka-configs tool can be used.)")
+		return usageErrorf("Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\" " +
+			"(To alter topic configurations, the kafka-configs tool can be used.)")
 	}
 	belongs := map[string]string{"config": "create", "partitions": "create alter", "replication-factor": "create",
 		"replica-assignment": "create alter", "if-exists": "alter delete describe", "if-not-exists": "create",
