@@ -178,7 +178,8 @@ func (s ResumeState) Encode() []byte {
 // DecodeResumeState is the inverse of Encode. The result refers to b.
 func DecodeResumeState(b []byte) (ResumeState, error) {
 	var s ResumeState
-	if len(b) < 5 || b[0] != resumeStateVersion || int64(binary.BigEndian.Uint32(b[1:]))*resumeEpochSize > int64(len(b)-5) {
+	if len(b) < 5 || b[0] != resumeStateVersion ||
+		int64(binary.BigEndian.Uint32(b[1:]))*resumeEpochSize > int64(len(b)-5) {
 		return s, ErrBadResumeState
 	}
 	n := binary.BigEndian.Uint32(b[1:])

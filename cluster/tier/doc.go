@@ -6,12 +6,12 @@
 //
 // # Invariants
 //
-//   - metadata.RemoteLog is the only record of what has been copied. A leader uploads first and then asks the controller
-//     to append; the controller rejects a former leader, and any upload that began before the list last changed.
+//   - metadata.RemoteLog is the only record of what has been copied. A leader uploads first and then asks the
+//     controller to append, which rejects a former leader, and any upload that began before the list last changed.
 //   - Only decided, committed records are copied. So the remote log wins against any replica that contradicts it.
 //   - An object's name is never used twice, and no conditional write is needed.
-//   - A replica deletes a local segment only if the list covers it or the log start offset has passed it, and only after
-//     it has found the cluster's marker in its own store.
+//   - A replica deletes a local segment only if the list covers it or the log start offset has passed it, and only
+//     after it has found the cluster's marker in its own store.
 //   - The log start offset moves in the metadata before any object is deleted.
 //   - One broker sweeps, but any number could. An object is deleted only if the metadata don't list it and never can.
 //

@@ -78,10 +78,11 @@ type Manager struct {
 
 // New returns a Manager that does nothing until Run.
 func New(cfg Config) *Manager {
+	uploads := min(max(cfg.Static.Int("remote.log.manager.copier.thread.pool.size"), 1), maxUploads)
 	m := &Manager{
 		cfg: cfg, node: cfg.Node, log: cfg.Log, started: time.Now(),
 		interval:   replica.SaturatedMillis(cfg.Static.Long("remote.log.manager.task.interval.ms")),
-		uploads:    make(chan struct{}, min(max(cfg.Static.Int("remote.log.manager.copier.thread.pool.size"), 1), maxUploads)),
+		uploads:    make(chan struct{}, uploads),
 		stateLoads: make(chan struct{}, maxStateLoads),
 		elected:    make(chan struct{}, 1), copiers: map[*replica.Partition]*copier{},
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // A broker that was given another location than the others, such as a directory on its own disk, must neither upload
-// nor rely on their uploads. So a cluster writes one object when it first needs the store, and each broker looks for it.
+// nor rely on their uploads. So a cluster writes one object when it first needs the store, and each broker reads it.
 
 const (
 	markerName = "marker"

@@ -99,6 +99,7 @@ func sampleImage(t *testing.T) *metadata.Image {
 }
 
 func TestClassify(t *testing.T) {
+	type segment = metadata.RemoteSegment
 	twin := listedSegment
 	twin.Nonce++
 	for name, c := range map[string]struct {
@@ -108,12 +109,12 @@ func TestClassify(t *testing.T) {
 	}{
 		"listed":                    {1, listedSegment, objectListed},
 		"a failed attempt":          {1, twin, objectGarbage},
-		"being uploaded":            {1, metadata.RemoteSegment{Base: 20, End: 30, LeaderEpoch: 5, Version: 3}, objectPending},
-		"of a former leader":        {1, metadata.RemoteSegment{Base: 20, End: 30, LeaderEpoch: 4, Version: 3}, objectGarbage},
-		"of an earlier version":     {1, metadata.RemoteSegment{Base: 20, End: 30, LeaderEpoch: 5, Version: 2}, objectGarbage},
-		"below the log start":       {1, metadata.RemoteSegment{End: 10, LeaderEpoch: 5, Version: 3}, objectGarbage},
-		"of a later version":        {1, metadata.RemoteSegment{Base: 30, End: 40, LeaderEpoch: 4, Version: 4}, objectForeign},
-		"of a later leader":         {1, metadata.RemoteSegment{Base: 20, End: 30, LeaderEpoch: 6, Version: 2}, objectForeign},
+		"being uploaded":            {1, segment{Base: 20, End: 30, LeaderEpoch: 5, Version: 3}, objectPending},
+		"of a former leader":        {1, segment{Base: 20, End: 30, LeaderEpoch: 4, Version: 3}, objectGarbage},
+		"of an earlier version":     {1, segment{Base: 20, End: 30, LeaderEpoch: 5, Version: 2}, objectGarbage},
+		"below the log start":       {1, segment{End: 10, LeaderEpoch: 5, Version: 3}, objectGarbage},
+		"of a later version":        {1, segment{Base: 30, End: 40, LeaderEpoch: 4, Version: 4}, objectForeign},
+		"of a later leader":         {1, segment{Base: 20, End: 30, LeaderEpoch: 6, Version: 2}, objectForeign},
 		"of a topic that's deleted": {2, listedSegment, objectGarbage},
 	} {
 		if got := classify(sampleImage(t), metadata.RemoteKey{Topic: metadatatest.ID(c.topic), Segment: c.segment}); got !=

@@ -48,8 +48,8 @@ func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLea
 	return &replica.RemoteEnd{Offset: remote.End, State: state}, nil
 }
 
-// loadState downloads the state at the end of a segment. If it is lost for good, the replica starts without it, since it
-// could otherwise never start.
+// loadState downloads the state at the end of a segment. If it is lost for good, the replica starts without it, since
+// it could otherwise never start.
 func (m *Manager) loadState(ctx context.Context, p *replica.Partition,
 	last metadata.RemoteSegment) (state storage.ResumeState, err error) {
 	storeID, err := m.verify(ctx)
