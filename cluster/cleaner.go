@@ -265,9 +265,9 @@ func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.Topic
 	c.mu.Unlock()
 	switch {
 	case outcome == cleanDamaged:
-		c.log.Error("a log is damaged and isn't compacted any more", "partition", tp.String(), "error", err)
+		c.log.Error("log is corrupt; marking the partition as uncleanable", "partition", tp.String(), "error", err)
 	case first:
-		c.log.Warn("a log couldn't be compacted; it is tried again later", "partition", tp.String(), "error", err)
+		c.log.Warn("failed to compact log; retrying later", "partition", tp.String(), "error", err)
 	}
 }
 
@@ -297,12 +297,12 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 		c.runs.Add(1)
 		c.clock.Note(clock.Due{LogsCompacted: 1})
 		c.lastMillis.Store(c.clock.NowMillis())
-		c.log.Debug("a log was compacted", "partition", l.Partition().String(), "from", r.FirstDirty, "to", r.CleanedTo,
+		c.log.Debug("compacted log", "partition", l.Partition().String(), "from", r.FirstDirty, "to", r.CleanedTo,
 			"keys", r.Keys,
 			"recordsRead", r.RecordsRead, "recordsKept", r.RecordsKept, "bytesRead", r.BytesRead, "bytesWritten", r.BytesWritten,
 			"segments", r.SegmentsRead, "segmentsKept", r.SegmentsKept, "mapFull", r.MapFull, "took", time.Since(began))
 		if r.MapFull && r.CleanedTo <= r.FirstDirty {
-			return cleanFailed, errors.New("log.cleaner.dedupe.buffer.size has no room for a single key")
+			return cleanFailed, errors.New("log.cleaner.dedupe.buffer.size is too small for a single key")
 		}
 		return cleanDone, nil
 	case ctx.Err() != nil, errors.Is(err, storage.ErrCleaningAborted), errors.Is(err, storage.ErrClosed), l.Err() != nil:

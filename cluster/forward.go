@@ -184,7 +184,7 @@ func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) 
 		return a, quorum.ErrNotController
 	}
 	if err := json.Unmarshal(b, &a); err != nil {
-		return a, fmt.Errorf("the controller's answer: %w", err)
+		return a, fmt.Errorf("decoding the controller's response: %w", err)
 	}
 	return a, a.Error.restore()
 }
@@ -206,6 +206,7 @@ func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 	return b
 }
 
+// The text of errBadCall must not change: orUnsupported matches it in the errors of other versions.
 var errBadCall = errors.New("a request of another node can't be understood")
 
 // handleCall handles a request by its kind.

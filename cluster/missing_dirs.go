@@ -70,9 +70,10 @@ func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (anew []stor
 		}
 	}
 	if len(lost) > 0 {
-		n.log.Error("partitions have no leader, because the data directory that has them is missing. Start the broker "+
-			"with it; or, if it is lost for good, let them begin anew and empty: set unclean.leader.election.enable=true "+
-			"for their topics, or for one start of a broker alone", "partitions", len(lost), "first", lost[0].String())
+		n.log.Error("partitions have no leader because their data directory is missing. Restart the broker with that "+
+			"directory. If it is permanently lost, re-create the partitions empty by setting "+
+			"unclean.leader.election.enable=true on their topics, or on a standalone broker for one startup",
+			"partitions", len(lost), "first", lost[0].String())
 	}
 	// An empty directory may be the mount point of the missing disk, which would hide what is put there.
 	n.cfg.Manager.SpareEmptyDirs(len(n.awaited) > 0)

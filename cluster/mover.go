@@ -75,7 +75,7 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) 
 			n.log.Error("cannot move partition; it stays in its data directory", "partition", name, "to", to, "error", err)
 			return
 		case ended && mv.Made():
-			n.log.Info("a partition has moved to another data directory", "partition", name, "to", to)
+			n.log.Info("moved partition to another data directory", "partition", name, "to", to)
 			return
 		case ended:
 			n.log.Info("partition move cancelled", "partition", name, "to", to)
@@ -84,7 +84,7 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) 
 			return
 		case err != nil && !warned:
 			warned = true
-			n.log.Warn("partition move is waiting", "partition", name, "to", to, "error", err)
+			n.log.Warn("partition move cannot proceed; retrying", "partition", name, "to", to, "error", err)
 		}
 		if (err != nil || idle) && !wake.Sleep(ctx, moveRetry) {
 			return

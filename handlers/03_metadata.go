@@ -305,7 +305,7 @@ func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []stri
 	}
 	result, err := h.createFor(quotaClient(r), maxAdminWait, op)
 	if err != nil {
-		h.Log.Warn("topics could not be created on first use", "topics", len(op.Topics), "error", err)
+		h.Log.Warn("failed to auto-create topics", "topics", len(op.Topics), "error", err)
 		return h.Metadata.Image()
 	}
 	for _, t := range result.([]metadata.CreatedTopic) {
@@ -340,7 +340,7 @@ func (h *Handlers) logCreated(t metadata.CreatedTopic, how string) {
 	default:
 		h.Log.Info("topic created", "how", how, "topic", t.Name, "partitions", t.Partitions, "replicas", t.Replicas)
 		if t.Clamped > 0 {
-			h.Log.Info("topic has fewer replicas than asked for: there are no more brokers", "topic", t.Name, "asked",
+			h.Log.Info("reduced the topic's replication factor to the number of brokers", "topic", t.Name, "asked",
 				t.Clamped, "replicas", t.Replicas)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 // errUnknownACL closes a connection whose request has the value 0 (UNKNOWN) for a field of an ACL. Kafka can't parse
 // such a request (ACL-14).
-var errUnknownACL = errors.New("an ACL request with unknown elements")
+var errUnknownACL = errors.New("the ACL request contains UNKNOWN elements")
 
 func unknownACL(resource kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternType, operation kmsg.ACLOperation,
 	permission kmsg.ACLPermissionType) bool {

@@ -61,6 +61,6 @@ func (h *Handlers) SeedTopic(ctx context.Context, seed config.SeedTopic) error {
 	if created.Refusal != nil {
 		return created.Refusal
 	}
-	h.logCreated(created, "at the start")
+	h.logCreated(created, "at startup")
 	return nil
 }

@@ -72,8 +72,8 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 			return nil
 		}
 		if !wake.Sleep(ctx, voterPollInterval) {
-			return metadata.Refuse(kerr.RequestTimedOut, "The change of node %d is stored but has not taken effect yet. It "+
-				"will once the node has caught up and a majority of the voters is running.", id)
+			return metadata.Refuse(kerr.RequestTimedOut, "The voter change for node %d is stored but has not taken effect "+
+				"yet. It will take effect once the node has caught up and a majority of the voters is running.", id)
 		}
 	}
 }

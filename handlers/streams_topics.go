@@ -93,7 +93,7 @@ func (h *Handlers) createStreamsTopics(client quota.Client, topics []metadata.Ne
 	result, err := h.createWithinQuota(client, internalTopicTimeout, metadata.CreateTopics{Topics: topics})
 	failed := map[string]string{}
 	if err != nil {
-		h.Log.Warn("topics of a streams application could not be created", "topics", len(topics), "error", err)
+		h.Log.Warn("failed to create the internal topics of a streams application", "topics", len(topics), "error", err)
 		for _, t := range topics {
 			failed[t.Name] = err.Error()
 		}

@@ -54,7 +54,7 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 		other.Start(id)
 	}
 	file := testkit.TempFile(t, "state", snapshot)
-	for n, want := range map[int]string{1: "of a cluster of 3 brokers, and this is a broker alone",
+	for n, want := range map[int]string{1: "from a cluster of 3 brokers, but this is a standalone broker",
 		2: "of a cluster of 3 brokers, and this is a cluster of 2 brokers"} {
 		spec := localcluster.Spec{Brokers: n, InProcess: true}
 		small, err := localcluster.Start(t.Context(), spec)

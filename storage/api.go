@@ -28,7 +28,7 @@ var (
 	// errUnexpectedOffset rejects a follower's append whose offsets don't rise or that begins before the log's end.
 	errUnexpectedOffset = errors.New("unexpected append offset")
 	// ErrInconsistentTopicID means that the directory belongs to another topic with the same name.
-	ErrInconsistentTopicID = errors.New("inconsistent topic id")
+	ErrInconsistentTopicID = errors.New("inconsistent topic ID")
 	// ErrStorage means that an I/O operation failed, other than for lack of space. A failed write or sync usually stops
 	// the log permanently; then Log.Err returns an error, too. The cause is wrapped.
 	ErrStorage = errors.New("storage failure")

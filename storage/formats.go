@@ -274,7 +274,7 @@ func CheckpointLines(b []byte, limit int) ([][]byte, error) {
 	}
 	n, err := strconv.Atoi(string(lines[1]))
 	if err != nil || n != len(lines)-2 || n > limit {
-		return nil, fmt.Errorf("%w: %d entries where %q are declared", ErrBadCheckpoint, len(lines)-2, lines[1])
+		return nil, fmt.Errorf("%w: found %d entries, but the header declares %q", ErrBadCheckpoint, len(lines)-2, lines[1])
 	}
 	return lines[2:], nil
 }

@@ -182,7 +182,7 @@ func (s *producerState) expects(id int64, epoch int16, sequence int32) {
 func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offset int64) error {
 	p := s.producers[h.ProducerID]
 	if r.Verified != nil && h.IsTransactional() && (p == nil || p.txnFirstOffset < 0) && !r.Verified.same(p.point()) {
-		return fmt.Errorf("%w: between the verification of producer %d and its record at offset %d in partition %v",
+		return fmt.Errorf("%w: producer %d was verified before its last marker; record at offset %d in partition %v",
 			ErrTxnMoved, h.ProducerID, offset, s.tp)
 	}
 	if p == nil {
@@ -192,7 +192,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 		if r.Verified != nil && r.Verified.FromZero && h.IsTransactional() && h.BaseSequence != 0 { // IDEM-07
 			return fmt.Errorf(
 				"%w: Invalid sequence number for producer %d at offset %d in partition %v: %d (incoming seq. number). Expected "+
-					"sequence 0 from a producer without state here",
+					"sequence 0 from a producer with no state in this partition",
 				ErrOutOfOrderSequence, h.ProducerID, offset, s.tp, h.BaseSequence)
 		}
 		if e, ok := s.expected[h.ProducerID]; ok && r.Origin == OriginClient && h.ProducerEpoch == e.epoch &&

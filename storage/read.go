@@ -60,7 +60,8 @@ func (l *Log) withView(fn func(v *view) error) error {
 
 func (l *Log) read(v *view, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
 	if offset < v.start || offset > v.leo {
-		return Records{}, fmt.Errorf("%w: %d isn't within [%d, %d] of %s", ErrOffsetOutOfRange, offset, v.start, v.leo,
+		return Records{}, fmt.Errorf("%w: offset %d is outside the range [%d, %d] of %s", ErrOffsetOutOfRange, offset,
+			v.start, v.leo,
 			l.name)
 	}
 	empty := Records{Next: offset, Release: noRelease}

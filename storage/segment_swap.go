@@ -22,7 +22,7 @@ import (
 // has to end where the old ones did: the last batch of the old segments is always kept, empty if necessary.
 
 // errSegmentsGone means that segments were deleted or truncated while they were being cleaned.
-var errSegmentsGone = fmt.Errorf("%w: its segments changed", ErrCleaningAborted)
+var errSegmentsGone = fmt.Errorf("%w: the log's segments changed", ErrCleaningAborted)
 
 var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 

@@ -115,7 +115,7 @@ func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 		txns, err = l.abortedTxns(from, upTo)
 	}
 	if err == nil && from < l.view.Load().segments[0].base {
-		return nil, fmt.Errorf("%w: %d is below the segments of %s", ErrOffsetOutOfRange, from, l.name)
+		return nil, fmt.Errorf("%w: offset %d is below the first segment of %s", ErrOffsetOutOfRange, from, l.name)
 	}
 	return txns, err
 }

@@ -15,8 +15,8 @@ import (
 // What recovery may find instead of a good batch. It truncates the log at each of these; the log message shows which
 // one it was.
 var (
-	ErrTornBatch    = errors.New("torn batch: the file ends inside of it")
-	ErrZeroedBatch  = errors.New("zeroed: the file has zeros where a batch should begin")
+	ErrTornBatch    = errors.New("torn batch: the file ends in the middle of a batch")
+	ErrZeroedBatch  = errors.New("zeroed batch: the file has zeros where a batch should begin")
 	ErrInvalidBatch = errors.New("invalid batch")
 )
 

@@ -35,7 +35,7 @@ func (s *Server) accept(l Listener) error {
 				return err
 			}
 			if pause == 0 {
-				s.log.Warn("can't accept connections", "listener", l.Name, "error", err)
+				s.log.Warn("failed to accept a connection", "listener", l.Name, "error", err)
 			}
 			pause = min(max(2*pause, 5*time.Millisecond), maxBackoff)
 			if !s.sleep(pause) {

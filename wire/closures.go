@@ -148,7 +148,7 @@ func (c *Conn) reportClose(cause error) {
 }
 
 // ErrInjected is the reason for closing a connection as a fault that a test has injected.
-var ErrInjected = errors.New("a test injected this fault")
+var ErrInjected = errors.New("injected fault")
 
 // closedByPeer reports whether an error means that the peer or the network has closed the connection.
 func closedByPeer(err error) bool {

@@ -41,7 +41,7 @@ func newServedAPI(a API) (*servedAPI, error) {
 		return nil, fmt.Errorf("API %d has no request type", a.Key)
 	}
 	if a.MinVersion < 0 || a.MinVersion > a.MaxVersion || a.MaxVersion > req.MaxVersion() {
-		return nil, fmt.Errorf("API %d: versions %d to %d can't be served", a.Key, a.MinVersion, a.MaxVersion)
+		return nil, fmt.Errorf("API %d: versions %d to %d are not supported by kmsg", a.Key, a.MinVersion, a.MaxVersion)
 	}
 	s := &servedAPI{API: a, requestFlexibleFrom: neverFlexible, responseFlexibleFrom: neverFlexible}
 	resp := req.ResponseKind()

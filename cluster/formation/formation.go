@@ -256,7 +256,7 @@ func (f *Formation) readState() (state, error) {
 	}
 	if err == nil {
 		if err = json.Unmarshal(contents, &s); err == nil && s.Version != stateVersion {
-			err = fmt.Errorf("its version is %d", s.Version)
+			err = fmt.Errorf("unsupported version %d", s.Version)
 		}
 	}
 	if err != nil {
@@ -472,10 +472,10 @@ func (f *Formation) admit(ctx context.Context, r request) response {
 	joiner, formed := f.joiner, f.core.state.Formed
 	f.mu.Unlock()
 	if joiner == nil || formed == nil {
-		return response{Said: saidLater, Reason: "it is not ready"}
+		return response{Said: saidLater, Reason: "the broker is not ready"}
 	}
 	if r.ClusterID != "" && formed.ClusterID != "" && r.ClusterID != formed.ClusterID {
-		return response{Said: saidLater, Reason: "it belongs to cluster " + formed.ClusterID}
+		return response{Said: saidLater, Reason: "the broker belongs to cluster " + formed.ClusterID}
 	}
 	joined, err := joiner(ctx, cluster.JoinRequest{NodeID: r.Join.NodeID, Directory: r.Join.Directory.Bytes(),
 		Internal: r.Join.Internal, New: true})

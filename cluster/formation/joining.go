@@ -63,8 +63,9 @@ func (c *core) onJoinResponse(now int64, s sent, a response, failed bool) {
 	if failed {
 		reason = "no response"
 	}
-	c.logThrottled(now, "joining "+s.to.ClusterID, fmt.Sprintf("asking the broker at %s to join cluster %s: %s",
-		s.to.Internal, s.to.ClusterID, reason))
+	c.logThrottled(now, "joining "+s.to.ClusterID,
+		fmt.Sprintf("sent a join request to the broker at %s for cluster %s: %s",
+			s.to.Internal, s.to.ClusterID, reason))
 	c.joinTurn++
 	c.joinAt, c.joinBackoff = now+c.joinBackoff, min(2*c.joinBackoff, maxJoinMillis)
 }
@@ -129,7 +130,7 @@ func (c *core) onWhoResponse(s sent, a response, failed bool) {
 		return
 	}
 	c.refuse(
-		"node %s of cluster %s is another broker, at %s, with other data. Use an empty data directory and another "+
+		"node %s of cluster %s is already running at %s with different data. Use an empty data directory and another "+
 			"--node-id, or omit it",
 		strconv.Itoa(int(f.NodeID)), f.ClusterID, s.to.Internal)
 }

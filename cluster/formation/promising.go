@@ -85,7 +85,7 @@ func (c *core) unfit(p *Proposal) string {
 	f, ok := p.founder(c.self())
 	switch {
 	case !ok:
-		return "another broker is at this address now"
+		return "a different broker now has this address"
 	case c.cfg.expect != len(p.Founders):
 		return fmt.Sprintf("it expects %d brokers to form a cluster, but the proposer expects %d", c.cfg.expect,
 			len(p.Founders))
@@ -157,7 +157,7 @@ func (c *core) await(now int64) {
 		}
 		c.never[c.self()] = true
 		if len(c.never) >= p.veto() {
-			c.logf("abandoned the proposal of cluster %s: its proposer is gone", p.ClusterID)
+			c.logf("abandoned the proposal for cluster %s: the proposer is unreachable", p.ClusterID)
 			c.dropPromise()
 			c.joinOrPropose(now)
 			return
@@ -177,7 +177,7 @@ func (c *core) await(now int64) {
 	if !gone {
 		c.wake(c.heard + goneMillis)
 	}
-	c.waiting(now, "waiting for the outcome of the proposal of cluster %s", p.ClusterID)
+	c.waiting(now, "waiting for the outcome of the proposal for cluster %s", p.ClusterID)
 	for _, other := range c.others(p) {
 		if !c.never[other.Directory] {
 			c.sendRequest(now, other, request{kind: kindQuery, Proposal: p, Release: gone})

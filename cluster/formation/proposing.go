@@ -16,9 +16,10 @@ func (c *core) joinOrPropose(now int64) {
 		c.waiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. Restore its "+
 			"directories or start the other nodes; to form a new cluster, use empty directories")
 	case c.cfg.expect == 0:
-		c.waiting(now, "waiting for a cluster to join")
+		c.waiting(now, "waiting to join an existing cluster")
 	case living >= 0:
-		c.waiting(now, "the broker at %s belongs to cluster %s, so this one forms none. Use that CLUSTER_ID, or "+
+		c.waiting(now, "the broker at %s belongs to cluster %s, so this broker will not bootstrap a new cluster. Use that "+
+			"CLUSTER_ID, or "+
 			"other --join addresses", c.peers[living].Internal, or(c.peers[living].ClusterID, "unknown"))
 	default:
 		c.propose(now)
@@ -135,7 +136,7 @@ func (c *core) collect(now int64) {
 		return
 	}
 	if now >= c.began+collectMillis {
-		c.abandonProposal(now, "not all candidates respond")
+		c.abandonProposal(now, "not all candidates responded")
 		c.joinOrPropose(now)
 		return
 	}
@@ -156,7 +157,7 @@ func (c *core) onProposalResponse(now int64, s sent, a response) {
 	if a.Directory != "" && a.Directory != from {
 		// Another node has that address now: the response is not the founder's.
 		if s.kind == kindPromise {
-			c.abandonProposal(now, "another broker is at "+s.to.Internal+" now")
+			c.abandonProposal(now, "a different broker is now at "+s.to.Internal+" now")
 		}
 		return
 	}
@@ -198,7 +199,7 @@ func (c *core) onProposalResponse(now int64, s sent, a response) {
 
 // abandonProposal ends this node's own proposal before it is decided.
 func (c *core) abandonProposal(now int64, why string) {
-	c.logf("abandoned the proposal of cluster %s: %s", c.state.Promised.ClusterID, why)
+	c.logf("abandoned the proposal for cluster %s: %s", c.state.Promised.ClusterID, why)
 	c.dropPromise()
 	c.notBefore = now + proposalBackoffMillis
 }
@@ -211,7 +212,7 @@ func (c *core) sendDecision(now int64) {
 		c.form(p.formed(c.self()))
 		return
 	case len(c.vetoed) >= p.veto():
-		c.logf("the proposal of cluster %s came too late: its members have abandoned it", p.ClusterID)
+		c.logf("the proposal for cluster %s expired: its members have abandoned it", p.ClusterID)
 		c.dropPromise()
 		c.notBefore = now + proposalBackoffMillis
 		c.joinOrPropose(now)

@@ -253,7 +253,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
 	if _, known := d.g.members[n.Name]; !known && len(d.g.members) >= maxMembers {
-		return fmt.Errorf("more than %d members", maxMembers)
+		return fmt.Errorf("the limit of %d gossip members is reached", maxMembers)
 	}
 	return nil
 }

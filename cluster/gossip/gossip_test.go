@@ -155,7 +155,7 @@ func TestGossip_names_stand_for_all_their_addresses_and_may_have_none_yet(t *tes
 	}
 	n.set("brokers.test", "127.0.0.2", "127.0.0.1")
 	b.eventually("b finds a behind the second address", func() bool { return b.sees("a") })
-	if got := strings.Count(b.log.String(), "has no address yet"); got != 1 {
+	if got := strings.Count(b.log.String(), "does not resolve yet"); got != 1 {
 		t.Errorf("it complains %d times:\n%s", got, b.log)
 	}
 }
@@ -191,7 +191,7 @@ func TestGossip_a_stranger_changes_nothing_and_is_said_once(t *testing.T) {
 			if got := strings.Count(a.log.String(), "level=WARN"); got != 1 {
 				t.Errorf("a warns %d times:\n%s", got, a.log)
 			}
-			if !strings.Contains(b.log.String(), "another cluster key") || !b.sees() {
+			if !strings.Contains(b.log.String(), "cluster key is different") || !b.sees() {
 				t.Errorf("b logged:\n%s", b.log)
 			}
 			if strings.Contains(a.log.String()+b.log.String(), secret) {

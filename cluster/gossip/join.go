@@ -132,7 +132,7 @@ func (j *joiner) targets(ctx context.Context) (addresses []string, unresolved bo
 		if err != nil {
 			unresolved = true
 			if j.shouldLog(name) {
-				j.g.log.Warn("a --join name has no address yet", "name", name, "error", err)
+				j.g.log.Warn("a --join host name does not resolve yet", "name", name, "error", err)
 			}
 		}
 		for _, address := range resolved {
@@ -194,12 +194,13 @@ func (j *joiner) logJoinFailure(address string, err error) {
 	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), "*", "")), " ")
 	if isStranger(text) || strings.Contains(text, "EOF") {
 		if j.shouldLog(address) {
-			j.g.log.Warn("cannot join a broker: it has another cluster key or none, or it is not a kbroker", "address",
+			j.g.log.Warn("cannot join a broker: its cluster key is different or missing, or the address is not a kbroker "+
+				"gossip port", "address",
 				address, "error", text)
 		}
 		return
 	}
-	j.g.log.Debug("cannot join a broker yet", "address", address, "error", text)
+	j.g.log.Debug("cannot join a broker; retrying", "address", address, "error", text)
 }
 
 // shouldLog reports whether an error of a name or address may be logged: at most one in logInterval.

@@ -70,5 +70,5 @@ func (l *logBridge) stranger(line string) {
 		attrs = append(attrs, slog.Int("more_since_last_told", before))
 	}
 	l.log.LogAttrs(context.Background(), slog.LevelWarn,
-		"dropping unreadable gossip: its sender has another cluster key, or none", attrs...)
+		"dropping unreadable gossip: the sender's cluster key is different or missing", attrs...)
 }

@@ -149,7 +149,7 @@ func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 func (t *transport) WriteTo(b []byte, address string) (time.Time, error) {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("gossip to %q: %w", address, err)
+		return time.Time{}, fmt.Errorf("sending gossip to %q: %w", address, err)
 	}
 	_, err = t.sockets.udp.WriteTo(b, net.UDPAddrFromAddrPort(to))
 	return time.Now(), err

@@ -46,8 +46,8 @@ var (
 )
 
 // NewConn wraps a connection. Its deadlines for reading are the caller's.
-func NewConn(nc net.Conn, clientID string, maxAnswerBytes int) *Conn {
-	return &Conn{nc: nc, clientID: clientID, maxResponseBytes: maxAnswerBytes}
+func NewConn(nc net.Conn, clientID string, maxResponseBytes int) *Conn {
+	return &Conn{nc: nc, clientID: clientID, maxResponseBytes: maxResponseBytes}
 }
 
 // Close closes the connection. It may be called at any time.

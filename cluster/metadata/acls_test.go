@@ -155,7 +155,7 @@ func TestCreateACLs_ACL_14_too_many_are_refused(t *testing.T) {
 	}
 	results, img = decide[[]*Refusal](t, img, CreateACLs{[]ACL{reader("t1"), reader("new")}})
 	wantRefusal(t, results[0], nil, "")
-	wantRefusal(t, results[1], kerr.PolicyViolation, "There would be more than 100000 ACLs.")
+	wantRefusal(t, results[1], kerr.PolicyViolation, "The cluster would exceed the limit of 100000 ACLs.")
 	if img.NumACLs() != maxACLs {
 		t.Error("there are", img.NumACLs())
 	}

@@ -34,7 +34,7 @@ func DecodeSnapshot(b []byte) (*Image, error) {
 	}
 	body := b[header:]
 	if crc32.Checksum(body, Castagnoli) != binary.BigEndian.Uint32(b[header-4:]) {
-		return nil, fmt.Errorf("%w: its checksum is wrong", ErrBadSnapshot)
+		return nil, fmt.Errorf("%w: checksum mismatch", ErrBadSnapshot)
 	}
 	index, n := binary.Uvarint(body)
 	if n <= 0 {

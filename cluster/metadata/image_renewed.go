@@ -22,7 +22,7 @@ type Renewal struct {
 func (i *Image) Renewed(r Renewal) (*Image, error) {
 	old := i.Brokers()
 	if len(old) != len(r.Brokers) {
-		return nil, fmt.Errorf("it is of %s, and this is %s", clusterOf(len(old)), clusterOf(len(r.Brokers)))
+		return nil, fmt.Errorf("it was taken from %s, but this is %s", clusterOf(len(old)), clusterOf(len(r.Brokers)))
 	}
 	successor := map[int32]int32{}
 	for n, b := range old {
@@ -67,7 +67,7 @@ func (i *Image) Renewed(r Renewal) (*Image, error) {
 
 func clusterOf(brokers int) string {
 	if brokers == 1 {
-		return "a broker alone"
+		return "a standalone broker"
 	}
 	return fmt.Sprintf("a cluster of %d brokers", brokers)
 }

@@ -39,7 +39,7 @@ func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 			continue
 		}
 		if img.NumACLs()+len(made) >= maxACLs {
-			results[i] = Refuse(kerr.PolicyViolation, "There would be more than %d ACLs.", maxACLs)
+			results[i] = Refuse(kerr.PolicyViolation, "The cluster would exceed the limit of %d ACLs.", maxACLs)
 			continue
 		}
 		made[a] = true
@@ -119,7 +119,7 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 			searches++
 			if searches > maxACLSearches {
 				results[i].Refusal = Refuse(kerr.PolicyViolation,
-					"More than %d filters of the request don't name a resource.", maxACLSearches)
+					"At most %d filters per request may omit the resource name.", maxACLSearches)
 				continue
 			}
 		}

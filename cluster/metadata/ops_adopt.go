@@ -43,7 +43,8 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 		}
 		if key, ok := collisionKey(t.Name); ok && r == nil {
 			if other, taken := collisions[key]; taken {
-				r = Refuse(kerr.InvalidTopicException, "Topic '%s' collides with topic '%s', which comes with it.", t.Name, other)
+				r = Refuse(kerr.InvalidTopicException, "Topic '%s' collides with topic '%s', which is also being adopted.", t.Name,
+					other)
 			}
 			collisions[key] = t.Name
 		}
@@ -69,7 +70,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	if len(op.Expected) > 0 {
 		if n := len(img.ConfigResources(resourceExpectedTopic)) + len(op.Expected); n > maxExpectedTopics {
 			return Decision{}, Refuse(kerr.PolicyViolation,
-				"Groups would have offsets of %d topics that aren't here; this broker supports %d.", n, maxExpectedTopics)
+				"Groups would have offsets for %d topics that are not adopted; this broker supports %d.", n, maxExpectedTopics)
 		}
 		for _, name := range sortedKeys(op.Expected) {
 			if img.Topic(name) == nil && !names[name] {

@@ -43,7 +43,7 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 	if a.resource.Name != "" && a.started != nil {
 		for _, name := range sortedKeys(next) {
 			if value := next[name]; keptFromStart(name) && !a.has(name, value) && !a.atStart(name, value) {
-				return Refuse(kerr.InvalidRequest, "%s can't be changed while the broker runs; start it again with the new value",
+				return Refuse(kerr.InvalidRequest, "%s cannot be changed dynamically; restart the broker with the new value",
 					name)
 			}
 		}

@@ -100,11 +100,11 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_refuses(t *testing.T) {
 				"[ssl.keystore.location]"},
 		{"ssl.protocol", "TLSv1.2", ""},
 		{"listeners", "PLAINTEXT://:9",
-			"listeners can't be changed while the broker runs; start it again with the new value"},
-		{"listeners", "", "listeners can't be changed while the broker runs; start it again with the new value"},
+			"listeners cannot be changed dynamically; restart the broker with the new value"},
+		{"listeners", "", "listeners cannot be changed dynamically; restart the broker with the new value"},
 		{"listeners", "PLAINTEXT://:9092,OTHER://:9093", ""},
-		{"listener.name.other.plain.sasl.jaas.config", "x", "listener.name.other.plain.sasl.jaas.config can't be changed " +
-			"while the broker runs; start it again with the new value"},
+		{"listener.name.other.plain.sasl.jaas.config", "x",
+			"listener.name.other.plain.sasl.jaas.config cannot be changed dynamically; restart the broker with the new value"},
 	} {
 		want := kerr.InvalidRequest
 		if c.text == "" {

@@ -58,7 +58,7 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 		t, p, r := op.check(img, a)
 		switch {
 		case r == nil && altered[key]:
-			r = Refuse(kerr.InvalidUpdateVersion, "The partition is in the request twice.")
+			r = Refuse(kerr.InvalidUpdateVersion, "Duplicate partition in the request.")
 		case r == nil:
 			altered[key] = true
 			next := *p
@@ -75,7 +75,8 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 			}
 			d.Records = append(d.Records, PartitionRecord{TopicID: a.TopicID, Partition: a.Partition, PartitionInfo: settled})
 			if settled.Leader != op.BrokerID {
-				r = Refuse(kerr.NewLeaderElected, "The change ended a reassignment; broker %d leads now.", settled.Leader)
+				r = Refuse(kerr.NewLeaderElected, "The change completed a reassignment; broker %d is the new leader.",
+					settled.Leader)
 			} else {
 				row.Info = &settled
 			}
@@ -93,14 +94,14 @@ func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *Part
 	t := img.TopicByID(a.TopicID)
 	switch {
 	case t == nil:
-		return nil, nil, Refuse(kerr.UnknownTopicID, "There is no topic with that id.")
+		return nil, nil, Refuse(kerr.UnknownTopicID, "Unknown topic ID.")
 	case a.Partition < 0 || int(a.Partition) >= len(t.Partitions):
 		return nil, nil, Refuse(kerr.UnknownTopicOrPartition, "No such partition as %s-%d", t.Name, a.Partition)
 	}
 	p := t.Partitions[a.Partition]
 	switch {
 	case a.LeaderEpoch > p.LeaderEpoch || a.PartitionEpoch > p.PartitionEpoch:
-		return nil, nil, Refuse(kerr.NotController, "The leader knows of newer epochs than this controller.")
+		return nil, nil, Refuse(kerr.NotController, "The leader has a newer epoch than this controller.")
 	case a.LeaderEpoch < p.LeaderEpoch:
 		return nil, nil, Refuse(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d", t.Name, a.Partition,
 			p.LeaderEpoch, a.LeaderEpoch)

@@ -110,7 +110,7 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 		d.Records = append(d.Records, r)
 	}
 	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.ConfigResources(resourceLinkNote))+added > maxLinkNotes {
-		return Decision{}, Refuse(kerr.PolicyViolation, "links would store more than %d notes", maxLinkNotes)
+		return Decision{}, Refuse(kerr.PolicyViolation, "the links would exceed the limit of %d stored entries", maxLinkNotes)
 	}
 	return d, nil
 }
@@ -294,7 +294,7 @@ func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {
 		case !slices.Contains(op.From, f.State), ends && !f.Promotion.same(op.Promotion):
 			return Decision{}, Refuse(kerr.InvalidRequest, "topic %s is %s", t.Name, f.State)
 		case op.To == Sealed && len(t.Ends) != len(topic.Partitions):
-			return Decision{}, Refuse(kerr.InvalidRequest, "topic %s has more partitions now", t.Name)
+			return Decision{}, Refuse(kerr.InvalidRequest, "the partition count of topic %s has increased", t.Name)
 		}
 		f.State = op.To
 		if op.To != Promoted {

@@ -131,7 +131,7 @@ func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *Re
 		}
 		if !slices.ContainsFunc(next.Replicas, func(id int32) bool { return e.live(&next, id) }) {
 			return next, Refuse(kerr.InvalidReplicaAssignment,
-				"Unable to revert partition assignment for %s:%d because none of the replicas that it had is there.", t.Name,
+				"Unable to revert partition assignment for %s:%d because none of its original replicas is available.", t.Name,
 				partition)
 		}
 	}

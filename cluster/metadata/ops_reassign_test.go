@@ -134,7 +134,7 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 		r = outcome(stage(uncleanElection, "true").must(reassign(),
 			"3,4,1,2 isr 3 leader 3 e4 elr 2 adding 3,4 removing 1,2"))
 		wantRefusal(t, r, kerr.InvalidReplicaAssignment,
-			"Unable to revert partition assignment for t:0 because none of the replicas that it had is there.")
+			"Unable to revert partition assignment for t:0 because none of its original replicas is available.")
 		stage().must(reassign(1, 4), "1,4,2,3 isr 3 leader 3 e4 elr 2 adding 4 removing 2,3")
 		s := stage()
 		s.must(s.fence(3), "3,4,1,2 e5 elr 2,3 known 3 adding 3,4 removing 1,2")

@@ -35,7 +35,7 @@ func (op FormatCluster) Lasting() bool { return true }
 func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	if img.ClusterID != "" {
 		if op.ClusterID != "" && op.ClusterID != img.ClusterID {
-			return Decision{}, Refuse(kerr.InconsistentClusterID, "The cluster is %s, not %s", img.ClusterID, op.ClusterID)
+			return Decision{}, Refuse(kerr.InconsistentClusterID, "The cluster ID is %s, not %s", img.ClusterID, op.ClusterID)
 		}
 		return Decision{Result: img.ClusterID}, nil
 	}

@@ -512,7 +512,8 @@ func TestUpdateFeatures_ADM_05(t *testing.T) {
 		"unknown to nothing": {FeatureUpdate{"no.such.feature", 0, SafeDowngrade},
 			"Invalid update version 0 for feature no.such.feature. Feature no.such.feature not found."},
 		"kraft up": {FeatureUpdate{"kraft.version", 1, Upgrade},
-			"Invalid update version 1 for feature kraft.version. The voters of this cluster's metadata are fixed."},
+			"Invalid update version 1 for feature kraft.version. The voters of this cluster's metadata quorum cannot be " +
+				"changed."},
 		"up by a downgrade": {FeatureUpdate{"kraft.version", 1, SafeDowngrade},
 			"Invalid update version 1 for feature kraft.version. Can't downgrade to a newer version."},
 		"negative": {FeatureUpdate{"group.version", -1, Upgrade},

@@ -191,7 +191,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 				room = max(0, maxQuotaEntities-len(img.ConfigResources(resourceQuota)))
 			}
 			if room == 0 {
-				results[i] = Refuse(kerr.PolicyViolation, "%d entities have quotas; this broker supports no more.",
+				results[i] = Refuse(kerr.PolicyViolation, "The limit of %d entities with quotas has been reached.",
 					maxQuotaEntities)
 				continue
 			}

@@ -204,7 +204,8 @@ func (u ScramUpsertion) decide(img *Image, room *int) (Record, *Refusal) {
 	}
 	if len(img.Configs(resource)) == 0 {
 		if *room == 0 {
-			return nil, Refuse(kerr.PolicyViolation, "%d users have credentials; this broker supports no more.", maxScramUsers)
+			return nil, Refuse(kerr.PolicyViolation, "The limit of %d users with SCRAM credentials has been reached.",
+				maxScramUsers)
 		}
 		*room--
 	}

@@ -135,9 +135,9 @@ func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 	case len(op.Renewers) > maxRenewers || bytes > maxTokenPrincipals:
 		return Decision{}, Refuse(kerr.InvalidRequest, "The token has too many renewers, or their names are too long.")
 	case slices.ContainsFunc(op.Renewers, func(p string) bool { return strings.Contains(p, "\n") }):
-		return Decision{}, Refuse(kerr.InvalidRequest, "The name of a renewer has more than one line.")
+		return Decision{}, Refuse(kerr.InvalidRequest, "A renewer's name must not contain a line break.")
 	case len(img.ConfigResources(resourceToken)) >= maxTokens:
-		return Decision{}, Refuse(kerr.PolicyViolation, "There are %d delegation tokens; this broker supports no more.",
+		return Decision{}, Refuse(kerr.PolicyViolation, "The limit of %d delegation tokens has been reached.",
 			maxTokens)
 	}
 	id := env.NewUUID()

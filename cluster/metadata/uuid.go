@@ -8,7 +8,7 @@ func RandomUUIDs(random io.Reader) func() TopicID {
 	return func() (id TopicID) {
 		for {
 			if _, err := io.ReadFull(random, id[:]); err != nil {
-				panic("no randomness: " + err.Error())
+				panic("cannot read random bytes: " + err.Error())
 			}
 			id[6] = id[6]&0x0f | 0x40
 			id[8] = id[8]&0x3f | 0x80

@@ -25,8 +25,8 @@ const (
 )
 
 var (
-	errForeignProtocol = errors.New("it is a public certificate for another domain")
-	errRefused         = errors.New("the other broker rejects this broker's certificate")
+	errForeignProtocol = errors.New("the certificate is from a public CA and for a different domain")
+	errRefused         = errors.New("the peer rejected this broker's certificate")
 )
 
 // verifyPeer checks the certificate of another node. It has to lead to the roots; its names aren't checked. Its usage
@@ -86,16 +86,16 @@ func certificateProblem(err error) string {
 	var unknown x509.UnknownAuthorityError
 	switch {
 	case errors.As(err, &unknown):
-		return "its authority isn't this cluster's: another cluster key, or another --internal-ca?"
+		return "the certificate was not issued by this cluster's CA; check that the cluster key and --internal-ca match"
 	case errors.As(err, &notABrokerError{}):
-		return "it isn't a broker's"
+		return "the certificate does not identify a broker"
 	case errors.Is(err, errForeignProtocol):
 		return errForeignProtocol.Error()
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Sprintf("it is valid from %s to %s; renew it, or check the clocks",
+		return fmt.Sprintf("the certificate is only valid from %s to %s; renew it, or check the clocks",
 			invalid.Cert.NotBefore.UTC().Format(time.DateTime), invalid.Cert.NotAfter.UTC().Format(time.DateTime))
 	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
-		return "its extended key usage allows neither TLS servers nor TLS clients"
+		return "the certificate's extended key usage allows neither server nor client authentication"
 	case errors.As(err, &invalid):
 		return invalid.Error()
 	}
@@ -113,10 +113,12 @@ func (p *Peers) watchCertificates() {
 			now.Sub(warned) >= certificateWarnEvery {
 			warned = now
 			if left := leaf.NotAfter.Sub(now); left <= 0 {
-				p.log.Error("inter-broker certificate has expired; other brokers reject this one", "file", p.cfg.CertFile,
+				p.log.Error("inter-broker certificate has expired; other brokers will reject connections with this broker", "file",
+					p.cfg.CertFile,
 					"ended", leaf.NotAfter.UTC())
 			} else {
-				p.log.Warn("inter-broker certificate expires soon; a new one is loaded without a restart", "file", p.cfg.CertFile,
+				p.log.Warn("inter-broker certificate expires soon; replace the file, which is reloaded without a restart", "file",
+					p.cfg.CertFile,
 					"ends", leaf.NotAfter.UTC())
 			}
 		}

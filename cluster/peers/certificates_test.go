@@ -39,11 +39,11 @@ func TestCertificates_which_ones_are_accepted_and_why_not(t *testing.T) {
 		"servers' usage, private names": {ca, soon, []string{"kafka2", "b.cluster.local"}, []x509.ExtKeyUsage{server},
 			""},
 		"servers' usage, another's": {ca, soon, []string{"kafka2.example.org"}, []x509.ExtKeyUsage{server},
-			"another domain"},
+			"a different domain"},
 		"another usage": {ca, soon, nil, []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning},
 			"extended key usage"},
 		"ended":             {ca, time.Now().Add(-time.Minute), nil, nil, "renew it"},
-		"another authority": {other, soon, nil, nil, "another cluster key"},
+		"another authority": {other, soon, nil, nil, "not issued by this cluster's CA"},
 	} {
 		peer := signed(c.ca, c.until, c.names, c.usages...).Certificate
 		err := verifyPeer(tls.ConnectionState{PeerCertificates: []*x509.Certificate{peer}, NegotiatedProtocol: alpn}, own,

@@ -19,15 +19,15 @@ import (
 var (
 	errIdle     = errors.New("idle timeout")
 	errForgot   = errors.New("the node is no longer known")
-	errNoFrame  = errors.New("it sent a malformed frame")
+	errNoFrame  = errors.New("the peer sent a malformed frame")
 	errReplaced = errors.New("superseded by newer connections from the node")
 	errCrowded  = errors.New("too many connections")
 )
 
-func errTwoProcesses(id int32) error { return fmt.Errorf("two processes have the node id %d", id) }
+func errTwoProcesses(id int32) error { return fmt.Errorf("two processes have node ID %d", id) }
 
 func errReplacedNode(id int32) error {
-	return fmt.Errorf("another broker has taken over node id %d", id)
+	return fmt.Errorf("another broker has taken over node ID %d", id)
 }
 
 func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }

@@ -133,15 +133,17 @@ func explain(err error) error {
 	k, ok := kindOf(err)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("it closed the connection without responding; check that both have the same cluster key: %w",
+		return fmt.Errorf("the peer closed the connection without responding; check that both brokers have the same "+
+			"cluster key: %w",
 			err)
 	case ok && k == kindNoTLS:
-		return fmt.Errorf("it does not use TLS, so it has no cluster key: %w", err)
+		return fmt.Errorf("the peer does not use TLS; check that it has the cluster key: %w", err)
 	case ok && k == kindRefused:
-		return fmt.Errorf("%w: has it ended, is it of another authority, or is there another cluster key? %w", errRefused,
+		return fmt.Errorf("%w; check that it has not expired, and that the cluster key and --internal-ca match: %w",
+			errRefused,
 			err)
 	case ok && k == kindCertificate:
-		return fmt.Errorf("its certificate can't be accepted: %s (%w)", certificateProblem(err), err)
+		return fmt.Errorf("invalid peer certificate: %s (%w)", certificateProblem(err), err)
 	default:
 		return err
 	}

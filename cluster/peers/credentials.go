@@ -36,7 +36,7 @@ func newCredentials(cfg Config) (*credentials, error) {
 	switch {
 	case given:
 		if cfg.CertFile == "" || cfg.KeyFile == "" || cfg.CAFile == "" {
-			return nil, errors.New("inter-broker TLS needs all three of a certificate, its key and the CA certificate")
+			return nil, errors.New("inter-broker TLS requires a certificate, its private key and the CA certificate")
 		}
 		certificate, err := loadKeyPair(cfg.CertFile, cfg.KeyFile)
 		if err != nil {
@@ -48,7 +48,7 @@ func newCredentials(cfg Config) (*credentials, error) {
 		}
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s holds no certificate", cfg.CAFile)
+			return nil, fmt.Errorf("%s contains no certificate", cfg.CAFile)
 		}
 		return mutual(certificate, roots).onlyBrokers(cfg.IsBroker), nil
 	case len(cfg.Key) > 0:

@@ -75,9 +75,9 @@ type answer struct {
 }
 
 var (
-	errNoMagic = errors.New("it does not use kbroker's inter-broker protocol")
+	errNoMagic = errors.New("the peer does not use kbroker's inter-broker protocol")
 	errHello   = errors.New("malformed hello")
-	errVersion = errors.New("it uses another version of the inter-broker protocol")
+	errVersion = errors.New("the peer uses a different version of the inter-broker protocol")
 )
 
 func withPrefix(body []byte) []byte {

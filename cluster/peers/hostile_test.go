@@ -167,17 +167,17 @@ func TestHostile_nodes_in_the_wrong_place(t *testing.T) {
 			}
 		}
 		_, err := foreign.Call(ctx, 1, []byte("x"))
-		wantRefused("another cluster's node", `the cluster "the cluster", and not to "another cluster"`, err)
+		wantRefused("another cluster's node", `cluster "the cluster", not "another cluster"`, err)
 		foreign.Send(1, []byte("x"))
 		c.look(4, a.addr)
 		_, err = b.Call(ctx, 4, []byte("x"))
-		wantRefused("another node's address", "this is node 1, and not node 4", err)
+		wantRefused("another node's address", "this is node 1, not node 4", err)
 		_, err = b.Dial(ctx, 4)
-		wantRefused("another node's address", "this is node 1, and not node 4", err)
+		wantRefused("another node's address", "this is node 1, not node 4", err)
 		b.Send(4, []byte("x"))
 		twin := c.start(5, func(cfg *Config) { cfg.NodeID = func() int32 { return 1 } })
 		_, err = twin.CallAddress(ctx, a.addr, []byte("x"))
-		wantRefused("a node of the same id", "this node has the id 1, too", err)
+		wantRefused("a node of the same id", "this node also has ID 1", err)
 		settle(30 * time.Second)
 		unmoved(t, a, b)
 		for _, k := range []kind{kindCluster, kindNode, kindSameNode} {
@@ -185,7 +185,7 @@ func TestHostile_nodes_in_the_wrong_place(t *testing.T) {
 				t.Errorf("%v: logged %d times", k, n)
 			}
 		}
-		if n := b.log.count("another node responds at a broker's address"); n != 1 {
+		if n := b.log.count("an unexpected node responded at a broker's address"); n != 1 {
 			t.Errorf("logged %d times: %v", n, b.log)
 		}
 	})

@@ -300,7 +300,7 @@ func TestLost_two_processes_with_one_id_are_told_and_neither_is_lost(t *testing.
 		twin := c.start(7, func(cfg *Config) { cfg.NodeID = func() int32 { return 2 } })
 		twin.Send(1, []byte("the other"))
 		settle(10 * time.Second)
-		if n := a.log.count("two processes have the node id 2"); n != 1 {
+		if n := a.log.count("two processes have node ID 2"); n != 1 {
 			t.Errorf("logged %d times: %v", n, a.log)
 		}
 		if got := a.got.losses(); got != nil {

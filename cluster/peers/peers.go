@@ -86,13 +86,13 @@ var (
 	// errUnknownAddress is an errNotSent: the node's address is unknown.
 	errUnknownAddress = fmt.Errorf("%w: the node's address isn't known", errNotSent)
 	// errSelf is an errNotSent: the address is this process's own.
-	errSelf = fmt.Errorf("%w: that is this node itself", errNotSent)
+	errSelf = fmt.Errorf("%w: the address belongs to this node", errNotSent)
 	// errClosed is an errNotSent: this node is stopping.
 	errClosed = fmt.Errorf("%w: this node is stopping", errNotSent)
 	// errTooLarge is an errNotSent: the request is larger than maxControlMessage.
 	errTooLarge = fmt.Errorf("%w: larger than %d bytes", errNotSent, maxControlMessage)
 	// errBusy is an errNotSent: too many requests wait for that node already.
-	errBusy = fmt.Errorf("%w: too many requests are waiting for that node", errNotSent)
+	errBusy = fmt.Errorf("%w: too many requests to the node are pending", errNotSent)
 )
 
 // Peers connects this node to the other nodes of the cluster.

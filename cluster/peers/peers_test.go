@@ -266,7 +266,7 @@ func TestControl_reaches_an_address_whose_node_is_not_known(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := b.Call(ctx, 1, []byte("hi")); !errors.Is(err, errNotSent) ||
-			!strings.Contains(err.Error(), "has no id yet") {
+			!strings.Contains(err.Error(), "has no ID yet") {
 			t.Error(err)
 		}
 		settle(time.Second)

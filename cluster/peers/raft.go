@@ -169,7 +169,7 @@ func (l *link) logFailure(address string, err error) {
 		return
 	}
 	if refused := (*refusedError)(nil); errors.As(err, &refused) && refused.answer.Status != notReady {
-		l.p.log.Warn("another node responds at a broker's address", "node", l.to, "address", address, "error", err)
+		l.p.log.Warn("an unexpected node responded at a broker's address", "node", l.to, "address", address, "error", err)
 		return
 	}
 	l.p.log.Info("cannot connect to broker", "node", l.to, "address", address, "error", err)

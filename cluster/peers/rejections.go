@@ -33,13 +33,13 @@ const (
 
 func (k kind) String() string {
 	return [...]string{
-		"it does not use TLS, which the cluster key requires",
-		"its certificate can't be accepted", "it rejects this broker's certificate", "its TLS handshake failed",
-		"it does not use kbroker's inter-broker protocol", "its hello is malformed",
-		"it uses another version of the inter-broker protocol",
-		"it belongs to another cluster", "it expects another node at this address",
-		"it has the node id of another process", "its handshake timed out",
-		"there are too many connections", "it sent a malformed frame",
+		"the peer does not use TLS, which the cluster key requires",
+		"invalid peer certificate", "the peer rejected this broker's certificate", "the TLS handshake failed",
+		"the peer does not use kbroker's inter-broker protocol", "malformed handshake",
+		"the peer uses a different version of the inter-broker protocol",
+		"the peer belongs to another cluster", "the peer expects a different node at this address",
+		"the peer has the node ID of another process", "the handshake timed out",
+		"too many connections", "the peer sent a malformed frame",
 	}[k]
 }
 

@@ -40,7 +40,7 @@ func (p *Peers) Serve(ctx context.Context, l net.Listener) error {
 	if over {
 		return nil
 	}
-	return fmt.Errorf("the internal port: %w", err)
+	return fmt.Errorf("internal port: %w", err)
 }
 
 // accept accepts connections until the listener fails. If descriptors or memory run out, it backs off and continues.
@@ -155,7 +155,7 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 			return nil
 		}
 		if !p.respond(nc, accepted, "") {
-			c.end(errors.New("cannot send the response to its hello"), true)
+			c.end(errors.New("cannot send the handshake response"), true)
 			return nil
 		}
 		_ = raw.SetDeadline(time.Time{})
@@ -179,16 +179,16 @@ func (p *Peers) checkHello(h hello) (status, kind, string) {
 	own, cluster := p.cfg.NodeID(), p.cfg.ClusterID()
 	switch {
 	case h.Instance == p.instance:
-		return oneself, -1, "it is the same process"
+		return oneself, -1, "the node connected to itself"
 	case h.ClusterID != "" && cluster != "" && h.ClusterID != cluster:
-		return otherCluster, kindCluster, fmt.Sprintf("this node belongs to the cluster %q, and not to %q", cluster,
+		return otherCluster, kindCluster, fmt.Sprintf("this node belongs to cluster %q, not %q", cluster,
 			h.ClusterID)
 	case h.To >= 0 && h.To != own && own < 0:
-		return notReady, -1, "this node has no id yet"
+		return notReady, -1, "this node has no ID yet"
 	case h.To >= 0 && h.To != own:
-		return otherNode, kindNode, fmt.Sprintf("this is node %d, and not node %d", own, h.To)
+		return otherNode, kindNode, fmt.Sprintf("this is node %d, not node %d", own, h.To)
 	case h.From >= 0 && h.From == own:
-		return sameNode, kindSameNode, fmt.Sprintf("this node has the id %d, too", own)
+		return sameNode, kindSameNode, fmt.Sprintf("this node also has ID %d", own)
 	case (h.Service == raft || h.Service == kafka) && p.cfg.Replaced(h.From, h.Directory):
 		return sameNode, kindSameNode, errReplacedNode(h.From).Error()
 	case h.Service == kafka && !p.kafka.open():
@@ -214,6 +214,6 @@ func (p *Peers) logFailedHandshake(raw net.Conn, err error) {
 	if k, ok := kindOf(err); ok && p.ctx.Err() == nil {
 		p.refusals.note(k, raw.RemoteAddr(), err)
 	} else {
-		p.log.Debug("connection closed before its hello", "remote", raw.RemoteAddr(), "error", err)
+		p.log.Debug("connection closed during the handshake", "remote", raw.RemoteAddr(), "error", err)
 	}
 }

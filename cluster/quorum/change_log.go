@@ -129,11 +129,11 @@ func (s *supervisor) logAction(log *slog.Logger, op metadata.Operation, change *
 func (s *supervisor) fenceReason(b *brokerSession) (slog.Level, string) {
 	switch {
 	case b.drainFrom != 0:
-		return slog.LevelInfo, "it has shut down"
+		return slog.LevelInfo, "the broker has shut down"
 	case b.lost:
-		return slog.LevelInfo, "its process has exited"
+		return slog.LevelInfo, "the broker's process has exited"
 	case s.at < s.expiry(b):
-		return slog.LevelWarn, "its disk is stalled"
+		return slog.LevelWarn, "the broker's disk is stalled"
 	default:
 		return slog.LevelWarn, fmt.Sprintf("no heartbeat for %d ms", s.at-b.contact)
 	}

@@ -75,7 +75,8 @@ func (m *MetadataLog) replaces(damaged snapshotPoint) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s cannot be read, and neither an older checkpoint nor the log has its contents. To recover: "+
-		recoveryAdvice+", or can save its records with kbroker adopt --from DATA_DIR --data-dir NEW_DIR", ErrMetadataDamaged,
+		recoveryAdvice+", or its records can be recovered with kbroker adopt --from DATA_DIR --data-dir NEW_DIR",
+		ErrMetadataDamaged,
 		checkpointName(damaged.Index, damaged.term), m.dir)
 }
 
@@ -86,7 +87,7 @@ func (m *MetadataLog) readSnapshot(name string) (*raftpb.Snapshot, error) {
 		return nil, err
 	}
 	if len(b) < 4 || crc32.Checksum(b[4:], metadata.Castagnoli) != binary.BigEndian.Uint32(b) {
-		return nil, fmt.Errorf("%w: its checksum is wrong", metadata.ErrBadSnapshot)
+		return nil, fmt.Errorf("%w: checksum mismatch", metadata.ErrBadSnapshot)
 	}
 	d := metadata.RecordDecoder{B: b[4:]}
 	conf := &raftpb.ConfState{Voters: d.RaftIDs()}

@@ -31,7 +31,7 @@ var (
 	// effect.
 	ErrControllerMoved = errors.New("the controller moved; the operation may or may not have taken effect")
 	// ErrNoController means that no controller could be reached in time. The operation did not take effect.
-	ErrNoController = errors.New("no controller can be reached")
+	ErrNoController = errors.New("no controller is reachable")
 	// ErrLogBehind means that this node's metadata log has lost entries that the node had acknowledged.
 	ErrLogBehind = errors.New("this node's metadata log has lost entries")
 	// ErrProposalTooBig rejects an operation whose records exceed maxProposalBytes.
@@ -248,7 +248,8 @@ func (c *controller) step(m *raftpb.Message) error {
 			return nil // a late heartbeat, meant for the former node with this id
 		}
 		if m.GetCommit() > last {
-			return fmt.Errorf("%w: it acknowledged entry %d and ends with entry %d", ErrLogBehind, m.GetCommit(), last)
+			return fmt.Errorf("%w: the node acknowledged entry %d, but the log ends with entry %d", ErrLogBehind, m.GetCommit(),
+				last)
 		}
 	}
 	switch m.GetType() {

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrNodeIDTaken rejects a node whose ID belongs to another node.
-var ErrNodeIDTaken = errors.New("the node id is taken")
+var ErrNodeIDTaken = errors.New("the node ID is already in use")
 
 // JoinRequest asks the controller to admit a node to the cluster.
 type JoinRequest struct {

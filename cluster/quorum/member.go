@@ -212,11 +212,11 @@ func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) 
 		return err
 	}
 	if !m.core.Leads() {
-		return fmt.Errorf("this node can't start alone: its metadata belong to a cluster of the nodes %v",
+		return fmt.Errorf("this node cannot start as a standalone broker: its metadata belongs to a cluster with voters %v",
 			m.core.quorum().Voters)
 	}
 	if id := m.core.Image().ClusterID; id != "" && m.cfg.ClusterID != "" && id != m.cfg.ClusterID {
-		return fmt.Errorf("%w: the metadata belong to cluster %s, but cluster %s is configured", dirs.ErrForeignCluster, id,
+		return fmt.Errorf("%w: the metadata belongs to cluster %s, but cluster %s is configured", dirs.ErrForeignCluster, id,
 			m.cfg.ClusterID)
 	}
 	op, err := register(m.core.Image())
@@ -266,8 +266,9 @@ func (m *Member) Receive(from int32, b []byte) {
 	}
 	if m.core.Leads() && !m.core.Member(from) { // a leader knows all members; it must not vote in another cluster
 		if m.secondCluster(message) {
-			m.failed = fmt.Errorf("%w: node %d belongs to an earlier one, whose votes this node lost with its data. Start with "+
-				"this node's former directory, or with an empty one while the other nodes are running", ErrSecondCluster, from)
+			m.failed = fmt.Errorf("%w: node %d belongs to the original cluster, whose quorum state is missing from this "+
+				"node's data directory. Restart with the original directory, or with an empty one while the other nodes are "+
+				"running", ErrSecondCluster, from)
 		}
 		return
 	}
@@ -299,7 +300,7 @@ func needsDisk(t raftpb.MessageType) bool {
 }
 
 // ErrSecondCluster stops a controller that has formed a cluster while all other nodes of its former one were down.
-var ErrSecondCluster = errors.New("this node has formed a second cluster with the same id")
+var ErrSecondCluster = errors.New("this node has bootstrapped a second cluster with the same cluster ID")
 
 // secondCluster reports whether an unknown node counts on this node's vote while this cluster is still empty.
 func (m *Member) secondCluster(message *raftpb.Message) bool {

@@ -187,7 +187,7 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 		return nil
 	}
 	if id := m.cfg.ClusterID; id != "" && id != img.ClusterID {
-		return fmt.Errorf("%w: the metadata belong to cluster %s, but cluster %s is configured", dirs.ErrForeignCluster,
+		return fmt.Errorf("%w: the metadata belongs to cluster %s, but cluster %s is configured", dirs.ErrForeignCluster,
 			img.ClusterID, id)
 	}
 	if err := m.finishReplay(); err != nil {
@@ -273,8 +273,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 	}
 	if f := img.Formation(); f != "" && r.Formation != "" && f != r.Formation {
 		return nil, a, fmt.Errorf(
-			"%w: the data of node %d are of an earlier cluster with the id %s, whose controllers have lost "+
-				"theirs. Restore the former controllers' data, or start with an empty data directory", ErrNodeIDTaken, r.NodeID,
+			"%w: the data of node %d belongs to an earlier cluster with ID %s, whose controllers have lost their data. "+
+				"Restore those controllers' data, or start with an empty data directory", ErrNodeIDTaken, r.NodeID,
 			img.ClusterID)
 	}
 	if img.Decommissioned(r.NodeID, r.Directory) {
@@ -300,14 +300,14 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 		other, running, at = r.New || m.cfg.Directory != r.Directory, true, m.cfg.Internal
 	}
 	if other && running {
-		return nil, a, fmt.Errorf("%w: node id %d belongs to a broker that is running at %s", ErrNodeIDTaken, id, at)
+		return nil, a, fmt.Errorf("%w: node ID %d belongs to a broker that is running at %s", ErrNodeIDTaken, id, at)
 	}
 	// A node without metadata is not the voter that had its ID, even in the same directory. It keeps the ID that it was
 	// allotted until it registers, since it may repeat its request.
 	other = (other || r.New) && (!known || allotted != allotment{id, epoch})
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the asking node has been replaced
-		return nil, a, fmt.Errorf("%w: node id %d belongs to the broker that was last at %s", ErrNodeIDTaken, id, at)
+		return nil, a, fmt.Errorf("%w: node ID %d belongs to the broker that was last seen at %s", ErrNodeIDTaken, id, at)
 	case member && other: // the member's data are gone, and its votes with them
 		return &VoterChange{Kind: removeVoter, Node: id}, a, nil
 	case !member:

@@ -26,11 +26,11 @@ import (
 //	is the last one                                  truncates there: its write may have been interrupted
 
 // ErrMetadataDamaged means that starting would lose metadata. The message has the location and the remedies.
-var ErrMetadataDamaged = errors.New("the metadata are damaged")
+var ErrMetadataDamaged = errors.New("the metadata log is corrupt")
 
 // recoveryAdvice is what an operator can do about any corruption.
 const recoveryAdvice = "in a cluster, move the directory %s away and restart; the other nodes have the metadata. " +
-	"A standalone broker needs its backup"
+	"A standalone broker must be restored from a backup"
 
 // sectorBytes is the least that a disk writes or loses.
 const sectorBytes = 512
@@ -73,7 +73,7 @@ func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) er
 			if base <= covered {
 				return s.beginAt(base, nil)
 			}
-			return s.refuse(i, 0, "the segment before it doesn't end where it begins")
+			return s.refuse(i, 0, "the previous segment does not end at this segment's base offset")
 		}
 		b, err := vfs.ReadFile(fsys, s.segment(base), MaxStoredFileBytes)
 		if err != nil {
@@ -151,15 +151,15 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	case last && good == len(b) && s.next < s.covered && s.closed <= s.covered:
 		return nil // the log continues after the checkpoint
 	case s.next < s.closed:
-		return s.refuse(i, bad, "it was on the disk as a whole")
+		return s.refuse(i, bad, "it had been completely written to disk")
 	case !last:
 		return s.refuse(i, bad, "further segments follow")
 	case neverWritten(b, bad, good):
 		return nil
 	case whole:
-		return s.refuse(i, bad, "its offset or term, or the term before it, is wrong")
+		return s.refuse(i, bad, "its offset or term is inconsistent with the previous entry")
 	case good < len(b):
-		return s.refuse(i, bad, "good entries follow")
+		return s.refuse(i, bad, "valid entries follow")
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (s *corruptionSearch) refuse(i, pos int, why string) error {
 	}
 	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+
 		recoveryAdvice+
-		", or can discard all changes from that entry on, which turns later topics into stray directories: %s",
+		", or all changes from that entry on can be discarded, which turns later topics into stray directories: %s",
 		ErrMetadataDamaged, s.next+1,
 		pos, file, why, s.dir, cut)
 }

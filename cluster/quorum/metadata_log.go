@@ -147,7 +147,7 @@ func (m *MetadataLog) createDir() error {
 		return err
 	}
 	if m.fs, err = vfs.MakePrivate(m.fs, m.dir); err != nil {
-		m.out.Warn("other users may be able to read the metadata log, with the keys and secrets in it", "error", err)
+		m.out.Warn("other users may be able to read the metadata log, which contains keys and secrets", "error", err)
 	}
 	return nil
 }
@@ -346,7 +346,7 @@ func (m *MetadataLog) entries(after uint64) ([]*raftpb.Entry, error) {
 	end := m.log.LogEndOffset()
 	next := int64(after)
 	if next < m.log.LogStartOffset() {
-		return nil, fmt.Errorf("it begins with entry %d, but the newest readable snapshot ends with entry %d",
+		return nil, fmt.Errorf("the log starts with entry %d, but the latest readable snapshot ends with entry %d",
 			m.log.LogStartOffset()+1, after)
 	}
 	if end < next {

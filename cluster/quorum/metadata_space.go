@@ -63,7 +63,7 @@ func (r *metadataSpace) admit(bytes, newPartitions int) error {
 		err = rerr
 	}
 	if isOutOfSpace(err) {
-		return fmt.Errorf("%w: for a change of the metadata with %d new partitions: %w", storage.ErrNoSpace, newPartitions,
+		return fmt.Errorf("%w: cannot store a metadata change with %d new partitions: %w", storage.ErrNoSpace, newPartitions,
 			err)
 	}
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // errVoteLost means that quorum-state is missing or corrupt, and with it this node's vote. If the node voted a second
 // time in a term, the cluster could have two controllers.
 var errVoteLost = errors.New(
-	"what this node has voted is lost, and its log does not show that it was the only voter. " +
+	"this node's vote is lost, and its log does not show that it was the only voter. " +
 		"Restore the file as it was when the node stopped, or start with an empty data directory and --join to " +
 		"rejoin the cluster")
 

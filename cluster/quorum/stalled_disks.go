@@ -64,7 +64,7 @@ func (m *Member) resignIfStalled(now int64) bool {
 			now-p.LastContactMillis >= voterLiveMillis {
 			continue
 		}
-		m.cfg.Logger.Warn("handing over as active controller because the disk is stalled", "successor", id)
+		m.cfg.Logger.Warn("transferring the active controller role because the disk is stalled", "successor", id)
 		m.core.transferLeadership(id)
 		m.resignAgainAt = now + m.stallMillis/2
 		m.pausedTo = now + supervisionPause.Milliseconds() // Raft drops proposals during the transfer

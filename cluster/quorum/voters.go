@@ -230,7 +230,7 @@ func (k voterChangeKind) String() string {
 	case removeVoter:
 		return "remove"
 	case handOver:
-		return "hand over to"
+		return "transfer leadership to"
 	default:
 		return "unknown change of"
 	}

@@ -113,7 +113,7 @@ func TestDisks_LOG_16_ADM_01_one_goes_and_comes_back(t *testing.T) {
 	if row := dial(t, addr).ask(move).(*kmsg.AlterReplicaLogDirsResponse).Topics[0].Partitions[0]; row.ErrorCode != 0 {
 		t.Fatal(kerr.ErrorForCode(row.ErrorCode))
 	}
-	p.log.await(t, "has moved to another data directory")
+	p.log.await(t, "moved partition to another data directory")
 	if of, _ := dirsOf(t, addr); of[victim] != dirs[0] {
 		t.Fatal(of)
 	}

@@ -56,9 +56,9 @@ func TestProfiles(t *testing.T) {
 				t.Errorf("a topic with three replicas: %+v, %v", r, err)
 			}
 			if dev {
-				p.log.await(t, "fewer replicas")
+				p.log.await(t, "reduced the topic's replication factor")
 			}
-			clamped := p.log.with("fewer replicas")
+			clamped := p.log.with("reduced the topic's replication factor")
 			if dev && (len(clamped) != 1 || !strings.Contains(clamped[0], "topic=replicated") ||
 				!strings.Contains(clamped[0], "asked=3")) || !dev && len(clamped) > 0 {
 				t.Errorf("it says of replicas: %q", clamped)

@@ -46,7 +46,7 @@ func (e *encryption) shareAuthority(ctx context.Context, node *cluster.Node) {
 	defer cancel()
 	err := e.agreeOnAuthority(ctx, node)
 	if err != nil && !e.sharingFailed && !errors.Is(ctx.Err(), context.Canceled) {
-		e.log.Warn("this broker can't share a certificate authority with the others yet, and goes on with its own",
+		e.log.Warn("cannot share a CA with the other brokers yet; using this broker's own CA",
 			"file", e.made.Authority, "error", err)
 	}
 	e.sharingFailed = err != nil
@@ -113,7 +113,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 
 // useAdoptedAuthority replaces the broker's certificate with one of the CA that it has just adopted.
 func (e *encryption) useAdoptedAuthority() {
-	e.log.Info("took over the cluster's certificate authority", "file", e.made.Authority)
+	e.log.Info("adopted the cluster's CA", "file", e.made.Authority)
 	e.renewed = time.Time{}
 	e.renew(time.Now())
 	e.refresh(time.Now())

@@ -132,9 +132,9 @@ func (m statusMaker) status() httpapi.ClusterStatus {
 	}
 	s.Healthy, s.LastBackup = len(s.Problems) == 0, m.lastBackup()
 	if rack, avoidable := quorum.MajorityRack(m.img, m.quorum.Voters); rack != "" && m.hasSeveralRacks() {
-		remedy := "the voters need nodes in three racks"
+		remedy := "add nodes so that the voters span three racks"
 		if avoidable {
-			remedy = "the controller replaces voters once the nodes of the other racks are up"
+			remedy = "the controller will replace voters once the nodes in the other racks are up"
 		}
 		s.Warnings = append(s.Warnings, fmt.Sprintf("losing rack %s would stop the metadata quorum; %s", rack, remedy))
 	}

@@ -147,7 +147,7 @@ func (b *state) coordinatorTopic(name string) *coord.Topic {
 			return p, nil
 		},
 		Failed: func(partition int32, err error) {
-			b.log.Error("a coordinator's partition can't be taken up", "topic", name, "partition", partition, "error", err)
+			b.log.Error("failed to load a coordinator partition", "topic", name, "partition", partition, "error", err)
 		},
 	}
 }

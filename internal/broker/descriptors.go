@@ -21,26 +21,26 @@ func (b *state) shareDescriptors() {
 	}
 }
 
-// sharingListener calls giveWay when a new connection leaves few descriptors free.
+// sharingListener calls releaseFiles when a new connection leaves few descriptors free.
 type sharingListener struct {
 	net.Listener
-	scarce  int // few are free from this descriptor number on, since a new one gets the lowest free number
-	giveWay func()
+	scarce       int // few are free from this descriptor number on, since a new one gets the lowest free number
+	releaseFiles func()
 }
 
-// sharing returns l, which calls giveWay if descriptors run out. giveWay may be nil.
-func sharing(l net.Listener, giveWay func()) net.Listener {
+// sharing returns l, which calls releaseFiles if descriptors run out. releaseFiles may be nil.
+func sharing(l net.Listener, releaseFiles func()) net.Listener {
 	files, known := maxOpenFiles()
-	if !known || giveWay == nil {
+	if !known || releaseFiles == nil {
 		return l
 	}
-	return sharingListener{Listener: l, scarce: files - files/scarceFileShare, giveWay: giveWay}
+	return sharingListener{Listener: l, scarce: files - files/scarceFileShare, releaseFiles: releaseFiles}
 }
 
 func (l sharingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if errors.Is(err, syscall.EMFILE) || err == nil && descriptorOf(c) >= l.scarce {
-		l.giveWay()
+		l.releaseFiles()
 	}
 	return c, err
 }

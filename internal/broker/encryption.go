@@ -120,7 +120,8 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 		}
 		if class := e.layers.OfListener(l.Name, principalBuilder); class != "" && class != defaultPrincipalBuilder {
 			return nil, cfg.Static.ListenerProblem(l.Name, principalBuilder,
-				errors.New("Java classes can't be loaded, so clients would get other principals; leave it empty"))
+				errors.New("Java classes can't be loaded, so clients would get different principals than in Kafka; remove this "+
+					"setting"))
 		}
 		rules, err := subject.ParseRules(e.layers.OfListener(l.Name, principalRules))
 		if err != nil {

@@ -82,7 +82,7 @@ func (l saslSettings) noUsers() error {
 		return fmt.Errorf(`%s: no section %s or %s.%s defines PLAIN users; add %s required user_NAME="PASSWORD";`, place,
 			jaasSection, strings.ToLower(l.listener.Name), jaasSection, sasl.PlainModule)
 	}
-	return fmt.Errorf("%s: it isn't set, so no user could authenticate with PLAIN; set it to %s required "+
+	return fmt.Errorf("%s is not set, so no user could authenticate with PLAIN; set it to %s required "+
 		`user_NAME="PASSWORD";`,
 		l.ownName(sasl.PLAIN, jaasSetting), sasl.PlainModule)
 }

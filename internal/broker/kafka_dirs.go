@@ -53,7 +53,7 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 		return fmt.Errorf("adopt: %w", err)
 	}
 	if done {
-		b.log.Info("Kafka's data directories are taken over; its own files stay in a folder of each, which may be removed",
+		b.log.Info("adopted Kafka's data directories; Kafka's own files remain in a subdirectory of each and can be removed",
 			"dirs", b.dirs, "folder", adopt.KeptDir)
 	}
 	return nil

@@ -146,7 +146,7 @@ func (b *state) startMembership(ctx context.Context) error {
 	}
 	b.cfg.ClusterID = cmp.Or(m.formed.ClusterID, b.cfg.ClusterID)
 	b.endpoints.nodeID, b.view.cfg = b.cfg.NodeID, b.cfg
-	m.log.Info("this broker is one of the cluster", "cluster", m.formed.ClusterID, "node", m.formed.NodeID)
+	m.log.Info("joined the cluster", "cluster", m.formed.ClusterID, "node", m.formed.NodeID)
 	return nil
 }
 

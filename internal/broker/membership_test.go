@@ -223,7 +223,7 @@ func TestCluster_who_is_refused(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v", err)
 		}
-		if !strings.Contains(c.logs[1].String(), "another cluster key") {
+		if !strings.Contains(c.logs[1].String(), "cluster key is different") {
 			t.Error("it doesn't say why it waits")
 		}
 		if got := c.nodes(0); !slices.Equal(got, []int32{1}) {

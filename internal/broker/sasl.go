@@ -130,7 +130,7 @@ func (l saslSettings) mechanisms() ([]string, error) {
 	if l.cfg.Static.IsSet(setting) {
 		names := config.SplitList(layers.OfListener(l.listener.Name, mechanismsSetting))
 		if len(names) == 0 {
-			return nil, l.problem(setting, "it is empty")
+			return nil, l.problem(setting, "the mechanism list is empty")
 		}
 		return names, nil
 	}
@@ -228,7 +228,7 @@ func onlyEntry(value, module string) (sasl.JAAS, error) {
 	case err != nil:
 		return sasl.JAAS{}, err
 	case len(entries) != 1:
-		return sasl.JAAS{}, fmt.Errorf("it has %d login modules, but must have one", len(entries))
+		return sasl.JAAS{}, fmt.Errorf("expected exactly one login module, found %d", len(entries))
 	case entries[0].Module != module:
 		return sasl.JAAS{}, errors.New("unsupported login module: Java classes can't be loaded; use " + module)
 	}

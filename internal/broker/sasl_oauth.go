@@ -73,7 +73,7 @@ func (l saslSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *s
 	}{{len(s.Audiences) == 0, audienceSetting, "sasl.oauthbearer.allow.unverified.audience"},
 		{s.Issuer == "", issuerSetting, "sasl.oauthbearer.allow.unverified.issuer"}} {
 		if check.missing && layers.OfListener(name, check.without) != "true" {
-			return nil, fmt.Errorf("%s: it isn't set, so tokens meant for other services would be accepted; set it, or set "+
+			return nil, fmt.Errorf("%s is not set, so tokens meant for other services would be accepted; set it, or set "+
 				"%s=true",
 				check.setting, check.without)
 		}

@@ -78,7 +78,7 @@ func TestStart_says_once_why_the_node_failed(t *testing.T) {
 	state := filepath.Join(dir, "__cluster_metadata-0", "quorum-state")
 	testkit.Check(t, os.WriteFile(state, []byte(`{"version":1,"term":9,"vote":0,"voters":[2,3,4]}`), 0o600))
 	_, err := Start(t.Context(), given(t, map[string]string{"data-dir": dir}), nopLog())
-	if err == nil || strings.Count(err.Error(), "this node can't start alone") != 1 {
+	if err == nil || strings.Count(err.Error(), "this node cannot start as a standalone broker") != 1 {
 		t.Errorf("%v", err)
 	}
 }

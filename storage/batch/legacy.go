@@ -48,10 +48,10 @@ func IsLegacy(records []byte) bool { return len(records) > offMagic && records[o
 func parseLegacy(b []byte) (legacyMessage, error) {
 	m := legacyMessage{offset: int64(binary.BigEndian.Uint64(b)), magic: int8(b[offMagic]), timestamp: NoTimestamp}
 	if m.magic >= Magic {
-		return m, fmt.Errorf("%w: a record batch in a message set", ErrInvalidRecord)
+		return m, fmt.Errorf("%w: a legacy message set contains a record batch", ErrInvalidRecord)
 	}
 	if crc32.ChecksumIEEE(b[offMagic:]) != binary.BigEndian.Uint32(b[offLegacyCRC:]) {
-		return m, fmt.Errorf("%w: wrong checksum of a message", ErrCorrupt)
+		return m, fmt.Errorf("%w: message checksum mismatch", ErrCorrupt)
 	}
 	m.attributes = int8(b[offLegacyAttributes])
 	rest := b[offLegacyAttributes+1:]
@@ -99,9 +99,9 @@ func FromLegacy(set []byte) ([]byte, error) {
 	err := eachLegacy(set, func(m legacyMessage) error {
 		switch {
 		case compressed || m.codec() != None && builder.Len() > 0:
-			return fmt.Errorf("%w: a compressed message must be the only one of its set", ErrInvalidRecord)
+			return fmt.Errorf("%w: a compressed message set must contain exactly one wrapper message", ErrInvalidRecord)
 		case m.magic != int8(set[offMagic]):
-			return fmt.Errorf("%w: the messages of a set have different magics", ErrInvalidRecord)
+			return fmt.Errorf("%w: the messages in a set have different magic values", ErrInvalidRecord)
 		case m.codec() != None:
 			compressed = true
 			return appendWrapped(builder, m)
@@ -113,7 +113,7 @@ func FromLegacy(set []byte) ([]byte, error) {
 		return nil, err
 	}
 	if builder.Len() == 0 {
-		return nil, fmt.Errorf("%w: no message", ErrInvalidRecord)
+		return nil, fmt.Errorf("%w: the message set is empty", ErrInvalidRecord)
 	}
 	return builder.Build(), nil
 }
@@ -122,7 +122,8 @@ func FromLegacy(set []byte) ([]byte, error) {
 func appendWrapped(builder *Builder, wrapper legacyMessage) error {
 	codec, value := wrapper.codec(), wrapper.value
 	if codec > LZ4 || value == nil {
-		return fmt.Errorf("%w: a message with compression %s and a value of %d bytes", ErrInvalidRecord, codec, len(value))
+		return fmt.Errorf("%w: invalid wrapper message with compression %s and a value of %d bytes", ErrInvalidRecord, codec,
+			len(value))
 	}
 	if codec == LZ4 && wrapper.magic == 0 {
 		value = slices.Clone(value)
@@ -135,7 +136,8 @@ func appendWrapped(builder *Builder, wrapper legacyMessage) error {
 	builder.SetCodec(codec, DefaultLevel)
 	return eachLegacy(set, func(m legacyMessage) error {
 		if m.codec() != None || m.magic != wrapper.magic {
-			return fmt.Errorf("%w: an inner message is compressed or has another magic", ErrInvalidRecord)
+			return fmt.Errorf("%w: an inner message is compressed or has a different magic value than its wrapper",
+				ErrInvalidRecord)
 		}
 		builder.Append(m.timestamp, m.key, m.value)
 		return nil
@@ -188,10 +190,10 @@ func AppendLegacy(set, batch []byte, magic int8, firstOffset int64) ([]byte, err
 	}
 	codec := h.Codec()
 	if codec > LZ4 {
-		return set, fmt.Errorf("%w: %s in message format %d", ErrUnsupportedCodec, codec, magic)
+		return set, fmt.Errorf("%w: %s is not supported in message format %d", ErrUnsupportedCodec, codec, magic)
 	}
 	if !ValidCRC(batch) { // the messages get new checksums, which would hide it
-		return set, fmt.Errorf("%w: wrong checksum of the batch at offset %d", ErrCorrupt, h.BaseOffset)
+		return set, fmt.Errorf("%w: checksum mismatch in the batch at offset %d", ErrCorrupt, h.BaseOffset)
 	}
 	m := legacyMessage{magic: magic}
 	if magic == 1 && h.TimestampType() == LogAppendTime {

@@ -39,7 +39,7 @@ const (
 )
 
 var (
-	errLZ4Frame    = errors.New("not an lz4 frame that Kafka's clients read")
+	errLZ4Frame    = errors.New("invalid or unsupported lz4 frame")
 	errLZ4Checksum = errors.New("checksum mismatch")
 	errLZ4Block    = errors.New("block larger than the frame's maximum")
 )

@@ -23,7 +23,7 @@ func Parse(records []byte) (Batch, error) {
 	case !ok:
 		return Batch{}, fmt.Errorf("%w: no record batch", ErrInvalidRecord)
 	case b[offMagic] != Magic:
-		return Batch{}, fmt.Errorf("%w: a record batch of magic %d", ErrInvalidRecord, b[offMagic])
+		return Batch{}, fmt.Errorf("%w: unsupported record batch magic %d", ErrInvalidRecord, b[offMagic])
 	}
 	h, err := ParseHeader(b)
 	if err != nil {
@@ -34,7 +34,7 @@ func Parse(records []byte) (Batch, error) {
 		return one, nil
 	}
 	if _, _, more, err := Split(rest); err != nil {
-		return one, fmt.Errorf("%w: after the record batch", ErrCorrupt)
+		return one, fmt.Errorf("%w: invalid bytes after the record batch", ErrCorrupt)
 	} else if more {
 		return one, fmt.Errorf("%w: more than one record batch", ErrInvalidRecord)
 	}

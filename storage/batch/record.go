@@ -32,7 +32,7 @@ func malformed(format string, args ...any) error {
 
 var (
 	errRecordStructure = malformed("found invalid record structure")
-	errRecordSize      = malformed("a record's size is not what it declares")
+	errRecordSize      = malformed("record size does not match its declared length")
 	errRecordsEnd      = malformed("incorrect declared batch size, premature end reached")
 	errRecordsRemain   = malformed("incorrect declared batch size, records still remaining")
 	errHeaderCount     = malformed("found invalid number of record headers")

@@ -106,7 +106,7 @@ func metadataMissing(all []contents) error {
 	}
 	ifLost := "empty all directories"
 	if from != "" {
-		ifLost = "kbroker adopt" + from + " --data-dir NEW_DIR recovers the records"
+		ifLost = "run kbroker adopt" + from + " --data-dir NEW_DIR to recover the records"
 	}
 	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
 		"unmounted disk or an omitted directory, and make the directory that has %s the first data directory or "+
@@ -123,7 +123,7 @@ func metadataDirMissing(all []contents) error {
 	}
 	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
 		"unmounted disk or an omitted directory, and make the directory that has %s the first data directory or "+
-		"metadata.log.dir. If it is permanently lost, mkdir -p %s lets this node rejoin its cluster", ErrMismatch,
+		"metadata.log.dir. If it is permanently lost, run mkdir -p %s to let this node rejoin its cluster", ErrMismatch,
 		all[used].path, own.path, metadataFolder, path.Join(own.path, metadataFolder))
 }
 
@@ -132,7 +132,7 @@ func metadataOlder(all []contents) error {
 	own := all[0]
 	for _, c := range all[1:] {
 		if own.starts > 0 && c.starts > own.starts {
-			return fmt.Errorf("%w: the metadata in %s is older than %s (last used by start %d and start %d); nothing was "+
+			return fmt.Errorf("%w: the metadata in %s is older than %s (startup counts %d and %d); nothing was "+
 				"changed. Restore all directories from the same backup, or remove %s to continue with this metadata, which "+
 				"renames the partitions of newer topics to -stray", ErrMismatch, own.path, c.path, own.starts, c.starts,
 				path.Join(own.path, StartsFile))
@@ -229,8 +229,9 @@ func checkForeignDir(dirs []DirState, unexpected map[string]DirState, logs []Sto
 			continue
 		}
 		if example, known := findKnownTopics(d.Path, logs, want); example != "" && !known {
-			return fmt.Errorf("%w: %s wasn't a data directory at the last start, and the metadata in %s has none of its "+
-				"partitions, such as %s: it belongs to another broker, or its topics were deleted. Omit it or empty it",
+			return fmt.Errorf("%w: %s wasn't a data directory at the previous startup, and the metadata in %s has none of its "+
+				"partitions, such as %s: it belongs to another broker, or its topics were deleted. Remove it from the data "+
+				"directories, or empty it",
 				ErrMismatch, d.Path, want.MetadataDir, example)
 		}
 	}

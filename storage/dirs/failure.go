@@ -39,7 +39,7 @@ func (m *Manager) failDir(d *dataDir, cause error) {
 	}
 	partitions, notify := len(d.stored), m.dirFailed
 	m.mu.Unlock()
-	m.cfg.Logger.Error("data directory failed and is offline until the next start", "dir", d.path, "partitions",
+	m.cfg.Logger.Error("data directory failed and is offline until the broker restarts", "dir", d.path, "partitions",
 		partitions, "error", cause)
 	if notify != nil {
 		notify(d.path, cause)

@@ -16,7 +16,7 @@ import (
 const futureSuffix = "-future"
 
 // ErrFolderNameTooLong means that the topic's name is too long for a future log's directory name, so it can't be moved.
-var ErrFolderNameTooLong = errors.New("the topic's name is too long for a move")
+var ErrFolderNameTooLong = errors.New("the topic name is too long for a future replica's directory name")
 
 // futureDir is the directory of a move that was unfinished when the broker started.
 type futureDir struct {

@@ -29,7 +29,7 @@ func (m *Manager) SetAside(tp storage.TopicPartition, dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.logs[tp] != nil {
-		return fmt.Errorf("%v is open", tp)
+		return fmt.Errorf("partition %v is open", tp)
 	}
 	for _, d := range m.dirs {
 		if _, ok := d.stored[tp]; ok && d.path == dir {

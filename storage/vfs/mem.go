@@ -19,7 +19,7 @@ import (
 
 // ErrBudget means that a write would exceed the in-memory file system's budget. Nothing was written. Removing or
 // truncating files frees memory.
-var ErrBudget = errors.New("memory budget of the file system exceeded")
+var ErrBudget = errors.New("in-memory storage is full")
 
 // MemOptions are the settings of an in-memory file system. The zero value has no limit and doesn't track syncs.
 type MemOptions struct {

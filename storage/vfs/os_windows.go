@@ -33,7 +33,7 @@ func openFile(name string, flag int) (*os.File, error) {
 		how = windows.OPEN_ALWAYS
 	}
 	var h windows.Handle
-	if err := patiently(func() (err error) {
+	if err := retryWhileInUse(func() (err error) {
 		h, err = windows.CreateFile(long, access, shareAll, nil, how, windows.FILE_ATTRIBUTE_NORMAL, 0)
 		return err
 	}); err != nil {
@@ -49,15 +49,16 @@ func openFile(name string, flag int) (*os.File, error) {
 	return f, nil
 }
 
-// longestWait limits the pauses between attempts while another program has a file open. Each pause is twice the last.
-const longestWait = 512 * time.Millisecond
+// maxInUseBackoff limits the pauses between attempts while another program has a file open. Each pause is twice the
+// last.
+const maxInUseBackoff = 512 * time.Millisecond
 
-// patiently repeats do for about a second while another program, for example a virus scanner, has the file open without
-// sharing it.
-func patiently(do func() error) error {
+// retryWhileInUse repeats do for about a second while another program, for example a virus scanner, has the file open
+// without sharing it.
+func retryWhileInUse(do func() error) error {
 	for wait := time.Millisecond; ; wait *= 2 {
 		err := do()
-		if !errors.Is(err, windows.ERROR_SHARING_VIOLATION) || wait > longestWait {
+		if !errors.Is(err, windows.ERROR_SHARING_VIOLATION) || wait > maxInUseBackoff {
 			return err
 		}
 		time.Sleep(wait)
@@ -65,11 +66,11 @@ func patiently(do func() error) error {
 }
 
 func remove(name string) error {
-	return patiently(func() error { return os.Remove(systemPath(name)) })
+	return retryWhileInUse(func() error { return os.Remove(systemPath(name)) })
 }
 
 func removeAll(name string) error {
-	return patiently(func() error {
+	return retryWhileInUse(func() error {
 		err := os.RemoveAll(systemPath(name))
 		if errors.Is(err, windows.ERROR_INVALID_FUNCTION) {
 			// some network file systems support only the older call, which os.Remove uses
@@ -149,7 +150,7 @@ type renameInfo struct {
 // rename also replaces a file that is open, which MoveFileEx doesn't. On file systems that can't do that, such as FAT,
 // it uses MoveFileEx.
 func rename(from, to string) error {
-	err := patiently(func() error { return renameOpen(from, to) })
+	err := retryWhileInUse(func() error { return renameOpen(from, to) })
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) || errors.Is(err, windows.ERROR_NOT_SUPPORTED) ||
 		errors.Is(err, windows.ERROR_INVALID_FUNCTION) {
 		return os.Rename(systemPath(from), systemPath(to))

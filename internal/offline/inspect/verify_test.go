@@ -102,7 +102,7 @@ func TestVerify_tells_each_kind_of_damage_with_its_severity(t *testing.T) {
 			Damage, "wrong-checksum", "the next valid batch is at"},
 		{"a torn tail", changeLast(".log", func(b []byte) []byte { return b[:len(b)-3] }), Damage, "torn-batch", "torn"},
 		{"a torn tail: what a start does", changeLast(".log", func(b []byte) []byte { return b[:len(b)-3] }), Damage,
-			"start-cuts", "bytes (torn batch: the file ends inside of it): the log would end at offset"},
+			"start-cuts", "bytes (torn batch: the file ends in the middle of a batch): the log would end at offset"},
 		{"zeros at the end", changeLast(".log", func(b []byte) []byte { return append(b, make([]byte, 200)...) }), Damage,
 			"zeroed", "zeros"},
 		{"a base offset that falls", changeLast(".log", func(b []byte) []byte { batch.SetBaseOffset(b, 1); return b }),

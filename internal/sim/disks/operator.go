@@ -228,7 +228,7 @@ func (w *world) keep(s settings) {
 // from another broker's, so an empty one takes its place. It returns false if the refusal is about something else.
 func (w *world) replaceObsolete(s settings, l dirs.Layout, refusal error) bool {
 	for i, dir := range l.Data {
-		if !strings.Contains(refusal.Error(), dir+" wasn't a data directory at the last start") {
+		if !strings.Contains(refusal.Error(), dir+" wasn't a data directory at the previous startup") {
 			continue
 		}
 		inv, err := dirs.ReadInventory(w.fs, dir)
