@@ -9,17 +9,17 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// maxUnapplied is how many committed changes may wait to be applied. Beyond that the node neither decides nor receives
-// changes until it has caught up.
+// maxUnapplied is the maximum number of committed changes that are waiting to be applied. At the limit, the node
+// neither proposes nor receives changes until it has caught up.
 const maxUnapplied = 4096
 
-// applyQueue applies committed changes in order and concurrently with the loop: opening a thousand logs must not keep a
-// node from its quorum.
+// applyQueue applies committed changes in order, on a goroutine separate from the Raft loop, so that opening a thousand
+// logs doesn't stall the node's participation in the quorum.
 type applyQueue struct {
 	mu      sync.Mutex
 	items   []quorum.Committed
 	stopped bool
-	// changed has a signal when there are new items.
+	// changed is signaled when items are added.
 	changed chan struct{}
 	// emptied is signalled when a full queue has capacity again.
 	emptied chan struct{}
@@ -29,7 +29,7 @@ func newApplyQueue() *applyQueue {
 	return &applyQueue{changed: make(chan struct{}, 1), emptied: make(chan struct{}, 1)}
 }
 
-// add queues a change. After the end it fails the change's proposal instead.
+// add queues a change. If the queue has stopped, it fails the change's proposal instead.
 func (q *applyQueue) add(item quorum.Committed) {
 	q.mu.Lock()
 	stopped := q.stopped
@@ -50,21 +50,21 @@ func (q *applyQueue) full() bool {
 	return len(q.items) >= maxUnapplied
 }
 
-// enqueueChange queues a committed change to be applied. Node.newest has it immediately.
+// enqueueChange queues a committed change to be applied. Node.latest includes it immediately.
 func (n *Node) enqueueChange(item quorum.Committed) {
 	n.newest.Store(item.Image)
 	n.applyQueue.add(item)
 }
 
-// superseded reports whether newer metadata ended the leadership that p had in leaderEpoch. They may not be applied
-// here yet, while other nodes already act on them.
+// superseded reports whether newer metadata has ended p's leadership in leaderEpoch. That metadata may not be applied
+// on this node yet, while other nodes already act on it.
 func (n *Node) superseded(p *replica.Partition, leaderEpoch int32) bool {
 	img := n.newest.Load()
 	info := img.Partition(p.Name().Topic, p.Name().Partition)
 	return info == nil || info.LeaderEpoch != leaderEpoch || img.Topic(p.Name().Topic).ID != p.TopicID()
 }
 
-// run calls apply for one change after the other until stop is closed.
+// run calls apply for each change in order until stop is closed.
 func (q *applyQueue) run(stop <-chan struct{}, apply func(metadata.Delta, *metadata.Image)) {
 	for {
 		q.mu.Lock()

@@ -15,39 +15,39 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// lifecycleLink is what brokerLifecycle needs of its node.
+// lifecycleLink holds the node functions that brokerLifecycle depends on.
 type lifecycleLink struct {
 	// register registers the broker; again is set if this process has registered before.
 	register func(ctx context.Context, again bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
 	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatAnswer, error)
-	// controllerMoves returns a channel that is closed when another node becomes the controller; nil: changes
-	// aren't noticed.
+	// controllerMoves returns a channel that is closed when another node becomes the controller. If it is nil, controller
+	// changes aren't detected.
 	controllerMoves func() <-chan struct{}
-	// leaseChanged, unless nil, is called when the broker gets or loses its lease. It must return quickly.
+	// leaseChanged, if set, is called when the broker acquires or loses its lease. It must return quickly.
 	leaseChanged func(held bool)
 }
 
-// brokerLifecycle is the shell of quorum.Lifecycle. One goroutine executes the core's steps. Each request has its own
-// goroutine, and there are few of them: a heartbeat times out after half a session.
+// brokerLifecycle drives the quorum.Lifecycle state machine (core). One goroutine executes its steps. Each request runs
+// in its own goroutine; their number stays small because a heartbeat times out after half the session timeout.
 type brokerLifecycle struct {
 	link  lifecycleLink
 	log   *slog.Logger
-	start time.Time // times are counted from start, on a clock that never jumps
+	start time.Time // origin of the monotonic times
 
-	// mu guards core, changed and shown.
+	// mu guards core, changed and loggedState.
 	mu   sync.Mutex
 	core *quorum.Lifecycle
 	// changed is closed and replaced when the state changes.
 	changed chan struct{}
-	// shown is the state that was logged last.
+	// shown is the most recently logged state.
 	shown quorum.BrokerState
-	// refusal is the last reason against a registration that was logged.
+	// rejection is the most recently logged registration error.
 	refusal string
 
 	// wake makes the goroutine call the core again immediately.
 	wake     chan struct{}
-	leaseEnd atomic.Int64 // in milliseconds since start; 0: no lease
+	leaseEnd atomic.Int64 // in milliseconds since start; 0 means no lease
 	requests sync.WaitGroup
 }
 
@@ -59,7 +59,7 @@ func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, link
 	}
 }
 
-// now returns the milliseconds since start, plus one: 0 means no time.
+// now returns the milliseconds since start, plus one: 0 means "not set".
 func (b *brokerLifecycle) now() int64 { return time.Since(b.start).Milliseconds() + 1 }
 
 // update passes an event to the core, and wakes the goroutine to act on it.
@@ -153,7 +153,7 @@ func (b *brokerLifecycle) sendHeartbeat(ctx context.Context, h quorum.Heartbeat,
 // mayLead reports whether the broker has a lease now. It costs no more than reading the clock.
 func (b *brokerLifecycle) mayLead() bool { return b.now() < b.leaseEnd.Load() }
 
-// await waits until the broker is in a state or beyond it.
+// await waits until the broker has reached a state or a later one.
 func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) error {
 	for {
 		b.mu.Lock()
@@ -173,7 +173,8 @@ func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) er
 	}
 }
 
-// SetReady reports to the controller that this broker can serve, so that it may lead. AwaitUnfenced does so, too.
+// SetReady reports to the controller that this broker can serve, so that it can be unfenced. AwaitUnfenced also does
+// this.
 func (n *Node) SetReady() {
 	if n.life != nil {
 		n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetReady(now) })
@@ -181,8 +182,8 @@ func (n *Node) SetReady() {
 }
 
 // AwaitUnfenced reports to the controller that this broker can serve, and waits until it is unfenced in this node's
-// metadata. From then on clients are sent to it. A standalone node may always lead. It returns ctx's error, or why the
-// cluster rejects this broker.
+// metadata. From then on it is advertised to clients. A standalone node is always unfenced. It returns ctx's error, or
+// the reason why the cluster rejected this broker.
 func (n *Node) AwaitUnfenced(ctx context.Context) error {
 	if n.life != nil {
 		n.SetReady()
@@ -200,11 +201,11 @@ func (n *Node) AwaitUnfenced(ctx context.Context) error {
 	}
 }
 
-// Drain is the controlled shutdown: it asks the controller to move this broker's leaderships to others. It waits until
-// that is done and all brokers know it, for at most 8 s, or 3 s if no controller responds. It also notifies the other
-// brokers, since there is nothing to wait for if all of them are stopping. The node keeps serving meanwhile. Drain does
-// nothing on a standalone node, or if controlled.shutdown.enable is false. A dedicated controller only hands over to
-// the next one.
+// Drain performs a controlled shutdown: it asks the controller to move partition leadership to other brokers. It waits
+// until that is done and all brokers know it, for at most 8 s, or 3 s if no controller responds. It also notifies the
+// other brokers, since there is nothing to wait for if all of them are stopping. The node keeps serving meanwhile.
+// Drain does nothing on a standalone node, or if controlled.shutdown.enable is false. A dedicated controller only
+// transfers the active controller role.
 func (n *Node) Drain(ctx context.Context) error {
 	if n.controllerOnly {
 		return n.stepDown(ctx)
@@ -217,19 +218,20 @@ func (n *Node) Drain(ctx context.Context) error {
 	defer giveUp()
 	var calls sync.WaitGroup
 	for _, other := range n.Image().Brokers() {
-		// Also those that are stopping already: they may have asked this one too early, and get no newer metadata.
+		// Include brokers that are already stopping: they may have queried this one too early, and they receive no more
+		// metadata updates.
 		if other.ID != n.cfg.NodeID {
 			calls.Go(func() { n.notifyStopping(told, other.ID) })
 		}
 	}
 	err := n.life.await(ctx, quorum.BrokerMayStop)
-	// A broker that stops at the same time must be notified, or it waits for this one.
+	// A broker that stops at the same time must be notified, or it would wait for this one.
 	defer time.AfterFunc(stopNoticeTimeout, giveUp).Stop()
 	calls.Wait()
 	return err
 }
 
-// stopNoticeTimeout is how long a broker that may stop keeps trying to notify unresponsive brokers.
+// stopNoticeTimeout is how long a stopping broker keeps trying to notify unresponsive brokers.
 const stopNoticeTimeout = 200 * time.Millisecond
 
 // stoppingBroker announces that a broker is shutting down, or, if the epoch is -1, that it is not.
@@ -238,7 +240,7 @@ type stoppingBroker struct {
 	BrokerEpoch int64
 }
 
-// stopping returns this broker's announcement.
+// stopping returns this broker's shutdown announcement.
 func (n *Node) stopping() stoppingBroker {
 	s := stoppingBroker{n.cfg.NodeID, -1}
 	n.life.mu.Lock()
@@ -259,7 +261,7 @@ func (n *Node) StopsAlone() bool {
 	return n.life.core.State() >= quorum.BrokerDraining && n.life.core.Alone()
 }
 
-// otherStops notes that another broker is about to stop.
+// otherStops records that another broker is about to stop.
 func (n *Node) otherStops(other stoppingBroker) {
 	n.life.update(func(_ int64, core *quorum.Lifecycle) { core.OtherStops(other.BrokerID, other.BrokerEpoch) })
 }
@@ -278,10 +280,10 @@ func (n *Node) notifyStopping(ctx context.Context, other int32) {
 }
 
 // mayLead reports whether this broker may act as leader of the partitions that it leads according to its metadata. In a
-// cluster that needs a lease.
+// cluster, this requires a lease.
 func (n *Node) mayLead() bool { return n.life == nil || n.life.mayLead() }
 
-// brokerState returns this broker's lifecycle stage. A standalone node is always unfenced.
+// brokerState returns this broker's lifecycle state. A standalone node is always unfenced.
 func (n *Node) brokerState() quorum.BrokerState {
 	if n.life == nil {
 		return quorum.BrokerUnfenced
@@ -336,7 +338,7 @@ func (n *Node) live(ctx context.Context, fatal chan<- error) {
 	})
 }
 
-// fail makes Run return err, unless it is already ending with another error.
+// fail makes Run return err, unless it is already exiting with another error.
 func fail(fatal chan<- error, err error) {
 	select {
 	case fatal <- err:
@@ -345,7 +347,7 @@ func fail(fatal chan<- error, err error) {
 }
 
 // leaseChanged fails waiting requests with ErrNotLeader when this node loses its lease, so that clients look for the
-// new leader. When it gets one, it notifies the OnServing callbacks.
+// new leader. When it acquires a lease, it notifies the OnServing callbacks.
 func (n *Node) leaseChanged(held bool) {
 	if held {
 		n.serving()
@@ -360,6 +362,5 @@ func (n *Node) leaseChanged(held bool) {
 	}
 }
 
-// OnLeaseEnd makes the node call fn, on a goroutine of its own, whenever it loses its lease. Only the last fn
-// set is called.
+// OnLeaseEnd makes the node call fn, on its own goroutine, whenever it loses its lease. Only the last fn set is called.
 func (n *Node) OnLeaseEnd(fn func()) { n.leaseEnded.Store(&fn) }

@@ -78,7 +78,7 @@ func TestBrokerLife_a_rolling_restart_REPL_07_REPL_09(t *testing.T) {
 	})
 }
 
-// A broker that gets no answers turns its clients away, and serves them again once it is answered.
+// A broker that gets no responses turns its clients away, and serves them again once it is answered.
 func TestBrokerLife_without_a_lease_it_leads_nothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, c, other := threeAndController(t)

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// cleanQueue decides which log is compacted next. It is a core. Work is done in rounds: a round has every log that was
-// due when it began, the dirtiest first, and each of them once. So a log that soon gets dirty again, or that needs many
-// passes, can't keep the others waiting forever.
+// cleanQueue decides which log is compacted next. It does no I/O. Work is done in rounds: a round contains every log
+// that was due at its start exactly once, ordered by dirty ratio. So a log that quickly becomes dirty again, or that
+// needs many passes, can't starve the others.
 type cleanQueue struct {
 	// round has the logs that are still to be compacted in this round.
 	round []storage.TopicPartition
@@ -21,8 +21,7 @@ type cleanQueue struct {
 	postponed map[storage.TopicPartition]postponedLog
 }
 
-// logStart is the offset at which a log begins. It includes the topic's id, since the topic may have been deleted and
-// created again.
+// logStart is a log start offset with the topic ID, which detects that the topic was deleted and re-created.
 type logStart struct {
 	topicID storage.TopicID
 	offset  int64
@@ -30,7 +29,7 @@ type logStart struct {
 
 func logStartOf(l *storage.Log) logStart { return logStart{l.TopicID(), l.LogStartOffset()} }
 
-// sameAs reports whether nothing has been deleted from the log since before.
+// sameAs reports whether nothing has been deleted from the log since the given earlier value.
 func (s logStart) sameAs(before logStart) bool {
 	return s.topicID == before.topicID && s.offset <= before.offset
 }
@@ -53,12 +52,13 @@ type cleanCandidate struct {
 }
 
 const (
-	// firstRetryMillis and maxRetryMillis bound the pause after an error that may pass. It doubles with each failure.
+	// firstRetryMillis and maxRetryMillis bound the backoff after a transient error. It doubles with each failure.
 	firstRetryMillis = 15_000
 	maxRetryMillis   = 10 * 60_000
 )
 
-// plan begins a new round if the last one is finished. It forgets failures of logs that aren't candidates any more.
+// plan starts a new round if the previous one is finished. It clears the failures of logs that are no longer
+// candidates.
 func (q *cleanQueue) plan(now int64, candidates []cleanCandidate) {
 	if len(q.round) > 0 {
 		return
@@ -86,7 +86,7 @@ func (q *cleanQueue) plan(now int64, candidates []cleanCandidate) {
 	}
 }
 
-// postpones reports whether a log isn't tried again yet.
+// postpones reports whether a log is still in its retry backoff.
 func (q *cleanQueue) postpones(now int64, tp storage.TopicPartition, start logStart) bool {
 	a, ok := q.postponed[tp]
 	return ok && now < a.untilMillis && start.sameAs(a.start)
@@ -106,16 +106,17 @@ func (q *cleanQueue) next() (storage.TopicPartition, bool) {
 	return tp, true
 }
 
-// cleanOutcome is how a cleaning ended.
+// cleanOutcome is the result of compacting a log.
 type cleanOutcome int8
 
 const (
 	cleanDone    cleanOutcome = iota // compacted, or there was nothing to do, or the work was cancelled
 	cleanFailed                      // failed, but may succeed later
-	cleanDamaged                     // failed, and would fail again
+	cleanDamaged                     // failed because the log is corrupt
 )
 
-// done ends the work on a log. It reports whether this is the log's first failure, which is worth logging.
+// done records the result of compacting a log. It reports whether this is the log's first failure, which is worth
+// logging.
 func (q *cleanQueue) done(now int64, tp storage.TopicPartition, o cleanOutcome, start logStart) (first bool) {
 	delete(q.busy, tp)
 	if o == cleanDone {

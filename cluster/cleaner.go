@@ -14,16 +14,16 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// cleaner compacts the node's logs: it is the shell of cleanQueue. Each of log.cleaner.threads workers takes the next
-// log, compacts it, and asks for another. If none is due, it waits for log.cleaner.backoff.ms or for new settings.
-// Memory is held only while a log is compacted, and only as much as its keys need.
+// cleaner compacts the node's logs in the order that cleanQueue decides. Each of the log.cleaner.threads workers
+// repeatedly takes the next log and compacts it. If none is due, the worker waits for log.cleaner.backoff.ms or a
+// config change. The offset map is allocated only while a log is compacted, and only as large as its keys require.
 type cleaner struct {
 	log *slog.Logger
 	// settings returns the current settings.
 	settings func() cleanerSettings
 	// logs calls fn for each log that may be compacted.
 	logs func(fn func(*storage.Log))
-	// find returns a partition's log if it may be compacted; nil: it may not.
+	// find returns a partition's log, or nil if it must not be compacted.
 	find  func(storage.TopicPartition) *storage.Log
 	clock *clock.Clock
 
@@ -35,15 +35,15 @@ type cleaner struct {
 	workers int
 	changed chan struct{} // closed and replaced when the settings change
 
-	// runs counts compactions, read and written their bytes.
+	// runs counts compactions. read and written count their bytes.
 	runs, read, written atomic.Int64
-	// uncleanable is how many logs are damaged and left alone.
+	// uncleanable is the number of logs that are skipped because they are corrupt.
 	uncleanable atomic.Int64
-	// lastMillis is when the last compaction ended. dirtyParts is the highest dirty ratio, in millionths.
+	// lastMillis is when the last compaction finished. dirtyParts is the highest dirty ratio, in millionths.
 	lastMillis, dirtyParts atomic.Int64
 }
 
-// cleanerSettings are the settings log.cleaner.*.
+// cleanerSettings holds the log.cleaner.* configs.
 type cleanerSettings struct {
 	threads        int
 	backoff        time.Duration
@@ -68,25 +68,25 @@ func cleanerSettingsOf(l config.Layers) cleanerSettings {
 	return s
 }
 
-// maxCleanerThreads is how many logs are compacted at once at most, whatever log.cleaner.threads says.
+// maxCleanerThreads caps log.cleaner.threads.
 const maxCleanerThreads = 64
 
-// minBackoff is the shortest pause, so that a backoff of 0 doesn't mean looking for work all the time.
+// minBackoff is the minimum backoff, so that log.cleaner.backoff.ms=0 doesn't cause a busy loop.
 const minBackoff = 10 * time.Millisecond
 
-// CleanerStats says what log compaction has done since the start.
+// CleanerStats holds the log cleaner's statistics since startup.
 type CleanerStats struct {
 	Runs                    int64
 	BytesRead, BytesWritten int64
-	// UncleanablePartitions is how many partitions are damaged and aren't compacted any more.
+	// UncleanablePartitions is the number of partitions that are no longer compacted because they are corrupt.
 	UncleanablePartitions int64
-	// LastRunMillis is when the last compaction ended; 0: there was none.
+	// LastRunMillis is when the last compaction finished, or 0 if there was none.
 	LastRunMillis int64
-	// MaxDirtyRatio is the ratio of the dirtiest log when the cleaner last looked for work.
+	// MaxDirtyRatio is the highest dirty ratio at the cleaner's last scan.
 	MaxDirtyRatio float64
 }
 
-// CleanerStats returns what log compaction has done since the start.
+// CleanerStats returns the log cleaner's statistics since startup.
 func (n *Node) CleanerStats() CleanerStats { return n.cleaner.stats() }
 
 func (c *cleaner) stats() CleanerStats {
@@ -117,8 +117,8 @@ func newCleaner(n *Node) *cleaner {
 	return c
 }
 
-// run starts workers, as many as the settings say, until ctx ends. It calls begun when the clock knows of the first
-// ones.
+// run maintains the configured number of workers until ctx is done. It calls started once the initial workers are
+// registered with the clock.
 func (c *cleaner) run(ctx context.Context, begun func()) {
 	begun = sync.OnceFunc(begun)
 	defer begun()
@@ -188,8 +188,8 @@ func (c *cleaner) work(ctx context.Context, i int, rounds *clock.Rounds) {
 	}
 }
 
-// leave reports whether worker i has to end because fewer are wanted. Workers end from the last one on. Until its turn
-// comes a surplus worker does nothing.
+// leave reports whether worker i must exit because the thread count was lowered. Workers exit in descending order, and
+// a surplus worker is idle until its turn.
 func (c *cleaner) leave(i, threads int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -198,7 +198,7 @@ func (c *cleaner) leave(i, threads int) bool {
 	}
 	c.workers--
 	if c.workers > threads {
-		close(c.changed) // wake the worker before this one: it has to end, too
+		close(c.changed) // wake the previous worker, which must exit too
 		c.changed = make(chan struct{})
 	}
 	return true
@@ -220,7 +220,7 @@ func (c *cleaner) next() (storage.TopicPartition, bool) {
 	c.logs(func(l *storage.Log) {
 		state, err := l.CleanState(now)
 		if err != nil {
-			return // whoever reads the log gets the error, too
+			return // readers of the log get the same error
 		}
 		cfg := l.Config()
 		dirtiest = max(dirtiest, state.DirtyRatio())
@@ -233,7 +233,7 @@ func (c *cleaner) next() (storage.TopicPartition, bool) {
 	return c.queue.next()
 }
 
-// due reports whether a log has to be compacted at a time of day.
+// due reports whether any log needs compaction at the given wall-clock time.
 func (c *cleaner) due(wallMillis int64) (due bool) {
 	if c.pauses.active(time.Now()) {
 		return false
@@ -271,7 +271,7 @@ func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.Topic
 	}
 }
 
-// cleanLog compacts l and says how that went.
+// cleanLog compacts l and returns the outcome.
 func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Log) (cleanOutcome, error) {
 	now := c.clock.NowMillis()
 	state, err := l.CleanState(now)
@@ -313,7 +313,7 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 	return cleanFailed, err
 }
 
-// pacer keeps all workers together below log.cleaner.io.max.bytes.per.second.
+// pacer limits the combined I/O of all workers to log.cleaner.io.max.bytes.per.second.
 type pacer struct {
 	mu   sync.Mutex
 	rate float64 // bytes per second
@@ -322,9 +322,9 @@ type pacer struct {
 }
 
 const (
-	// maxPacedRate is the rate from which on the pacer doesn't wait.
+	// maxPacedRate is the rate at or above which throttling is disabled.
 	maxPacedRate = 1e12
-	// pacerSlice is how long one wait takes at most, so that changes of the rate and of the log are noticed soon.
+	// pacerSlice is the maximum duration of one wait, so that changes to the rate or the log are noticed promptly.
 	pacerSlice = 100 * time.Millisecond
 )
 
@@ -334,8 +334,8 @@ func (p *pacer) setRate(bytesPerSecond float64) {
 	p.rate = max(bytesPerSecond, 1)
 }
 
-// wait waits until n more bytes fit within the rate, but no longer than pacerSlice. more says that the wait isn't over:
-// call it again with n = 0.
+// wait waits until n more bytes fit within the rate, but no longer than maxThrottleWait. If more is true, the wait
+// isn't over and the caller must call again with n = 0.
 func (p *pacer) wait(ctx context.Context, n int) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
@@ -354,7 +354,7 @@ func (p *pacer) wait(ctx context.Context, n int) (more bool, err error) {
 	}
 }
 
-// take adds n to the bytes owed and returns how long to wait for them.
+// take adds n bytes to the debt and returns how long to wait.
 func (p *pacer) take(n float64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -366,7 +366,8 @@ func (p *pacer) take(n float64) time.Duration {
 	return time.Duration(min(p.owed/p.rate, 1e6) * float64(time.Second))
 }
 
-// pay reduces the bytes owed by what the rate allows for the time since the last call. Idle time isn't saved up.
+// pay reduces the debt by the bytes that the rate allows for the time since the last call. Idle time doesn't accumulate
+// credit.
 func (p *pacer) pay(now time.Time) {
 	if !p.last.IsZero() {
 		p.owed = max(p.owed-now.Sub(p.last).Seconds()*p.rate, 0)

@@ -26,7 +26,7 @@ func (n *Node) ResumeCompaction(holder string) {
 type cleanerPauses struct {
 	mu      sync.Mutex
 	expires map[string]time.Time
-	// delayed is set if the cleaner has found itself paused since the last remove.
+	// delayed is set if the cleaner has been blocked by a pause since the last call of remove.
 	delayed bool
 }
 

@@ -80,7 +80,7 @@ func TestCleaner_COMPACT_03_15_dirty_logs_are_compacted(t *testing.T) {
 			s.UncleanablePartitions != 0 {
 			t.Fatalf("%+v", s)
 		}
-		// The next start knows up to which offsets the logs are clean.
+		// The next startup knows up to which offsets the logs are clean.
 		fs := n.kill()
 		f, err := fs.Open("/data/cleaner-offset-checkpoint", os.O_RDONLY)
 		testkit.Check(t, err)
@@ -250,7 +250,7 @@ func TestPacer_keeps_to_the_rate_and_to_a_new_one(t *testing.T) {
 	})
 }
 
-// Many logs get dirty again and again. None of them is left out.
+// Many logs get dirty repeatedly. None of them is omitted.
 func TestCleaner_COMPACT_15_many_partitions_are_cleaned_in_turn(t *testing.T) {
 	var c cleaner
 	logs := map[storage.TopicPartition]*storage.Log{}

@@ -7,13 +7,13 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 )
 
-// ControllerCounts counts events in the cluster since this node started, for metrics. It takes them from the metadata,
-// so all nodes count the same. Only a node that was away and caught up by a snapshot has missed some.
+// ControllerCounts counts events in the cluster since this node started, for metrics. The counts are derived from
+// metadata changes, so they match on all nodes, except that a node that catches up from a snapshot misses some events.
 type ControllerCounts struct {
 	// LeaderElections is how often a partition got a new leader, or the same leader with a new epoch. UncleanElections is
 	// how often the new leader wasn't in the ISR.
 	LeaderElections, UncleanElections uint64
-	// Offline is how often a partition lost its leader and got no new one.
+	// Offline is how often a partition lost its leader without a replacement.
 	Offline uint64
 	// Fencings is how often a broker was fenced, Unfencings how often one was unfenced.
 	Fencings, Unfencings uint64
@@ -21,22 +21,23 @@ type ControllerCounts struct {
 	ISRShrinks, ISRExpands uint64
 	// ControllerElections is how often a node became the active controller, including the same node again.
 	ControllerElections uint64
-	// ActiveController is the active controller's id; -1: this node knows none.
+	// ActiveController is the ID of the active controller, or -1 if it is unknown.
 	ActiveController int32
 }
 
-// controllerCounts does the counting. Only one goroutine may call note, and only one led. Any may read the counts.
+// controllerCounts maintains the ControllerCounts. recordDelta and recordQuorum must each be called from a single
+// goroutine. Any goroutine may read the counts.
 type controllerCounts struct {
 	nodeID                                            int32
 	elections, unclean, offline, fencings, unfencings atomic.Uint64
 	shrinks, expands, controllers                     atomic.Uint64
-	// fenced has the brokers' state at the last call of note.
+	// fenced holds the fenced state of each broker at the last recordDelta.
 	fenced          map[int32]bool
 	controllerEpoch int32
-	everything      bool // the first delta was seen, which has everything there is and isn't counted
+	everything      bool // the first delta, which contains the whole image and isn't counted, was seen
 }
 
-// note counts what a delta changed.
+// note counts the events in a delta.
 func (c *controllerCounts) note(d metadata.Delta, img *metadata.Image) {
 	first := !c.everything
 	c.everything = true
@@ -87,7 +88,7 @@ func (c *controllerCounts) note(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// led counts q's leader if its term is new.
+// led counts a controller election if q has a leader in a new term.
 func (c *controllerCounts) led(q quorum.Quorum) {
 	if q.LeaderID >= 0 && q.LeaderEpoch != c.controllerEpoch {
 		c.controllerEpoch = q.LeaderEpoch

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 )
 
-// When a broker's machine is replaced, the new one has the id of a former voter. The log may even begin with that voter
+// When a broker's machine is replaced, the new one has the ID of a former voter. The log may even begin with that voter
 // as the only one. The new node must not take itself for it.
 func TestQuorum_the_first_node_is_replaced_by_an_empty_one(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
@@ -45,7 +45,7 @@ func TestQuorum_the_first_node_is_replaced_by_an_empty_one(t *testing.T) {
 	})
 }
 
-// Node id 0 is as good as any other: an empty node that replaces a voter loses the voter's vote.
+// Node ID 0 is as good as any other: an empty node that replaces a voter loses the voter's vote.
 func TestJoin_node_0_is_replaced_by_an_empty_one(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.config = func(c *Config) { c.Directory = metadata.TopicID{14: 1, 15: byte(c.NodeID)} }
@@ -65,7 +65,7 @@ func TestJoin_node_0_is_replaced_by_an_empty_one(t *testing.T) {
 	})
 }
 
-// The controller has let a node in, and then another one in its place. From then on the id belongs to the second one,
+// The controller has let a node in, and then another one in its place. From then on the ID belongs to the second one,
 // even while that is away.
 func TestJoin_a_node_that_was_replaced_is_not_let_in_again(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
@@ -83,7 +83,7 @@ func TestJoin_a_node_that_was_replaced_is_not_let_in_again(t *testing.T) {
 	})
 }
 
-// Only the metadata's folder was lost: the node has its directory's id, but neither its votes nor its log.
+// Only the metadata's directory was lost: the node has its directory's ID, but neither its votes nor its log.
 func TestJoin_a_voter_without_its_metadata_joins_anew(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		a, _, _ := three(t, net)

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// controllersBelow makes all nodes whose id is below limit controllers that are no brokers.
+// controllersBelow makes all nodes whose ID is below limit controllers that are no brokers.
 func (n *testNet) controllersBelow(t testing.TB, limit int32) {
 	only := metadatatest.Static(t, "process.roles", "controller")
 	n.config = func(c *Config) {
@@ -148,7 +148,7 @@ func TestControllerOnly_the_only_one_may_end(t *testing.T) {
 	})
 }
 
-// A controller's machine is replaced by an empty one. From then on the id is the new one's, and its votes are, too.
+// A controller's machine is replaced by an empty one. From then on the ID is the new one's, and its votes are, too.
 func TestControllerOnly_is_replaced_by_an_empty_one(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		controllers, a, _ := apart(t, net)
@@ -160,7 +160,7 @@ func TestControllerOnly_is_replaced_by_an_empty_one(t *testing.T) {
 		former := net.kill(3)
 		time.Sleep(5 * time.Second)
 		var voters []int32
-		for range 2 { // asked again, since the first answer may be lost
+		for range 2 { // asked again, since the first response may be lost
 			answer, err := a.Join(t.Context(), join)
 			testkit.Check(t, err)
 			voters = answer.Voters
@@ -225,7 +225,7 @@ func TestControllerOnly_was_a_broker(t *testing.T) {
 	})
 }
 
-// All controllers have lost their data and form a cluster with the same id. A broker of the former one has another log:
+// All controllers have lost their data and form a cluster with the same ID. A broker of the former one has another log:
 // it must not take part, and says why it ends.
 func TestControllerOnly_a_new_cluster_has_the_id_of_the_former_one(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {

@@ -175,7 +175,7 @@ func TestDirectories_LOG_16_META_16_one_fails_and_comes_back(t *testing.T) {
 		n.remove("new")
 		n.stop()
 
-		// The directory still can't be read at the next start.
+		// The directory still can't be read at the next startup.
 		n = runNodeIn(t, fs, []string{"/data", "/b", "/c"})
 		if p := n.Image().Partition("a", victim); p.Leader != -1 || len(p.Offline) != 1 {
 			t.Fatalf("%+v", p)
@@ -394,7 +394,7 @@ func TestMover_ADM_01_moves_while_it_is_written_and_keeps_to_the_throttle(t *tes
 	})
 }
 
-// The node stops in the middle of a move. The next start continues it.
+// The node stops in the middle of a move. The next startup continues it.
 func TestMover_ADM_01_goes_on_after_a_restart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()

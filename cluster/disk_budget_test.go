@@ -133,7 +133,7 @@ func TestFullDisk_at_the_start(t *testing.T) {
 	}
 }
 
-// A partition whose folder can't be created for lack of room opens once there is room.
+// A partition whose directory can't be created for lack of room opens once there is room.
 func TestFullDisk_a_partition_opens_once_there_is_room(t *testing.T) {
 	fs := newMem()
 	n := runNode(t, fs)
@@ -279,7 +279,7 @@ func TestDiskBudget_soft_line(t *testing.T) {
 	})
 }
 
-// Beyond the budget, clients' records are refused without touching a log. Coordinators' records and everything else go
+// Beyond the budget, clients' records are rejected without touching a log. Coordinators' records and everything else go
 // on. Deleting makes room.
 func TestDiskBudget_hard_line(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

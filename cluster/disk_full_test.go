@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// A broker alone can't hand over to anybody. It reports its disk as full for as long as it refuses producers.
+// A broker alone can't hand over to anybody. It reports its disk as full for as long as it rejects producers.
 func TestDiskFull_a_broker_alone_says_it(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logs bytes.Buffer

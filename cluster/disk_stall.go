@@ -31,7 +31,7 @@ func (n *Node) longestDiskWait() (millis int64, log string) {
 	return millis, log
 }
 
-// watchDisks reports stalled disks to the controller until ctx ends. The controller then fences this broker, and
+// watchDisks reports stalled disks to the controller until ctx is done. The controller then fences this broker, and
 // clients whose requests hang here are disconnected, so that they find the new leaders without waiting for a timeout.
 func (n *Node) watchDisks(ctx context.Context) {
 	threshold := quorum.StallMillis(n.cfg.Static)
@@ -39,7 +39,7 @@ func (n *Node) watchDisks(ctx context.Context) {
 	for ctx.Err() == nil {
 		wake.Sleep(ctx, stallCheckInterval)
 		millis, log := n.longestDiskWait()
-		// Two checks in a row: after the whole process was paused, every pending operation looks old for a moment.
+		// Require two consecutive checks: after the whole process was suspended, every pending operation briefly looks old.
 		stalled := suspected && millis >= threshold
 		suspected = millis >= threshold-stallCheckInterval.Milliseconds()
 		if stalled != reported {
@@ -63,7 +63,7 @@ func (n *Node) reportStall(ctx context.Context, stalled bool, millis int64, log 
 	_ = n.inLoop(ctx, func(m *quorum.Member) { m.SetDiskStalled(stalled) }) // fails only if the node is stopping
 }
 
-// Standing returns what this broker knows about its right to lead, beyond its possibly outdated metadata.
+// Standing returns this broker's own view of whether it may lead, which can be more recent than its metadata.
 func (n *Node) Standing() quorum.Standing {
 	if n.mayLead() {
 		return quorum.StandingCurrent

@@ -17,8 +17,8 @@ type disk struct{ *vfs.Mem }
 
 func (disk) OnDisk() bool { return true }
 
-// A first start may end at any moment, by kill -9 or a loss of power: the next one succeeds, and finds what was
-// acknowledged, after a loss of power only with fsync.
+// A first start may end at any moment, by kill -9 or a power loss: the next one succeeds, and finds what was
+// acknowledged, after a power loss only with fsync.
 func TestStart_a_first_start_may_end_at_any_moment(t *testing.T) {
 	for _, durability := range []Durability{DurabilityOS, DurabilityFsync} {
 		for moment, over := int64(1), false; !over; moment++ {

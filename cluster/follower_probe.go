@@ -11,12 +11,12 @@ import (
 const followerProbeTimeout = 2 * time.Second
 
 // followerProbe asks a broker whether it has a connection for fetching from a leader. The response is a bool. Older
-// brokers reject the request, which counts as no.
+// brokers reject the request, which counts as false.
 type followerProbe struct {
 	LeaderID int32 `json:"LeaderID"`
 }
 
-// probeFollower is replica.BrokerContacts.Send.
+// probeFollower implements replica.BrokerContacts.Send.
 func (n *Node) probeFollower(ctx context.Context, broker int32, done func(connected bool)) {
 	n.background.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, followerProbeTimeout)

@@ -13,7 +13,7 @@ import (
 )
 
 // Nodes send each other requests with Transport.Call: a byte for the kind, then JSON. The response is a
-// controllerAnswer as JSON. An empty response means that the node has not joined the cluster yet.
+// controllerAnswer encoded as JSON. An empty response means that the node has not joined the cluster yet.
 const (
 	callOperation byte = 1 + iota
 	callHeartbeat
@@ -26,16 +26,17 @@ const (
 const (
 	// maxControllerWait is how long an operation waits for a controller if its context has no deadline.
 	maxControllerWait = 30 * time.Second
-	// controllerCallTimeout is how long one request to the controller may take.
+	// controllerCallTimeout is the timeout of one request to the controller.
 	controllerCallTimeout = 10 * time.Second
-	// minControllerRetry and maxControllerRetry bound the pause between attempts, which doubles each time.
+	// minControllerRetry and maxControllerRetry bound the retry backoff, which doubles each time.
 	minControllerRetry = 5 * time.Millisecond
 	maxControllerRetry = 100 * time.Millisecond
-	// rejoinAfter is how often a node checks that it follows a leader. If not, it asks to join again.
+	// rejoinAfter is the interval at which a node checks that it has a quorum leader. If it has none, it sends a new join
+	// request.
 	rejoinAfter = 2 * time.Second
 )
 
-// operationCall is an operation on its way to the controller.
+// operationCall is an operation that is forwarded to the controller.
 type operationCall struct {
 	Name          string
 	Operation     json.RawMessage
@@ -45,14 +46,14 @@ type operationCall struct {
 // controllerAnswer is the response to any request between nodes.
 type controllerAnswer struct {
 	Result json.RawMessage `json:",omitempty"`
-	// Index is the metadata's index that includes the operation's effect.
+	// Index is a metadata index that includes the operation's effect.
 	Index uint64       `json:",omitempty"`
 	Error *remoteError `json:",omitempty"`
 }
 
-// Do has the controller decide and commit an operation, and returns its result once this node has applied it. If Do
-// returns ctx's error or ErrControllerMoved, the operation may still take effect, unless ctx was done before the call.
-// Other errors include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
+// Do submits an operation to the controller, and returns its result once this node has applied it. If Do returns ctx's
+// error or ErrControllerMoved, the operation may still take effect, unless ctx was done before the call. Other errors
+// include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
 func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	if n.cfg.Transport == nil {
 		p := quorum.NewProposal(ctx, op)
@@ -126,8 +127,8 @@ func (n *Node) atController(ctx context.Context, local func(context.Context) err
 	}
 }
 
-// decide passes an operation to this node's loop and waits for the outcome. ErrNotController: this node isn't
-// the controller.
+// decide passes an operation to this node's loop and waits for the outcome. It returns ErrNotController if this node
+// isn't the controller.
 func (n *Node) decide(p *quorum.Proposal) error {
 	ctx := p.Context()
 	if err := ctx.Err(); err != nil {
@@ -163,8 +164,7 @@ func (n *Node) inLoop(ctx context.Context, fn func(*quorum.Member)) error {
 	}
 }
 
-// call sends the controller a request. ErrNotController means that the request can't have arrived there, or
-// had no effect.
+// call sends a request to the controller. ErrNotController means that the request didn't arrive or had no effect.
 func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) (a controllerAnswer, err error) {
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -291,8 +291,8 @@ func ask[T any](ctx context.Context, n *Node, kind byte, body any, local func(co
 	return result, err
 }
 
-// heartbeat sends this broker's heartbeat to the controller, and remembers which brokers the controller misses. It does
-// not wait for an election: the next controller needs a current heartbeat, not this one.
+// heartbeat sends this broker's heartbeat to the controller, and records which brokers the controller hasn't heard
+// from. It does not wait for an election: the next controller needs a current heartbeat, not this one.
 func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatAnswer, err error) {
 	switch controller := n.Quorum().LeaderID; {
 	case controller < 0:
@@ -329,8 +329,8 @@ func (n *Node) quorumHere(ctx context.Context) (q quorum.Quorum, err error) {
 	return q, errors.Join(e, err)
 }
 
-// Join lets a node into the cluster, so that it follows the metadata log. Any node can be asked, and asked again.
-// ErrNodeIDTaken: the node's id belongs to another node.
+// Join adds a node to the cluster, so that it replicates the metadata log. It can be called on any node, and retried.
+// It returns ErrNodeIDTaken if the ID belongs to another node.
 func (n *Node) Join(ctx context.Context, r JoinRequest) (JoinAnswer, error) {
 	return ask(ctx, n, callJoin, r, func(ctx context.Context) (JoinAnswer, error) { return n.joinHere(ctx, r) })
 }
@@ -347,7 +347,7 @@ func (n *Node) joinHere(ctx context.Context, r JoinRequest) (JoinAnswer, error) 
 			return a, err
 		}
 		if c := n.newest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
-			// The ID belongs to the new node from now on, so that peers reject the former one and accept the new one.
+			// The ID belongs to the new node from now on, so that peers reject the previous owner and accept the new node.
 			c := metadata.ControllerInfo{ID: c.ID, Directory: r.Directory, Internal: r.Internal}
 			if err := n.decide(quorum.NewProposal(ctx,
 				metadata.RegisterController{Controller: c, TakesOver: true})); err != nil {
@@ -361,8 +361,9 @@ func (n *Node) joinHere(ctx context.Context, r JoinRequest) (JoinAnswer, error) 
 	}
 }
 
-// rejoin requests to join again whenever this node follows no leader: the cluster may have removed it while it was down
-// or suspended. If the response keeps being that its ID now belongs to another broker, this node stops.
+// rejoin sends a new join request whenever this node has no quorum leader, because the cluster may have removed it
+// while it was down or suspended. If the controller repeatedly responds that the node ID now belongs to another broker,
+// this node stops.
 func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 	ticker := time.NewTicker(rejoinAfter)
 	defer ticker.Stop()
@@ -380,7 +381,7 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 		switch {
 		case err == nil:
 			takenSince = time.Time{}
-		case !errors.Is(err, ErrNodeIDTaken): // no voter could decide
+		case !errors.Is(err, ErrNodeIDTaken): // no voter gave a definitive response
 		case takenSince.IsZero():
 			takenSince = time.Now()
 			n.log.Error("the cluster rejected this node", "error", err)
@@ -391,8 +392,7 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 	}
 }
 
-// askToJoin sends a join request to one voter after the other. ErrNodeIDTaken means that the ID belongs to another
-// node.
+// askToJoin sends a join request to each voter in turn. ErrNodeIDTaken means that the ID belongs to another node.
 func (n *Node) askToJoin(ctx context.Context, voters []int32) error {
 	r := JoinRequest{NodeID: n.cfg.NodeID, Directory: n.cfg.Directory, Internal: n.cfg.Internal}
 	if err := n.inLoop(ctx, func(m *quorum.Member) { r.Formation = m.Formation() }); err != nil {

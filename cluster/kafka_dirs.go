@@ -20,10 +20,10 @@ type KafkaDir struct {
 	dirs.Inventory
 }
 
-// FindKafkaDirs returns those of a node's data directories and its metadata directory that are Kafka's. Call it before
-// anything is written: Kafka's partitions have the same files as ours, and partitions that our metadata do not know
-// would be renamed as strays. It changes nothing and takes no lock. It omits directories that were only formatted,
-// since they have nothing to lose.
+// FindKafkaDirs returns those of a node's data and metadata directories that belong to Apache Kafka. Call it before
+// anything is written: Kafka's partitions have the same files as kbroker's, and partitions that are missing from
+// kbroker's metadata would be renamed as strays. It changes nothing and takes no lock. It omits directories that were
+// only formatted, since they contain no data.
 func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID int32) (found []KafkaDir, err error) {
 	paths := withMetadataDir(dataDirs, metadataDir)
 	for _, dir := range paths {
@@ -45,7 +45,7 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 		}
 		inv.Partitions = slices.DeleteFunc(inv.Partitions,
 			func(p dirs.StoredLog) bool { return p.TP.Topic == quorum.MetadataTopic })
-		if !theirs { // without metadata of Kafka's, what counts is whose partitions these are
+		if !theirs { // without a Kafka metadata log, the partitions determine the owner
 			if len(inv.Partitions) == 0 {
 				continue
 			}
@@ -61,9 +61,9 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 	return found, nil
 }
 
-// holdsOurs reports whether a directory's partitions are ours. They are if our metadata are in the same directory. They
-// also are if our metadata know a topic of one of them, and no other directory has that partition. If another one has
-// it, it may be a copy that was adopted from this directory.
+// holdsOurs reports whether a directory's partitions belong to kbroker. They do if kbroker's metadata log is in the
+// same directory. They also do if that metadata contains the topic of one of the partitions, and no other directory has
+// that partition. If another directory has it, that may be a copy that was adopted from this directory.
 func holdsOurs(fsys vfs.FS, paths []string, metadataDir string, nodeID int32, partitions []dirs.StoredLog) (bool,
 	error) {
 	if theirs, err := hasKafkaMetadata(fsys, metadataDir); err != nil || theirs {
@@ -94,7 +94,7 @@ func holdsOurs(fsys vfs.FS, paths []string, metadataDir string, nodeID int32, pa
 	}), nil
 }
 
-// withMetadataDir returns a node's data directories and its metadata directory, each once.
+// withMetadataDir returns a node's data directories and its metadata directory, without duplicates.
 func withMetadataDir(dataDirs []string, metadataDir string) []string {
 	if slices.Contains(dataDirs, metadataDir) {
 		return dataDirs
@@ -115,6 +115,6 @@ func hasKafkaMetadata(fsys vfs.FS, dir string) (bool, error) {
 	var state struct {
 		Kafkas *int `json:"data_version"` // only Kafka's file has this field
 	}
-	// Opening the metadata log reports a file that cannot be parsed.
+	// A file that cannot be parsed is reported later, when the metadata log is opened.
 	return json.Unmarshal(b, &state) == nil && state.Kafkas != nil, nil
 }

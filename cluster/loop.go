@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	// inboxMessages is how many Raft messages may wait for the loop. Beyond that the senders' connections wait.
+	// inboxMessages is the capacity of the Raft message queue. When it is full, the senders' connections block.
 	inboxMessages = 64
-	// messageBatch is how many waiting messages the loop takes before it does the resulting work.
+	// messageBatch is the maximum number of queued messages that the loop handles before it processes the resulting
+	// output.
 	messageBatch = 64
 )
 
@@ -22,7 +23,7 @@ type raftMessage struct {
 	message []byte
 }
 
-// memberConfig describes the node's part in the metadata quorum.
+// memberConfig returns the configuration of this node's quorum member.
 func (n *Node) memberConfig() quorum.MemberConfig {
 	cfg := quorum.MemberConfig{
 		NodeID: n.cfg.NodeID, ClusterID: n.cfg.ClusterID, Voters: n.cfg.Voters, Newcomer: n.cfg.Newcomer,
@@ -71,7 +72,7 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 		op.Missing = found.Missing
 	}
 	if op.NewDirs {
-		n.cfg.Manager.Settle() // an id that is registered has to be in its directory after a crash
+		n.cfg.Manager.Settle() // a registered directory ID must be on disk after a crash
 	}
 	return op, nil
 }
@@ -81,12 +82,12 @@ func (n *Node) loadImage(img *metadata.Image) error {
 	if err := n.cfg.Manager.SetClusterID(img.ClusterID); err != nil {
 		return err
 	}
-	if n.cfg.Transport != nil { // a standalone node has done that before it registered
+	if n.cfg.Transport != nil { // a standalone node already did this before it registered
 		if _, err := n.compareDirs(img); err != nil {
 			return err
 		}
 	}
-	// Clients may rely on the first change of the metadata, and the next start on the directories' ids.
+	// Clients may rely on the first metadata change, and the next startup relies on the directory IDs.
 	if n.host.Fsync || !n.singleDir() {
 		n.cfg.Manager.Settle()
 	}
@@ -119,7 +120,7 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 		if m.Busy() {
 			ops = nil
 		}
-		if n.applyQueue.full() { // the node first has to apply the changes that it has
+		if n.applyQueue.full() { // apply the queued changes first
 			ops, inbox = nil, nil
 		}
 		if n.cfg.Transport != nil {
@@ -163,7 +164,7 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 	}
 }
 
-// receive takes a message, and up to messageBatch-1 others that are waiting.
+// receive handles a message, and up to messageBatch-1 further queued messages.
 func (n *Node) receive(m *quorum.Member, message raftMessage) {
 	for range messageBatch {
 		m.Receive(message.from, message.message)

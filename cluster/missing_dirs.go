@@ -8,10 +8,10 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// The node's part in the rules for directories that have changed since the last start (package dirs). It reports what
-// it finds to the controller, and creates no empty log in place of one whose directory may come back.
+// This file handles data directories that have changed since the last startup (see package dirs). The node reports its
+// findings to the controller, and doesn't create an empty log for a partition whose directory may return.
 
-// compareDirs holds the data directories against the metadata.
+// compareDirs compares the data directories with the metadata.
 func (n *Node) compareDirs(img *metadata.Image) (dirs.Findings, error) {
 	want := dirs.Expected{MetadataDir: path.Clean(n.cfg.MetadataDir),
 		Partitions: map[storage.TopicPartition]storage.TopicID{},
@@ -43,13 +43,14 @@ func (n *Node) singleDir() bool {
 	return len(all) == 1 && n.holdsMetadata(all[0].Path)
 }
 
-// awaitsDir reports whether a partition's records are in no directory of this node, and on no other broker.
+// awaitsDir reports whether a partition's records are missing from all directories of this node, and no other broker
+// has them.
 func (n *Node) awaitsDir(tp storage.TopicPartition, info *metadata.PartitionInfo) bool {
 	return info != nil && info.Abandoned() && hosts(info, n.cfg.NodeID) && !n.cfg.Manager.Holds(tp)
 }
 
-// followAwaited keeps Node.awaited up to date. It returns the partitions that have got a leader without their
-// directory: they are re-created empty.
+// followAwaited updates Node.awaited. It returns the partitions that got a leader although their directory is still
+// missing. Those are re-created empty.
 func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (anew []storage.TopicPartition) {
 	if len(d.DeletedTopics) > 0 {
 		for tp := range n.awaited {
@@ -75,7 +76,8 @@ func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (anew []stor
 			"unclean.leader.election.enable=true on their topics, or on a standalone broker for one startup",
 			"partitions", len(lost), "first", lost[0].String())
 	}
-	// An empty directory may be the mount point of the missing disk, which would hide what is put there.
+	// An empty directory may be the mount point of the missing disk. Mounting the disk would hide any partitions created
+	// there.
 	n.cfg.Manager.SpareEmptyDirs(len(n.awaited) > 0)
 	return anew
 }

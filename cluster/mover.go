@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// moveStepBytes is how much of a partition is copied in one step to another data directory. Between steps other work
-// gets at the disk, and a throttle or the move's cancellation takes effect.
+// moveStepBytes is the number of bytes that one step copies to another data directory. Between steps, other I/O can
+// proceed, and throttling or cancellation takes effect.
 const (
 	moveStepBytes = 1 << 20
 	// moveRetry is the backoff after a step that failed, for example for lack of space, or that has to wait for a
@@ -92,7 +92,7 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) 
 	}
 }
 
-// moveLimit returns how many bytes per second all moves together may copy.
+// moveLimit returns the combined rate limit of all moves, in bytes per second.
 func (n *Node) moveLimit() int64 {
 	return n.layers(n.newest.Load(), "").Long(config.Broker, "replica.alter.log.dirs.io.max.bytes.per.second")
 }
@@ -107,7 +107,7 @@ type moveThrottle struct {
 	debt  float64 // bytes
 }
 
-// took notes that bytes were copied.
+// took records that bytes were copied.
 func (t *moveThrottle) took(bytes int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -117,7 +117,7 @@ func (t *moveThrottle) took(bytes int64) {
 // step returns how many bytes the next step may copy.
 func (t *moveThrottle) step() int64 { return max(1, min(moveStepBytes, t.limit())) }
 
-// owes reports whether there is a debt, or the limit allows nothing.
+// owes reports whether moves must wait, because there is a debt or the limit is zero.
 func (t *moveThrottle) owes(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -127,7 +127,7 @@ func (t *moveThrottle) owes(now time.Time) bool {
 	return t.debt > 0 || limit <= 0
 }
 
-// wait waits until the next step may be copied. It returns false if ctx has ended.
+// wait waits until the next step may be copied. It returns false if ctx is done.
 func (t *moveThrottle) wait(ctx context.Context) bool {
 	for t.owes(time.Now()) {
 		if !wake.Sleep(ctx, moveTick) {

@@ -25,8 +25,8 @@ type testNet struct {
 	cut    map[int32]bool
 	links  map[[2]int32]chan []byte
 	all    []*testNode   // also those that the others have lost
-	config func(*Config) // changes the configuration of nodes that are started; nil: no change
-	// sending waits for the messages that are under way.
+	config func(*Config) // changes the configuration of nodes that are started; nil means no change
+	// sending waits for the messages that are in progress.
 	sending sync.WaitGroup
 	// answers, if set, may answer a call instead of the called node. It does if instead is true.
 	answers func(to int32, request []byte) (answer []byte, err error, instead bool)

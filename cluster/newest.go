@@ -6,15 +6,16 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// A lease does not exclude another leader. A leadership that is moved deliberately, or after a reported exit, passes to
-// another broker as soon as that is committed. The old leader may be the last to learn of it. It may also be out of the
-// ISR, so that nothing waits for it. Records that it still appends are never committed, but its responses may be out of
-// date. So a response that must reflect the latest state first waits for AwaitNewest, which gets the commit index from
-// the quorum. One request serves all callers that have arrived in the meantime.
+// A lease does not rule out another leader. When leadership is moved deliberately, or after a reported process exit, it
+// passes to another broker as soon as the change is committed. The old leader may be the last to learn of it. It may
+// also be out of the ISR, so that the new leader doesn't wait for it. Records that it still appends are never
+// committed, but its responses may be stale. So a response that must reflect the latest state first waits for
+// AwaitLatestMetadata, which gets the commit index from the quorum (a Raft ReadIndex). Concurrent callers share one
+// request.
 
-// AwaitNewest calls done(nil) once this node has everything that was committed at the time of the call. A broker that
-// still leads according to that had not been replaced by then. done gets ErrNoController if no controller responds in
-// time. A standalone node always has the latest metadata.
+// AwaitNewest calls done(nil) once this node has all metadata that was committed at the time of the call. If the broker
+// is still the leader according to that metadata, it had not been replaced at that time. done gets ErrNoController if
+// no controller responds in time. A standalone node always has the latest metadata.
 func (n *Node) AwaitNewest(done func(error)) {
 	if n.cfg.Transport == nil {
 		done(nil)

@@ -34,7 +34,7 @@ func newTestNode(t testing.TB, fs vfs.FS, change ...func(*Config)) (*testNode, e
 	return newNodeIn(t, fs, []string{"/data"}, change...)
 }
 
-// newNodeIn returns a node with several data directories. The metadata are in the first one.
+// newNodeIn returns a node with several data directories. The metadata is in the first one.
 func newNodeIn(t testing.TB, fs vfs.FS, paths []string, change ...func(*Config)) (*testNode, error) {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)

@@ -346,7 +346,7 @@ func TestProducerIDs_IDEM_02_are_never_given_out_again(t *testing.T) {
 	})
 }
 
-// Without fsync a power cut may take records. Even so, producer ids and leader epochs must not be given out twice.
+// Without fsync a power loss may take records. Even so, producer IDs and leader epochs must not be given out twice.
 func TestPowerCutInOSMode(t *testing.T) {
 	for seed := range uint64(5) {
 		fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
@@ -370,7 +370,7 @@ func TestPowerCutInOSMode(t *testing.T) {
 				epoch = got
 			}
 			mustAppend(t, n.partition("a", 0), "x")
-			if _, err := n.NextProducerID(t.Context()); err != nil { // makes the block of ids durable, and with it the topic
+			if _, err := n.NextProducerID(t.Context()); err != nil { // makes the block of IDs durable, and with it the topic
 				t.Fatal(err)
 			}
 			n.producerIDs.left = 0
@@ -449,7 +449,7 @@ func TestStrays(t *testing.T) {
 	n.create("a", 1)
 	mustAppend(t, n.partition("a", 0), "old")
 	n.stop()
-	// A crash came between a deletion's commit and the renaming of the folder, and the topic was created again.
+	// A crash came between a deletion's commit and the renaming of the directory, and the topic was created again.
 	testkit.Check(t, fs.Rename("/data/a-0", "/data/kept"))
 	n = runNode(t, fs)
 	n.remove("a")

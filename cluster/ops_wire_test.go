@@ -32,7 +32,7 @@ func TestOperations_survive_the_way_to_another_node(t *testing.T) {
 		}
 	}
 	nobody, all := metadata.ElectLeaders{Topics: []metadata.PartitionsOf{}}, metadata.ElectLeaders{}
-	for _, op := range []metadata.ElectLeaders{nobody, all} { // empty: no partition; nil: every partition
+	for _, op := range []metadata.ElectLeaders{nobody, all} { // empty: no partition; nil means every partition
 		c, err := encodeOperation(context.Background(), op)
 		testkit.Check(t, err)
 		if got, err := decodeOperation(c); err != nil || (got.(metadata.ElectLeaders).Topics == nil) != (op.Topics == nil) {

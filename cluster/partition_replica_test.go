@@ -72,7 +72,7 @@ func (r *pairedReplica) put(b batch.Batch) storage.AppendInfo {
 	return info
 }
 
-// fetchOnce makes a follower fetch once from its leader and handle the answer.
+// fetchOnce makes a follower fetch once from its leader and handle the response.
 func (r *pairedReplica) fetchOnce(leader *pairedReplica) {
 	r.t.Helper()
 	f, ok := r.Following()

@@ -369,7 +369,7 @@ func TestLogThatCannotBeOpened(t *testing.T) {
 			}
 		}
 		n.stop()
-		if err := n.fs.Remove("/data/a-1/leader-epoch-checkpoint"); err != nil { // makes the next start read every batch
+		if err := n.fs.Remove("/data/a-1/leader-epoch-checkpoint"); err != nil { // makes the next startup read every batch
 			t.Fatal(err)
 		}
 		f, err := n.fs.Open("/data/a-1/00000000000000000000.log", os.O_RDWR)

@@ -7,9 +7,10 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// producerIDs gives out the ids of one block at a time. Ids that are left when the process ends are never used.
+// producerIDs allocates producer IDs from one block at a time. IDs that are unused when the process exits are never
+// used.
 type producerIDs struct {
-	// turn is a lock that can be waited for with a context: the holder of its only token may use next and left.
+	// turn is a context-aware lock. The holder of its single token may access next and left.
 	turn       chan struct{}
 	next, left int64
 }

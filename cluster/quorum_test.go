@@ -215,7 +215,7 @@ func TestQuorum_those_who_joined_go_on_without_the_first_node(t *testing.T) {
 	})
 }
 
-// While a node was suspended, another one took over its id. The old node isn't let in again, even if the new one is
+// While a node was suspended, another one took over its ID. The old node isn't let in again, even if the new one is
 // away, and ends.
 func TestRejoin_a_node_that_was_replaced_ends(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
@@ -244,7 +244,7 @@ func TestRejoin_a_node_that_was_replaced_ends(t *testing.T) {
 	})
 }
 
-// A voter's broker was unregistered, and a new node without data gets its id. The new node must not vote in its place,
+// A voter's broker was unregistered, and a new node without data gets its ID. The new node must not vote in its place,
 // since it doesn't know what the voter has stored.
 func TestJoin_a_new_node_is_not_the_voter_that_was_unregistered(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
@@ -268,7 +268,7 @@ func TestJoin_a_new_node_is_not_the_voter_that_was_unregistered(t *testing.T) {
 		if q := quorum(); !slices.Contains(q.Voters, 3) {
 			t.Errorf("the voter itself lost its vote: %+v", q)
 		}
-		for range 2 { // asked again, since the first answer may be lost
+		for range 2 { // asked again, since the first response may be lost
 			join(JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}, New: true})
 			if q := quorum(); !slices.Equal(q.Learners, []int32{3}) || len(q.Voters) != 2 {
 				t.Errorf("%+v", q)

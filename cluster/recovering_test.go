@@ -64,7 +64,7 @@ func (n *testNode) leading(topic string, leader, epoch int32) metadata.Operation
 			PartitionEpoch: epoch}})
 }
 
-// When a log's recovery ends, the newest metadata of its partition apply. Until then nothing else waits for it, least
+// When a log's recovery ends, the latest metadata of its partition apply. Until then nothing else waits for it, least
 // of all other partitions.
 func TestNode_a_log_that_is_being_recovered_holds_up_no_metadata(t *testing.T) {
 	n, release := slowRecovery(t)

@@ -41,7 +41,7 @@ func (n *Node) newReplication() *replication.Replicator {
 	return r
 }
 
-// followLeaders makes this node's followers fetch from the leaders that the metadata name. It is a subscriber.
+// followLeaders makes this node's followers fetch from the leaders in the metadata. It is registered with Subscribe.
 func (n *Node) followLeaders(d metadata.Delta, _ *metadata.Image) {
 	r := n.replication
 	for _, t := range d.DeletedTopics {
@@ -93,5 +93,5 @@ func (n *Node) alterPartitions(ctx context.Context, changes []metadata.AlterPart
 
 var errNotRegistered = errors.New("this broker isn't registered")
 
-// ReplicaHeard notes that another broker asks for records of partitions that this one leads.
+// ReplicaHeard records that another broker is fetching from this one.
 func (n *Node) ReplicaHeard(broker int32) { n.contacts.Add(broker) }

@@ -14,8 +14,8 @@ type servingWatchers struct {
 }
 
 // OnServing makes the node call fn whenever it may have started to serve partitions that it leads according to its
-// metadata: it got its lease, or a log was opened after a crash. Subscribe reports changes of the metadata. fn must
-// return quickly.
+// metadata: it acquired its lease, or a log was opened after a crash. Subscribe reports changes of the metadata. fn
+// must return quickly.
 func (n *Node) OnServing(fn func()) {
 	n.onServing.mu.Lock()
 	defer n.onServing.mu.Unlock()

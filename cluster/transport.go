@@ -14,11 +14,11 @@ type Transport interface {
 	Call(ctx context.Context, to int32, request []byte) ([]byte, error)
 }
 
-// JoinRequest asks the controller to let a node into the cluster. JoinAnswer is what that node needs to start.
+// JoinRequest asks the controller to add a node to the cluster. JoinAnswer holds what that node needs to start.
 type (
 	JoinRequest = quorum.JoinRequest
 	JoinAnswer  = quorum.JoinAnswer
 )
 
-// ErrNodeIDTaken rejects a node whose ID belongs to another node.
+// ErrNodeIDTaken is the error for a joining node whose ID belongs to another node.
 var ErrNodeIDTaken = quorum.ErrNodeIDTaken

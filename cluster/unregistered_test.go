@@ -32,7 +32,7 @@ func TestQuorum_ADM_06_is_Rafts(t *testing.T) {
 	n.stop()
 }
 
-// A running broker that was unregistered leads nothing until its next start. Then it leads the same partitions again,
+// A running broker that was unregistered leads nothing until its next startup. Then it leads the same partitions again,
 // with all their records.
 func TestUnregisterBroker_ADM_07_a_living_broker_comes_back_at_its_next_start(t *testing.T) {
 	fs := newMem()

@@ -12,33 +12,33 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// unsyncedFile is a file in the metadata directory. Its only line says which acknowledged records may not be
-// on disk yet:
+// unsyncedFile is a file in the metadata directory. Its single line records which acknowledged records may not be on
+// disk yet:
 //
 //   - "synced": none, since records are fsynced before they are acknowledged.
-//   - A boot id: some may only be in the memory of the operating system that has this id. They survive the end of the
-//     process, but not a restart of the machine.
-//   - Empty: some, and the boot id is unknown.
+//   - A boot ID: some records may only be in the page cache of that boot. They survive a process exit, but not a
+//     reboot.
+//   - Empty: some records may be unsynced, and the boot ID is unknown.
 //
-// Without the file nothing is known.
+// If the file is missing, the state is unknown.
 const unsyncedFile = dirs.UnsyncedFile
 
 const (
 	allSynced = "synced"
-	// maxUnsyncedBytes is how long such a line may be.
+	// maxUnsyncedBytes is the maximum length of the line.
 	maxUnsyncedBytes = 128
 )
 
-// afterStart decides whether acknowledged records may have been lost before this start, and what unsyncedFile must
-// contain from now on. before is the file's content, and known whether it existed. clean is set if the previous process
-// closed all logs, which makes them durable. boot is the current boot ID. fsync is set if this process fsyncs records
-// before it acknowledges them.
+// afterStart decides whether acknowledged records may have been lost before this startup, and what unsyncedFile must
+// contain from now on. before is the file's content, and known is set if the file existed. clean is set if the previous
+// process closed all logs, which makes them durable. boot is the current boot ID. fsync is set if this process fsyncs
+// records before it acknowledges them.
 func afterStart(before string, known, clean, fsync bool, boot string) (unclean bool, next string) {
 	synced := clean || known && before == allSynced
-	still := known && !synced && before != "" && before == boot // the same operating system still has the records
+	still := known && !synced && before != "" && before == boot // no reboot, so the page cache still has the records
 	unclean = !synced && !still
-	// Records that an earlier process left in the memory of the same operating system stay at risk, even if this process
-	// fsyncs its own. So the file may contain "synced" only if there were none, or the machine has restarted since.
+	// Records that an earlier process left in the page cache stay at risk, even if this process fsyncs its own. So the
+	// file may contain "synced" only if there were none, or the machine has restarted since.
 	rebooted := known && !synced && before != "" && boot != "" && before != boot
 	if fsync && (synced || rebooted) {
 		return unclean, allSynced
@@ -46,9 +46,10 @@ func afterStart(before string, known, clean, fsync bool, boot string) (unclean b
 	return unclean, boot
 }
 
-// noteStart finds out whether acknowledged records may have been lost before this start, and must run before anything
-// is written. A standalone node needs no unsyncedFile, and removes an old one, which its own records would invalidate.
-// It uses new leader epochs after every unclean shutdown. That costs nothing, since no other node could lead.
+// noteStart determines whether acknowledged records may have been lost before this startup, and must run before
+// anything is written. A standalone node needs no unsyncedFile, and removes an old one, which its own records would
+// invalidate. It uses new leader epochs after every unclean shutdown. That costs nothing, since no other node could
+// lead.
 func (n *Node) noteStart() (err error) {
 	if n.cfg.Transport != nil {
 		n.unclean, err = noteUnsynced(n.cfg.FS, n.cfg.MetadataDir, n.cfg.Manager.CleanStart(), n.host.Fsync, n.cfg.BootID)
@@ -64,7 +65,7 @@ func (n *Node) noteStart() (err error) {
 }
 
 // noteUnsynced reports whether acknowledged records may have been lost since the last process, and durably stores what
-// the next start needs to find that out.
+// the next startup needs for the same check.
 func noteUnsynced(files vfs.FS, dir string, clean, fsync bool, boot string) (unclean bool, err error) {
 	name := path.Join(dir, unsyncedFile)
 	contents, err := vfs.ReadFile(files, name, quorum.MaxStoredFileBytes)

@@ -21,15 +21,15 @@ import (
 //
 //	v5   the log start offset          v8   the rejected records, and a message
 //	v9   flexible                      v10  the leader, if it is another broker (KIP-951)
-//	v13  topic ids instead of names
+//	v13  topic IDs instead of names
 
-// zstdSince is the first version whose clients know zstd (KIP-110).
+// zstdSince is the first version that supports zstd (KIP-110).
 const zstdSince = 7
 
-// fewBatches is the number of batches per request up to which their headers stay on the stack.
+// fewBatches is the maximum number of batches per request whose headers are kept on the stack.
 const fewBatches = 4
 
-// produceRow is one partition of the response.
+// produceRow is the response entry for one partition.
 type produceRow struct {
 	partition int32
 	code      int16
@@ -38,7 +38,7 @@ type produceRow struct {
 	message   *string
 }
 
-// produceTopic is one topic of the response.
+// produceTopic is the response entry for one topic.
 type produceTopic struct {
 	name string
 	id   metadata.TopicID
@@ -57,11 +57,10 @@ type produceCall struct {
 	r       *wire.Request
 	topics  []produceTopic
 	pending []pendingAppend
-	// admitted has one entry for each partition, in the request's order: whether a transactional batch may be appended.
-	// It may be empty.
+	// admitted holds the transaction verification result of each partition, in request order. It may be empty.
 	admitted []admission
 	errs     bool // some entry has an error
-	plain    bool // no entry has more than a code, offsets and times
+	plain    bool // all entries have only an error code, offsets and timestamps
 }
 
 // pendingAppend is an append whose commit the request waits for (acks -1).
@@ -69,7 +68,7 @@ type pendingAppend struct {
 	p          Partition
 	topic, row int
 	offset     int64
-	epoch      int32 // the leader epoch under which it was appended
+	epoch      int32 // the leader epoch of the append
 }
 
 // produce handles a request and those that are pipelined behind it.
@@ -154,7 +153,7 @@ func (p *produceCall) finish() {
 	req := p.r.Body.(*kmsg.ProduceRequest)
 	if req.Acks == 0 {
 		if p.errs {
-			p.r.Close(p.firstError()) // PROD-02: without a response, this is all that the client can notice
+			p.r.Close(p.firstError()) // PROD-02: with acks=0, a disconnect is the only way to report an error
 		} else {
 			p.r.NoReply()
 		}
@@ -236,7 +235,7 @@ func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, se
 	return part, admitted.Point(), nil
 }
 
-// rowError is an error with a message that the client gets in addition to the code.
+// rowError is an error with a message that is sent to the client along with the error code.
 type rowError struct {
 	err     error
 	message string
@@ -342,7 +341,7 @@ func (p *produceCall) respond() {
 	p.r.Reply(resp)
 }
 
-// partitionOf finds a partition by the topic's name or, if that is empty, by its id.
+// partitionOf finds a partition by the topic's name or, if that is empty, by its ID.
 func partitionOf(img *metadata.Image, name string, id metadata.TopicID, partition int32) *metadata.PartitionInfo {
 	if name == "" {
 		t := img.TopicByID(id)

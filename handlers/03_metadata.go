@@ -12,12 +12,12 @@ import (
 
 // Metadata (key 3) returns the brokers, the topics and their leaders, with addresses for the listener of the request.
 //
-//	v1   null asks for all topics, an empty list for none (v0: an empty list asks for all); controller, racks, internal
+//	v1   null requests all topics, an empty list none (v0: an empty list requests all); controller, racks, internal
 //	     topics
-//	v4   the client says whether topics may be created
+//	v4   allow_auto_topic_creation
 //	v5   offline replicas       v6   LISTENER_NOT_FOUND      v7  leader epochs
 //	v8   authorized operations (those of the cluster until v10)
-//	v10  topic ids              v12  topics may be named by id
+//	v10  topic IDs              v12  topics may be requested by ID
 func (h *Handlers) metadata(r *wire.Request) {
 	req := r.Body.(*kmsg.MetadataRequest)
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
@@ -40,7 +40,7 @@ func (h *Handlers) metadata(r *wire.Request) {
 	switch {
 	case all:
 		for _, name := range v.img.TopicNames() {
-			if h.mayTopic(r, kmsg.ACLOperationDescribe, name) { // others aren't mentioned (META-19)
+			if h.mayTopic(r, kmsg.ACLOperationDescribe, name) { // unauthorized topics are omitted (META-19)
 				v.topic(v.img.Topic(name))
 			}
 		}
@@ -56,8 +56,8 @@ func (h *Handlers) metadata(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// standing returns whether this broker may trust its image about what it leads. One that is cut off, or whose disk is
-// stalled, does not receive the record of its own fencing.
+// standing returns whether this broker can trust the leadership information in its image. A broker that is disconnected
+// from the controller, or whose disk is stalled, doesn't receive the record that fences it.
 func (h *Handlers) standing() quorum.Standing {
 	if node, ok := h.Metadata.(interface{ Standing() quorum.Standing }); ok {
 		return node.Standing()
@@ -65,7 +65,8 @@ func (h *Handlers) standing() quorum.Standing {
 	return quorum.StandingCurrent
 }
 
-// clusterOperations returns what the client may do with the cluster; nothing if it may not even describe it.
+// clusterOperations returns the client's authorized operations on the cluster. It returns none if the client isn't
+// authorized to describe the cluster.
 func (h *Handlers) clusterOperations(r *wire.Request) int32 {
 	if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
 		return 0
@@ -73,7 +74,7 @@ func (h *Handlers) clusterOperations(r *wire.Request) int32 {
 	return h.operations(r, kmsg.ACLResourceTypeCluster, clusterResource, clusterOperations)
 }
 
-// refuseMetadata answers a request that names topics in a way that its version doesn't allow.
+// refuseMetadata rejects a request that identifies topics in a way that its version doesn't allow.
 func (h *Handlers) refuseMetadata(r *wire.Request, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	for _, t := range req.Topics {
 		row := kmsg.NewMetadataResponseTopic()
@@ -100,7 +101,7 @@ func distinctNames(topics []kmsg.MetadataRequestTopic) []string {
 	return names
 }
 
-// metadataView fills in an answer from one image.
+// metadataView builds a Metadata response from one image.
 type metadataView struct {
 	h                   *Handlers
 	r                   *wire.Request
@@ -121,7 +122,7 @@ func (v *metadataView) brokers() {
 		row.NodeID, row.Host, row.Port, row.Rack = b.ID, host, port, b.Rack
 		v.resp.Brokers = append(v.resp.Brokers, row)
 		if v.resp.ControllerID == noController || b.ID == v.h.NodeID {
-			v.resp.ControllerID = b.ID // every broker takes admin requests, but this one needs no further connection
+			v.resp.ControllerID = b.ID // any broker handles admin requests, and naming this one saves a connection
 		}
 	}
 	if v.img.ClusterID != "" {
@@ -143,14 +144,14 @@ func (v *metadataView) byID(topics []kmsg.MetadataRequestTopic) {
 				v.topic(topic)
 				continue
 			}
-			row.ErrorCode = kerr.TopicAuthorizationFailed.Code // the id is no secret, the name is
+			row.ErrorCode = kerr.TopicAuthorizationFailed.Code // return the ID, but not the name
 		}
 		v.resp.Topics = append(v.resp.Topics, row)
 	}
 }
 
-// byNames describes topics, and creates those that don't exist, if create is set and the client may do it. A client
-// that may not describe a topic isn't told whether it exists (META-19).
+// byNames describes topics by name. It auto-creates missing topics if create is set and the client is authorized. A
+// client that isn't authorized to describe a topic isn't told whether it exists (META-19).
 func (v *metadataView) byNames(names []string, create bool) {
 	described := names
 	if v.h.Authorizer != nil {
@@ -230,7 +231,7 @@ func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int
 	} else if p.Leader == v.h.NodeID && v.standing != quorum.StandingCurrent {
 		row.Leader, row.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 	}
-	if v.r.Version == 0 { // clients of version 0 take replicas that aren't among the brokers for an error
+	if v.r.Version == 0 { // v0 clients fail on replicas that aren't in the broker list
 		reaches := func(id int32) bool { return v.reaches(id) }
 		row.Replicas, row.ISR = filtered(p.Replicas, reaches), filtered(p.ISR, reaches)
 		if row.ErrorCode == 0 && (len(row.Replicas) < len(p.Replicas) || len(row.ISR) < len(p.ISR)) {
@@ -241,8 +242,8 @@ func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int
 
 func (v *metadataView) reaches(id int32) bool { return v.reachable.has(v.h, v.img, v.r, id) }
 
-// reachableBrokers remembers which brokers the client of a request can reach: those that are alive and have the
-// request's listener. It holds for one image.
+// reachableBrokers caches which brokers the client of a request can reach: those that are alive and have the request's
+// listener. It is valid for one image.
 type reachableBrokers struct{ known map[int32]bool }
 
 func (b *reachableBrokers) has(h *Handlers, img *metadata.Image, r *wire.Request, id int32) bool {
@@ -264,7 +265,8 @@ func (b *reachableBrokers) offline(h *Handlers, img *metadata.Image, r *wire.Req
 	return filtered(p.Replicas, func(id int32) bool { return !b.has(h, img, r, id) || slices.Contains(p.Offline, id) })
 }
 
-// endpointIn is endpoint with the given image, so that all brokers and leaders in one answer fit together.
+// endpointIn is like endpoint, but uses the given image, so that the brokers and leaders in one response are
+// consistent.
 func (h *Handlers) endpointIn(img *metadata.Image, r *wire.Request, nodeID int32) (host string, port int32, ok bool) {
 	b := img.Broker(nodeID)
 	if b == nil || b.Fenced {
@@ -273,7 +275,7 @@ func (h *Handlers) endpointIn(img *metadata.Image, r *wire.Request, nodeID int32
 	return h.Endpoints.Endpoint(r.Conn, b)
 }
 
-// filtered returns the ids for which keep returns true: nil if there are none, the same slice if all are kept.
+// filtered returns the IDs for which keep returns true: nil if there are none, the same slice if all are kept.
 func filtered(ids []int32, keep func(int32) bool) []int32 {
 	if !slices.ContainsFunc(ids, func(id int32) bool { return !keep(id) }) {
 		return ids
@@ -287,8 +289,8 @@ func filtered(ids []int32, keep func(int32) bool) []int32 {
 	return kept
 }
 
-// autoCreate creates those topics that don't exist, if that is allowed, and returns the image from which to answer. As
-// in Kafka, a client isn't told why a topic can't be created, it just stays unknown. The reason is logged.
+// autoCreate creates the topics that don't exist, if that is allowed, and returns the image to respond from. As in
+// Kafka, the client isn't told why a topic can't be created, and just sees it as unknown. The reason is logged.
 func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []string) *metadata.Image {
 	if !img.AutoCreatesTopics(h.settings.autoCreateTopics) {
 		return img
@@ -314,8 +316,8 @@ func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []stri
 	return h.Metadata.Image()
 }
 
-// newTopic describes a topic that is created because it is used. As in Kafka, this broker's settings count for it:
-// those of the controller, which may be another process, are for topics that clients create.
+// newTopic returns the definition of an auto-created topic. As in Kafka, this broker's defaults apply to it. The
+// controller's defaults, which may differ, apply to topics that are created with CreateTopics.
 func (h *Handlers) newTopic(name string, img *metadata.Image) metadata.NewTopic {
 	if t, internal := metadata.InternalTopic(name, h.Static, img); internal {
 		return t

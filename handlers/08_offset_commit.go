@@ -8,8 +8,8 @@ import (
 
 // OffsetCommit (key 8), versions 2 to 10.
 //
-//	v2  retention time   v5  no retention time any more   v6  leader epoch   v7  instance id   v8  flexible
-//	v9  the generation may be a member epoch (KIP-848); an unknown group is GROUP_ID_NOT_FOUND   v10  topic ids
+//	v2  retention time   v5  retention time removed   v6  leader epoch   v7  instance ID   v8  flexible
+//	v9  the generation may be a member epoch (KIP-848); an unknown group is GROUP_ID_NOT_FOUND   v10  topic IDs
 func (h *Handlers) offsetCommit(r *wire.Request) {
 	req := r.Body.(*kmsg.OffsetCommitRequest)
 	reply := func(resp *kmsg.OffsetCommitResponse) { r.Reply(resp) }
@@ -34,7 +34,7 @@ func (h *Handlers) offsetCommit(r *wire.Request) {
 	h.Groups.OffsetCommit(groupCaller(r), req, h.linkedCommit(r, req, reply))
 }
 
-// refusedCommits answers topics of an OffsetCommit with an error.
+// refusedCommits returns response entries with an error for the topics of an OffsetCommit.
 func refusedCommits(topics []kmsg.OffsetCommitRequestTopic, err *kerr.Error) []kmsg.OffsetCommitResponseTopic {
 	rows := make([]kmsg.OffsetCommitResponseTopic, len(topics))
 	for i, t := range topics {

@@ -10,9 +10,9 @@ import (
 
 // OffsetFetch (key 9), versions 1 to 10.
 //
-//	v2  null asks for all topics; an error for the whole request   v5  leader epoch   v6  flexible
-//	v7  require stable (KIP-447)   v8  more than one group (KIP-709)   v9  member id and epoch (KIP-848)
-//	v10  topic ids
+//	v2  null requests all topics; top-level error   v5  leader epoch   v6  flexible
+//	v7  require stable (KIP-447)   v8  more than one group (KIP-709)   v9  member ID and epoch (KIP-848)
+//	v10  topic IDs
 func (h *Handlers) offsetFetch(r *wire.Request) {
 	req := r.Body.(*kmsg.OffsetFetchRequest)
 	reply := func(resp *kmsg.OffsetFetchResponse) { r.Reply(resp) }
@@ -32,7 +32,7 @@ func (h *Handlers) offsetFetch(r *wire.Request) {
 	h.Groups.OffsetFetch(groupCaller(r), req, reply)
 }
 
-// refuseOffsetFetch refuses a request of a version before 8.
+// refuseOffsetFetch responds with an error to a request before version 8.
 func refuseOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest, code int16) {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	resp.ErrorCode = code
@@ -43,7 +43,7 @@ func refuseOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest, code int16
 	r.Reply(resp)
 }
 
-// refusedOffsets answers topics with an error, in versions before 8.
+// refusedOffsets returns topic entries with an error, for versions before 8.
 func refusedOffsets(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg.OffsetFetchResponseTopic {
 	rows := make([]kmsg.OffsetFetchResponseTopic, len(topics))
 	for i, t := range topics {
@@ -57,8 +57,9 @@ func refusedOffsets(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg.Of
 	return rows
 }
 
-// visibleGroupOffsets takes the topics that the client may not describe out of a request of a version before 8. It
-// returns how to answer: if the client asked for all topics, the answer leaves these out, else they have errors.
+// visibleGroupOffsets removes the topics that the client isn't authorized to describe from a request before version 8.
+// It returns the function that responds: if the client requested all topics, the unauthorized ones are omitted, and
+// otherwise they get errors.
 func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 ) func(*kmsg.OffsetFetchResponse) {
 	allowed, refused := permitted(h, req.Topics, func(t *kmsg.OffsetFetchRequestTopic) bool {
@@ -77,7 +78,8 @@ func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchReq
 	}
 }
 
-// visibleOffsets is visibleGroupOffsets for versions from 8 on, which ask for groups. It takes out groups, too.
+// visibleOffsets is like visibleGroupOffsets for version 8 and later, which request several groups. It also removes
+// unauthorized groups.
 func (h *Handlers) visibleOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest) func(*kmsg.OffsetFetchResponse) {
 	groups, refusedGroups := permitted(h, req.Groups, func(g *kmsg.OffsetFetchRequestGroup) bool {
 		return h.mayGroup(r, kmsg.ACLOperationDescribe, g.Group)

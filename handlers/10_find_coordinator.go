@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Kinds of coordinators.
+// Coordinator types.
 const (
 	coordinatorGroup       int8 = 0
 	coordinatorTransaction int8 = 1
@@ -31,7 +31,7 @@ const malformedRequest = "This most likely occurs because of a request being mal
 // topic that the key hashes to. If the topic doesn't exist yet, it is created first, so that this response can already
 // name the coordinator.
 //
-//	v1  kinds, message   v3  flexible   v4  more than one key (KIP-699)   v6  share groups (KIP-932)
+//	v1  key type, error message   v3  flexible   v4  more than one key (KIP-699)   v6  share groups (KIP-932)
 func (h *Handlers) findCoordinator(r *wire.Request) {
 	req := r.Body.(*kmsg.FindCoordinatorRequest)
 	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
@@ -85,12 +85,13 @@ type coordinators struct {
 	h    *Handlers
 	r    *wire.Request
 	kind int8
-	// info is the topic of this kind of coordinator, after the first key that needs it. It is nil if there is none.
+	// info is the internal topic for this coordinator type, set when the first key needs it. It is nil if the topic is
+	// unavailable.
 	info   *metadata.TopicInfo
 	looked bool
 }
 
-// topic returns the topic of this kind of coordinator, and creates it if necessary.
+// topic returns the internal topic for this coordinator type, and creates it if necessary.
 func (f *coordinators) topic() *metadata.TopicInfo {
 	if f.looked {
 		return f.info
@@ -112,8 +113,8 @@ func (f *coordinators) topic() *metadata.TopicInfo {
 	return f.info
 }
 
-// refusal returns the error for a key whose coordinator the client may not find, or nil. message is nil where newer
-// versions have none.
+// rejection returns the error for a key whose coordinator the client isn't allowed to look up, or nil. message is nil
+// where newer versions send none.
 func (f *coordinators) refusal(key string) (refused *kerr.Error, message *string) {
 	switch f.kind {
 	case coordinatorGroup:
@@ -160,7 +161,7 @@ func (f *coordinators) coordinator(key string) kmsg.FindCoordinatorResponseCoord
 	return c
 }
 
-// isShareKey reports whether a key names a partition of a share group: group, topic id and partition, separated by
+// isShareKey reports whether a key names a partition of a share group: group, topic ID and partition, separated by
 // colons.
 func isShareKey(key string) bool {
 	last := strings.LastIndexByte(key, ':')

@@ -9,7 +9,7 @@ import (
 // JoinGroup (key 11), versions 0 to 9. The request is parked until the group's join phase completes.
 //
 //	v1  rebalance timeout (KIP-62)
-//	v4  a member without an id gets one first, and joins with it (KIP-394)
+//	v4  a new member first gets a member ID, then rejoins with it (KIP-394)
 //	v5  static members (KIP-345)   v6  flexible   v7  protocol type, null protocol (KIP-559)
 //	v8  reason (KIP-800)   v9  skip assignment (KIP-814)
 func (h *Handlers) joinGroup(r *wire.Request) {

@@ -8,7 +8,7 @@ import (
 
 // Heartbeat (key 12), versions 0 to 4.
 //
-//	v3  instance id (KIP-345)   v4  flexible
+//	v3  instance ID (KIP-345)   v4  flexible
 func (h *Handlers) heartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.HeartbeatRequest)
 	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {

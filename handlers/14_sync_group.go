@@ -8,10 +8,10 @@ import (
 
 // SyncGroup (key 14), versions 0 to 5. The request is parked until the leader's assignment is committed.
 //
-//	v3  instance id (KIP-345)   v4  flexible   v5  protocol type and name, in request and response (KIP-559)
+//	v3  instance ID (KIP-345)   v4  flexible   v5  protocol type and name, in request and response (KIP-559)
 func (h *Handlers) syncGroup(r *wire.Request) {
 	req := r.Body.(*kmsg.SyncGroupRequest)
-	named := r.Version < 5 || req.ProtocolType != nil && req.Protocol != nil // or it is rejected later (CGRP-36)
+	named := r.Version < 5 || req.ProtocolType != nil && req.Protocol != nil // otherwise it is rejected later (CGRP-36)
 	if named && !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.SyncGroupResponse)
 		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code

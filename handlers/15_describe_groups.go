@@ -8,7 +8,7 @@ import (
 
 // DescribeGroups (key 15), versions 0 to 6.
 //
-//	v3  authorized operations (KIP-430)   v4  instance id   v5  flexible
+//	v3  authorized operations (KIP-430)   v4  instance ID   v5  flexible
 //	v6  an unknown group is an error with a message (KIP-1043)
 func (h *Handlers) describeGroups(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeGroupsRequest)

@@ -7,9 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ListGroups (key 16), versions 0 to 5. A broker lists those of its groups that the client may describe.
+// ListGroups (key 16), versions 0 to 5. A broker lists the groups that it coordinates and that the client is authorized
+// to describe.
 //
-//	v3  flexible   v4  states and a filter by them (KIP-518)   v5  types and a filter by them (KIP-848)
+//	v3  flexible   v4  group state and state filter (KIP-518)   v5  group type and type filter (KIP-848)
 func (h *Handlers) listGroups(r *wire.Request) {
 	h.Groups.ListGroups(groupCaller(r), r.Body.(*kmsg.ListGroupsRequest),
 		func(resp *kmsg.ListGroupsResponse) {

@@ -57,7 +57,7 @@ func (h *Handlers) apiVersions(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// release returns the Kafka release that the sender of a request sees. Brokers always use the latest among themselves.
+// release returns the Kafka release that the sender of a request sees. Inter-broker requests always use the latest.
 func (h *Handlers) release(r *wire.Request) config.KafkaVersion {
 	if r.Internal() {
 		return config.LatestKafka

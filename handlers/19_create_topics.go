@@ -8,14 +8,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// CreateTopics (key 19). If a topic is answered without an error, its partitions have leaders.
+// CreateTopics (key 19). If a topic's response entry has no error, its partitions have leaders.
 //
 //	v4  for partitions and replicas, -1 is the broker's default
-//	v5  the answer lists the topic's partitions, replicas and effective settings. These are always an array, since null
-//	    breaks the Java client
-//	v7  topic ids
+//	v5  the response has the topic's partition count, replication factor and effective configs. The configs are never
+//	    null, since that breaks the Java client
+//	v7  topic IDs
 //
-// A client that may create topics but not describe their settings isn't told how they were made (ACL-08, META-31).
+// The response omits these fields if the client is authorized to create the topic but not to describe its configs
+// (ACL-08, META-31).
 func (h *Handlers) createTopics(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
@@ -83,14 +84,14 @@ func (h *Handlers) createTopics(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// uncreatable returns the names of the topics that the client may not create.
+// uncreatable returns the names of the topics that the client isn't authorized to create.
 func (h *Handlers) uncreatable(r *wire.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]bool {
 	if h.Authorizer == nil || h.mayCluster(r, kmsg.ACLOperationCreate) {
 		return nil
 	}
 	names := make([]string, 0, len(topics))
 	for _, t := range topics {
-		if t.Topic != metadata.ClusterMetadataTopic { // nobody may
+		if t.Topic != metadata.ClusterMetadataTopic { // no client may create the metadata topic
 			names = append(names, t.Topic)
 		}
 	}
@@ -110,7 +111,7 @@ func createdConfigs(layers config.Layers) []kmsg.CreateTopicsResponseTopicConfig
 	for _, k := range keys {
 		entry := layers.Resolve(k)
 		if v, set := layers.Topic[k.Name]; set {
-			entry.Value = &v // as the client wrote it; DescribeConfigs shows how it is understood
+			entry.Value = &v // as the client sent it; DescribeConfigs returns the parsed form
 		}
 		row := kmsg.NewCreateTopicsResponseTopicConfig()
 		row.Name, row.Value, row.Source, row.IsSensitive = k.Name, entry.Value, int8(entry.Source), k.Sensitive

@@ -11,7 +11,7 @@ import (
 
 // DeleteTopics (key 20). When the response is sent, the topic is deleted and its name can be reused.
 //
-//	v3  TOPIC_DELETION_DISABLED   v5  error messages   v6  topics may be named by id
+//	v3  TOPIC_DELETION_DISABLED   v5  error messages   v6  topics may be identified by ID
 func (h *Handlers) deleteTopics(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
@@ -59,8 +59,8 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// deletable splits topics into those that the client may delete and error entries for the others. Without permission to
-// describe a topic, a client learns neither whether a name exists nor the name of an ID (ACL-08).
+// deletable splits topics into those that the client may delete and error entries for the others. A client that isn't
+// authorized to describe a topic can neither learn whether it exists nor resolve its ID to a name (ACL-08).
 func (h *Handlers) deletable(r *wire.Request, asked []metadata.TopicRef, timeoutMillis int32) (
 	allowed []metadata.TopicRef, refused []metadata.DeletedTopic, err error) {
 	if h.Authorizer == nil || h.mayCluster(r, kmsg.ACLOperationDelete) {
@@ -68,7 +68,7 @@ func (h *Handlers) deletable(r *wire.Request, asked []metadata.TopicRef, timeout
 	}
 	img := h.Metadata.Image()
 	if slices.ContainsFunc(asked, func(t metadata.TopicRef) bool { return t.Name == nil && img.TopicByID(t.ID) == nil }) {
-		// The topic may be known only to the controller so far. After an empty operation, this broker has caught up.
+		// The topic may not have reached this broker's metadata yet. An empty operation makes this broker catch up.
 		if _, err := h.decide(timeoutMillis, metadata.DeleteTopics{}); err != nil {
 			return nil, nil, err
 		}

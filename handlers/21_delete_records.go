@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// highWatermark, as the offset of a DeleteRecords, means all records that are committed.
+// highWatermark is the special DeleteRecords offset that deletes all committed records.
 const highWatermark = -1
 
 // DeleteRecords (key 21) advances the log start offset of partitions (KIP-107). v2 is flexible; nothing else changed.
-// As in Kafka, the last offset counts if a partition is named twice, and each topic has one entry, or none if it has no
-// partitions. The response is sent when all live replicas have deleted the records, or the timeout expires.
+// As in Kafka, the last offset applies if a partition is listed twice, and each topic has one entry, or none if it has
+// no partitions. The response is sent when all live replicas have deleted the records, or the timeout expires.
 func (h *Handlers) deleteRecords(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)

@@ -13,7 +13,7 @@ import (
 // InitProducerId (key 22), versions 0 to 5. Without a transactional ID, any broker allocates a new producer ID with
 // epoch 0 (IDEM-01). With one, the transaction coordinator handles the request.
 //
-//	v2  flexible           v3  the producer's previous id and epoch (KIP-360)
+//	v2  flexible           v3  the producer's previous ID and epoch (KIP-360)
 //	v4  PRODUCER_FENCED    v5  TRANSACTION_ABORTABLE
 func (h *Handlers) initProducerID(r *wire.Request) {
 	req := r.Body.(*kmsg.InitProducerIDRequest)
@@ -70,7 +70,7 @@ func (h *Handlers) initProducerIDRefusal(r *wire.Request, req *kmsg.InitProducer
 	return nil
 }
 
-// producerIDTimeout is how long to wait for the controller when this broker needs a new block of producer ids.
+// producerIDTimeout is how long to wait for the controller when this broker needs a new block of producer IDs.
 const producerIDTimeout = 3 * time.Second
 
 // nextProducerID returns a new producer ID. If no controller is reachable, it fails quickly and the client retries.

@@ -16,7 +16,7 @@ type txnPartitions struct {
 	refused    bool
 }
 
-// add adds partitions of a topic. allowed says that the client may write to it.
+// add adds partitions of a topic. allowed is set if the client is authorized to write to it.
 func (t *txnPartitions) add(img *metadata.Image, topic string, partitions []int32, allowed bool) {
 	for _, n := range partitions {
 		code := addable(img, topic, n, allowed)
@@ -26,7 +26,8 @@ func (t *txnPartitions) add(img *metadata.Image, topic string, partitions []int3
 	}
 }
 
-// settle marks the partitions without an error as not attempted, because others are refused (TXN-09).
+// settle sets OPERATION_NOT_ATTEMPTED on the partitions without an error, because other partitions were rejected
+// (TXN-09).
 func (t *txnPartitions) settle() {
 	for i, code := range t.codes {
 		if code == 0 {
@@ -45,7 +46,7 @@ func (t *txnPartitions) all(code int16) {
 //
 //	v2  PRODUCER_FENCED
 //	v3  flexible
-//	v4  more than one transaction, and a mode that only verifies: both for brokers (KIP-890)
+//	v4  multiple transactions and verify-only mode, both for brokers only (KIP-890)
 //	v5  TRANSACTION_ABORTABLE
 func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 	req := r.Body.(*kmsg.AddPartitionsToTxnRequest)
@@ -97,7 +98,7 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 	})
 }
 
-// addPartitionsOfMany handles the form with more than one transaction, which brokers send.
+// addPartitionsOfMany handles the batched form of the request, which brokers send.
 func (h *Handlers) addPartitionsOfMany(r *wire.Request, req *kmsg.AddPartitionsToTxnRequest) {
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationClusterAction) {

@@ -10,7 +10,7 @@ import (
 // EndTxn (key 26), versions 0 to 5.
 //
 //	v2  PRODUCER_FENCED   v3  flexible   v4  TRANSACTION_ABORTABLE
-//	v5  the second protocol: each end raises the epoch, and the answer has the producer's new id and epoch (KIP-890)
+//	v5  transaction V2: each EndTxn bumps the epoch, and returns the new producer ID and epoch (KIP-890)
 func (h *Handlers) endTxn(r *wire.Request) {
 	req := r.Body.(*kmsg.EndTxnRequest)
 	reply := func(p txncoord.Producer, code int16) {

@@ -17,12 +17,12 @@ import (
 // partitions, and an operator sends it to abort a hanging transaction (TXN-32). A partition's entry is complete when
 // its marker is committed.
 //
-//	v2  the transaction's protocol (KIP-1228)
+//	v2  the transaction version (KIP-1228)
 func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	req := r.Body.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	refused := !h.mayCluster(r, kmsg.ACLOperationAlter) && !h.mayCluster(r, kmsg.ACLOperationClusterAction)
-	code := kerr.RequestTimedOut.Code // unless an entry's outcome is known in time
+	code := kerr.RequestTimedOut.Code // the default if the entry's result isn't known in time
 	if refused {
 		code = kerr.ClusterAuthorizationFailed.Code
 	}
@@ -88,7 +88,7 @@ const markersTimeout = time.Second
 // markersResponse collects the entries of a WriteTxnMarkers.
 type markersResponse struct {
 	reply   func()
-	timeout coord.Alarm // nil: no timeout
+	timeout coord.Alarm // nil if there is no timeout
 
 	mu   sync.Mutex
 	left int

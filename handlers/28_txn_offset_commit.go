@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TxnOffsetCommit (key 28), versions 0 to 6, commits offsets that count once the transaction is committed.
+// TxnOffsetCommit (key 28), versions 0 to 6, commits offsets that take effect once the transaction is committed.
 //
 //	v2  leader epoch   v3  flexible; generation and member are checked (KIP-447)   v4  TRANSACTION_ABORTABLE
-//	v5  also adds the group's partition of __consumer_offsets to the transaction (KIP-890)   v6  topic ids
+//	v5  also adds the group's partition of __consumer_offsets to the transaction (KIP-890)   v6  topic IDs
 func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 	req := r.Body.(*kmsg.TxnOffsetCommitRequest)
 	reply := func(resp *kmsg.TxnOffsetCommitResponse) { r.Reply(resp) }
@@ -41,7 +41,7 @@ func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 	h.commitTxnOffsets(r, req, reply)
 }
 
-// commitTxnOffsets commits offsets that the client may commit.
+// commitTxnOffsets commits the offsets that have passed authorization.
 func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRequest,
 	reply func(*kmsg.TxnOffsetCommitResponse)) {
 	if req.Group == "" {
@@ -51,7 +51,7 @@ func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRe
 	tp := storage.TopicPartition{Topic: offsetsTopic, Partition: h.Groups.PartitionFor(req.Group)}
 	p, err := h.Partitions.Partition(tp.Topic, tp.Partition)
 	if err == nil {
-		err = p.Serving() // only the leader knows where the producer stands
+		err = p.Serving() // only the leader has the producer's current state
 	}
 	if err != nil {
 		refuseTxnOffsets(r, req, kerr.NotCoordinator.Code, reply)
@@ -81,7 +81,7 @@ func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRe
 	admit()
 }
 
-// refuseTxnOffsets answers every row with the same code.
+// refuseTxnOffsets responds with the same error code for every partition.
 func refuseTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRequest, code int16,
 	reply func(*kmsg.TxnOffsetCommitResponse)) {
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxDescribedConfigs is the most settings in one response. Without it, a small request could repeat one resource
-// indefinitely.
+// maxDescribedConfigs is the maximum number of configs in one response. Without it, a small request could repeat one
+// resource indefinitely.
 const maxDescribedConfigs = 400_000
 
 // DescribeConfigs (key 32) returns the effective settings, with their sources, of topics, this broker, the cluster's
@@ -100,7 +100,7 @@ func (d *configDescription) resource(kind int8, name string, wanted []string) ([
 	}
 }
 
-// wanted has the requested keys; nil means all.
+// wanted is the set of requested keys; nil means all.
 type wanted map[string]bool
 
 func newWanted(names []string) wanted {
@@ -205,8 +205,8 @@ func (d *configDescription) broker(name string, want wanted) ([]configRow, error
 	return rows, nil
 }
 
-// defaultReplication returns the settings that the broker was started with. If default.replication.factor isn't among
-// them, it adds the value that follows from the number of brokers, because Kafka's tools assume 1 otherwise.
+// defaultReplication returns the broker's static configuration. If default.replication.factor isn't set, it adds the
+// value derived from the number of brokers, because Kafka's tools assume 1 otherwise.
 func (d *configDescription) defaultReplication() (*config.Static, error) {
 	const name = "default.replication.factor"
 	static := d.img.WithOverrides(d.h.Static)
@@ -217,7 +217,7 @@ func (d *configDescription) defaultReplication() (*config.Static, error) {
 	return static.With(config.Setting{Name: name, Value: strconv.Itoa(n)})
 }
 
-// brokerKey returns the key of a broker setting. If it is unknown, its value isn't shown, because it may be a secret.
+// brokerKey returns the key of a broker setting. The value of an unknown key is hidden, because it may be a secret.
 func brokerKey(name string) *config.Key {
 	if k, known := config.LookupBroker(name); known {
 		return k

@@ -31,7 +31,7 @@ func (h *Handlers) alterConfigs(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// outcome is the error of an entry, if any.
+// outcome is the error code and message of a response entry.
 type outcome struct {
 	code    int16
 	message *string

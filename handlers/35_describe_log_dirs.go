@@ -14,7 +14,7 @@ import (
 // DescribeLogDirs (key 35) lists this broker's log directories and the sizes of the partitions in them. Null requests
 // all topics. Partitions that aren't on this broker are omitted.
 //
-//	v3  an error for the whole request   v4  the directory's capacity   v5  whether it is cordoned (KIP-1066)
+//	v3  top-level error   v4  the directory's capacity   v5  whether it is cordoned (KIP-1066)
 func (h *Handlers) describeLogDirs(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
@@ -86,7 +86,7 @@ func (h *Handlers) describeLogDirs(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// requestedPartitions returns the requested partitions that exist, each of them once.
+// requestedPartitions returns the requested partitions that exist, without duplicates.
 func requestedPartitions(img *metadata.Image, topics []kmsg.DescribeLogDirsRequestTopic) map[string][]int32 {
 	wanted := make(map[string][]int32, len(topics))
 	for _, t := range topics {

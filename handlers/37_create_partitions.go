@@ -15,7 +15,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	req := r.Body.(*kmsg.CreatePartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	op := metadata.CreatePartitions{ValidateOnly: req.ValidateOnly}
-	var names map[string]bool // that the client may not alter
+	var names map[string]bool // topics that the client isn't authorized to alter
 	if h.Authorizer != nil {
 		names = h.refusedTopics(r, kmsg.ACLOperationAlter, namesOf(req.Topics))
 	}

@@ -27,8 +27,8 @@ func (h *Handlers) describeDelegationToken(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// tokensFor returns the tokens that the client may see, by id. owners selects those that one of them owns or renews;
-// nil selects all, an empty list none.
+// tokensFor returns the tokens that the client may see, sorted by ID. If owners isn't nil, it returns only tokens that
+// one of those principals owns or may renew.
 func (h *Handlers) tokensFor(r *wire.Request,
 	owners []kmsg.DescribeDelegationTokenRequestOwner) (list []metadata.Token) {
 	if owners != nil && len(owners) == 0 {

@@ -17,7 +17,7 @@ func (h *Handlers) deleteGroups(r *wire.Request) {
 		func(g *string) bool { return h.mayGroup(r, kmsg.ACLOperationDelete, *g) })
 	req.Groups = allowed
 	slices.Sort(refused)
-	refused = slices.Compact(refused) // a group that is named twice has one entry
+	refused = slices.Compact(refused) // a group that is listed twice gets one entry
 	h.Groups.DeleteGroups(groupCaller(r), req, func(resp *kmsg.DeleteGroupsResponse) {
 		for _, id := range refused {
 			g := kmsg.NewDeleteGroupsResponseGroup()

@@ -9,7 +9,7 @@ import (
 // ElectLeaders (key 43). Null requests all topics. The response then lists every topic, with the partitions that needed
 // an election.
 //
-//	v1  the type of election, an error for the whole request
+//	v1  election type, top-level error
 func (h *Handlers) electLeaders(r *wire.Request) {
 	req := r.Body.(*kmsg.ElectLeadersRequest)
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
@@ -25,7 +25,7 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 		rejectElections(r, code, message)
 		return
 	}
-	if req.Topics != nil && len(req.Topics) == 0 { // there is nothing to do, so no timeout either
+	if req.Topics != nil && len(req.Topics) == 0 { // an empty request can't time out
 		r.Reply(resp)
 		return
 	}

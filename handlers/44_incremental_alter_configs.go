@@ -95,7 +95,7 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 			h.Loggers.SetLevel(c.Name, level)
 		}
 		if level, _ := h.Loggers.Level(c.Name); level != was {
-			// This explains to a later reader why the log's volume has changed.
+			// Log the change, to explain the change in log volume.
 			h.Log.Warn("log level changed", "name", c.Name, "to", logger.LevelName(level))
 		}
 	}

@@ -6,8 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterPartitionReassignments (key 45; AlterPartitionAssignments in kmsg) changes which brokers have the replicas of
-// partitions.
+// AlterPartitionReassignments (key 45; AlterPartitionAssignments in kmsg) reassigns the replicas of partitions.
 //
 //	v1  the client may forbid changes of the replication factor (KIP-860)
 func (h *Handlers) alterPartitionReassignments(r *wire.Request) {

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ListPartitionReassignments (key 46, KIP-455) lists the partitions whose replicas are being moved to other brokers, of
-// all topics or of those that are named. Other partitions have no entry.
+// ListPartitionReassignments (key 46, KIP-455) lists the partitions with a reassignment in progress, for all topics or
+// the requested ones. Other partitions have no entry.
 func (h *Handlers) listPartitionReassignments(r *wire.Request) {
 	req := r.Body.(*kmsg.ListPartitionReassignmentsRequest)
 	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)

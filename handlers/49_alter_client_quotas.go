@@ -50,7 +50,7 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// entityName is the same for two entities that have the same parts, in any order.
+// entityName returns a key that is equal for entities with the same components in any order.
 func entityName(entity []kmsg.AlterClientQuotasRequestEntryEntity) string {
 	parts := make([]string, len(entity))
 	for i, part := range entity {

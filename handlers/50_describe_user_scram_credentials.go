@@ -24,7 +24,7 @@ func (h *Handlers) describeUserScramCredentials(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	resp.ErrorMessage = text("") // as in Kafka, there and in each entry
+	resp.ErrorMessage = text("") // as in Kafka, at the top level and in each entry
 	img := h.Metadata.Image()
 	var names []string
 	count := map[string]int{}

@@ -53,8 +53,8 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// withoutOwnUsers removes the users of --user from an operation, and rejects each once. Otherwise the change would be
-// stored while their old passwords kept working.
+// withoutOwnUsers removes the users defined by --user from an operation, and returns one error for each. Otherwise the
+// change would be stored while their old passwords kept working.
 func (h *Handlers) withoutOwnUsers(op metadata.AlterScramCredentials) (others metadata.AlterScramCredentials,
 	refused []metadata.ScramResult) {
 	seen := map[string]bool{}

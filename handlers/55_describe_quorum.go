@@ -15,8 +15,8 @@ import (
 const controllerListener = "CONTROLLER"
 
 // DescribeQuorum (key 55) describes the only partition of the metadata log (KIP-595). The leader epoch is Raft's term,
-// and offsets are those of the log. If a request names anything else, alone or in addition, nothing is described.
-// A single broker reports no directory ID, like Kafka with a static quorum.
+// and offsets are those of the log. If a request includes any other partition, nothing is described. A single broker
+// reports no directory ID, like Kafka with a static quorum.
 //
 //	v1  times of the voters' last fetches   v2  messages, the voters' endpoints
 func (h *Handlers) describeQuorum(r *wire.Request) {
@@ -70,7 +70,7 @@ func (h *Handlers) describeQuorum(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// voterEndpoint returns the address of a broker for clients, or that of a controller that is no broker for other nodes.
+// voterEndpoint returns a broker's client address, or a dedicated controller's internal address.
 func (h *Handlers) voterEndpoint(r *wire.Request, id int32) (host string, port int32, ok bool) {
 	c := h.Metadata.Image().Controller(id)
 	if c == nil {

@@ -10,14 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxPatternBytes is the longest regular expression that a client may send.
+// maxPatternBytes is the maximum length of a regular expression that a client may send.
 const maxPatternBytes = 1024
 
-// ListTransactions (key 66, KIP-664), versions 0 to 2, lists the transactional ids whose coordinator is on this broker,
+// ListTransactions (key 66, KIP-664), versions 0 to 2, lists the transactional IDs whose coordinator is on this broker,
 // and that the client may describe.
 //
-//	v1  only transactions that have been open for longer than this (KIP-994)
-//	v2  a pattern that has to match the whole id (KIP-1152)
+//	v1  filter by transaction duration (KIP-994)
+//	v2  filter by a pattern that must match the whole transactional ID (KIP-1152)
 func (h *Handlers) listTransactions(r *wire.Request) {
 	req := r.Body.(*kmsg.ListTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
@@ -56,7 +56,7 @@ func (h *Handlers) listTransactions(r *wire.Request) {
 		case len(req.ProducerIDFilters) > 0 && !slices.Contains(req.ProducerIDFilters, d.Producer.ID):
 			continue
 		case r.Version >= 1 && req.DurationFilterMillis >= 0 && now-d.StartMillis <= req.DurationFilterMillis:
-			// As in Kafka, an id that had no transaction yet counts as the oldest.
+			// As in Kafka, an ID that has never had a transaction counts as the oldest.
 			continue
 		case pattern != nil && !pattern.MatchString(d.ID):
 			continue

@@ -6,9 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ConsumerGroupHeartbeat (key 68), versions 0 and 1 (KIP-848). Members join, learn what is theirs, and leave by it.
+// ConsumerGroupHeartbeat (key 68), versions 0 and 1 (KIP-848). Members use it to join, to receive their assignment, and
+// to leave.
 //
-//	v1  the client makes the member id (KIP-1082); regular expressions
+//	v1  the client generates the member ID (KIP-1082); regular expressions
 func (h *Handlers) consumerGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.ConsumerGroupHeartbeatRequest)
 	var refused *kerr.Error

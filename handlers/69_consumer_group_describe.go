@@ -41,10 +41,11 @@ func (h *Handlers) consumerGroupDescribe(r *wire.Request) {
 	})
 }
 
-// hiddenTopics is Kafka's message for a consumer or share group that the client may describe, but not all its topics.
+// hiddenTopics is Kafka's message for a consumer or share group whose topics the client isn't authorized to describe.
 const hiddenTopics = "The group has described topic(s) that the client is not authorized to describe."
 
-// hideConsumerGroups hides groups that have a topic which the client may not describe.
+// hideConsumerGroups replaces a group's description with an error if the client isn't authorized to describe one of its
+// topics.
 func (h *Handlers) hideConsumerGroups(r *wire.Request, resp *kmsg.ConsumerGroupDescribeResponse) {
 	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	hidden := func(a kmsg.Assignment) bool {

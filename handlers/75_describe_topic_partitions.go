@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeTopicPartitions (key 75, KIP-966) describes topics by name, page by page. Without topics it describes all. It
-// creates none.
+// DescribeTopicPartitions (key 75, KIP-966) describes topics by name, with pagination. An empty topic list requests all
+// topics. It never auto-creates topics.
 func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ShareGroupHeartbeat (key 76), version 1 (KIP-932). Members of share groups join, learn what is theirs, and leave by
-// it.
+// ShareGroupHeartbeat (key 76), version 1 (KIP-932). Members of share groups use it to join, to receive their
+// assignment, and to leave.
 func (h *Handlers) shareGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.ShareGroupHeartbeatRequest)
 	var refused *kerr.Error
@@ -16,7 +16,8 @@ func (h *Handlers) shareGroupHeartbeat(r *wire.Request) {
 		refused = kerr.UnsupportedVersion
 	case !h.mayGroup(r, kmsg.ACLOperationRead, req.GroupID):
 		refused = kerr.GroupAuthorizationFailed
-	case !h.mayDescribeAll(r, req.SubscribedTopicNames) && validShareMember(req.MemberID): // invalid ids come first
+	// Invalid IDs are reported first.
+	case !h.mayDescribeAll(r, req.SubscribedTopicNames) && validShareMember(req.MemberID):
 		refused = kerr.TopicAuthorizationFailed
 	}
 	if refused != nil {

@@ -39,7 +39,8 @@ func (h *Handlers) shareGroupDescribe(r *wire.Request) {
 	})
 }
 
-// hideShareGroups hides groups that have a topic which the client may not describe.
+// hideShareGroups replaces a group's description with an error if the client isn't authorized to describe one of its
+// topics.
 func (h *Handlers) hideShareGroups(r *wire.Request, resp *kmsg.ShareGroupDescribeResponse) {
 	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	for i := range resp.Groups {

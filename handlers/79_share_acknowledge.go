@@ -8,7 +8,7 @@ import (
 
 // ShareAcknowledge (key 79), versions 1 and 2: a member of a share group acknowledges records (KIP-932).
 //
-//	v2  prolongs locks (KIP-1222)
+//	v2  lock renewal (KIP-1222)
 func (h *Handlers) shareAcknowledge(r *wire.Request) {
 	req := r.Body.(*kmsg.ShareAcknowledgeRequest)
 	resp := req.ResponseKind().(*kmsg.ShareAcknowledgeResponse)

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AddRaftVoter (key 80, KIP-853) makes a running node a voter of the metadata quorum, and responds once it votes.
+// AddRaftVoter (key 80, KIP-853) makes a running node a voter of the metadata quorum, and responds once it is a voter.
 // Unlike in Kafka, adding a voter again succeeds: the controller may have promoted the node by itself. A single broker
 // responds like Kafka with a static quorum.
 //
@@ -45,7 +45,7 @@ func (h *Handlers) addRaftVoter(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// otherCluster reports whether id names a cluster other than this one.
+// otherCluster reports whether ID names a cluster other than this one.
 func (h *Handlers) otherCluster(id *string) bool {
 	return id != nil && *id != h.Metadata.Image().ClusterID
 }

@@ -8,7 +8,7 @@ import (
 // WriteShareGroupState (key 85), versions 0 and 1. A partition's leader stores the delivery state of a share group's
 // records.
 //
-//	v1  how many records at or after the start offset are finished (KIP-1226)
+//	v1  delivery complete count (KIP-1226)
 func (h *Handlers) writeShareGroupState(r *wire.Request) {
 	h.shareCoordinator(r).Write(r.Body.(*kmsg.WriteShareGroupStateRequest),
 		func(resp *kmsg.WriteShareGroupStateResponse) { r.Reply(resp) })

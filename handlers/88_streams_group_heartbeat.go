@@ -10,8 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// StreamsGroupHeartbeat (key 88), versions 0 and 1 (KIP-1071). Instances of a Kafka Streams application join, learn
-// which tasks are theirs, and leave by it. Internal topics that the application lacks are created meanwhile.
+// StreamsGroupHeartbeat (key 88), versions 0 and 1 (KIP-1071). Instances of a Kafka Streams application use it to join,
+// to receive their task assignment, and to leave. The application's missing internal topics are created in the
+// background.
 //
 //	v1  the acceptable recovery lag has 64 bits; a status for missing client tags
 func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
@@ -46,8 +47,8 @@ func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 		})
 }
 
-// mayDescribeTopology reports whether the client may describe all topics of a topology. If one has a name that no
-// application can use, it returns true: the coordinator refuses the topology for that.
+// mayDescribeTopology reports whether the client may describe all topics of a topology. It returns true if a topic name
+// is invalid for an application, because the coordinator rejects such a topology anyway.
 func (h *Handlers) mayDescribeTopology(r *wire.Request, t *kmsg.StreamsGroupHeartbeatRequestTopology) bool {
 	var topics []string
 	for i := range t.Subtopologies {

@@ -8,12 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// topologyNotStored is the status of a topology's description while no Java plugin keeps descriptions.
+// topologyNotStored is the status of a topology description when no plugin stores descriptions.
 const topologyNotStored = 1
 
 // StreamsGroupDescribe (key 89), versions 0 and 1 (KIP-1071).
 //
-//	v1  the assignor's name; a description of the topology, which only Java plugins have
+//	v1  the assignor's name; a description of the topology, which requires a Java plugin
 func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupDescribeRequest)
 	if h.streamsOff() {
@@ -47,7 +47,8 @@ func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 	})
 }
 
-// hideStreamsGroups hides groups whose topology has a topic which the client may not describe.
+// hideStreamsGroups replaces a group's description with an error if the client isn't authorized to describe a topic of
+// its topology.
 func (h *Handlers) hideStreamsGroups(r *wire.Request, resp *kmsg.StreamsGroupDescribeResponse) {
 	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	hidden := func(topic string) bool { return !rights.may(topic) }

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DeleteShareGroupOffsets (key 92), version 0 (KIP-932), deletes an empty share group's offsets of topics.
+// DeleteShareGroupOffsets (key 92), version 0 (KIP-932), deletes an empty share group's offsets for the given topics.
 func (h *Handlers) deleteShareGroupOffsets(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteShareGroupOffsetsRequest)
 	if refused := h.shareOffsetsRefusal(r, kmsg.ACLOperationDelete, req.GroupID); refused != nil {

@@ -25,7 +25,7 @@ const (
 	invalidLowWatermark    int64 = -1
 )
 
-// decide has the controller execute an operation, and waits up to the request's timeout. With a timeout of zero, it
+// decide submits an operation to the controller, and waits up to the request's timeout. With a timeout of zero, it
 // returns a timeout error and changes nothing.
 func (h *Handlers) decide(timeoutMillis int32, op metadata.Operation) (any, error) {
 	if timeoutMillis <= 0 {
@@ -40,7 +40,7 @@ func (h *Handlers) decideWithin(timeout time.Duration, op metadata.Operation) (a
 	return h.Metadata.Do(ctx, op)
 }
 
-// refusal returns the error code and message of an entry.
+// rejection converts an entry's error to an error code and message.
 func refusal(r *metadata.Refusal) (code int16, message *string) {
 	if r == nil {
 		return 0, nil

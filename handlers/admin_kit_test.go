@@ -40,7 +40,7 @@ func (n nodePartitions) Partition(topic string, partition int32) (Partition, err
 	return p, nil
 }
 
-// testEndpoints gives each broker an address whose port is 9000 plus the broker's id, on the listeners for which the
+// testEndpoints gives each broker an address whose port is 9000 plus the broker's ID, on the listeners for which the
 // map has true.
 type testEndpoints map[string]bool
 
@@ -112,7 +112,7 @@ func (b *adminBroker) dial(listener string) net.Conn {
 	return testkit.Dial(b.t, l.Addr().String())
 }
 
-// ask sends a request and returns the answer. Both are encoded as on the network.
+// ask sends a request and returns the response. Both are encoded as on the network.
 func ask[R kmsg.Response](b *adminBroker, version int16, req kmsg.Request) R {
 	b.t.Helper()
 	return askOn[R](b, b.conn, version, req)
@@ -132,7 +132,7 @@ func askOn[R kmsg.Response](b *adminBroker, conn net.Conn, version int16, req km
 	return resp.(R)
 }
 
-// create creates topics with this many partitions, and fails the test if one is refused.
+// create creates topics with this many partitions, and fails the test if one is rejected.
 func (b *adminBroker) create(partitions int32, names ...string) {
 	b.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()

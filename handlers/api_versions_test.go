@@ -19,7 +19,7 @@ func apiVersionsOf(name, version string) *kmsg.ApiVersionsRequest {
 	return req
 }
 
-// ranges returns the lowest and highest version of each API in an answer, by key.
+// ranges returns the lowest and highest version of each API in a response, by key.
 func ranges(resp *kmsg.ApiVersionsResponse) map[int16][2]int16 {
 	out := map[int16][2]int16{}
 	for _, k := range resp.ApiKeys {
@@ -189,8 +189,8 @@ func TestApiVersions_AV_06_may_come_first_and_again(t *testing.T) {
 	})
 }
 
-// Every version of every API is decoded, handled and answered. The answer has the bytes that kmsg writes, the response
-// header of its version, and a throttle time of 0 if the version has one.
+// Every version of every API is decoded, handled and answered. The response has the bytes that kmsg writes, the
+// response header of its version, and a throttle time of 0 if the version has one.
 func TestAPIs_AV_04_CONN_03_CONN_21_every_version_of_the_table_is_answered(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.h.LogDirs = func() []LogDir { return nil }

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// exchange sends a frame and reads its answer into buf.
+// exchange sends a frame and reads its response into buf.
 func exchange(b *testing.B, conn io.ReadWriter, frame, buf []byte) []byte {
 	if _, err := conn.Write(frame); err != nil {
 		b.Fatal(err)
@@ -49,7 +49,7 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-// BenchmarkFetch reads the same 10 KB again and again.
+// BenchmarkFetch reads the same 10 KB repeatedly.
 func BenchmarkFetch(b *testing.B) {
 	k := startAdmin(b)
 	k.create(1, "t")
@@ -66,7 +66,7 @@ func BenchmarkFetch(b *testing.B) {
 	}
 }
 
-// BenchmarkFetchWoken measures a produce together with the answer of a fetch that waits for its record.
+// BenchmarkFetchWoken measures a produce together with the response of a fetch that waits for its record.
 func BenchmarkFetchWoken(b *testing.B) {
 	k := startAdmin(b)
 	k.create(1, "t")

@@ -141,7 +141,7 @@ func (b *dataBroker) dialAt(l *testkit.Pipes) *client {
 	return &client{t: b.t, id: "test", conn: l.Dial(b.t)}
 }
 
-// waiting is a request whose answer hasn't been read yet.
+// waiting is a request whose response hasn't been read yet.
 type waiting[R kmsg.Response] struct {
 	c    *client
 	req  kmsg.Request
@@ -149,7 +149,7 @@ type waiting[R kmsg.Response] struct {
 	sent time.Time
 }
 
-// send sends a request without waiting for its answer.
+// send sends a request without waiting for its response.
 func send[R kmsg.Response](c *client, version int16, req kmsg.Request) waiting[R] {
 	c.t.Helper()
 	req.SetVersion(version)
@@ -160,7 +160,7 @@ func send[R kmsg.Response](c *client, version int16, req kmsg.Request) waiting[R
 	return w
 }
 
-// get reads the answer. It also returns the time since the request was sent.
+// get reads the response. It also returns the time since the request was sent.
 func (w waiting[R]) get() (R, time.Duration) {
 	w.c.t.Helper()
 	body := w.c.frame()
@@ -177,13 +177,13 @@ func (w waiting[R]) get() (R, time.Duration) {
 		w.c.t.Fatalf("%T v%d: %v", resp, w.req.GetVersion(), err)
 	}
 	if again := resp.AppendTo(nil); !bytes.Equal(again, body) {
-		// The answer must have exactly the bytes that kmsg writes.
+		// The response must have exactly the bytes that kmsg writes.
 		w.c.t.Errorf("%T v%d: the answer is\n%x\nkmsg has\n%x", resp, w.req.GetVersion(), body, again)
 	}
 	return resp.(R), time.Since(w.sent)
 }
 
-// do sends a request and reads its answer.
+// do sends a request and reads its response.
 func do[R kmsg.Response](c *client, version int16, req kmsg.Request) R {
 	c.t.Helper()
 	resp, _ := send[R](c, version, req).get()
@@ -307,7 +307,7 @@ func produceTopicOf(topic string, partition int32, records []byte) kmsg.ProduceR
 	return t
 }
 
-// produced sends records to partition 0 of a topic, and returns its row in the answer.
+// produced sends records to partition 0 of a topic, and returns its row in the response.
 func (c *client) produced(version int16, topic string, records []byte) kmsg.ProduceResponseTopicPartition {
 	c.t.Helper()
 	resp := do[*kmsg.ProduceResponse](c, version, produceOf(topic, records))
@@ -337,13 +337,13 @@ func fetchTopicOf(topic string, partitionsAndOffsets ...int64) kmsg.FetchRequest
 	return t
 }
 
-// byID adds the topic's id, for versions that name topics by id.
+// byID adds the topic's ID, for versions that name topics by ID.
 func byID(t kmsg.FetchRequestTopic, id metadata.TopicID) kmsg.FetchRequestTopic {
 	t.TopicID = id
 	return t
 }
 
-// fetched returns the only row of a fetch's answer.
+// fetched returns the only row of a fetch's response.
 func (c *client) fetched(version int16, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)

@@ -13,7 +13,7 @@ import (
 type pendingDeletion struct {
 	part       Partition // nil once the entry is done
 	before     int64
-	topic, row int // in the response
+	topic, row int // indexes in the response
 }
 
 // parkedDeletion is a DeleteRecords that is waiting for followers. An entry is complete when its low watermark has
@@ -40,7 +40,7 @@ func (p *parkedDeletion) park(timeout time.Duration) {
 	}
 	p.enter(p.h, timeout, p.over)
 	p.mu.Unlock()
-	p.r.OnGone(p.gone) // without the mutex: OnGone calls gone immediately if the connection is closed
+	p.r.OnGone(p.gone) // called without the mutex: OnGone calls back immediately if the connection is closed
 	p.poll(false)
 }
 

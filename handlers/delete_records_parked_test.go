@@ -47,7 +47,7 @@ func wantDeletion(t *testing.T, w waiting[*kmsg.DeleteRecordsResponse], code *ke
 	}
 }
 
-// With more than one replica, the answer waits until the logs of all live replicas start at the requested offset, or
+// With more than one replica, the response waits until the logs of all live replicas start at the requested offset, or
 // until its time is over.
 func TestDeleteRecords_DREC_06_waits_for_the_other_replicas(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic){

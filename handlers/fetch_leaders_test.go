@@ -45,7 +45,7 @@ func responseHandlers(t *testing.T) *Handlers {
 	return &Handlers{NodeID: 1, Metadata: fixedImage{img: img}, Endpoints: testEndpoints{"": true}}
 }
 
-// responseCase is a row of an answer, in the handlers' form and in kmsg's.
+// responseCase is a row of a response, in the handlers' form and in kmsg's.
 type responseCase struct {
 	name string
 	row  fetchRow
@@ -186,7 +186,7 @@ func TestFetch_FETCH_14_17_25_29_rows_are_encoded_as_kmsg_does(t *testing.T) {
 	rack := "r2"
 	nodes := map[int32]*string{2: &rack, 3: nil}
 	for v := int16(fetchMin); v <= fetchMax; v++ {
-		// Encode each row alone, then all of them in one answer.
+		// Encode each row alone, then all of them in one response.
 		var all []responseCase
 		for _, c := range responseCases() {
 			all = append(all, c)
@@ -196,7 +196,7 @@ func TestFetch_FETCH_14_17_25_29_rows_are_encoded_as_kmsg_does(t *testing.T) {
 	}
 }
 
-// compareBody encodes the cases as partitions of topic b in one answer, and compares that with kmsg.
+// compareBody encodes the cases as partitions of topic b in one response, and compares that with kmsg.
 func compareBody(t *testing.T, h *Handlers, v int16, nodes map[int32]*string, cases ...responseCase) {
 	t.Helper()
 	want := kmsg.NewPtrFetchResponse()

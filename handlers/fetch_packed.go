@@ -2,13 +2,13 @@ package handlers
 
 import "github.com/kbroker/kbroker/storage"
 
-// packedFetch is the compact form in which a parked fetch of many partitions keeps them. It takes less than a third of
-// the memory of the entries, which are rebuilt for each poll. It is immutable.
+// packedFetch is the compact form in which a parked fetch keeps a large number of partitions. It takes less than a
+// third of the memory of the entries, which are rebuilt for each poll. It is immutable.
 type packedFetch struct {
 	// topics has the first partition of each run of partitions of the same topic.
 	topics []fetchPartition
 	rows   []packedRow
-	found  int // how many of rows are partitions that exist and may be read; they come first
+	found  int // number of leading entries that exist and are authorized
 }
 
 type packedRow struct {
@@ -19,12 +19,12 @@ type packedRow struct {
 	maxBytes           int32
 	currentLeaderEpoch int32
 	lastFetchedEpoch   int32
-	topic              int32 // in packedFetch.topics
-	code               int16 // of a partition that doesn't exist or may not be read
+	topic              int32 // index into packedFetch.topics
+	code               int16 // error code of an unknown or unauthorized partition
 }
 
-// pack drops the entries after a poll that found too little data. Such a poll leaves nothing in them that isn't kept
-// here. A fetch of a few partitions isn't packed: it takes little memory, and must be fast.
+// pack drops the entries after a poll that found too little data. After such a poll, the packed form holds all of their
+// state. A fetch of a few partitions isn't packed: it takes little memory, and must be fast.
 func (p *parkedFetch) pack() {
 	if len(p.all) <= fewPartitions {
 		return

@@ -71,8 +71,8 @@ func liveHeap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// What clients send may take eight times its size in memory, both while it waits for records and while its answer waits
-// for the client. A session counts as well.
+// What clients send may take eight times its size in memory, both while it waits for records and while its response
+// waits for the client. A session counts as well.
 func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *testing.T) {
 	const partitions, conns, each, most = 1000, 10, 20, 8
 	for _, c := range []struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Approximate encoded sizes of a partition, of a topic without its name, and of the leader that an error may name.
+// Approximate encoded sizes of a partition, of a topic without its name, and of the current leader field.
 const encodedFetchRow, encodedFetchTopic, encodedLeader = 48, 24, 16
 
 // body encodes the response to a fetch. Records aren't copied: they remain ranges of the log's files or memory, and are
@@ -107,7 +107,7 @@ func (e *fetchEncoder) appendRecords(records []vfs.Chunk, n int64) {
 	e.chunks = append(e.chunks, records...)
 }
 
-// row encodes a partition. leader is the one that it names, or nil.
+// row encodes a partition. leader is the current leader to include, or nil.
 func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInfo) {
 	highWatermark, lastStable, logStart := row.read.HighWatermark, row.read.LastStableOffset, row.read.LogStartOffset
 	if row.code != 0 {
@@ -182,7 +182,7 @@ func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 	}
 }
 
-// nodeEndpoints encodes the top-level tagged fields: the addresses of the leaders that the partitions name.
+// nodeEndpoints encodes the top-level tagged fields: the addresses of the current leaders in the response.
 func (f *fetchCall) nodeEndpoints(out *fetchEncoder, img *metadata.Image, leaders []int32) {
 	if f.r.Version < 12 {
 		return

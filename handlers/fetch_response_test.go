@@ -30,7 +30,7 @@ func flat(t testing.TB, b wire.Body) (out []byte) {
 	return out
 }
 
-// In every version, and with every tagged field that this broker sends, the answer has the bytes that kmsg writes.
+// In every version, and with every tagged field that this broker sends, the response has the bytes that kmsg writes.
 func TestFetch_answers_are_encoded_as_kmsg_does(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.create("t", 3)
@@ -103,7 +103,7 @@ func TestFetch_answers_are_encoded_as_kmsg_does(t *testing.T) {
 	})
 }
 
-// expectedFetch returns the answer that kmsg should read from the rows.
+// expectedFetch returns the response that kmsg should read from the rows.
 func expectedFetch(v int16, rows []fetchRow) *kmsg.FetchResponse {
 	want := kmsg.NewPtrFetchResponse()
 	want.SetVersion(v)

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Fetch sessions (KIP-227): the broker remembers which partitions a client reads. A request then names only the
-// partitions that it changes, and the response only those with updates. Sessions belong to the broker, not to a
-// connection (SESS-14).
+// Fetch sessions (KIP-227): the broker caches the partitions that a client fetches. A request then lists only the
+// partitions that changed, and the response only those with updates. Sessions belong to the broker, not to a connection
+// (SESS-14).
 
 const (
 	finalEpoch   int32 = -1 // the request has no session, or closes it
@@ -23,14 +23,14 @@ const (
 
 	// sessionUnusedTime is how long a session must be unused before a new one may evict it (SESS-11).
 	sessionUnusedTime = 2 * time.Minute
-	// maxSessionPartitions bounds the partitions of all sessions together. A fetch that would exceed it works, but gets
-	// no session.
+	// maxSessionPartitions limits the total number of partitions in all sessions. A fetch that would exceed it works, but
+	// gets no session.
 	maxSessionPartitions = 300_000
 	// maxSessionTopicName is the longest topic name that a session keeps. Topics can't have longer names.
 	maxSessionTopicName = 249
 )
 
-// fetchState has all sessions.
+// fetchState is the fetch session cache.
 type fetchState struct {
 	mu         sync.Mutex
 	sessions   map[int32]*fetchSession
@@ -38,7 +38,7 @@ type fetchState struct {
 	partitions int
 }
 
-// sessionKey identifies a partition in a request: by topic id from v13 on, before that by name.
+// sessionKey identifies a partition in a request: by topic ID from v13 on, before that by name.
 type sessionKey struct {
 	topic     string
 	id        metadata.TopicID
@@ -52,13 +52,13 @@ type fetchSession struct {
 	created time.Time
 
 	// fetchState.mu guards these.
-	size     int // the partitions that fetchState.partitions counts for it
+	size     int // the partition count that is included in fetchState.partitions
 	lastUsed time.Time
 	used     *list.Element
 	settled  bool // at its last use it was older than sessionUnusedTime, so a larger session may evict it
 
 	mu    sync.Mutex
-	epoch int32 // of the next request
+	epoch int32 // expected epoch of the next request
 	sessionPartitions
 	// parked is the waiting request. There is at most one, because a small request may wait for thousands of partitions.
 	parked *parkedFetch
@@ -136,8 +136,8 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (asked []f
 	return asked, 0
 }
 
-// fullFetch lists the partitions that a request names. If one is named more than once, the last occurrence counts, at
-// the position of the first.
+// fullFetch lists the partitions in a request. If one is listed more than once, the last occurrence applies, at the
+// position of the first.
 func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	n := 0
 	for i := range req.Topics {
@@ -165,7 +165,7 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	return asked
 }
 
-// placeOf returns the index of a partition in asked, or -1. It looks it up in places, unless that is nil.
+// placeOf returns the index of a partition in a list, or -1. It uses the map of indexes, unless that is nil.
 func placeOf(asked []fetchPartition, places map[sessionKey]int, p *fetchPartition) int {
 	if places != nil {
 		if at, ok := places[p.key()]; ok {

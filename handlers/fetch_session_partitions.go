@@ -31,8 +31,8 @@ type sessionPlace struct{ topic, partition int32 }
 
 type sessionTopic struct {
 	topicKey
-	resolved   string // as in fetchPartition
-	partitions int    // how many the session has
+	resolved   string // see fetchPartition.resolved
+	partitions int    // number of its partitions in the session
 }
 
 type topicKey struct {
@@ -110,7 +110,7 @@ func (s *sessionPartitions) moveToEnd(at int) {
 	s.order = append(s.order, moved)
 }
 
-// sweep drops the removed partitions from the order once there are half as many as others.
+// sweep compacts the order slice once the number of removed partitions reaches half the number of remaining ones.
 func (s *sessionPartitions) sweep() {
 	if len(s.order) < len(s.partitions)*3/2+16 {
 		return
@@ -131,7 +131,7 @@ func (p *sessionPartition) applyRequest(ask *fetchPartition) {
 	p.currentLeaderEpoch, p.lastFetchedEpoch = ask.currentLeaderEpoch, ask.lastFetchedEpoch
 }
 
-// asked returns the partition as a request without a session would name it. t is its topic.
+// asked returns the partition as a request without a session would list it. t is its topic.
 func (p *sessionPartition) asked(t *sessionTopic) fetchPartition {
 	return fetchPartition{
 		topic: t.topic, id: t.id, partition: p.partition, resolved: t.resolved, offset: p.offset, maxBytes: p.maxBytes,

@@ -29,7 +29,7 @@ func forget(req *kmsg.FetchRequest, topic string, partitions ...int32) *kmsg.Fet
 	return req
 }
 
-// opened begins a session and returns its id.
+// opened begins a session and returns its ID.
 func (c *client) opened(version int16, topics ...kmsg.FetchRequestTopic) int32 {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, inSession(0, 0, topics...))
@@ -39,7 +39,7 @@ func (c *client) opened(version int16, topics ...kmsg.FetchRequestTopic) int32 {
 	return resp.SessionID
 }
 
-// wantRows checks the rows of an answer in a session. want has the form that offsets returns.
+// wantRows checks the rows of a response in a session. want has the form that offsets returns.
 func (c *client) wantRows(what string, version int16, req *kmsg.FetchRequest, want string) *kmsg.FetchResponse {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)

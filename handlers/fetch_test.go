@@ -22,7 +22,7 @@ import (
 
 const fetchMin, fetchMax = 4, 18
 
-// offsets formats an answer: for each row, the partition and the base offsets of its batches.
+// offsets formats a response: for each row, the partition and the base offsets of its batches.
 func offsets(t testing.TB, resp *kmsg.FetchResponse) string {
 	t.Helper()
 	s := ""

@@ -21,7 +21,7 @@ func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 
 // throttled responds to a fetch whose client has exceeded a quota, and returns true. The response has no records, and
 // they aren't charged (QUOTA-04); the client fetches them again after the throttle time. The exception is a batch that
-// is larger than all windows allow, which could otherwise never be fetched: it is sent if the client has no other
+// is larger than all windows allow, which could otherwise never be fetched: it is sent if the client has no other quota
 // usage, and charged afterwards.
 func (f *fetchCall) throttled() bool {
 	if !f.h.quotas.Limits(quota.Fetched, quota.Time) || f.r.Internal() {

@@ -17,7 +17,7 @@ func (h *Handlers) createFor(client quota.Client, timeout time.Duration, op meta
 }
 
 // createWithinQuota creates topics that a client needs but did not request, within its mutation quota (QUOTA-09). A
-// topic for which it has no credit left is rejected. As in Kafka, the client is not throttled: it retries anyway.
+// topic that exceeds the quota is rejected. As in Kafka, the client is not throttled: it retries anyway.
 func (h *Handlers) createWithinQuota(client quota.Client, timeout time.Duration,
 	op metadata.CreateTopics) (any, error) {
 	do := func(op metadata.CreateTopics) (any, error) { return h.decideWithin(timeout, op) }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// internalTopicTimeout bounds the creation of a coordinator's topic.
+// internalTopicTimeout is the timeout for creating a coordinator's topic.
 const internalTopicTimeout = 10 * time.Second
 
 // describableGroups splits groups into those that the client may describe and the others.
@@ -24,12 +24,12 @@ func (h *Handlers) describableGroups(r *wire.Request, groups []string) (allowed,
 func (h *Handlers) groupOperations(r *wire.Request, group string) int32 {
 	all := int32(3400) // read, delete, describe, describe and alter configs
 	if h.release(r) < config.Kafka40 {
-		all = 328 // groups had no configs
+		all = 328 // in older releases, groups had no configs
 	}
 	return h.operations(r, kmsg.ACLResourceTypeGroup, group, all)
 }
 
-// groupCaller identifies the client, as the group coordinator remembers it for each member.
+// groupCaller returns the client identity that the group coordinator stores for each member.
 func groupCaller(r *wire.Request) GroupCaller {
 	return GroupCaller{ClientID: r.ClientID, ClientHost: "/" + javaAddress(r.Conn.RemoteAddr())}
 }

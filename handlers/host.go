@@ -7,17 +7,17 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// Host gives the handlers their timers and goroutines, so that a simulation can run them from one seed.
+// Host provides the handlers' timers and goroutines, so that a simulation can run them from one seed.
 type Host interface {
 	// AfterFunc calls f once after d, on the clock of Handlers.Now.
 	AfterFunc(d time.Duration, f func()) coord.Alarm
 	// Go calls f concurrently.
 	Go(f func())
-	// Await calls ask, and waits until it calls done, once. It returns false if the timeout expires or ctx is done first.
+	// Await calls start, and waits until start calls done. It returns false if the timeout expires or ctx is done first.
 	Await(ctx context.Context, patience time.Duration, ask func(done func())) bool
 }
 
-// processHost has the process's own timers and goroutines.
+// processHost uses real timers and goroutines.
 type processHost struct{}
 
 func (processHost) AfterFunc(d time.Duration, f func()) coord.Alarm { return time.AfterFunc(d, f) }
@@ -28,7 +28,7 @@ func (processHost) Await(ctx context.Context, patience time.Duration, ask func(d
 	answered := make(chan struct{})
 	ask(func() { close(answered) })
 	select {
-	case <-answered: // without a timer
+	case <-answered: // fast path that needs no timer
 		return true
 	default:
 	}

@@ -15,15 +15,16 @@ import (
 // Links is what handlers need from cluster links (*clusterlink.Service).
 type Links interface {
 	// Route reports whether a write to a topic is forwarded to a source, or returns why it is rejected. It may first wait
-	// for a promotion, which the write may also start.
+	// for a promotion, which the write itself may trigger.
 	Route(ctx context.Context, topic string) (forward bool, err error)
-	// Forward sends one batch per partition to the source, in order with earlier batches of the same client. It keeps
-	// none of the bytes, and calls done once for each batch, possibly before it returns.
+	// Forward sends one batch per partition to the source, in order with earlier batches of the same client. It doesn't
+	// retain the bytes, and calls done once for each batch, possibly before it returns.
 	Forward(ctx context.Context, client any, partitions []storage.TopicPartition, batches [][]byte,
 		done func(i int, info storage.AppendInfo, err error))
-	// ClaimTopics mirrors those of the topics that a source has, and returns the names that are free for local topics.
+	// ClaimTopics starts mirroring the given topics that exist in a source cluster, and returns the names that are free
+	// for local topics.
 	ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string)
-	// HoldsJoin reports whether a new member has to wait because its group is still moving from a source.
+	// HoldsJoin reports whether a new member has to wait because its group is still migrating from a source cluster.
 	HoldsJoin(group string) bool
 	// RefreshOffsets copies the groups' current offsets from the sources, and reports whether they are up to date.
 	RefreshOffsets(ctx context.Context, groups []string) (current bool)
@@ -37,7 +38,8 @@ func (h *Handlers) hasLinks() bool { return h.Links != nil && h.Metadata.Image()
 
 func (h *Handlers) holdsJoin(group string) bool { return h.hasLinks() && h.Links.HoldsJoin(group) }
 
-// withoutLinkedTopics returns the topics that may be auto-created: a cluster link owns the names that it selects.
+// withoutLinkedTopics returns the topics that may be auto-created. Names that a cluster link selects are reserved for
+// it.
 func (h *Handlers) withoutLinkedTopics(topics []metadata.NewTopic) []metadata.NewTopic {
 	if !h.hasLinks() {
 		return topics
@@ -46,7 +48,8 @@ func (h *Handlers) withoutLinkedTopics(topics []metadata.NewTopic) []metadata.Ne
 	return slices.DeleteFunc(topics, func(t metadata.NewTopic) bool { return !slices.Contains(free, t.Name) })
 }
 
-// mirrorBeforeCreating mirrors those of the topics that a source has, so that creating them fails as it would there.
+// mirrorBeforeCreating starts mirroring the given topics that exist in a source cluster, so that creating them fails as
+// it would on the source.
 func (h *Handlers) mirrorBeforeCreating(topics []metadata.NewTopic) {
 	if h.hasLinks() {
 		h.Links.ClaimTopics(h.Context, newTopicNames(topics), false)
@@ -61,8 +64,8 @@ func newTopicNames(topics []metadata.NewTopic) []string {
 	return names
 }
 
-// rejoinIfMoved replaces GROUP_ID_NOT_FOUND, which is fatal to a member that arrives from a link's source, with the
-// error that makes it join again.
+// rejoinIfMoved replaces GROUP_ID_NOT_FOUND, which is fatal to a member that migrates from a link's source cluster,
+// with the error that makes it join again.
 func (h *Handlers) rejoinIfMoved(isMember bool, code int16) int16 {
 	if code == kerr.GroupIDNotFound.Code && isMember && h.hasLinks() {
 		return kerr.UnknownMemberID.Code
@@ -79,7 +82,7 @@ func (h *Handlers) retriableDuringPromotion(code int16) int16 {
 	return code
 }
 
-// linkedCommit reports a client's commit to the links, and returns how to respond to it.
+// linkedCommit reports a client's commit to the links, and returns the function that responds.
 func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 	reply func(*kmsg.OffsetCommitResponse)) func(*kmsg.OffsetCommitResponse) {
 	if !h.hasLinks() || r.Internal() {
@@ -99,9 +102,9 @@ func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 	}
 }
 
-// refreshOffsets brings the requested groups up to date, for consumers that never join because they use assign(). If
-// that fails and the client requires stable offsets, as consumers do, it responds with a retriable error and returns
-// false. Monitoring tools get the offsets that are here.
+// refreshOffsets refreshes the requested groups' offsets from the source, for consumers that never join because they
+// use assign(). If that fails and the client requires stable offsets, as consumers do, it responds with a retriable
+// error and returns false. Monitoring tools get the local offsets.
 func (h *Handlers) refreshOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 	reply func(*kmsg.OffsetFetchResponse)) bool {
 	var groups []string

@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// strictMutations has the first version of each API whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599). Requests of
+// strictMutations has the first version of each API that supports THROTTLING_QUOTA_EXCEEDED (KIP-599). Requests of
 // older versions are executed, and their clients are throttled afterwards.
 var strictMutations = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreatePartitions: 3, kmsg.DeleteTopics: 5}
 
-// mutate is decide for operations that create or delete partitions, within the client's quota (QUOTA-09). Topics that
-// exceed the quota are rejected, and the others proceed.
+// mutate is like decide, for operations that create or delete partitions, within the client's quota (QUOTA-09). Topics
+// that exceed the quota are rejected, and the others proceed.
 func (h *Handlers) mutate(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
 	if !h.quotas.Limits(quota.Mutations) || r.Internal() || timeoutMillis <= 0 {
 		return h.decide(timeoutMillis, op)
@@ -43,7 +43,7 @@ func (h *Handlers) mutate(r *wire.Request, timeoutMillis int32, op metadata.Oper
 }
 
 // mutations charges the partitions of one request. The controller reports only afterwards which topics are valid, so
-// the operation is first tried on this broker's image: invalid topics cost nothing.
+// the operation is first dry-run on this broker's image, and invalid topics aren't charged.
 type mutations struct {
 	client quota.Client
 	quotas *quota.Quotas

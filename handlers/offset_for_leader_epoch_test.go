@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// epochAsked is one row of a request, and what its answer should be.
+// epochAsked is one row of a request, and what its response should be.
 type epochAsked struct {
 	partition, current, epoch int32
 	code                      int16

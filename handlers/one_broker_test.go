@@ -132,7 +132,7 @@ func TestAlterConfigs_CFGAPI_15_every_topic_setting_of_Kafkas_is_stored(t *testi
 				break
 			}
 		}
-		if value == "" || k.Name == "remote.storage.enable" { // Kafka refuses this one, too, if it has no remote storage
+		if value == "" || k.Name == "remote.storage.enable" { // Kafka rejects this one, too, if it has no remote storage
 			value = k.Default
 		}
 		effects[k.Effect]++

@@ -36,7 +36,7 @@ func (p *parking) leave() bool {
 	return true
 }
 
-// drop is leave for callers that don't hold mu. If it ends the wait, it calls ended with mu held.
+// drop is like leave, for callers that don't hold mu. If it ends the wait, it calls ended with mu held.
 func (p *parking) drop(ended func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 // followerFetchSince is the first version in which consumers read from followers.
 const followerFetchSince = 11
 
-// selects reports whether the leader looks for a replica that is closer to the consumer.
+// selects reports whether the leader should look for a replica that is closer to the consumer.
 func (f *fetchCall) selects() bool {
 	return f.rack != "" && f.replicaID == consumerReplica && f.r.Version >= followerFetchSince &&
 		f.h.settings.rackAware
@@ -19,8 +19,8 @@ func (f *fetchCall) selects() bool {
 
 // preferred returns the replica from which the consumer should read a partition, chosen like Kafka's
 // RackAwareReplicaSelector. If the leader is in the consumer's rack, or no replica is, that is the leader, and ok is
-// false. Else it is the replica in that rack with the highest end offset that is in sync, has the requested offset, and
-// can be reached by the consumer.
+// false. Otherwise it is the replica in that rack with the highest log end offset, among those that are in sync, have
+// the requested offset, and are reachable by the consumer.
 func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok bool) {
 	rackOf := func(id int32) string {
 		if b := img.Broker(id); b != nil && b.Rack != nil {

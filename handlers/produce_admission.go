@@ -9,14 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// admission says whether a record of a transaction may be appended to a partition.
+// admission is the result of verifying that a transactional batch may be appended to a partition.
 type admission struct {
-	// err is the reason if it may not.
+	// err is the error if the batch may not be appended.
 	err error
 	txncoord.Verification
 }
 
-// unadmitted is a batch that can't be appended yet. It has no reference to the batch itself, which is on the stack.
+// unadmitted is a batch that is awaiting verification. It has no reference to the batch itself, which is on the stack.
 type unadmitted struct {
 	*admission
 	part     Partition
@@ -24,17 +24,17 @@ type unadmitted struct {
 	sequence int32
 }
 
-// asks reports whether the coordinator has to be asked, for the first time or again.
+// asks reports whether the batch must be verified with the coordinator, for the first time or again.
 func (u unadmitted) asks() bool {
 	return u.Decide(u.part.TxnPoint(u.producer.ID, u.producer.Epoch, u.sequence))
 }
 
-// admissions prepares the appends of a transactional produce by txncoord.ProduceRules, and asks the transaction's
-// coordinator about all partitions for which they want it. The result has one entry for each partition in the request's
-// order, or is nil if nothing has to be checked.
+// admissions verifies the batches of a transactional produce according to txncoord.ProduceRules, with one coordinator
+// call for all partitions that need it. The result has one entry per partition in request order, or is nil if nothing
+// needs verification.
 //
-// It waits for the coordinator, and the connection's later requests wait, too: they may be for the same partition, and
-// must stay in order.
+// It blocks until the coordinator responds. The connection's later requests wait too, because they may be for the same
+// partition and must stay in order.
 func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, name func(i int) string) []admission {
 	v2 := p.r.Version >= producedV2Since
 	rules := txncoord.ProduceRules{V2: v2, Verify: v2 || p.h.verifies(),
@@ -52,7 +52,8 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 			at++
 			rp := &req.Topics[i].Partitions[j]
 			sent := &batches[at]
-			if sent.err != nil || !sent.IsTransactional() || p.topics[i].rows != nil { // rows: the topic is refused
+			// The topic was already rejected if it has entries.
+			if sent.err != nil || !sent.IsTransactional() || p.topics[i].rows != nil {
 				continue
 			}
 			a := &result[at]
@@ -60,7 +61,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 			if err == nil {
 				err = part.Serving()
 			}
-			if err != nil { // this broker may become the leader before the append, without the coordinator having been asked
+			if err != nil { // this broker could become the leader before the append, which would skip verification
 				a.err = err
 				continue
 			}
@@ -69,7 +70,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 			if !u.asks() {
 				continue
 			}
-			// The coordinator keeps these strings, but the request's are views into its frame, which is used again.
+			// The coordinator retains these strings, but the request's strings point into its frame, which is reused.
 			asked, open = append(asked, storage.TopicPartition{Topic: strings.Clone(topic), Partition: rp.Partition}),
 				append(open, u)
 		}
@@ -80,9 +81,9 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 	p.r.FlushAnswers()
 	id, deadline := strings.Clone(*req.TransactionID), p.h.Now().Add(coordinatorPatience)
 	for len(asked) > 0 {
-		// All batches of a request are by one producer (PROD-08).
+		// All batches of a request have the same producer (PROD-08).
 		codes := p.h.admit(id, open[0].producer, asked, rules.V2, deadline)
-		var askedAgain []storage.TopicPartition // a new slice: the coordinator may still have the other one
+		var askedAgain []storage.TopicPartition // a new slice, because the coordinator may still reference the old one
 		var openAgain []unadmitted
 		for i, u := range open {
 			message, err := rules.Refusal(codes[i])

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sentBatch is the batch of one partition of a produce request. err is set if the request may not carry it. The log
-// validates its contents.
+// sentBatch is the batch of one partition of a produce request. err is set if the batch isn't allowed in the request.
+// The log validates its contents.
 type sentBatch struct {
 	batch.Batch
 	err error
@@ -52,7 +52,7 @@ func (h *Handlers) parseBatch(version int16, records []byte) (batch.Batch, error
 	return batch.Parse(converted)
 }
 
-// malformed returns err with the message that the client gets in addition to the code, if there is one.
+// malformed returns err with the message that is sent to the client along with the error code, if there is one.
 func malformed(err error) error {
 	var refused *batch.Error
 	if errors.As(err, &refused) && refused.Message != "" {

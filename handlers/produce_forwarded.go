@@ -11,11 +11,12 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// maxForwardWait limits how long a produce request blocks its connection, whatever its timeout.
+// maxForwardWait limits how long a produce request blocks its connection, regardless of its timeout.
 const maxForwardWait = 30 * time.Second
 
-// forward sends the appends for topics of a forwarding link to their source, and returns the other appends. The request
-// then waits for the source as it waits for a commit, so the connection's next requests are pipelined behind it.
+// forward sends the batches for mirror topics of a link with --forward to the source cluster, and returns the batches
+// to append locally. The request waits for the source's acknowledgement the same way it waits for replication with
+// acks=all, so the connection's next requests are pipelined behind it.
 func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf func(int) string) []rowAppend {
 	timeout := time.Duration(p.r.Body.(*kmsg.ProduceRequest).TimeoutMillis) * time.Millisecond
 	ctx, cancel := context.WithTimeout(p.h.Context, min(max(timeout, time.Second), maxForwardWait))
@@ -51,8 +52,8 @@ func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf f
 	return local
 }
 
-// forwardedAppend takes the place of the partition in a pendingAppend. It counts as committed once the source has
-// acknowledged the batch, and writes the source's offset to the row only while the request waits for it.
+// forwardedAppend replaces the partition in a pendingAppend. It counts as committed once the source has acknowledged
+// the batch. It sets the source's offset in the partition response only if the request is still pending.
 type forwardedAppend struct {
 	Partition
 	row *produceRow
@@ -77,10 +78,10 @@ func (f *forwardedAppend) complete(info storage.AppendInfo, err error) {
 	}
 }
 
-// Committed leaves the result to AwaitCommitted, which can also report an error.
+// Committed always returns false, so that the caller uses AwaitCommitted, which can also report an error.
 func (f *forwardedAppend) Committed(int64, int32) bool { return false }
 
-// AwaitCommitted is part of Partition.
+// AwaitCommitted implements Partition.
 func (f *forwardedAppend) AwaitCommitted(_ int64, _ int32, done func(error)) (already bool, withdraw func()) {
 	f.mu.Lock()
 	completed, err := f.completed, f.err

@@ -8,7 +8,7 @@ import (
 )
 
 // checkRecords applies the topic's rules to a batch. Like admissions, it may block the connection's later requests,
-// which must not overtake this one.
+// which must not be handled before this one.
 func (p *produceCall) checkRecords(part Partition, topic string, sent *sentBatch) error {
 	err := p.h.Ingest.Check(p.h.Context, p.h.Metadata.Image(), topic, p.r.ClientID, sent.Batch)
 	if err == nil || !errors.Is(err, ingest.ErrRegistryUnavailable) {

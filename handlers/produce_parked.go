@@ -18,7 +18,7 @@ type parkedProduce struct {
 	withdraw []func()
 }
 
-// minCommitWait is the shortest time to wait for commits, regardless of the request's timeout. Kafka checks the timeout
+// minCommitWait is the minimum time to wait for commits, regardless of the request's timeout. Kafka checks the timeout
 // only after it has appended, and flushed if configured, so a timeout of 0 doesn't fail there because of the local
 // disk.
 const minCommitWait = time.Second

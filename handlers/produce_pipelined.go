@@ -23,8 +23,8 @@ type rowAppend struct {
 	batch      batch.Batch
 }
 
-// produceRound holds the state of a group of requests until they are completed or parked. Rounds are pooled, because
-// one is larger than everything else that a small request allocates.
+// produceRound holds the state of a group of requests until they are completed or parked. These structs are pooled,
+// because one is larger than everything else that a small request allocates.
 type produceRound struct {
 	calls    [storage.MaxTogether]produceCall
 	appends  [storage.MaxTogether]rowAppend
@@ -67,7 +67,7 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 	return later
 }
 
-// append appends all batches, those for one partition in their order.
+// append appends all batches, preserving the order within each partition.
 func (round *produceRound) append(appends []rowAppend) {
 	lone := true // all are for one partition
 	for i := range appends {
@@ -80,7 +80,7 @@ func (round *produceRound) append(appends []rowAppend) {
 	}
 }
 
-// searchedAhead is how many batches are searched for more of the same partition.
+// searchedAhead is how many subsequent batches are searched for others of the same partition.
 const searchedAhead = 32
 
 // appendGroup appends the first batch and the following ones for the same partition.
@@ -111,7 +111,7 @@ func (round *produceRound) appendGroup(appends []rowAppend, lone bool) {
 
 func (a *rowAppend) acks() int16 { return a.call.r.Body.(*kmsg.ProduceRequest).Acks }
 
-// appended sets the entry of a batch.
+// appended records the result of an append in its response entry.
 func (p *produceCall) appended(a *rowAppend, part Partition, done storage.Appended) {
 	row := &p.topics[a.topic].rows[a.row]
 	if done.Err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Requests that arrive together get the same answers as if each had come alone.
+// Requests that arrive together get the same responses as if each had come alone.
 func TestProduce_several_requests_at_once(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
@@ -24,8 +24,8 @@ func TestProduce_several_requests_at_once(t *testing.T) {
 		damaged[len(damaged)-1] ^= 1
 		requests := []struct {
 			*kmsg.ProduceRequest
-			offsets []int64 // of each partition; -1: refused
-			code    int16   // of those that are refused
+			offsets []int64 // of each partition; -1 means rejected
+			code    int16   // of those that are rejected
 		}{
 			{to("t", -1, v, v), []int64{0, 0}, 0},
 			{to("t", 1, v), []int64{1}, 0},

@@ -43,7 +43,7 @@ func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 		}
 		e.noTags()
 	}
-	if version == 0 { // it has no throttle time
+	if version == 0 { // v0 has no throttle time
 		return wire.Body{Chunks: []vfs.Chunk{{Bytes: e.buf}}, Made: len(e.buf)}
 	}
 	throttle := len(e.buf)

@@ -6,12 +6,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fewPartitions is the number of topics or partitions in a request up to which they are compared with each other. If
-// there are more, they are looked up in a map.
+// fewPartitions is the number of topics or partitions in a request up to which duplicates are found by linear search
+// instead of a map.
 const fewPartitions = 16
 
 // oneRowEach normalizes a request as Kafka does, so that each topic and partition occurs once. For a repeated
-// partition, the last records count, at the position of the first. Topics without partitions are removed. changed is
+// partition, the last records apply, at the position of the first. Topics without partitions are removed. changed is
 // false in the usual case that there was nothing to do.
 func oneRowEach(req *kmsg.ProduceRequest) (changed bool) {
 	if !repeats(req.Topics) {
@@ -47,7 +47,7 @@ func oneRowEach(req *kmsg.ProduceRequest) (changed bool) {
 	return true
 }
 
-// repeats reports whether a topic or partition is named twice, or a topic has no partitions.
+// repeats reports whether a topic or partition is listed twice, or a topic has no partitions.
 func repeats(topics []kmsg.ProduceRequestTopic) bool {
 	var few [4 * fewPartitions]int32 // on the stack
 	for i := range topics {

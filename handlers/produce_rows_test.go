@@ -95,7 +95,7 @@ func TestProduce_PROD_17_18_20_21_refused_records_are_named(t *testing.T) {
 	})
 }
 
-// A topic or partition that is named more than once has one row in the answer, and a partition's last records count.
+// A topic or partition that is named more than once has one row in the response, and a partition's last records count.
 // Measured with Kafka 4.4.0.
 func TestProduce_what_is_named_twice_has_one_row(t *testing.T) {
 	for name, extra := range map[string]int{"few partitions": 0, "many partitions": 2 * fewPartitions} {

@@ -138,15 +138,15 @@ func TestProduce_PROD_02_CONN_17_without_acks_there_is_no_answer_and_an_error_is
 	})
 }
 
-// badRecord is a fault in the records of a partition, and Kafka's answer to it.
+// badRecord is a fault in the records of a partition, and Kafka's response to it.
 type badRecord struct {
 	name     string
 	topic    string // "" means "t"
 	versions []int16
 	records  func() []byte
 	code     *kerr.Error
-	start    int64 // log_start_offset: the real one if the log itself refused the records, else -1
-	record   int   // index of the refused record, -1 for none
+	start    int64 // log_start_offset: the real one if the log itself rejected the records, else -1
+	record   int   // index of the rejected record, -1 for none
 	message  string
 }
 
@@ -485,7 +485,7 @@ func (l late) Serving() error {
 }
 
 // A broker may begin to lead a partition while a produce waits for its transaction's coordinator. The coordinator
-// wasn't asked about that partition, so the record would never get a marker, and must be refused.
+// wasn't asked about that partition, so the record would never get a marker, and must be rejected.
 func TestProduce_TXN_15_16_what_nobody_was_asked_about_is_not_appended(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)

@@ -395,8 +395,8 @@ func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_re
 			t.Errorf("answered after %v", took)
 		}
 		fs.SetFault(nil)
-		// The answer stays the same, both before the controller knows of the failure and after it has taken the
-		// leadership away.
+		// The response stays the same, both before the controller knows of the failure and after it has taken the leadership
+		// away.
 		wantCode(t, "a log that failed", b.client.produced(9, "t", values([]byte("v"))).ErrorCode,
 			kerr.KafkaStorageError.Code)
 		synctest.Wait()
@@ -409,7 +409,7 @@ func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_re
 	})
 }
 
-// A record that was acknowledged without a sync, or sent without wanting an answer, is there for the next request.
+// A record that was acknowledged without a sync, or sent without wanting a response, is there for the next request.
 func TestProduce_PROD_25_in_fsync_mode_what_is_acknowledged_is_there(t *testing.T) {
 	for _, acks := range []int16{0, 1} {
 		synctest.Test(t, func(t *testing.T) {

@@ -59,7 +59,7 @@ func (h *Handlers) charge(r *wire.Request, answer int64) time.Duration {
 	return max(wait, h.useTime(r, client)) // QUOTA-10
 }
 
-// useTime counts the time that the handler took.
+// useTime charges the handler's time to the client's request quota, and returns the throttle time.
 func (h *Handlers) useTime(r *wire.Request, client quota.Client) time.Duration {
 	return h.quotas.Use(quota.Time, client, 100*r.HandlerTime().Seconds())
 }

@@ -33,7 +33,7 @@ func (b *dataBroker) limit(key string, perSecond float64, entity ...string) {
 	}
 }
 
-// named returns a new connection of a client with this id.
+// named returns a new connection of a client with this ID.
 func (b *dataBroker) named(id string) *client {
 	c := b.dial()
 	c.id = id

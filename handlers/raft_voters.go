@@ -23,7 +23,7 @@ const (
 	voterContactMillis = 5_000
 )
 
-// inCluster reports whether this broker has the ports that other nodes can join it at.
+// inCluster reports whether this broker has cluster ports, through which other nodes can join.
 func (h *Handlers) inCluster() bool {
 	self := h.Metadata.Image().Broker(h.NodeID)
 	return self != nil && self.Internal != ""
@@ -40,7 +40,7 @@ func voterDirectory(img *metadata.Image, id int32) (actual, shown [16]byte, ok b
 		return actual, shown, false
 	}
 	sum := sha256.Sum256(append([]byte("voter directory "), b.Directory[:]...))
-	sum[0] &= 0x7f // in base64, the ID must not start with a hyphen, which tools would take for an option
+	sum[0] &= 0x7f // in base64, the ID must not start with a hyphen, which tools would mistake for an option
 	return b.Directory, [16]byte(sum[:16]), true
 }
 
@@ -67,7 +67,7 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 		return err
 	}
 	for {
-		// An error is expected while the active controller hands over.
+		// An error is expected while the active controller changes.
 		if q, err := h.DescribeQuorum(ctx); err == nil && slices.Contains(q.Voters, id) == (pin == metadata.VoterAdded) {
 			return nil
 		}
@@ -80,7 +80,7 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 
 // checkVoterChange rejects a new voter that is not running, and a removal after which no majority would be running.
 func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
-	var latest int64 // the controller's clock is known only from its contacts
+	var latest int64 // the latest contact time approximates the controller's clock
 	for _, p := range q.Progress {
 		latest = max(latest, p.LastContactMillis)
 	}

@@ -8,9 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A cluster stores the feature levels of the latest release, whatever --kafka-version is. Clients see them translated.
+// A cluster stores the feature levels of the latest release, regardless of --kafka-version. They are translated to that
+// release's levels for clients.
 
-// releaseFeature is a feature as a Kafka release has it.
+// releaseFeature is a feature as defined in one Kafka release.
 type releaseFeature struct {
 	since    config.KafkaVersion // 306 is Kafka 3.6
 	min, max int16
@@ -30,7 +31,7 @@ var featureChanges = map[string][]releaseFeature{
 	"transaction.version": {{400, 0, 2, 2}},
 }
 
-// featureIn returns a feature as a release has it. ok is false if the release doesn't have it.
+// featureIn returns a feature as defined in a release. ok is false if the release doesn't have it.
 func featureIn(release config.KafkaVersion, name string) (f releaseFeature, ok bool) {
 	for _, change := range featureChanges[name] {
 		if change.since <= release {
@@ -40,7 +41,7 @@ func featureIn(release config.KafkaVersion, name string) (f releaseFeature, ok b
 	return f, ok
 }
 
-// visibleLevel returns the level that clients of a release see of a feature that is stored with the given level.
+// visibleLevel translates a stored feature level to the level that clients of a release see.
 func visibleLevel(release config.KafkaVersion, name string, stored int16) int16 {
 	f, _ := featureIn(release, name)
 	if latest, _ := featureIn(config.LatestKafka, name); stored == latest.initial {

@@ -19,7 +19,8 @@ const absent = -1
 
 // maxVersionChanges lists the changes of each API since Kafka 2.8, oldest first. An API is absent before its first
 // change, and one that isn't listed has never changed. The data is that of a broker's listener with the default
-// configuration, with ZooKeeper up to 3.2 and KRaft from 3.3 on. compat-tests/kafkaversion compares it with recordings.
+// configuration, with ZooKeeper up to 3.2 and KRaft from 3.3 on. compat-tests/kafkaversion compares it with recorded
+// responses of those releases.
 var maxVersionChanges = map[kmsg.Key][]maxVersionChange{
 	kmsg.Produce:                               {{208, 9}, {307, 10}, {308, 11}, {400, 12}, {401, 13}},
 	kmsg.Fetch:                                 {{208, 12}, {301, 13}, {305, 15}, {307, 16}, {309, 17}, {401, 18}},
@@ -93,13 +94,13 @@ func (a API) in(release config.KafkaVersion) (_ API, ok bool) {
 			}
 		}
 	}
-	if release < config.Kafka40 { // which removed the oldest versions (KIP-896)
+	if release < config.Kafka40 { // 4.0 removed the oldest versions (KIP-896)
 		a.Min, a.AdvertisedMin = 0, 0
 	}
 	return a, a.Max != absent
 }
 
-// APIsOf lists the APIs and versions that are served under --kafka-version. It omits the APIs that only ZooKeeper's
+// APIsOf lists the APIs and versions that are served under --kafka-version. It omits the APIs that only ZooKeeper-mode
 // brokers sent to each other.
 func APIsOf(release config.KafkaVersion) []API {
 	var apis []API

@@ -38,7 +38,7 @@ func asReplica(session, epoch int32, wait time.Duration, topics ...kmsg.FetchReq
 	return req
 }
 
-// replicaRows formats an answer: for each row, the partition, the error or the offsets of its batches, and the high
+// replicaRows formats a response: for each row, the partition, the error or the offsets of its batches, and the high
 // watermark.
 func replicaRows(t *testing.T, resp *kmsg.FetchResponse) string {
 	t.Helper()
@@ -184,7 +184,7 @@ func TestFetch_a_follower_that_has_something_to_tell_waits_for_nothing(t *testin
 	})
 }
 
-// What doesn't fit into an answer comes with the next ones, and nothing is left out.
+// What doesn't fit into a response comes with the next ones, and nothing is omitted.
 func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		const partitions = 5
@@ -204,7 +204,7 @@ func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
 			req.MaxBytes = 2500
 			got += "| " + replicaRows(t, do[*kmsg.FetchResponse](c, 18, req))
 		}
-		// The first answer also has the high watermarks of the partitions whose records didn't fit.
+		// The first response also has the high watermarks of the partitions whose records didn't fit.
 		if want := "0:[0 1] hw 0 1:[] hw 0 2:[] hw 0 3:[] hw 0 4:[] hw 0 | 1:[0 1] hw 0 | 2:[0 1] hw 0 "; got != want {
 			t.Errorf("%q, want %q", got, want)
 		}

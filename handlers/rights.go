@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Authorizer decides what clients may do (*acl.Authorizer). It must not retain names, which may point into the
-// request's reused frame.
+// Authorizer authorizes client requests (*acl.Authorizer). It must not retain names, which may point into the request's
+// reused frame.
 type Authorizer interface {
 	// Allowed reports whether a client may perform op on a resource.
 	Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
@@ -26,7 +26,7 @@ func (h *Handlers) may(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResou
 	return h.Authorizer == nil || r.Internal() || h.Authorizer.Allowed(r.Conn.Session(), op, kind, name)
 }
 
-// mayTopic is may for a topic.
+// mayTopic is like may, for a topic.
 func (h *Handlers) mayTopic(r *wire.Request, op kmsg.ACLOperation, topic string) bool {
 	return h.may(r, op, kmsg.ACLResourceTypeTopic, topic)
 }
@@ -41,7 +41,7 @@ type topicPermissions struct {
 	asked   bool
 	last    string // the last topic, and its result
 	allowed bool
-	before  map[string]bool // all earlier ones, once there are two
+	before  map[string]bool // earlier results; allocated for the second topic
 }
 
 func (t *topicPermissions) may(topic string) bool {
@@ -102,17 +102,17 @@ func (h *Handlers) refusedConfigs(r *wire.Request, op kmsg.ACLOperation, resourc
 	return metadata.Refuse(kafka, "%s", kafkaMessage(kafka.Code))
 }
 
-// mayGroup is may for a group.
+// mayGroup is like may, for a group.
 func (h *Handlers) mayGroup(r *wire.Request, op kmsg.ACLOperation, group string) bool {
 	return h.may(r, op, kmsg.ACLResourceTypeGroup, group)
 }
 
-// mayTransaction is may for a transactional id.
+// mayTransaction is like may, for a transactional ID.
 func (h *Handlers) mayTransaction(r *wire.Request, op kmsg.ACLOperation, id string) bool {
 	return h.may(r, op, kmsg.ACLResourceTypeTransactionalId, id)
 }
 
-// mayCluster is may for the cluster.
+// mayCluster is like may, for the cluster.
 func (h *Handlers) mayCluster(r *wire.Request, op kmsg.ACLOperation) bool {
 	return h.may(r, op, kmsg.ACLResourceTypeCluster, clusterResource)
 }

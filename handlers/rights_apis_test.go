@@ -18,12 +18,12 @@ var everybodys = []kmsg.Key{
 	kmsg.DescribeCluster, // but for the authorized operations
 }
 
-// refusals are the errors that tell a client that it may not do something.
+// rejections are the errors that tell a client that it may not do something.
 var refusals = []int16{kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code,
 	kerr.ClusterAuthorizationFailed.Code, kerr.TransactionalIDAuthorizationFailed.Code,
 	kerr.DelegationTokenRequestNotAllowed.Code}
 
-// Without any right, every API in every version answers with refusals or with an empty list. The broker has no
+// Without any right, every API in every version answers with rejections or with an empty list. The broker has no
 // coordinators: a handler that wants to use one hasn't asked for the right.
 func TestAPIs_ACL_06_nothing_is_done_without_a_right(t *testing.T) {
 	t.Parallel()
@@ -173,15 +173,15 @@ func fill(v reflect.Value, id metadata.TopicID) {
 	}
 }
 
-// refusedAnswer reports whether an answer refuses the whole request or each of its rows, or has a list without rows.
+// refusedAnswer reports whether a response rejects the whole request or each of its rows, or has a list without rows.
 func refusedAnswer(v reflect.Value) bool {
 	code := v.FieldByName("ErrorCode")
 	refused, rows, lists := refusedRow(v)
 	return refused || rows == 0 && lists > 0 && (!code.IsValid() || code.Int() == 0)
 }
 
-// refusedRow reports whether a row has the error of a refusal, or has rows and each of these has. Addresses of brokers
-// aren't rows.
+// refusedRow reports whether a row has the error of a rejection, or has rows and each of these has. Addresses of
+// brokers aren't rows.
 func refusedRow(v reflect.Value) (refused bool, rows, lists int) {
 	if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 {
 		return slices.Contains(refusals, int16(code.Int())), 0, 0

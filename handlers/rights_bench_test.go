@@ -76,7 +76,7 @@ func BenchmarkRights(b *testing.B) {
 	}
 }
 
-// processorTime is how many nanoseconds this process has used.
+// processorTime returns how many nanoseconds this process has used.
 func processorTime(b *testing.B) int64 {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// willing is a group coordinator that does everything it is asked, so that an answer's errors are those of the handler.
-// Each group has offsets of the topics open and hidden, and one member that reads them.
+// willing is a group coordinator that does everything it is asked, so that a response's errors are those of the
+// handler. Each group has offsets of the topics open and hidden, and one member that reads them.
 type willing struct {
 	Groups
 	caller GroupCaller // of the last heartbeat

@@ -169,7 +169,7 @@ func TestRights_ACL_06_records_of_share_groups(t *testing.T) {
 	})
 }
 
-// TestRights_ACL_10_waiting_share_fetches_obey_changes: what is refused stays available to others.
+// TestRights_ACL_10_waiting_share_fetches_obey_changes: what is rejected stays available to others.
 func TestRights_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
 	sharing(t, func(b *shareBroker) {
 		may := allow("read group g", "read topic t")

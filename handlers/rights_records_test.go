@@ -18,7 +18,7 @@ const (
 	clusterRefused = 31 // CLUSTER_AUTHORIZATION_FAILED
 )
 
-// produceCodes returns the error of each partition, in the order of the answer.
+// produceCodes returns the error of each partition, in the order of the response.
 func produceCodes(resp *kmsg.ProduceResponse) (codes []int16) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
@@ -51,7 +51,7 @@ func TestProduce_ACL_06_refused_topics_stand_beside_others(t *testing.T) {
 			}
 		}
 
-		// The right is checked before everything that is wrong with a row, but after an unknown id.
+		// The right is checked before everything that is wrong with a row, but after an unknown ID.
 		wantCode(t, "no such topic", b.client.produced(9, "none", values([]byte("v"))).ErrorCode, topicRefused)
 		wantCode(t, "no batch", b.client.produced(9, "other", []byte("no batch")).ErrorCode, topicRefused)
 		unknown := produceRequestTo("", [16]byte{1}, values([]byte("v")))
@@ -126,7 +126,7 @@ func (c *busyCoordinator) AddPartitions(r *txncoord.AddPartitions) {
 	r.Reply(kerr.ConcurrentTransactions.Code)
 }
 
-// fetchRows returns a row as text for each partition, in the order of the answer: topic, partition, error, and the
+// fetchRows returns a row as text for each partition, in the order of the response: topic, partition, error, and the
 // number of batches.
 func fetchRows(t testing.TB, resp *kmsg.FetchResponse) (rows []string) {
 	t.Helper()

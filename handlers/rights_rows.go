@@ -22,8 +22,8 @@ func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, re
 	return allowed, refused
 }
 
-// mayTopicOrID is mayTopic for a topic that newer versions name by ID. It allows unknown IDs: there is nothing to hide,
-// and the lower layers reject them.
+// mayTopicOrID is like mayTopic, for a topic that newer versions identify by ID. It allows unknown IDs: there is
+// nothing to hide, and the lower layers reject them.
 func (h *Handlers) mayTopicOrID(r *wire.Request, op kmsg.ACLOperation, topic string, id [16]byte) bool {
 	if topic == "" {
 		info := h.Metadata.Image().TopicByID(id)

@@ -19,7 +19,7 @@ func shownText(s *string) string {
 	return *s
 }
 
-// metadataRows returns a row as text for each topic, sorted: name, error, number of partitions, whether there is an id,
+// metadataRows returns a row as text for each topic, sorted: name, error, number of partitions, whether there is an ID,
 // and the authorized operations.
 func metadataRows(resp *kmsg.MetadataResponse) (rows []string) {
 	for _, t := range resp.Topics {

@@ -6,14 +6,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// SessionPartition is a partition of a fetch session. It has its topic's name or its id, as the client's requests do.
+// SessionPartition is a partition of a fetch session. It has its topic's name or its ID, as the client's requests do.
 type SessionPartition struct {
 	Topic     string
 	TopicID   metadata.TopicID
 	Partition int32
 }
 
-// SessionOf lists the partitions that a Fetch or ShareFetch reads without naming them: those of its session.
+// SessionOf lists the partitions in the session of a Fetch or ShareFetch, which the request reads without listing them.
 func (h *Handlers) SessionOf(fetch kmsg.Request) (all []SessionPartition) {
 	switch req := fetch.(type) {
 	case *kmsg.FetchRequest:
@@ -46,7 +46,7 @@ func (h *Handlers) SessionOf(fetch kmsg.Request) (all []SessionPartition) {
 	return all
 }
 
-// partitionsOf lists the partitions of another broker's session. ok is false if it has none with this id.
+// partitionsOf lists the partitions of another broker's session. ok is false if it has none with this ID.
 func (c *replicaSessions) partitionsOf(replica, id int32) (all []SessionPartition, ok bool) {
 	c.mu.Lock()
 	s := c.byReplica[replica]

@@ -23,7 +23,7 @@ func (f *shareFetching) park() {
 	}
 	p.enter(f.h, f.maxWait, p.expire)
 	p.mu.Unlock()
-	f.r.OnGone(p.gone) // without the mutex: OnGone calls gone immediately if the connection is closed
+	f.r.OnGone(p.gone) // called without the mutex: OnGone calls back immediately if the connection is closed
 	p.Look()
 }
 

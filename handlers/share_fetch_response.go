@@ -140,7 +140,7 @@ func (e *encoder) nullableString(s *string) {
 	e.string(*s)
 }
 
-// shareEndpoints encodes the addresses of the leaders that the partitions name.
+// shareEndpoints encodes the addresses of the current leaders in the response.
 func (f *shareFetching) shareEndpoints(out *fetchEncoder, leaders *shareLeaders) {
 	nodes, n := encoder{flexible: true}, 0
 	for _, id := range leaders.ids {

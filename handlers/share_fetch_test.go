@@ -36,7 +36,7 @@ func TestShareFetch_SHARE_04_05_10_14_a_record_is_accepted_released_and_rejected
 	}
 }
 
-// wantShared reads the answer of a waiting fetch, and checks when it came.
+// wantShared reads the response of a waiting fetch, and checks when it came.
 func wantShared(t testing.TB, w waiting[*kmsg.ShareFetchResponse], want string, after time.Duration) {
 	t.Helper()
 	resp, took := w.get()
@@ -163,7 +163,7 @@ func TestShareFetch_SHARE_10_11_12_sessions(t *testing.T) {
 			b.fetches(v, b.asks("m", 0, 0), "0:")
 			b.fetches(v, b.asks("m", 5), bad)
 			b.acked(v, b.acknowledges("m", 5, 0, 0, 1), kerr.InvalidShareSessionEpoch)
-			b.fetches(v, b.asks("m", 1, 1), "1:") // SHARE-19: the answer names what is new
+			b.fetches(v, b.asks("m", 1, 1), "1:") // SHARE-19: the response names what is new
 			b.fetches(v, b.asks("m", 2), "")
 			forget := b.asks("m", 3)
 			forget.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{

@@ -17,7 +17,7 @@ type ShareGroups interface {
 	DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest, done func(*kmsg.DeleteShareGroupOffsetsResponse))
 }
 
-// shareGroupAPIs lists the APIs with which members of share groups and administrators talk to the group coordinator.
+// shareGroupAPIs lists the APIs that share group members and admin clients send to the group coordinator.
 func shareGroupAPIs() []API {
 	return []API{
 		api(kmsg.ShareGroupHeartbeat, 1, 1, (*Handlers).shareGroupHeartbeat),
@@ -28,8 +28,8 @@ func shareGroupAPIs() []API {
 	}
 }
 
-// shareOffsetsRefusal returns why the client can't change a share group's offsets, or nil if it can. op is the right to
-// the group that it needs.
+// shareOffsetsRefusal returns why the client can't change a share group's offsets, or nil if it can. op is the required
+// ACL operation on the group.
 func (h *Handlers) shareOffsetsRefusal(r *wire.Request, op kmsg.ACLOperation, group string) *kerr.Error {
 	switch {
 	case !h.hasShareGroups():

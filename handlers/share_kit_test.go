@@ -16,9 +16,9 @@ import (
 type memoryStates struct {
 	mu     sync.Mutex
 	states map[share.Key]*memoryState
-	// hold, unless nil, keeps writes back until it is closed.
+	// hold, if set, keeps writes back until it is closed.
 	hold chan struct{}
-	// refuse is the error code of writes.
+	// reject is the error code of writes.
 	refuse int16
 	writes int
 }
@@ -147,7 +147,7 @@ func (b *shareBroker) acknowledges(member string, epoch int32, first, last int64
 	return req
 }
 
-// shared formats an answer: for each partition its errors, the batches and what was acquired of them.
+// shared formats a response: for each partition its errors, the batches and what was acquired of them.
 func shared(t testing.TB, resp *kmsg.ShareFetchResponse) string {
 	t.Helper()
 	if resp.ErrorCode != 0 {

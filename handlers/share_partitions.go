@@ -23,10 +23,11 @@ func sharePartitionAPIs() []API {
 	}
 }
 
-// maxShareMemberID is the longest id of a share group's member, in Java's characters: that of a UUID.
+// maxShareMemberID is the maximum length of a share group member ID in UTF-16 code units, which is the length of a
+// UUID.
 const maxShareMemberID = 36
 
-// validShareMember reports whether a member of a share group can have this id.
+// validShareMember reports whether a member of a share group can have this ID.
 func validShareMember(id string) bool {
 	if id == "" || len(id) > 3*maxShareMemberID {
 		return false
@@ -34,7 +35,7 @@ func validShareMember(id string) bool {
 	return len(id) <= maxShareMemberID || len(utf16.Encode([]rune(id))) <= maxShareMemberID
 }
 
-// shareRefusal returns why a request of a member of a share group can't be served, or nil if it can.
+// shareRefusal returns the error for a share group member's request that can't be served, or nil.
 func (h *Handlers) shareRefusal(r *wire.Request, group, member *string) *kerr.Error {
 	switch {
 	case !h.hasShareGroups():
@@ -52,7 +53,7 @@ func (h *Handlers) shareRefusal(r *wire.Request, group, member *string) *kerr.Er
 // shareAcks are the acknowledgements of a request, and their results.
 type shareAcks struct {
 	group, member string
-	// maxType is the largest type of acknowledgement that the request's version has.
+	// maxType is the highest acknowledge type that the request's version supports.
 	maxType int8
 	// renews is set if the request renews locks. Other requests must not.
 	renews     bool
@@ -79,7 +80,7 @@ type shareAckPartition struct {
 	omitted bool
 }
 
-// message is the text of the error, nil for none.
+// message returns the text of the error, nil for none.
 func (p *shareAckPartition) message() *string {
 	if err := kerr.TypedErrorForCode(p.code); err != nil && p.hasMessage {
 		return &err.Description
@@ -87,7 +88,7 @@ func (p *shareAckPartition) message() *string {
 	return nil
 }
 
-// valid reports whether the ranges of a partition are in order and have types (SHARE-14).
+// valid reports whether the ranges of a partition are in order and have valid acknowledge types (SHARE-14).
 func (a *shareAcks) valid(p *shareAckPartition) bool {
 	before := int64(-1)
 	for _, r := range p.acks {
@@ -171,7 +172,7 @@ func (h *Handlers) notShared(topic string, partition int32) int16 {
 	return kerr.UnknownTopicOrPartition.Code
 }
 
-// shareLeaders collects the leaders that a response names because this broker is no longer the leader.
+// shareLeaders collects the leaders to include in a response when this broker is no longer the leader.
 type shareLeaders struct {
 	img *metadata.Image
 	ids []int32

@@ -17,7 +17,8 @@ type ShareStates interface {
 	Summary(r *kmsg.ReadShareGroupStateSummaryRequest, done func(*kmsg.ReadShareGroupStateSummaryResponse))
 }
 
-// shareCoordinator returns the share coordinator as the client of r may use it. Only brokers should.
+// shareCoordinator returns the share coordinator, subject to the authorization of r's client. Only brokers should use
+// it.
 func (h *Handlers) shareCoordinator(r *wire.Request) ShareStates {
 	if h.mayCluster(r, kmsg.ACLOperationClusterAction) {
 		return h.ShareCoordinator

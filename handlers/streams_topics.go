@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// maxStreamsCreations is how many heartbeats may have topics created at the same time. Others leave it to their next
-	// one.
+	// maxStreamsCreations is the maximum number of heartbeats that create topics concurrently. Other members retry with
+	// their next heartbeat.
 	maxStreamsCreations = 16
 	// maxStreamsFailures is how many failed topics are remembered.
 	maxStreamsFailures = 1000
-	// streamsFailureTime is how long a topic isn't tried again after it has failed. Members learn the reason meanwhile.
+	// streamsFailureTime is the backoff before retrying a topic that failed. Members get the reason in the meantime.
 	streamsFailureTime = 10 * time.Second
-	// maxNamedFailures is how many failed topics one status names.
+	// maxNamedFailures is the maximum number of failed topics that one status lists.
 	maxNamedFailures = 3
 	// statusMissingInternalTopics is the status of a streams group whose internal topics don't exist yet.
 	statusMissingInternalTopics = 3
 )
 
-// streamsTopics knows which internal topics of streams applications are being created, and which have failed.
+// streamsTopics tracks which internal topics of streams applications are being created, and which have failed.
 type streamsTopics struct {
 	mu       sync.Mutex
 	running  int
@@ -41,8 +41,8 @@ type streamsFailure struct {
 	until  time.Time
 }
 
-// mayCreateForStreams reports whether the client may create all missing topics. If not, the answer names those that it
-// may not create, and none is created.
+// mayCreateForStreams reports whether the client may create all missing topics. If not, the response lists the
+// unauthorized ones, and none is created.
 func (h *Handlers) mayCreateForStreams(r *wire.Request, resp *kmsg.StreamsGroupHeartbeatResponse,
 	missing []metadata.NewTopic) bool {
 	if h.mayCluster(r, kmsg.ACLOperationCreate) {
@@ -69,8 +69,8 @@ func (h *Handlers) mayCreateForStreams(r *wire.Request, resp *kmsg.StreamsGroupH
 	return false
 }
 
-// createForStreams has the controller create internal topics, while the heartbeat that needs them is answered already.
-// If earlier attempts have failed, the answer says why.
+// createForStreams creates internal topics in the background, without delaying the heartbeat response. If earlier
+// attempts have failed, the response includes the reason.
 func (h *Handlers) createForStreams(r *wire.Request, resp *kmsg.StreamsGroupHeartbeatResponse,
 	missing []metadata.NewTopic) {
 	topics, reasons := h.streams.take(missing, h.Now())

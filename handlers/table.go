@@ -21,7 +21,7 @@ type API struct {
 	// a plugin receives them (checklist TELE-06).
 	Unadvertised bool
 
-	// rowBytes is the most memory that the handler and its response need for each element of the request's arrays, in
+	// rowBytes is the maximum memory that the handler and its response need for each element of the request's arrays, in
 	// addition to the decoded body.
 	rowBytes int
 
@@ -39,7 +39,7 @@ func api(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers, *wir
 		handle: handle}
 }
 
-// takes returns the API with a different rowBytes.
+// takes returns the API with a different elementBytes.
 func (a API) takes(rowBytes int) API {
 	a.rowBytes = rowBytes
 	return a
@@ -52,7 +52,8 @@ func blocking(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers,
 	return a
 }
 
-// APIs lists all APIs that are served, with the versions of Kafka 4.4's broker listener. APIsOf has older releases.
+// APIs lists all APIs that are served, with the versions of Kafka 4.4's broker listener. APIsOf returns those of older
+// releases.
 func APIs() []API {
 	produce := api(kmsg.Produce, 3, 13, (*Handlers).produce)
 	produce.AdvertisedMin, produce.hot = 0, true
@@ -78,7 +79,7 @@ func APIs() []API {
 		blocking(kmsg.CreateTopics, 2, 7, (*Handlers).createTopics),
 		blocking(kmsg.DeleteTopics, 1, 6, (*Handlers).deleteTopics),
 		api(kmsg.DeleteRecords, 0, 2, (*Handlers).deleteRecords),
-		blocking(kmsg.InitProducerID, 0, 5, (*Handlers).initProducerID), // may need a new block of ids from the controller
+		blocking(kmsg.InitProducerID, 0, 5, (*Handlers).initProducerID), // may need a new block of IDs from the controller
 		api(kmsg.OffsetForLeaderEpoch, 2, 4, (*Handlers).offsetForLeaderEpoch),
 		api(kmsg.AddPartitionsToTxn, 0, 5, (*Handlers).addPartitionsToTxn),
 		api(kmsg.AddOffsetsToTxn, 0, 4, (*Handlers).addOffsetsToTxn),
@@ -108,7 +109,7 @@ func APIs() []API {
 		blocking(kmsg.AlterClientQuotas, 0, 1, (*Handlers).alterClientQuotas),
 		api(kmsg.DescribeUserSCRAMCredentials, 0, 0, (*Handlers).describeUserScramCredentials).takes(1 << 10),
 		blocking(kmsg.AlterUserSCRAMCredentials, 0, 0, (*Handlers).alterUserScramCredentials).takes(1 << 10),
-		blocking(kmsg.DescribeQuorum, 0, 2, (*Handlers).describeQuorum).takes(1 << 10), // may ask another broker
+		blocking(kmsg.DescribeQuorum, 0, 2, (*Handlers).describeQuorum).takes(1 << 10), // may query another broker
 		blocking(kmsg.UpdateFeatures, 0, 2, (*Handlers).updateFeatures),
 		api(kmsg.DescribeCluster, 0, 2, (*Handlers).describeCluster),
 		api(kmsg.DescribeProducers, 0, 0, (*Handlers).describeProducers),
@@ -127,10 +128,11 @@ func APIs() []API {
 		streamsGroupAPIs())
 }
 
-// WireAPIs returns the APIs of the latest release, which brokers use among themselves, as package wire needs them.
+// WireAPIs returns the APIs of the latest release, which brokers use among themselves, in the form that package wire
+// needs.
 func WireAPIs() []wire.API { return WireAPIsOf(config.LatestKafka) }
 
-// WireAPIsOf returns the APIs of a release as package wire needs them.
+// WireAPIsOf returns the APIs of a release in the form that package wire needs.
 func WireAPIsOf(release config.KafkaVersion) []wire.API {
 	var out []wire.API
 	for _, a := range APIsOf(release) {

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Tokens knows the secrets of delegation tokens (*tokens.Book).
+// Tokens derives the secrets of delegation tokens (*tokens.Book).
 type Tokens interface {
 	Secret(id string) []byte
-	// Find returns the id of the token with this secret; ok is false if there is none.
+	// Find returns the ID of the token with this secret; ok is false if there is none.
 	Find(secret []byte) (id string, ok bool)
 }
 

@@ -255,7 +255,7 @@ func TestDeleteRecords_DREC_01_DREC_02_DREC_03(t *testing.T) {
 	}
 }
 
-// A topic and a partition that are named more than once have one row in the answer. The last offset counts.
+// A topic and a partition that are named more than once have one row in the response. The last offset counts.
 func TestDeleteRecords_DREC_01_rows_of_the_same_partition(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")

@@ -39,8 +39,8 @@ type Markers interface {
 // coordinatorPatience is the longest total time that a produce waits for the transaction coordinator.
 const coordinatorPatience = 10 * time.Second
 
-// beforeFencing replaces PRODUCER_FENCED (KIP-588), which clients know from version since on. Older ones get
-// INVALID_PRODUCER_EPOCH (TXN-07).
+// beforeFencing replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH for request versions before since
+// (TXN-07).
 func beforeFencing(code, version, since int16) int16 {
 	if code == kerr.ProducerFenced.Code && version < since {
 		return kerr.InvalidProducerEpoch.Code
@@ -48,16 +48,15 @@ func beforeFencing(code, version, since int16) int16 {
 	return code
 }
 
-// The first versions whose clients use the second protocol of transactions (V2, KIP-890), or know
-// TRANSACTION_ABORTABLE.
+// The first versions that use transaction protocol V2 (KIP-890), or that support TRANSACTION_ABORTABLE.
 const (
 	producedV2Since       = 12
 	abortableProduceSince = 11
 	endTxnV2Since         = 5
 )
 
-// ask has a transaction's coordinator add partitions to it, or verify that they belong to it. reply gets an error code
-// for each partition.
+// ask requests a transaction's coordinator to add partitions to it, or to verify that they belong to it. reply gets an
+// error code for each partition.
 func (h *Handlers) ask(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
 	reply func(codes []int16)) {
 	if add {
@@ -68,7 +67,7 @@ func (h *Handlers) ask(id string, p txncoord.Producer, partitions []storage.Topi
 	h.Admission.VerifyPartitions(&txncoord.VerifyPartitions{ID: id, Producer: p, Partitions: partitions, Reply: reply})
 }
 
-// admit is like ask, but waits for the result until a deadline.
+// admit is like addOrVerify, but blocks until the result arrives or a deadline passes.
 func (h *Handlers) admit(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
 	deadline time.Time) []int16 {
 	var answer []int16

@@ -19,20 +19,21 @@ var (
 	ErrOutOfOrderSequence   = errors.New("out of order sequence number")
 	ErrInvalidProducerEpoch = errors.New("invalid producer epoch")
 	ErrInvalidTxnState      = errors.New("invalid transaction state")
-	// ErrTxnMoved rejects a record because a marker of its producer was appended after the transaction's coordinator
-	// verified the record. The verification has to be repeated.
+	// ErrTxnMoved means that a transaction marker of the producer was appended after the transaction's coordinator
+	// verified the record. The verification must be repeated.
 	ErrTxnMoved         = errors.New("the producer's transaction ended concurrently")
 	ErrTooManyProducers = errors.New("too many producers with an open transaction")
-	// ErrCoordinatorFenced rejects a marker from a transaction coordinator that has been replaced by a newer one.
+	// ErrCoordinatorFenced is the error for a marker from a transaction coordinator that has been replaced by a newer one.
 	ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
-	// errUnexpectedOffset rejects a follower's append whose offsets don't rise or that begins before the log's end.
+	// errUnexpectedOffset is the error for a follower append whose offsets don't increase, or that starts before the log
+	// end offset.
 	errUnexpectedOffset = errors.New("unexpected append offset")
 	// ErrInconsistentTopicID means that the directory belongs to another topic with the same name.
 	ErrInconsistentTopicID = errors.New("inconsistent topic ID")
 	// ErrStorage means that an I/O operation failed, other than for lack of space. A failed write or sync usually stops
 	// the log permanently; then Log.Err returns an error, too. The cause is wrapped.
 	ErrStorage = errors.New("storage failure")
-	// ErrMemoryBudget means that the in-memory file system's budget is spent. It doesn't stop the log.
+	// ErrMemoryBudget means that the in-memory file system's budget is exhausted. It doesn't stop the log.
 	ErrMemoryBudget = errors.New("memory budget exceeded")
 	// ErrNoSpace means that the disk is full, or that a quota or the node's disk budget is used up. It doesn't stop
 	// the log.
@@ -46,7 +47,7 @@ type TopicPartition struct {
 	Partition int32
 }
 
-// Origin is who appends a batch. It decides which rules are checked.
+// Origin is the source of an append (Kafka's AppendOrigin). It determines which checks apply.
 type Origin int8
 
 const (
@@ -64,10 +65,10 @@ type LeaderAppend struct {
 	// Verified is the producer's state in this log (Log.TxnPoint) when its transaction was found open here, or before the
 	// coordinator verified it. If it is nil, no check is needed.
 	Verified *TxnPoint
-	// RaisedEpoch is for markers: their epoch must be above that of the transaction's records (transaction.version
-	// 2).
+	// RaisedEpoch applies to markers. It requires the marker's producer epoch to be higher than that of the transaction's
+	// records (transaction.version 2).
 	RaisedEpoch bool
-	// Batch gets its base offset and leader epoch in place. The log doesn't keep its bytes.
+	// Batch is updated in place with its base offset and leader epoch. The log doesn't retain its bytes.
 	Batch batch.Batch
 }
 
@@ -80,7 +81,7 @@ type AppendInfo struct {
 	LogStartOffset      int64
 	// Duplicate is true if the batch is one of the producer's last five. Nothing was appended then.
 	Duplicate bool
-	// Bytes is by how many bytes the log grew.
+	// Bytes is the number of bytes that were appended.
 	Bytes int
 	// LeaderEpoch is the leader epoch of the append. replica.Partition sets it; a Log leaves it 0.
 	LeaderEpoch int32
@@ -136,12 +137,12 @@ type AbortedTxn struct {
 	ProducerID, FirstOffset, LastOffset, LastStableOffset int64
 }
 
-// ProducerInfo describes a producer that a log remembers, as DescribeProducers returns it.
+// ProducerInfo describes a producer that has state in a log, as DescribeProducers returns it.
 type ProducerInfo struct {
 	ProducerID            int64
 	ProducerEpoch         int16
 	LastSequence          int32
 	LastTimestampMillis   int64
 	CoordinatorEpoch      int32
-	CurrentTxnStartOffset int64 // -1: no open transaction
+	CurrentTxnStartOffset int64 // -1 if there is no open transaction
 }

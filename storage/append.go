@@ -9,18 +9,18 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// AppendAsLeader validates a batch, sets its offsets and leader epoch in place, and writes it. It doesn't keep the
-// batch's bytes. A rejected batch leaves nothing behind; the error is then an *AppendError. ErrClosed is final, and so
-// is ErrStorage if Err returns an error, too. After ErrMemoryBudget and ErrNoSpace, later appends may succeed.
+// AppendAsLeader validates a batch, sets its offsets and leader epoch in place, and writes it. It doesn't retain the
+// batch's bytes. A rejected batch doesn't change the log; the error is then an *AppendError. ErrClosed is permanent,
+// and so is ErrStorage if Err returns an error, too. After ErrMemoryBudget and ErrNoSpace, later appends may succeed.
 func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 	var done [1]Appended
 	l.AppendTogether([]LeaderAppend{r}, done[:])
 	return done[0].Info, done[0].Err
 }
 
-// AppendTogether appends up to MaxTogether batches of one origin and leader epoch in order. It sets done[i] to the
-// result of rs[i], as if AppendAsLeader had been called for one after the other. Batches that continue each other are
-// written with one system call.
+// AppendTogether appends up to MaxTogether batches with the same origin and leader epoch, in order. It sets done[i] to
+// the result of rs[i], as if AppendAsLeader had been called for each in turn. Consecutive batches are written with one
+// system call.
 func (l *Log) AppendTogether(rs []LeaderAppend, done []Appended) {
 	cfg := l.cfg.Load()
 	var few [MaxTogether]accepted // on the stack
@@ -54,14 +54,14 @@ func (l *Log) AppendTogether(rs []LeaderAppend, done []Appended) {
 }
 
 // flushDue reports whether flush.messages requires a sync (Kafka's UnifiedLog.unflushedMessages). If it is 1, that
-// includes a repeated batch that isn't durable yet.
+// includes a duplicate batch that isn't durable yet.
 func (l *Log) flushDue(cfg *LogConfig) bool {
 	return l.LogEndOffset()-l.DurableEndOffset() >= cfg.FlushMessages
 }
 
-// SentAway records that a client's batch was rejected for now and is expected again. If the log has no record of the
-// producer yet, it would take any sequence as the first one. SentAway prevents that: later batches of the producer are
-// rejected until the missing one arrives.
+// SentAway records that a client's batch was rejected with a retriable error. If the log has no state for the producer
+// yet, it would accept any sequence number as the first one. After this call, it rejects the producer's later batches
+// until the missing one arrives.
 func (l *Log) SentAway(h *batch.Header) {
 	l.mu.Lock()
 	l.sentAway(OriginClient, h)
@@ -110,8 +110,8 @@ func (l *Log) prepare(cfg *LogConfig, now, timestamp, firstOffset, lastOffset in
 	return nil
 }
 
-// write appends parts to the active segment. If that fails, the bytes that were written are truncated again. If that
-// fails too, it is repeated before the next append, or, if the log has stopped, by the next start.
+// write appends parts to the active segment. If that fails, the bytes that were written are truncated. If that fails
+// too, the truncation is retried before the next append, or, if the log has stopped, at the next startup.
 func (l *Log) write(parts [][]byte) error {
 	v := l.view.Load()
 	s := v.active()
@@ -158,7 +158,7 @@ func (l *Log) commit(now int64, h *batch.Header, m *marker, pos int64, interval 
 }
 
 // publish makes newly written batches visible to readers. v is the view without them, leo the new log end offset, and
-// written the number of their bytes.
+// written their size in bytes.
 func (l *Log) publish(v *view, leo int64, written int) {
 	next := l.views.take()
 	*next = view{segments: v.segments, start: v.start, leo: leo, size: v.size + int64(written), closed: v.closed}
@@ -168,7 +168,8 @@ func (l *Log) publish(v *view, leo int64, written int) {
 }
 
 // appendError converts err to an AppendError. Kafka returns the real log start offset for batches that the log itself
-// rejects, and -1 for those that are rejected earlier, too large or corrupt (PROD-16; ReplicaManager.appendToLocalLog).
+// rejects, and -1 for those that are rejected earlier because they are too large or corrupt (PROD-16;
+// ReplicaManager.appendToLocalLog).
 func (l *Log) appendError(err error) *AppendError {
 	e := &AppendError{Err: err, Message: err.Error(), LogStartOffset: l.LogStartOffset()}
 	for sentinel, ours := range map[error]error{
@@ -202,9 +203,9 @@ func (l *Log) appendError(err error) *AppendError {
 }
 
 // AppendAsFollower appends whole batches with the offsets and leader epochs that they already have. Followers use it
-// for what their leader sent, and others for logs whose offsets are assigned elsewhere. The first offset must not be
-// below the log's end; gaps are allowed. An incomplete batch at the end of records is ignored, as in Kafka. The slice
-// isn't kept.
+// for what their leader sent, and other callers use it for logs whose offsets are assigned elsewhere. The first offset
+// must not be below the log's end; gaps are allowed. An incomplete batch at the end of records is ignored, as in Kafka.
+// The slice isn't retained.
 func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 	cfg := l.cfg.Load()
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1}

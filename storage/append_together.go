@@ -7,10 +7,11 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// MaxTogether is how many batches AppendTogether takes. Most clients have no more requests in flight.
+// MaxTogether is the maximum number of batches per AppendTogether call. Most clients have at most that many requests in
+// flight.
 const MaxTogether = 5
 
-// accepted is a batch that is valid by itself.
+// accepted is a batch that has passed the checks that don't depend on producer state.
 type accepted struct {
 	batch.Header
 	bytes  []byte
@@ -55,8 +56,9 @@ func (l *Log) accept(r *LeaderAppend, cfg *LogConfig, out *accepted) error {
 	return nil
 }
 
-// continues reports whether b needs no check of producers, because it follows a, which has passed it: they have no
-// producer, or the same one in the same state with the next sequence.
+// continues reports whether b can skip the producer state check because it directly follows a, which has passed it.
+// That is the case if neither has a producer ID, or if both have the same producer and state, and consecutive sequence
+// numbers.
 func (b *accepted) continues(a *accepted) bool {
 	if b.ProducerID != a.ProducerID || b.ProducerEpoch != a.ProducerEpoch || b.IsControl() || a.IsControl() ||
 		b.IsTransactional() != a.IsTransactional() {
@@ -65,7 +67,7 @@ func (b *accepted) continues(a *accepted) bool {
 	return !b.HasProducerID() || follows(a.LastSequence(), b.BaseSequence)
 }
 
-// appendRun appends the first batch, and with the same write as many of the next ones as continue it and fit into the
+// appendRun appends the first batch in one write with all following batches that are consecutive and fit into the
 // segment. It returns the number of batches whose results it has set. The caller holds mu.
 func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []accepted, done []Appended) int {
 	held.Check(&l.mu)
@@ -106,8 +108,8 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []accepted, don
 	return len(run)
 }
 
-// prepareFor checks whether a batch may be appended, and does all else that can fail before it is written. The result
-// is the final one if it is a duplicate.
+// prepareFor checks whether a batch may be appended, and performs all other steps that can fail before the write. For a
+// duplicate, it returns the final result.
 func (l *Log) prepareFor(r *LeaderAppend, cfg *LogConfig, b *accepted) (AppendInfo, error) {
 	if err := l.writable(); err != nil {
 		return AppendInfo{}, err
@@ -140,7 +142,7 @@ func (l *Log) prepareFor(r *LeaderAppend, cfg *LogConfig, b *accepted) (AppendIn
 
 // runLength returns how many of the batches one write appends. v is the view before it.
 func (l *Log) runLength(v *view, cfg *LogConfig, now int64, batches []accepted, done []Appended) int {
-	if v.size == 0 { // the first batch decides when the segment is closed
+	if v.size == 0 { // the first batch's timestamp determines when the segment is rolled
 		return 1
 	}
 	last, size := v.leo+int64(batches[0].LastOffsetDelta), len(batches[0].bytes)

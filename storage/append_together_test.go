@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// producing makes batches like clients that send several at once, and now and then one that is refused or repeated.
+// producing makes batches like clients that send several at once, and now and then one that is rejected or repeated.
 type producing struct {
 	rng  *rand.Rand
 	next map[int64]int32

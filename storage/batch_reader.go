@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// batchReader reads the batches of a .log file one after the other, in large chunks.
+// batchReader reads the batches of a .log file sequentially, in large chunks.
 //
 //	for r.next() { use r.batch, r.header, r.pos until the next call }
 //	if r.err != nil { reading failed, or there is no valid batch at r.pos }
@@ -19,12 +19,12 @@ type batchReader struct {
 	batch  []byte
 	header batch.Header
 	err    error
-	// pace is called with the number of bytes before each read. Its error ends the reading.
+	// pace is called with the number of bytes before each read. An error from it stops the reader.
 	pace func(bytes int) error
 
 	buf    []byte // grows if a batch is larger, until the next call of start
 	size   int    // normal size of buf
-	data   []byte // what has been read of the file from pos on
+	data   []byte // buffered bytes of the file, starting at pos
 	readAt int64  // position of the next read
 }
 
@@ -63,7 +63,7 @@ func (r *batchReader) next() bool {
 	return true
 }
 
-// fill reads on until data has at least n bytes. left is how many bytes of the file there are from pos on.
+// fill reads until data has at least n bytes. left is the number of bytes in the file after pos.
 func (r *batchReader) fill(n int, left int64) bool {
 	if left < int64(n) {
 		r.err = ErrTornBatch

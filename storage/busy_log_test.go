@@ -382,7 +382,7 @@ func (b *busyLog) check() {
 // then have the expected contents, also after a restart, and no data directory may be considered failed.
 //
 // Each pair is tried at one random moment, which depends on -seed. Retention and moves rename files before the log's
-// view changes: for these, the second operation is tried at each moment at which a folder is synced.
+// view changes: for these, the second operation is tried at each moment at which a directory is synced.
 func TestBusyLog_two_things_at_once(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 1))
 	for _, first := range busyOps {

@@ -3,22 +3,22 @@ package storage
 // Offsets are the values that a log can't derive from its own files. Its owner keeps them for the next OpenLog.
 type Offsets struct {
 	RecoveryPoint, HighWatermark int64
-	// LogStart is 0 if the durable names of the segments imply it.
+	// LogStart is 0 if the log start offset can be derived from the segment file names on disk.
 	LogStart int64
 	// FirstDirty is the offset up to which the log is clean, or 0 if that is unknown or nothing is clean.
 	FirstDirty int64
 }
 
-// Checkpointer keeps a log's Offsets. Most changes can wait until it collects them (OffsetsToSave). For the others the
-// log calls it, with any of its locks held, and continues once they are durable.
+// Checkpointer persists a log's Offsets. Most changes can wait until it collects them with OffsetsToSave. For the
+// others, the log calls the Checkpointer, possibly with its locks held, and continues once the change is durable.
 type Checkpointer interface {
 	// SaveLogStart is called before readers see a new log start. Reset and TruncateTo may lower it.
 	SaveLogStart(offset int64) error
 	// SaveFirstDirty saves the value of FirstDirtyOffset, after a compaction and before a truncation.
 	SaveFirstDirty() error
-	// LowerRecoveryPoint is called before a truncation. A saved offset that is lower already stays.
+	// LowerRecoveryPoint is called before a truncation. It never raises the saved offset.
 	LowerRecoveryPoint(offset int64) error
-	// LowerHighWatermark is the same for the high watermark.
+	// LowerHighWatermark is like LowerRecoveryPoint, for the high watermark.
 	LowerHighWatermark(offset int64) error
 }
 
@@ -34,7 +34,7 @@ func (noCheckpoints) LowerHighWatermark(int64) error { return nil }
 // no lock.
 func (l *Log) OffsetsToSave() Offsets {
 	o := Offsets{RecoveryPoint: l.DurableEndOffset(), HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset()}
-	ceiling := l.startCeiling.Load() // read before the view, which shows the new log start before this is reset
+	ceiling := l.startCeiling.Load() // load it before the view, which has the new log start by the time that this is reset
 	start := max(l.view.Load().start, l.startFloor.Load())
 	if ceiling != noCeiling {
 		start = min(start, ceiling)

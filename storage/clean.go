@@ -16,17 +16,17 @@ var ErrCleaningAborted = errors.New("cleaning aborted")
 // CleanRequest has the parameters of Clean.
 type CleanRequest struct {
 	NowMillis int64
-	// Keys is the map that the cleaning fills and reads. Nothing else may use it during that time.
+	// Keys is the offset map for the cleaning. Nothing else may use it during the call.
 	Keys *OffsetMap
 	// BufferBytes is the size of the read buffer, and also that of the write buffer; 0 means the default.
 	BufferBytes int
-	// Pace is called before bytes are read or written. It may wait, to limit the rate, and an error from it ends the
-	// cleaning. To wait for long it returns more = true after a short wait; Clean then checks that the log is still
-	// there and calls it again with 0 bytes. It may be nil.
+	// Pace throttles the cleaning. If set, it is called before bytes are read or written. It may block, and an error from
+	// it aborts the cleaning. For a long wait, it returns more = true after a short time. Clean then checks that the log
+	// is still open, and calls it again with 0 bytes.
 	Pace func(bytes int) (more bool, err error)
 }
 
-// CleanResult is what a cleaning did. Clean returns it after an error, too.
+// CleanResult holds the statistics of a cleaning. Clean also returns it with an error.
 type CleanResult struct {
 	// FirstDirty is the offset at which the cleaning began; CleanedTo is the offset up to which the log is clean now.
 	FirstDirty, CleanedTo int64
@@ -34,7 +34,7 @@ type CleanResult struct {
 	// remaining records, and BytesWritten how much was written.
 	MapBytesRead, BytesRead, BytesWritten int64
 	RecordsRead, RecordsKept              int64
-	// SegmentsRead is how many segments were cleaned, and SegmentsKept how many are left of them.
+	// SegmentsRead is how many segments were cleaned, and SegmentsKept how many segments resulted.
 	SegmentsRead, SegmentsKept int
 	// Keys is the number of keys in the map.
 	Keys int
@@ -48,9 +48,9 @@ const (
 )
 
 // Clean compacts the log: up to CleanResult.CleanedTo, only the latest record of each key is left (COMPACT-01; Kafka's
-// Cleaner.doClean). First it puts the keys of the dirty part into the map. Then it rewrites all segments below the
-// offset that the map reaches to, merging small ones, and replaces the old segments. Appends and reads continue
-// concurrently. A log has one cleaning at a time.
+// Cleaner.doClean). First it puts the keys of the dirty part into the map. Then it rewrites all segments below the last
+// offset in the map, merging small ones, and replaces the old segments. Appends and reads continue concurrently. Only
+// one cleaning runs per log at a time.
 //
 // ErrCorruptMessage means that a batch is corrupt, so another attempt would fail, too. After ErrStorage and other
 // errors from reading or writing, the log still works unless Err returns an error.
@@ -84,7 +84,7 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 }
 
 // CompactionReach returns the offset below which a compaction, including a running or interrupted one, may have used
-// records to remove earlier ones. It rises before the log changes.
+// records to remove earlier ones. It is raised before the log changes.
 func (l *Log) CompactionReach() int64 {
 	return min(l.compactionReach.Load(), l.lastStable(l.view.Load()))
 }
@@ -102,7 +102,7 @@ type cleaning struct {
 	result  CleanResult
 }
 
-// step is called before each read and write. It returns an error if the cleaning has to end.
+// step is called before each read and write. It returns an error if the cleaning must be aborted.
 func (c *cleaning) step(bytes int) error {
 	l := c.log
 	for {
@@ -122,7 +122,7 @@ func (c *cleaning) step(bytes int) error {
 	}
 }
 
-// explain converts an error to one that Clean returns.
+// explain converts an internal error to the error that Clean returns.
 func (c *cleaning) explain(err error) error {
 	switch {
 	case errors.Is(err, ErrCleaningAborted), errors.Is(err, ErrStorage), errors.Is(err, ErrClosed):
@@ -207,8 +207,8 @@ func (l *Log) cleanedTo(offset, rewinds int64) error {
 	return l.checkpointer.SaveFirstDirty()
 }
 
-// buildMap puts the keys of the records between the offsets from and to into the map. It returns to, or the offset of
-// the first record that didn't fit into the map.
+// buildMap puts the keys of the records between the offsets from and to into the map. It returns the offset to, or the
+// offset of the first record that didn't fit into the map.
 func (c *cleaning) buildMap(v *view, from, to int64) (reached int64, err error) {
 	c.filter.keys.Reset(from)
 	var txns cleanedTxns
@@ -333,8 +333,8 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 			w.discard(cleaned)
 		}
 		if errors.Is(err, errSegmentsGone) && old[len(old)-1].gone.Load() && l.rewound.Load() == c.rewinds && !l.Moving() {
-			// Retention has deleted the whole group, and the transactions in it. If it had deleted only some of its
-			// segments, the rest wouldn't be clean, and a new cleaning would have to begin.
+			// Retention has deleted the whole group, and the transactions in it. If it had deleted only some of its segments,
+			// the rest wouldn't be clean, and the cleaning would have to restart.
 			c.filter.txns = cleanedTxns{}
 			return nil
 		}
@@ -356,7 +356,7 @@ func (l *Log) dropProducerSnapshotsUpTo(marker int64) error {
 
 // cleanInto writes the new segment and makes it durable. It returns nil if nothing changes.
 func (c *cleaning) cleanInto(w *cleanedWriter, v *view, first int, old []*segment) (*segment, error) {
-	left, lastFull := int64(0), 0 // lastFull is the index of the last segment that has batches
+	left, lastFull := int64(0), 0 // lastFull is the index of the last non-empty segment
 	for i, s := range old {
 		left += s.size.Load()
 		if s.size.Load() > 0 {
@@ -396,7 +396,7 @@ func (c *cleaning) cleanInto(w *cleanedWriter, v *view, first int, old []*segmen
 	return w.finish(c.filter.txns.kept, withTxns)
 }
 
-// cleanSegment writes what is left of segment i of the group. left is the number of bytes in the group's later
+// cleanSegment writes the retained records of segment i of the group. left is the number of bytes in the group's later
 // segments.
 func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, lastFull int, left int64) error {
 	size := s.size.Load()
@@ -412,7 +412,7 @@ func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, last
 		switch {
 		case len(b) == 0:
 			continue
-		// The batch is unchanged, or stays as it is because a delete horizon, which makes records longer, might make the
+		// The batch is unchanged, or is kept as it is because adding a delete horizon enlarges the records and might make the
 		// new segment too large.
 		case &b[0] == &r.batch[0], w.end+int64(len(b))+size-end+left > math.MaxInt32:
 			if i == 0 {
@@ -433,7 +433,7 @@ func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, last
 	return r.err
 }
 
-// lastBatches returns the last batch of each producer that the log remembers; a cleaning keeps them (COMPACT-08).
+// lastBatches returns the last batch of each active producer. A cleaning retains these batches (COMPACT-08).
 func (l *Log) lastBatches() map[int64]lastBatch {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -253,7 +253,7 @@ func TestClean_COMPACT_14_crash_at_every_operation(t *testing.T) {
 	})
 }
 
-// If any operation fails and the process then dies, the next start can tell whether the new segments had replaced the
+// If any operation fails and the process then dies, the next startup can tell whether the new segments had replaced the
 // old ones.
 func TestClean_COMPACT_14_failure_at_every_operation(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})

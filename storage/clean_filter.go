@@ -6,21 +6,22 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// recordFilter decides what a cleaning leaves of each batch (Kafka's Cleaner.cleanInto and MemoryRecords.filterTo).
-// It must see the batches in the order of the log.
+// recordFilter decides which records of each batch a cleaning retains (Kafka's Cleaner.cleanInto and
+// MemoryRecords.filterTo). It must see the batches in log order.
 type recordFilter struct {
 	cfg  *LogConfig
 	now  int64
 	keys *OffsetMap
-	// from and to (exclusive) are the offsets between which the records' keys are in the map. Records from to on stay
-	// unless they were aborted.
+	// from and to (exclusive) are the offset range whose keys are in the map. Records at or after to are retained unless
+	// they were aborted.
 	from, to int64
 	txns     cleanedTxns
-	// lastOf has the last batch of each active producer, by producer ID. That batch stays, even if all its records go.
+	// lastOf has the last batch of each active producer, by producer ID. That batch is retained even if all its records
+	// are removed.
 	lastOf map[int64]lastBatch
 
 	records []byte // the current batch's records, decompressed
-	moved   []byte // the encoded records that are left of it
+	moved   []byte // the retained records, encoded
 	kept    []keptRecord
 	hashes  []keyHash
 	out     []byte
@@ -30,8 +31,8 @@ type recordFilter struct {
 	lastMarkerDropped int64
 }
 
-// lastBatch identifies the last batch of an active producer by its last offset. That is -1 if only markers are known
-// of the producer's current epoch; then all control batches of that epoch stay.
+// lastBatch identifies the last batch of an active producer by its last offset. That is -1 if the log has only markers
+// for the producer's current epoch. All control batches of that epoch are then retained.
 type lastBatch struct {
 	offset int64
 	epoch  int16
@@ -42,9 +43,9 @@ type keptRecord struct {
 	delta int32 // the correct offset delta, see deltaOf
 }
 
-// apply returns what is left of a batch: b itself if nothing changes, nil if nothing is left, or else a new batch that
-// is valid until the next call. With last, the batch stays even if all its records go. The error is ErrCorruptMessage
-// if the batch is corrupt.
+// apply filters a batch. It returns b itself if nothing changes, nil if nothing is left, or else a new batch that is
+// valid until the next call. If last is set, the batch is retained even if all its records are removed. The error is
+// ErrCorruptMessage if the batch is corrupt.
 func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, error) {
 	if !(h.BaseOffset >= f.from && h.LastOffset() < f.to) && !batch.ValidCRC(b) {
 		// other batches were checked when the map was built
@@ -89,7 +90,7 @@ func (f *recordFilter) isLast(h *batch.Header) bool {
 	return h.IsControl() && h.ProducerEpoch == l.epoch
 }
 
-// emptied returns a batch without its records, or nil if it needn't stay.
+// emptied returns a batch without its records, or nil if the empty batch isn't needed.
 func (f *recordFilter) emptied(b []byte, h *batch.Header, keep bool) ([]byte, error) {
 	switch {
 	case !keep:
@@ -103,8 +104,8 @@ func (f *recordFilter) emptied(b []byte, h *batch.Header, keep bool) ([]byte, er
 	return out, err
 }
 
-// rewrite returns a batch with those of its records that stay. With stamp, or if a tombstone stays and the batch has
-// no delete horizon yet, it gets one.
+// rewrite returns a batch with only the retained records. It adds a delete horizon if stamp is set, or if a tombstone
+// is retained and the batch has no delete horizon yet.
 func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]byte, error) {
 	records := b[batch.HeaderSize:]
 	if c := h.Codec(); c != batch.None {
@@ -192,7 +193,8 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]b
 const farTime = 1 << 61
 
 // deltaOf returns a record's correct offset delta. The stored one may be wrong, because leaders accept uncompressed
-// batches as producers numbered them. If a batch still has all its records (whole), a record's index is its delta.
+// batches with the producer's offset deltas. If a batch still has all its records (whole), a record's index is its
+// delta.
 func deltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
 	if whole {
 		return index
@@ -200,8 +202,8 @@ func deltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
 	return min(max(stored, 0), lastDelta)
 }
 
-// joined encodes the records that are left. inPlace means that they don't change, so adjacent ones are copied
-// together. Else shift is added to their timestamp deltas.
+// joined encodes the retained records. If inPlace is set, they are unchanged, and adjacent ones are copied in one step.
+// Otherwise shift is added to their timestamp deltas.
 func (f *recordFilter) joined(records []byte, inPlace bool, shift int64) []byte {
 	f.moved = f.moved[:0]
 	for i := 0; i < len(f.kept); {

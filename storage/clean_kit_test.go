@@ -184,7 +184,7 @@ func withRecords(all []stored) []stored {
 	return some
 }
 
-// cleanConfig is the configuration of a compacted topic.
+// cleanConfig returns the configuration of a compacted topic.
 func cleanConfig() LogConfig {
 	cfg := testConfig()
 	cfg.Delete, cfg.Compact = false, true
@@ -262,7 +262,7 @@ func (l *cleanLog) want(lines ...string) {
 	}
 }
 
-// reopen opens the log again, after a clean stop or as after a crash.
+// reopen opens the log again, after a clean shutdown or as after a crash.
 func (l *cleanLog) reopen(clean bool) {
 	l.t.Helper()
 	if clean {

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// sentRecord is a record that was sent. txn is its transaction's number; 0: none.
+// sentRecord is a record that was sent. txn is its transaction's number; 0 means none.
 type sentRecord struct {
 	key, value string
 	pid        int64
@@ -24,7 +24,7 @@ type meddled struct {
 	r       *rand.Rand
 	cfg     LogConfig
 	sent    map[int64]sentRecord
-	open    map[int64]int // open transaction of each producer; 0: none
+	open    map[int64]int // open transaction of each producer; 0 means none
 	aborted map[int]bool  // whether a transaction was aborted, by its number
 	ended   int           // number of transactions so far
 	seq     map[int64]int32

@@ -4,8 +4,8 @@ import "math"
 
 // CleanState describes how far a log is cleaned, and what could be cleaned now (Kafka's LogToClean).
 type CleanState struct {
-	// FirstDirty is the offset up to which the log is clean. A cleaning would reach up to FirstUncleanable, which is
-	// never below it.
+	// FirstDirty is the offset up to which the log is clean. A cleaning would cover the offsets up to FirstUncleanable,
+	// which is never below FirstDirty.
 	FirstDirty, FirstUncleanable int64
 	// CleanBytes is the size of the clean segments, CleanableBytes that of the segments that a cleaning would add to
 	// them.
@@ -14,7 +14,7 @@ type CleanState struct {
 	OverdueMillis int64
 }
 
-// DirtyRatio is the dirty share of the bytes, from 0 to 1, which is compared with min.cleanable.dirty.ratio.
+// DirtyRatio returns the fraction of dirty bytes, from 0 to 1, which is compared with min.cleanable.dirty.ratio.
 func (s CleanState) DirtyRatio() float64 {
 	if s.CleanableBytes == 0 {
 		return 0
@@ -27,11 +27,11 @@ func (s CleanState) Due(cfg *LogConfig) bool {
 	return s.CleanableBytes > 0 && (s.OverdueMillis > 0 || s.DirtyRatio() > cfg.MinCleanableRatio)
 }
 
-// FirstDirtyOffset is the offset up to which the log is clean, or 0 if that is unknown or nothing is clean.
+// FirstDirtyOffset returns the offset up to which the log is clean, or 0 if that is unknown or nothing is clean.
 func (l *Log) FirstDirtyOffset() int64 { return l.firstDirty.Load() }
 
-// CleanState returns the current state. Not cleanable are the active segment, records that aren't stable or not below
-// the high watermark, and records younger than min.compaction.lag.ms (COMPACT-02, COMPACT-03; Kafka's
+// CleanState returns the current state. The uncleanable part consists of the active segment, records at or above the
+// last stable offset, and records younger than min.compaction.lag.ms (COMPACT-02, COMPACT-03; Kafka's
 // LogCleanerManager.cleanableOffsets). It reads a few bytes at most.
 func (l *Log) CleanState(now int64) (CleanState, error) {
 	var s CleanState
@@ -86,7 +86,7 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 	return s, nil
 }
 
-// lastStable is Kafka's last stable offset: all records below it are replicated, and their transactions have ended.
+// lastStable returns the last stable offset: all records below it are replicated, and their transactions have ended.
 func (l *Log) lastStable(v *view) int64 {
 	limit := min(l.highWater.Load(), v.leo)
 	if first := l.producers.firstUnstable.Load(); first >= 0 {

@@ -13,12 +13,12 @@ import (
 type cleanedTxns struct {
 	// pending are the aborted transactions that begin after the current batch, sorted by first offset.
 	pending []AbortedTxn
-	// aborted are the aborted transactions that have begun and whose marker hasn't come yet, by producer ID.
+	// aborted are the aborted transactions that have begun and whose marker hasn't been read yet, by producer ID.
 	aborted map[int64]*abortedInWalk
-	// committed are the IDs of producers with a batch of a committed transaction whose marker hasn't come yet.
+	// committed are the IDs of producers with a batch of a committed transaction whose marker hasn't been read yet.
 	committed map[int64]struct{}
-	// kept are the aborted transactions that had at least one batch left before their marker. They have to stay in
-	// the transaction index of the segment with the marker, for readers that still read those batches.
+	// kept are the aborted transactions that still have at least one batch before their marker. They have to stay in the
+	// transaction index of the segment with the marker, for readers that still read those batches.
 	kept []AbortedTxn
 }
 

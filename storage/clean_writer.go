@@ -7,8 +7,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// cleanedWriter writes the segment that replaces a group of others, to .cleaned files. As long as the output is the
-// same as the beginning of the first segment, it writes nothing, so a segment in which nothing changes is left alone.
+// cleanedWriter writes the .cleaned files of the segment that replaces a group of segments. As long as the output is
+// the same as the beginning of the first segment, it writes nothing, so a segment in which nothing changes isn't
+// rewritten.
 type cleanedWriter struct {
 	log    *Log
 	dir    string // the log's directory
@@ -29,7 +30,7 @@ func (w *cleanedWriter) path(suffix string) string {
 	return w.dir + "/" + offsetFile(w.base, suffix) + suffixCleaned
 }
 
-// same adds a batch that is unchanged and stands at position pos of the first segment.
+// same adds a batch that is unchanged and is at position pos of the first segment.
 func (w *cleanedWriter) same(b []byte, h *batch.Header, pos int64) error {
 	if w.file == nil && pos == w.end {
 		w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), len(b))
@@ -39,7 +40,7 @@ func (w *cleanedWriter) same(b []byte, h *batch.Header, pos int64) error {
 	return w.add(b, h)
 }
 
-// add adds a batch. h must have its last offset and its timestamp.
+// add adds a batch. h must contain the batch's last offset and timestamp.
 func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
 	if err := w.begin(); err != nil {
 		return err
@@ -176,13 +177,13 @@ func (w *cleanedWriter) discard(s *segment) {
 	}
 	for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns} {
 		for _, end := range []string{suffixCleaned, suffixSwap} {
-			_ = w.log.fs.Remove(w.dir + "/" + offsetFile(w.base, suffix) + end) // the next start removes the rest
+			_ = w.log.fs.Remove(w.dir + "/" + offsetFile(w.base, suffix) + end) // the next startup removes the rest
 		}
 	}
 }
 
-// indexedTime is a batch's timestamp for the time index. A batch without records has none, because a lookup by time
-// would find no record in it.
+// indexedTime returns a batch's timestamp for the time index. A batch without records has none, because a lookup by
+// time would find no record in it.
 func indexedTime(h *batch.Header) int64 {
 	if h.NumRecords == 0 {
 		return noTimestamp

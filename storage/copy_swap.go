@@ -7,11 +7,11 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// swapTail is how many bytes may remain to be copied while the source is locked and takes no appends.
+// swapTail is how many bytes may remain to be copied while the source is locked and appends are blocked.
 const swapTail = 1 << 20
 
-// Finish takes all locks of the source and copies the rest. If nothing is missing then, it calls swap, and returns its
-// error. busy means that a compaction holds the source.
+// Finish takes all locks of the source and copies the rest. If the future log has then caught up, it calls swap and
+// returns its error. busy means that the source is being compacted.
 func (c *Copy) Finish(now int64, swap func(Swap) error) (busy bool, err error) {
 	l := c.source
 	if !l.cleanMu.TryLock() {
@@ -40,9 +40,9 @@ type Swap struct {
 	nowMillis int64
 }
 
-// ContinueIn makes the future log's directory durable, with everything that the source knows and the file FileMoveMark.
-// Then rename has to save the offsets and rename the directory to name, both durably. From then on the source lives
-// there, and doesn't use its old directory. After an error the source is unchanged.
+// ContinueIn makes the future log's directory durable, including all of the source's state and the file FileMoveMark.
+// It then calls rename, which must durably save the offsets and rename the directory to name. From then on the source
+// uses the new directory. After an error, the source is unchanged.
 func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
 	c := s.copy
 	if err := c.complete(s.nowMillis); err != nil {
@@ -65,7 +65,7 @@ func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
 }
 
 // Unmark removes FileMoveMark after ContinueIn, once no crash can bring the old directory back. An error is treated
-// like that of any write of the log.
+// like any other write error of the log.
 func (s Swap) Unmark() {
 	l := s.copy.source
 	if err := l.fs.Remove(l.dir + "/" + moveMark); err != nil {
@@ -73,8 +73,8 @@ func (s Swap) Unmark() {
 	}
 }
 
-// complete makes the future log durable, with all leader epochs, transaction indexes and producers that the source
-// knows. The caller holds all locks of the source.
+// complete makes the future log durable, with all leader epochs, transaction indexes and producer state of the source.
+// The caller holds all locks of the source.
 func (c *Copy) complete(now int64) error {
 	l, f, fsys := c.source, c.future.Load(), c.source.fs
 	v := l.view.Load()
@@ -143,7 +143,7 @@ func (c *Copy) copyTxnIndexes(v *view) error {
 	return nil
 }
 
-// adopt makes the log continue in its new directory. The caller holds all locks of the source.
+// adopt switches the log to its new directory. The caller holds all locks of the source.
 func (c *Copy) adopt(name string) {
 	l, f := c.source, c.future.Load()
 	home := f.home.Load()

@@ -46,7 +46,7 @@ func appendInEpoch(t testing.TB, l *Log, epoch int32, p produce) {
 	}
 }
 
-// folders lists the folders in a data directory.
+// directories lists the directories in a data directory.
 func folders(t testing.TB, fsys vfs.FS, dir string) []string {
 	t.Helper()
 	entries, err := fsys.ReadDir(dir)

@@ -27,7 +27,7 @@ func spit(t testing.TB, fsys vfs.FS, path string, b []byte) {
 	testkit.Check(t, vfs.WriteFile(fsys, path, b, false))
 }
 
-// files lists the files of the partition's folder that end with suffix, in order.
+// files lists the files of the partition's directory that end with suffix, in order.
 func files(t testing.TB, fsys vfs.FS, suffix string) []string {
 	t.Helper()
 	var names []string
@@ -143,7 +143,7 @@ func TestRecovery_LOG_03_LOG_04_LOG_18_damage_of_each_file(t *testing.T) {
 	for _, c := range []struct {
 		name, suffix string
 		damage       func([]byte) []byte
-		crash        []bool // false: after a clean stop, true: after a crash
+		crash        []bool // false: after a clean shutdown, true: after a crash
 	}{
 		{"index torn", suffixIndex, truncated(3), []bool{false, true}},
 		{"index short", suffixIndex, truncated(8), []bool{false, true}},
@@ -244,7 +244,7 @@ func TestRecovery_LOG_03_tails(t *testing.T) {
 	} {
 		for _, clean := range []bool{false, true} { // true: the log is wrongly marked as cleanly stopped
 			if clean && (c.name == "flipped bit" || c.name == "zeroed last bytes" || strings.HasPrefix(c.name, "offset")) {
-				continue // batches before the end aren't read after a clean stop
+				continue // batches before the end aren't read after a clean shutdown
 			}
 			t.Run(fmt.Sprintf("%s/clean=%v", c.name, clean), func(t *testing.T) {
 				fsys := testDirFS(t)

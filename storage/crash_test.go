@@ -271,7 +271,7 @@ func crashAtEach(t *testing.T, ops int64, script func(fsys *vfs.Mem) (check func
 	}
 }
 
-// The first failed write or sync stops the log for good: nothing after it is acknowledged, and reads still succeed.
+// The first failed write or sync stops the log permanently: nothing after it is acknowledged, and reads still succeed.
 func TestFailure_PROD_34_LOG_16_first_error_stops_the_log(t *testing.T) {
 	boom := errors.New("boom")
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})

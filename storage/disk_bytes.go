@@ -12,7 +12,7 @@ func (l *Log) DiskBytes() int64 {
 	return n
 }
 
-// indexBytes returns the size of the segment's index files. For a closed segment it is remembered.
+// indexBytes returns the size of the segment's index files. For a closed segment the size is cached.
 func (s *segment) indexBytes(closed bool) int64 {
 	if n := s.indexBytesPlusOne.Load(); n > 0 {
 		return n - 1
@@ -32,7 +32,7 @@ func (s *segment) indexBytes(closed bool) int64 {
 	return n
 }
 
-// stat returns information about one of the segment's files, also if it was just renamed for removal.
+// stat returns information about one of the segment's files, even if it was just renamed for removal.
 func (s *segment) stat(suffix string) (os.FileInfo, error) {
 	info, err := s.log.fs.Stat(s.path(suffix))
 	if s.wasRenamedForDeletion(err) {

@@ -1,7 +1,7 @@
 package storage
 
-// ClosedSegment returns the largest timestamp of the i-th oldest segment, i counting from 0, and its size in bytes,
-// indexes included. ok is false if there is no such segment, if it is the active one, or if it isn't wholly below the
+// ClosedSegment returns the largest timestamp of the i-th oldest segment, counting from 0, and its size in bytes,
+// indexes included. ok is false if there is no such segment, if it is the active one, or if it isn't entirely below the
 // high watermark.
 func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int64, ok bool, err error) {
 	v := l.view.Load()
@@ -36,8 +36,8 @@ func (l *Log) DropOldest(now, highWatermark int64, n int) (segments int, bytes i
 	return l.dropOldest(n, now)
 }
 
-// RollActive closes the active segment if it has at least minBytes, so that it can be deleted later. It reports
-// whether it did.
+// RollActive rolls the active segment if it has at least minBytes, so that it can be deleted later. It reports whether
+// it did.
 func (l *Log) RollActive(now, minBytes int64) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Err is the first I/O error, or nil if there is none. After such an error the log can only be read. A lack of space
-// doesn't count.
+// Err returns the first I/O error, or nil if there is none. After such an error the log can only be read. A lack of
+// space doesn't count.
 func (l *Log) Err() error {
 	if p := l.failure.Load(); p != nil {
 		return *p
@@ -19,7 +19,7 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// DiskFailed reports whether an error means that the disk has failed. These don't: a lack of space, memory or file
+// DiskFailed reports whether an error means that the disk has failed. That excludes a lack of space, memory or file
 // descriptors, a file that another program has open, corrupt data that was read without an error, and a closed log.
 func DiskFailed(err error) bool {
 	return err != nil && !vfs.NoRoom(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
@@ -43,7 +43,7 @@ func (l *Log) fail(op string, err error) error {
 	return l.failStop(op, err)
 }
 
-// Stop makes the log fail with err, because its data directory has. It takes no lock and calls no callback.
+// Stop makes the log fail with err, because its data directory has failed. It takes no lock and calls no callback.
 func (l *Log) Stop(err error) { l.failure.CompareAndSwap(nil, &err) }
 
 // failStop stops the log, and returns the error to report.
@@ -68,10 +68,10 @@ func (l *Log) writable() error {
 	return l.Err()
 }
 
-// repairBeforeAppend has to be called before each append. It creates the directory of a new log, repeats a sync that
-// found no space, and truncates what a failed append left after the log's end. As long as that fails, nothing is
-// appended, but each append tries it again. It doesn't run beside a sync: the system would report a lack of space to
-// only one of them. The caller holds mu.
+// repairBeforeAppend must be called before each append. It creates the directory of a new log, retries a sync that ran
+// out of space, and truncates the bytes that a failed append left after the log end. While that fails, nothing is
+// appended, and each append retries it. It doesn't run concurrently with a sync, because the operating system would
+// report a lack of space to only one of them. The caller holds mu.
 func (l *Log) repairBeforeAppend() error {
 	held.Check(&l.mu)
 	if err := l.createDir(); err != nil {

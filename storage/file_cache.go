@@ -3,17 +3,17 @@ package storage
 import "sync"
 
 // FileCache limits how many segments keep their files open while they are unused. Segments with unsynced bytes, such as
-// active ones that were written to, keep theirs longer. Closing them is safe: a sync opens the file again, and the
-// system then still reports writes that failed in the meantime. The cache evicts like a clock: a segment that was used
-// since the hand's last pass is spared once.
+// active ones that were written to, keep their files open longer. Closing them is safe: a sync opens the file again,
+// and the system then still reports writes that failed in the meantime. The cache uses the clock (second chance)
+// eviction algorithm.
 type FileCache struct {
-	// From max open segments on, those without unsynced bytes are closed; from most on, all unused ones.
+	// At softLimit open segments, the cache closes those without unsynced bytes. At hardLimit, it closes any unused ones.
 	max, most int
 	mu        sync.Mutex
 	open      []*segment
 	hand      int
-	// pause is how many files may still be opened before the next search for one without unsynced bytes, since the last
-	// search found none.
+	// pause is the number of opens to skip before the next eviction search, because the last search found no file without
+	// unsynced bytes.
 	pause int
 }
 
@@ -23,18 +23,20 @@ const (
 	noSlot          = -1
 	// maxEvictionSteps limits the search for a file to close: thousands may have unsynced bytes.
 	maxEvictionSteps = 256
-	// evictionPause is how many files are opened without a search after one that found nothing to close.
+	// evictionPause is the number of opens that skip the eviction search after a search found nothing to close.
 	evictionPause = 64
-	// givenAtOnce is how many files GiveWay closes.
+	// givenAtOnce is the number of files that ReleaseDescriptors closes.
 	givenAtOnce = 256
 )
 
-// NewFileCache returns a cache that closes files from limit open ones on, and from most on also unsynced ones.
+// NewFileCache returns a cache that closes synced files once limit files are open, and also unsynced ones once most
+// files are open.
 func NewFileCache(limit, most int) *FileCache { return &FileCache{max: limit, most: max(limit, most)} }
 
-// add registers a segment that was just opened, and closes others if too many are open. If all are in use, the bound is
-// exceeded. descriptor is the file's number. As a new file gets the lowest free one, the process has at least as many
-// files and connections open. From most on, add closes two files for the new one, until the others have enough.
+// add registers a segment that was just opened, and closes others if too many are open. If all are in use, the limit is
+// exceeded. descriptor is the new file's descriptor number. Since a new file gets the lowest free number, the process
+// has at least that many files and connections open. If it is at or above hardLimit, add closes two files for each new
+// one, to leave descriptors for the rest of the process.
 func (c *FileCache) add(s *segment, descriptor int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 )
 
 // startWithoutDir starts an empty log whose directory doesn't exist. The first write creates it (createDir), so
-// thousands of new partitions cost the disk nothing until they are used.
+// thousands of new partitions cause no disk I/O until they are used.
 func (l *Log) startWithoutDir(now int64) {
 	s := newSegment(l, 0)
 	s.createdMillis = now
@@ -39,5 +39,6 @@ func (l *Log) createDir() error {
 	return nil
 }
 
-// HasFolder reports whether the log's directory exists. It is false from OpenOptions.LateFolder to the first write.
+// HasFolder reports whether the log's directory exists. It is false until the first write if OpenOptions.LateFolder was
+// set.
 func (l *Log) HasFolder() bool { return !l.dirMissing.Load() }

@@ -68,7 +68,7 @@ func TestFirstWrite_after_the_name_was_used_before(t *testing.T) {
 		if l.LogEndOffset() != 0 {
 			t.Fatalf("a new log ends at %d", l.LogEndOffset())
 		}
-		if err := m.Delete(testTP); err != nil { // once without a folder, once with one
+		if err := m.Delete(testTP); err != nil { // once without a directory, once with one
 			t.Fatal(err)
 		}
 		var err error

@@ -170,7 +170,7 @@ type followed struct {
 	durable int            // how many of them are durable
 	// start is the log start that readers have seen. coming is a new log start that may be durable already.
 	start, coming int64
-	// before are the batches from before a truncation that may not have happened yet; nil: none is running.
+	// before are the batches from before a truncation that may not have happened yet; nil means none is running.
 	before []batch.Header
 }
 

@@ -20,7 +20,7 @@ import (
 // FileKind is the kind of a file in a partition's directory. Package dirs adds those of a data directory.
 type FileKind string
 
-// The kinds of files. The kinds of a segment's files are their names' extensions.
+// The kinds of files. The kinds of a segment's files equal their file name extensions.
 const (
 	FileLog               FileKind = "log"
 	FileIndex             FileKind = "index"
@@ -43,8 +43,8 @@ type FileName struct {
 	Leftover string
 }
 
-// ParseFileName parses a file's name. It returns false for names that files of a log don't have, but sets Leftover
-// for these, too.
+// ParseFileName parses a file's name. It returns false if the name isn't that of a log file, but sets Leftover even
+// then.
 func ParseFileName(name string) (FileName, bool) {
 	n := FileName{Base: -1}
 	for _, suffix := range []string{suffixDeleted, suffixCleaned, suffixSwap, suffixTemp} {
@@ -71,7 +71,7 @@ func ParseFileName(name string) (FileName, bool) {
 	return n, false
 }
 
-// SegmentFileName is the name of the file of that kind in the segment that begins at base.
+// SegmentFileName returns the name of the file of that kind in the segment that begins at base.
 func SegmentFileName(base int64, kind FileKind) string { return offsetFile(base, "."+string(kind)) }
 
 // Batches iterates over the batch headers of a .log file:
@@ -85,19 +85,19 @@ type Batches struct {
 	buf []byte
 }
 
-// NewBatches begins at pos, which must be the beginning of a batch, and reads up to end.
+// NewBatches returns an iterator from pos, which must be the start of a batch, up to end.
 func NewBatches(f vfs.File, pos, end int64) *Batches { return &Batches{w: newWalker(f, pos, end)} }
 
 // Next advances to the next batch. It returns false at the end or after an error.
 func (b *Batches) Next() bool { return b.w.next() || b.w.retry() }
 
-// Header is the current batch's header.
+// Header returns the current batch's header.
 func (b *Batches) Header() batch.Header { return b.w.header }
 
-// Position is the position of the current batch, or, after an error, where a batch was expected.
+// Position returns the position of the current batch, or, after an error, where a batch was expected.
 func (b *Batches) Position() int64 { return b.w.pos }
 
-// Err is nil, an error from reading the file, or wraps ErrTornBatch, ErrZeroedBatch or ErrInvalidBatch.
+// Err returns nil, a read error, or an error that wraps ErrTornBatch, ErrZeroedBatch or ErrInvalidBatch.
 func (b *Batches) Err() error { return b.w.err }
 
 // ValidCRC verifies the current batch's checksum without holding the whole batch in memory.
@@ -154,17 +154,17 @@ func DecodeTxnIndexEntry(b []byte) (t AbortedTxn, version int16) {
 	}, int16(be.Uint16(b))
 }
 
-// ProducerSnapshotEntry is one entry of a producer snapshot. A producer has one for each of its remembered batches,
-// oldest first. The fields that describe the producer and not the batch count in its last entry only.
+// ProducerSnapshotEntry is one entry of a producer snapshot. A producer has one for each of its cached batches, oldest
+// first. The fields that describe the producer and not the batch are only valid in its last entry.
 type ProducerSnapshotEntry struct {
 	ProducerID       int64
 	ProducerEpoch    int16
 	LastSequence     int32
-	LastOffset       int64 // -1: no batch
+	LastOffset       int64 // -1 if there is no batch
 	OffsetDelta      int32
 	TimestampMillis  int64
 	CoordinatorEpoch int32
-	TxnFirstOffset   int64 // -1: no open transaction
+	TxnFirstOffset   int64 // -1 if there is no open transaction
 }
 
 func decodeSnapshotEntry(b []byte) ProducerSnapshotEntry {
@@ -259,7 +259,7 @@ func readSnapshotFile(fsys vfs.FS, path string) ([]byte, error) {
 	return b, vfs.ReadFull(f, b, 0)
 }
 
-// ErrBadCheckpoint means that one of the small text files of a log or a data directory can't be understood.
+// ErrBadCheckpoint means that one of the small text files of a log or a data directory can't be parsed.
 var ErrBadCheckpoint = errors.New("malformed checkpoint file")
 
 // CheckpointLines returns the entries of a checkpoint file. Its first line is the version, 0, the second the number
@@ -313,12 +313,13 @@ type Cut struct {
 	// Segment is the base offset of the last segment that is left, Position the length of its .log file in bytes, and
 	// Offset the log end offset after the truncation.
 	Segment, Position, Offset int64
-	// Bytes is how many bytes were truncated that segment, Segments how many later segments were removed.
+	// Bytes is the number of bytes that were truncated from that segment. Segments is the number of later segments that
+	// were removed.
 	Bytes    int64
 	Segments int
 	// Cause is why the end of the segment was truncated; nil if later segments were removed.
 	Cause error
-	// Ahead means that only the zeros that the broker had written ahead of the log end were truncated.
+	// Ahead means that only the preallocated zeros after the log end were truncated.
 	Ahead bool
 }
 
@@ -329,7 +330,7 @@ type Opened struct {
 }
 
 // TryOpen opens a log as OpenLog does, recovery included, and closes it without writing anything more. With a
-// vfs.Overlay as file system it shows what a start would do without changing any file.
+// vfs.Overlay as file system it shows what startup would do, without changing any file.
 func TryOpen(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (Opened, error) {
 	if _, err := fsys.Stat(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Opened{}, err

@@ -270,7 +270,7 @@ func TestFullDisk_a_torn_write_is_cut_even_if_the_system_doesnt_tell_its_length(
 	}
 }
 
-// Shared folders may report a lack of room only at a sync. Then nothing is appended until the log's data has been
+// Shared directories may report a lack of room only at a sync. Then nothing is appended until the log's data has been
 // written again and synced, and the data directory doesn't count as failed.
 func TestFullDisk_a_sync_that_finds_no_room(t *testing.T) {
 	for _, c := range []struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// damage is one change to a file in a folder.
+// damage is one change to a file in a directory.
 type damage struct {
 	// how selects the kind of damage, which selects the file.
 	how, which byte
@@ -31,7 +31,7 @@ func parseDamage(b []byte) []damage {
 	return list
 }
 
-// The ways to damage a folder.
+// The ways to damage a directory.
 const (
 	flipBit = iota
 	cutFile
@@ -137,7 +137,7 @@ func goodPrefix(t testing.TB, fsys vfs.FS, dir string) []batch.Header {
 	return kept
 }
 
-// checkDamagedFolder damages a copy of a folder, opens the log, and compares its batches with goodPrefix. Then
+// checkDamagedFolder damages a copy of a directory, opens the log, and compares its batches with goodPrefix. Then
 // appending to the log, closing it and opening it again must succeed.
 func checkDamagedFolder(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoint int64, clean bool) {
 	const dir = "/data/t-0"
@@ -214,8 +214,8 @@ func builtFolder(t testing.TB) (built *vfs.Mem, end int64) {
 	return built, end
 }
 
-// Whatever is damaged in a folder (.log files, indexes, file names, leftovers of a crash), recovery never panics, and
-// loses no good batch before the first bad one.
+// Whatever is damaged in a directory (.log files, indexes, file names, leftovers of a crash), recovery never panics,
+// and loses no good batch before the first bad one.
 func FuzzRecovery_LOG_03_LOG_18_damaged_folder(f *testing.F) {
 	built, end := builtFolder(f)
 	for how := range byte(damageKinds) {

@@ -53,8 +53,8 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 			return // damage in data that should be intact is an error, and isn't cut off
 		}
 		testkit.Check(t, err)
-		// Batches below the recovery point, or after a clean stop, aren't read at the start. Damage there is only
-		// found when they are read.
+		// Batches below the recovery point, or after a clean shutdown, aren't read at the start. Damage there is only found
+		// when they are read.
 		reads := 0
 		for at := l.LogStartOffset(); at < l.LogEndOffset(); {
 			if reads++; reads > 10_000 {

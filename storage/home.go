@@ -12,7 +12,7 @@ type Home struct {
 	fs    vfs.FS
 	dir   string
 	files *FileCache
-	// bytes counts what the logs write and remove.
+	// bytes tracks the total size of the logs' files.
 	bytes *atomic.Int64
 	// failed is called with errors for which DiskFailed is true, while any lock of a log may be held.
 	failed func(cause error)
@@ -24,10 +24,10 @@ type Home struct {
 	// mu is held while dir is synced.
 	mu     sync.Mutex
 	synced int64 // changes up to this one are durable
-	err    error // of the first sync that failed: a repeated one may succeed without having written anything
+	err    error // error of the first failed sync; a retry could succeed without having written anything
 }
 
-// NewHome returns the Home of the logs in dir. Several may have the same files and bytes.
+// NewHome returns the Home of the logs in dir. Several Homes may share the same file cache and byte counter.
 func NewHome(fsys vfs.FS, dir string, files *FileCache, bytes *atomic.Int64, failed func(cause error)) *Home {
 	return &Home{fs: fsys, dir: dir, files: files, bytes: bytes, failed: failed}
 }
@@ -37,7 +37,7 @@ func ownHome(fsys vfs.FS, dir string) *Home {
 	return NewHome(fsys, dir, NewFileCache(maxOpenSegments, maxOpenSegments), new(atomic.Int64), func(error) {})
 }
 
-// sharedConfig returns a copy of cfg that all logs use which were opened with the same settings one after the other.
+// sharedConfig returns a copy of cfg. Logs that are opened consecutively with an equal config share the same copy.
 func (h *Home) sharedConfig(cfg LogConfig) *LogConfig {
 	if last := h.lastConfig.Load(); last != nil && *last == cfg {
 		return last

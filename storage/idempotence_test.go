@@ -162,8 +162,8 @@ func TestIdempotence_IDEM_11_12_expiry_is_by_silence_not_by_deletion(t *testing.
 	}
 }
 
-// Some clients use a new producer id for each record. None of them is refused, and each may repeat what it has sent
-// in the last minutes.
+// Some clients use a new producer ID for each record. None of them is rejected, and each may repeat what it has sent in
+// the last minutes.
 func TestIdempotence_IDEM_11_many_producers_forget_the_longest_silent(t *testing.T) {
 	const most = 10
 	for _, r := range restarts {

@@ -35,21 +35,21 @@ type timeEntry struct {
 	rel       int32
 }
 
-// segmentIndex is an immutable view of a segment's offset and time indexes. Their first entries are in the files, the
-// rest is still in memory, in the tails. Later views may share a tail's array and append to it.
+// segmentIndex is an immutable view of a segment's offset and time indexes. The older entries are in the files, and the
+// latest ones are still in memory, in offTail and timeTail. Later views may share a tail's array and append to it.
 type segmentIndex struct {
 	offsets  int // entries in the .index file
 	times    int // entries in the .timeindex file
 	offTail  []offsetEntry
 	timeTail []timeEntry
-	lastTime int64 // timestamp of the last time entry; noTimestamp: there is none
+	lastTime int64 // timestamp of the last time entry, or noTimestamp
 	onDisk   bool  // both files exist
 }
 
 func (x *segmentIndex) numOffsets() int { return x.offsets + len(x.offTail) }
 func (x *segmentIndex) numTimes() int   { return x.times + len(x.timeTail) }
 
-// written is the view after all entries have been written to the files.
+// written returns the view after all entries have been written to the files.
 func (x *segmentIndex) written() *segmentIndex {
 	return &segmentIndex{offsets: x.numOffsets(), times: x.numTimes(), lastTime: x.lastTime, onDisk: true}
 }
@@ -161,9 +161,9 @@ func (s *segment) floorTime(h *handle, x *segmentIndex, timestamp int64) (timeEn
 	return decodeTimeEntry(b[:]), true, nil
 }
 
-// readIndexes reads both index files whole and checks that all entries rise and that their positions are below size,
-// the length of the .log file. The error is errIndexDamaged if a file is missing, torn, zeroed or refers to positions
-// beyond the .log file.
+// readIndexes reads both index files completely, and checks that the entries increase and that their positions are
+// below size, the length of the .log file. The error is errIndexDamaged if a file is missing, torn, zeroed or refers to
+// positions beyond the .log file.
 func (s *segment) readIndexes(size int64) ([]offsetEntry, []timeEntry, error) {
 	ob, err := readIndexFile(s.log.fs, s.path(suffixIndex), s.log.cfg.Load().SegmentIndexBytes)
 	if err != nil {
@@ -210,8 +210,8 @@ func readIndexFile(fsys vfs.FS, path string, limit int) ([]byte, error) {
 // lowered since the file was written.
 const indexSlack = 64 << 20
 
-// loadIndex loads the index of a segment that is closed or that a clean stop left. It checks the files without
-// reading them whole, and rebuilds them from the .log if they don't match it.
+// loadIndex loads the index of a segment that is closed or was left by a clean shutdown. It checks the files without
+// reading them completely, and rebuilds them from the .log if they don't match it.
 func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	if x := s.index.Load(); x != nil {
 		return x, nil
@@ -228,7 +228,7 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.closeIndexFiles() // an append doesn't need them again, and they aren't read before the index is loaded
+	s.closeIndexFiles() // appends don't read them, and they aren't read before the index is loaded
 	s.index.Store(x)
 	return x, nil
 }
@@ -390,7 +390,7 @@ func (s *segment) noteBatch(lastOffset, maxTimestamp int64, pos int64, size, int
 func (s *segment) flushIndexes(seal bool) error {
 	x := s.index.Load()
 	if x == nil {
-		return nil // nothing was appended since the start, so the files are complete
+		return nil // nothing was appended since startup, so the files are complete
 	}
 	if n := s.newest.Load(); seal && n != nil && n.timestamp > x.lastTime {
 		y := *x

@@ -40,7 +40,7 @@ type Log struct {
 	epochs leaderEpochs
 	// durable is the recovery point: everything below this offset is durable.
 	durable atomic.Int64
-	// failure is the first I/O error, after which the log takes no more writes, or nil if there is none.
+	// failure is the first I/O error, after which the log accepts no more writes, or nil if there is none.
 	failure atomic.Pointer[error]
 	// highWater is the high watermark as SetHighWatermark or a truncation last set it.
 	highWater atomic.Int64
@@ -48,7 +48,7 @@ type Log struct {
 	hasAborted atomic.Bool
 	// shutDown prevents files from being opened once the log is closed.
 	shutDown atomic.Bool
-	// copy is the Copy that is to take the log's place, or nil.
+	// copy is the Copy that will replace the log's directory, or nil.
 	copy atomic.Pointer[Copy]
 
 	// givenUp is OpenOptions.GivenUp while the log is being opened, nil afterwards.
@@ -72,16 +72,16 @@ type Log struct {
 	startMu sync.Mutex
 	// startFloor is a higher log start that is being made durable and that readers don't see yet, or 0 if there is none.
 	startFloor atomic.Int64
-	// startCeiling is a lower log start that is being made durable and that readers don't see yet; noCeiling: none.
+	// startCeiling is a lower log start that is being made durable and that readers don't see yet, or noCeiling.
 	startCeiling atomic.Int64
 	// firstNamed is the base offset of the first segment according to the durable names in the directory, or -1 if
 	// unknown. A log start above it is recorded only in log-start-offset-checkpoint.
 	firstNamed atomic.Int64
-	// pendingDeletionBytes is the total size of the files in doomed.
+	// pendingDeletionBytes is the total size of the files in pendingDeletions.
 	pendingDeletionBytes atomic.Int64
 	// syncMu orders syncs and truncations. It is taken before mu, and held during the fsync.
 	syncMu sync.Mutex
-	// mu guards appends and the fields below. "The append side's" in a comment means: the caller holds mu.
+	// mu guards appends and the fields below. In comments, "the append side" means code that holds mu.
 	mu     sync.Mutex
 	closed bool
 	// needsTruncation is true if a failed append may have left bytes after the log's end that still have to be truncated.
@@ -96,7 +96,7 @@ type Log struct {
 	// dirCreatedChange is the number of the change in the data directory that created the log's directory, to be passed to
 	// Home.sync, or 0 if the directory is already durable.
 	dirCreatedChange int64
-	// views, newests and indexes allocate the values that appends publish, several at a time.
+	// views, maxTimes and indexes are slab allocators for the values that each append publishes.
 	views   slab[view]
 	newests slab[timeEntry]
 	indexes slab[segmentIndex]
@@ -123,7 +123,7 @@ type view struct {
 
 func (v *view) active() *segment { return v.segments[len(v.segments)-1] }
 
-// sizeOf is the size of segment i in bytes, as of this view.
+// sizeOf returns the size of segment i in bytes, as of this view.
 func (v *view) sizeOf(i int) int64 {
 	if i == len(v.segments)-1 {
 		return v.size
@@ -131,7 +131,7 @@ func (v *view) sizeOf(i int) int64 {
 	return v.segments[i].size.Load()
 }
 
-// endOf is the offset after segment i.
+// endOf returns the offset after segment i.
 func (v *view) endOf(i int) int64 {
 	if i == len(v.segments)-1 {
 		return v.leo
@@ -139,7 +139,7 @@ func (v *view) endOf(i int) int64 {
 	return v.segments[i+1].base
 }
 
-// floor is the index of the last segment that begins at or before offset, or 0 if there is none.
+// floor returns the index of the last segment that begins at or before offset, or 0 if there is none.
 func (v *view) floor(offset int64) int {
 	n := len(v.segments)
 	if v.segments[n-1].base <= offset {
@@ -148,7 +148,7 @@ func (v *view) floor(offset int64) int {
 	return max(sort.Search(n, func(i int) bool { return v.segments[i].base > offset })-1, 0)
 }
 
-// TopicID is a topic's ID; the zero value is none.
+// TopicID is a topic's ID; the zero value means no ID.
 type TopicID = [16]byte
 
 // OpenOptions are the options of OpenLog.
@@ -164,7 +164,7 @@ type OpenOptions struct {
 	Gaps bool
 	// ProducerExpiryMillis is producer.id.expiration.ms; 0 means the default.
 	ProducerExpiryMillis int64
-	// MaxProducers is how many idle producers are remembered for that long; 0 means the default.
+	// MaxProducers is how many idle producers are retained for that long; 0 means the default.
 	MaxProducers int
 	// FirstDirty is the offset up to which the log is clean, or 0 if unknown.
 	FirstDirty int64
@@ -180,7 +180,7 @@ type OpenOptions struct {
 	Logger       *slog.Logger
 
 	// GivenUp is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
-	// OpenLog returns ErrClosed and leaves the files as a crash at that moment would. nil means never.
+	// OpenLog returns ErrClosed and leaves the files as a crash at that moment would. It may be nil.
 	GivenUp func() bool
 	// OnCut is called for everything that recovery truncates. It may be nil.
 	OnCut func(Cut)
@@ -189,10 +189,10 @@ type OpenOptions struct {
 }
 
 const (
-	// defaultProducerExpiryMillis is producer.id.expiration.ms's default.
+	// defaultProducerExpiryMillis is the default of producer.id.expiration.ms.
 	defaultProducerExpiryMillis = 24 * 3600 * 1000
-	// defaultMaxProducers is how many idle producers a log remembers. Each takes about 150 bytes, or 250 if it has
-	// sent more than one batch.
+	// defaultMaxProducers is how many idle producers a log retains. Each takes about 150 bytes, or 250 if it has sent more
+	// than one batch.
 	defaultMaxProducers = 100_000
 )
 
@@ -201,38 +201,38 @@ func (l *Log) Dir() string { return *l.shown.Load() }
 
 func (l *Log) Partition() TopicPartition { return l.tp }
 
-// TopicID is the topic's ID, or zero if there is none.
+// TopicID returns the topic's ID, or zero if there is none.
 func (l *Log) TopicID() TopicID { return l.id }
 
-// Config is the current configuration.
+// Config returns the current configuration.
 func (l *Log) Config() LogConfig { return *l.cfg.Load() }
 
 // SetConfig replaces the configuration. The next append, read or retention uses the new one.
 func (l *Log) SetConfig(cfg LogConfig) { l.cfg.Store(&cfg) }
 
-// LogStartOffset is the first offset that may be read.
+// LogStartOffset returns the first offset that may be read.
 func (l *Log) LogStartOffset() int64 { return l.view.Load().start }
 
-// LogEndOffset is the offset that the next record gets.
+// LogEndOffset returns the offset that the next record gets.
 func (l *Log) LogEndOffset() int64 { return l.view.Load().leo }
 
-// DurableEndOffset is the recovery point: everything below this offset is durable.
+// DurableEndOffset returns the recovery point: everything below this offset is durable.
 func (l *Log) DurableEndOffset() int64 { return l.durable.Load() }
 
-// Size is the total size of the log's batches in bytes.
+// Size returns the total size of the log's batches in bytes.
 func (l *Log) Size() int64 {
 	v := l.view.Load()
 	return v.closed + v.size
 }
 
-// SegmentBaseOf is the base offset of the segment that holds offset (FETCH-10).
+// SegmentBaseOf returns the base offset of the segment that holds offset (FETCH-10).
 func (l *Log) SegmentBaseOf(offset int64) int64 {
 	v := l.view.Load()
 	return v.segments[v.floor(offset)].base
 }
 
-// FirstUnstableOffset is the first offset of the earliest transaction that is open, or whose marker isn't below the
-// high watermark yet. It returns false if there is none.
+// FirstUnstableOffset returns the first offset of the earliest transaction that is open, or whose marker isn't below
+// the high watermark yet. It returns false if there is none.
 func (l *Log) FirstUnstableOffset() (int64, bool) {
 	first := l.producers.firstUnstable.Load()
 	if first < 0 {
@@ -253,13 +253,14 @@ func (l *Log) SetHighWatermark(offset int64) {
 	l.mu.Unlock()
 }
 
-// HighWatermark is the high watermark as SetHighWatermark or a truncation last set it.
+// HighWatermark returns the high watermark as SetHighWatermark or a truncation last set it.
 func (l *Log) HighWatermark() int64 { return l.highWater.Load() }
 
-// LatestEpoch is the latest leader epoch, or -1 if there is none.
+// LatestEpoch returns the latest leader epoch, or -1 if there is none.
 func (l *Log) LatestEpoch() int32 { return l.epochs.latest() }
 
-// EpochOf is the leader epoch of the record at offset, or -1 if unknown. For the log end offset it is the latest epoch.
+// EpochOf returns the leader epoch of the record at offset, or -1 if unknown. For the log end offset it is the latest
+// epoch.
 func (l *Log) EpochOf(offset int64) int32 { return l.epochs.of(offset) }
 
 // EndOffsetForEpoch returns the largest epoch that isn't above e, and its end offset (LOFF-13, LOFF-14).
@@ -277,18 +278,18 @@ func (l *Log) AssignEpoch(epoch int32) error {
 	return nil
 }
 
-// Producers lists the producers that the log remembers, sorted by ID.
+// Producers lists the producers that have state in the log, sorted by ID.
 func (l *Log) Producers() []ProducerInfo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.list()
 }
 
-// TxnPoint reports whether the producer has an open transaction with that epoch in this log. The returned point is to
-// be passed as LeaderAppend.Verified when a record of a transaction is appended.
+// TxnPoint reports whether the producer has an open transaction with that epoch in this log. The returned point must be
+// passed as LeaderAppend.Verified when a record of a transaction is appended.
 //
 // sequence is the record's sequence number, or batch.NoSequence. For a producer that this log doesn't know yet, the
-// lowest sequence is remembered: if the coordinator turns that record away for now, later ones of the same producer
+// lowest sequence is remembered: if that record is rejected with a retriable error, later ones of the same producer
 // must not be appended before it.
 func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point TxnPoint, ongoing bool) {
 	l.mu.Lock()
@@ -300,8 +301,8 @@ func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point Txn
 	return p.point(), p != nil && p.epoch == epoch && p.txnFirstOffset >= 0
 }
 
-// jitter spreads out the rolls of logs that were created together. It is below limit (segment.jitter.ms) and always
-// the same for the same segment.
+// jitter returns a deterministic per-segment delay below limit (segment.jitter.ms). It spreads out the rolls of logs
+// that were created at the same time.
 func (l *Log) jitter(base, limit int64) int64 {
 	if limit <= 0 {
 		return 0
@@ -311,8 +312,8 @@ func (l *Log) jitter(base, limit int64) int64 {
 	return int64(h.Sum64()>>1) % limit
 }
 
-// rollDue reports whether the active segment has to be closed before a batch is appended that has size bytes and ends
-// at lastOffset (Kafka's LogSegment.shouldRoll; LOG-05, LOG-07).
+// rollDue reports whether the active segment must be rolled before appending a batch of size bytes that ends at
+// lastOffset (Kafka's LogSegment.shouldRoll; LOG-05, LOG-07).
 func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64, size int) bool {
 	s := v.active()
 	if lastOffset-s.base > math.MaxInt32 {
@@ -333,7 +334,7 @@ func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64,
 		min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
 }
 
-// age is a segment's age in milliseconds, for rolling by time: the difference between the timestamps of its first
+// age returns a segment's age in milliseconds, for rolling by time: the difference between the timestamps of its first
 // batch and of the new one, or, if one of them has no timestamp, the time since the segment was created.
 func (l *Log) age(s *segment, now, timestamp int64) int64 {
 	if s.firstMillis == noTimestamp {
@@ -429,8 +430,8 @@ func (l *Log) indexOf(s *segment) (*segmentIndex, error) {
 	return s.loadIndex(h)
 }
 
-// Snapshot writes the producers' state, so that a start after a crash has less to read. It does nothing unless the
-// log is durable up to its end.
+// Snapshot writes a producer snapshot, so that recovery after a crash has less to read. It does nothing unless the log
+// is durable up to its end.
 func (l *Log) Snapshot() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -457,9 +458,9 @@ func (l *Log) saveSnapshot() error {
 	})
 }
 
-// Close makes everything durable, writes what a start without recovery needs, and closes each file once its readers
-// are done. If the log had stopped after an error, Close still closes it, and returns that error. Further calls do
-// nothing.
+// Close makes everything durable, writes the state that is needed to start without recovery, and closes each file once
+// its readers are done. If the log had stopped after an error, Close still closes it, and returns that error. Further
+// calls do nothing.
 func (l *Log) Close(now int64) error {
 	err := l.close(now)
 	l.awaitCleaning()

@@ -79,7 +79,7 @@ func ongoing(l *Log, producerID int64, epoch int16) bool {
 	return is
 }
 
-// reopenClean closes the log and opens it again as after a clean stop.
+// reopenClean closes the log and opens it again as after a clean shutdown.
 func reopenClean(t testing.TB, l *Log) *Log {
 	t.Helper()
 	testkit.Check(t, l.Close(testNow))

@@ -15,9 +15,9 @@ const (
 	suffixTimes    = ".timeindex"
 	suffixTxns     = ".txnindex"
 	suffixSnapshot = ".snapshot"
-	suffixDeleted  = ".deleted" // after one of the above: waits to be removed
-	suffixCleaned  = ".cleaned" // after one of the above: unfinished result of compaction
-	suffixSwap     = ".swap"    // after one of the above: finished result of compaction that replaces segments
+	suffixDeleted  = ".deleted" // appended to one of the above: scheduled for removal
+	suffixCleaned  = ".cleaned" // appended to one of the above: incomplete compaction output
+	suffixSwap     = ".swap"    // appended to one of the above: complete compaction output
 	suffixTemp     = vfs.TempSuffix
 
 	leaderEpochFile       = "leader-epoch-checkpoint"

@@ -5,18 +5,18 @@ import (
 	"math/bits"
 )
 
-// OffsetMap has the latest offset of each key in a part of a log. Its memory is bounded and doesn't depend on the keys'
-// length: it keeps 88 bits of each key's hash. With n keys, two are mistaken for the same with a probability of n²/2⁸⁹;
-// for the eight million keys that fit into the default log.cleaner.dedupe.buffer.size, that is once in 10¹³ cleanings.
-// Each map has its own random seeds, so a client can't choose keys that collide. Kafka's SkimpyOffsetMap does the same
-// with 24 bytes a key; this one takes 16.
+// OffsetMap maps each key in a part of a log to its latest offset. Its memory is bounded and doesn't depend on the
+// keys' length: it keeps 88 bits of each key's hash. With n keys, two collide with a probability of n²/2⁸⁹; for the
+// eight million keys that fit into the default log.cleaner.dedupe.buffer.size, that is once in 10¹³ cleanings. Each map
+// has its own random seeds, so a client can't choose keys that collide. Kafka's SkimpyOffsetMap does the same with 24
+// bytes per key; this one takes 16.
 //
 // It is an open-addressing table that begins small and doubles up to its maximum, so small logs need little memory.
 // While it grows, the old table exists too, at half the size; a third of the memory is reserved for that. A map is used
 // by one goroutine at a time, and can be reused for any number of logs.
 type OffsetMap struct {
 	seedLow, seedHigh maphash.Seed
-	minSlots          int // initial number of slots; doubling it leads to maxSlots
+	minSlots          int // initial number of slots; it doubles up to maxSlots
 	maxSlots          int
 	loadFactor        float64
 
@@ -34,7 +34,7 @@ type mapSlot struct{ low, rest uint64 }
 const (
 	offsetMapSlotBytes = 16
 	offsetMapMinSlots  = 1 << 10
-	// offsetMapFill is how full a table gets before it grows. The largest table gets as full as loadFactor allows.
+	// offsetMapFill is the load factor at which a table grows. The largest table is filled up to loadFactor.
 	offsetMapFill = 0.75
 	offsetBits    = 40
 	offsetMask    = 1<<offsetBits - 1
@@ -106,7 +106,7 @@ func (m *OffsetMap) after(i int) int {
 	return i
 }
 
-// keyHash is a key's hash. Of high only the upper 24 bits are used.
+// keyHash is a key's hash. Only the upper 24 bits of high are used.
 type keyHash struct{ low, high uint64 }
 
 func (m *OffsetMap) hash(key []byte) keyHash {

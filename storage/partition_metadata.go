@@ -34,7 +34,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 		return nil
 	}
 	l.dirUnsynced = true
-	// Written in place: a torn file has no valid ID, so the next start writes it again.
+	// Written in place: a torn file has no valid ID, so the next startup writes it again.
 	f, err := l.fs.Open(l.dir+"/"+partitionMetadataFile, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return err

@@ -1,16 +1,16 @@
 package storage
 
-// A log remembers a producer for producer.id.expiration.ms after its last batch (IDEM-11). If there are many producers,
-// for example a new one for each record, the log evicts the longest idle ones earlier: their state is only needed while
-// they may send their last batches again. No producer is rejected because of this, neither by the leader nor by a
-// follower, which evicts in the same order, that of the log.
+// A log retains a producer's state for producer.id.expiration.ms after its last batch (IDEM-11). If there are many
+// producers, for example a new one for each record, the log evicts the longest idle ones earlier: their state is only
+// needed while they may retry their last batches. Eviction never causes a producer to be rejected, on the leader or on
+// a follower. Both evict in log order.
 
 const (
-	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in Java's clients, 5 in
-	// librdkafka's (delivery.timeout.ms).
+	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in the Java client and 5 in
+	// librdkafka (delivery.timeout.ms).
 	retryMillis = 5 * 60 * 1000
-	// crowd times maxProducers is how many producers a log keeps if all were seen within retryMillis. Beyond that the
-	// oldest are evicted, whatever their age.
+	// crowd times maxProducers is the hard limit on a log's producers, which applies if all were seen within retryMillis.
+	// Above it, the oldest are evicted regardless of their age.
 	crowd = 10
 	// evictionBatch is how many producers are evicted at a time, while appends wait.
 	evictionBatch = 10_000
@@ -59,7 +59,8 @@ func (s *producerState) seen(p *producer, now int64) {
 	}
 }
 
-// expire evicts up to most producers, the longest idle first. It returns false if no more can be evicted.
+// expire evicts up to the given number of producers, the longest idle first. It returns false if no more can be
+// evicted.
 func (s *producerState) expire(now int64, most int) (more bool) {
 	for range most {
 		if !s.expires(now) {
@@ -78,16 +79,16 @@ func (s *producerState) expires(now int64) bool {
 	if p == nil {
 		return false
 	}
-	p.seenMillis = min(p.seenMillis, now) // the clock may have gone back
+	p.seenMillis = min(p.seenMillis, now) // the clock may have moved backwards
 	silent, many := now-p.seenMillis, len(s.producers) > s.maxProducers
 	return silent >= s.expiryMillis || many && (silent >= retryMillis || s.crowded(len(s.producers)-1))
 }
 
-// crowded reports whether n producers reach the limit that crowd sets.
+// crowded reports whether n producers reach the hard limit.
 func (s *producerState) crowded(n int) bool { return n/crowd >= s.maxProducers }
 
 // ExpireProducers evicts producers that were idle for producer.id.expiration.ms, or less if there are many (IDEM-11).
-// It returns how many.
+// It returns the number of evicted producers.
 func (l *Log) ExpireProducers(now int64) (forgotten int) {
 	for more := true; more; {
 		l.mu.Lock()

@@ -121,7 +121,7 @@ func (l *Log) trimTxnIndexes(v *view, end int64) error {
 // transactions would be lost: batches below the recovery point aren't read again.
 func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	s.txns = nil
-	s.txnsUnsynced = len(txns) > 0 // the file is synced below, but not its name
+	s.txnsUnsynced = len(txns) > 0 // the file is synced below, but its directory entry isn't
 	if len(txns) == 0 {
 		err := s.log.fs.Remove(s.path(suffixTxns))
 		if errors.Is(err, fs.ErrNotExist) {

@@ -26,8 +26,9 @@ const (
 var errBadSnapshot = errors.New("malformed producer snapshot")
 
 // encode returns a snapshot in Kafka's format: version int16, CRC-32C uint32 of the rest, and an array of entries.
-// Kafka writes only a producer's last batch. Ours has the older batches of the window before it, as entries of their
-// own. Kafka's reader uses the last entry of a producer; ours uses all of them, so the window survives a restart.
+// Kafka writes only a producer's last batch. kbroker also writes the older batches of the deduplication window, as
+// separate entries before it. Kafka's reader uses the last entry of a producer. kbroker uses all of them, so the window
+// survives a restart.
 func (s *producerState) encode() []byte {
 	n := 0
 	for _, p := range s.producers {
@@ -71,8 +72,8 @@ func (p *producer) encode(b []byte) []byte {
 	return b
 }
 
-// decode replaces the state by a snapshot's. After an error the state is unchanged. All producers count as seen now,
-// because a snapshot has only those that hadn't expired.
+// decode replaces the state with the contents of a snapshot. After an error the state is unchanged. All producers count
+// as seen now, because a snapshot has only those that hadn't expired.
 func (s *producerState) decode(b []byte, end, now int64) error {
 	if len(b) < snapshotHeaderSize {
 		return fmt.Errorf("%w: %d bytes", errBadSnapshot, len(b))
@@ -113,7 +114,7 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 	}
 	s.reset(end)
 	s.producers = producers
-	slices.SortStableFunc(inOrder, func(a, b *producer) int { // Kafka's snapshots are in no order
+	slices.SortStableFunc(inOrder, func(a, b *producer) int { // Kafka's snapshots are unordered
 		lastOfA, _ := a.last()
 		lastOfB, _ := b.last()
 		return cmp.Compare(lastOfA.lastOffset, lastOfB.lastOffset)
@@ -204,7 +205,7 @@ func (s *producerState) load(fsys vfs.FS, dir string, start, end, now int64, bad
 			return
 		}
 		bad(offset, err)
-		_ = fsys.Remove(path) // if this fails, the next start reports the snapshot again
+		_ = fsys.Remove(path) // if this fails, the next startup reports the snapshot again
 		s.snapshots = slices.Delete(s.snapshots, i, i+1)
 	}
 	s.reset(start)

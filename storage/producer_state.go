@@ -10,11 +10,11 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// dedupWindow is how many batches are remembered for each producer. If a producer sends one of them again, it is
-// acknowledged but not appended (IDEM-03). Clients have at most this many batches in flight.
+// dedupWindow is the number of batches whose metadata is cached for each producer. If a producer retries one of them,
+// it is acknowledged but not appended (IDEM-03). Clients have at most this many batches in flight.
 const dedupWindow = 5
 
-// sentBatch is what is remembered of a producer's batch.
+// sentBatch is the cached metadata of a producer's batch (Kafka's BatchMetadata).
 type sentBatch struct {
 	lastOffset, timestamp int64
 	lastSequence, delta   int32
@@ -35,14 +35,14 @@ func (b sentBatch) firstSequence() int32 {
 // the same, so that no marker came in between (TXN-20; Kafka's VerificationStateEntry).
 type TxnPoint struct {
 	epoch  int16
-	marker int64 // the offset after the producer's last marker, or 0 if none since the start
-	// FromZero means that the producer gets a new epoch for each transaction (KIP-890). So if the log knows nothing of the
+	marker int64 // offset after the producer's last marker, or 0 if none since startup
+	// FromZero means that the producer gets a new epoch for each transaction (KIP-890). So if the log has no state for the
 	// producer, its next record is the first of the transaction, with sequence 0. Any other sequence means that records
 	// were lost.
 	FromZero bool
 }
 
-// point is the producer's TxnPoint; p may be nil.
+// point returns the producer's TxnPoint; p may be nil.
 func (p *producer) point() TxnPoint {
 	if p == nil {
 		return TxnPoint{epoch: batch.NoProducerEpoch}
@@ -57,11 +57,11 @@ type producer struct {
 	id               int64
 	epoch            int16
 	coordinatorEpoch int32
-	lastTimestamp    int64       // of the last batch or marker
-	seenMillis       int64       // when this process last saw it append or loaded it; it expires by this
-	txnFirstOffset   int64       // -1: no open transaction
+	lastTimestamp    int64       // timestamp of the last batch or marker
+	seenMillis       int64       // when this process last appended for it or loaded it; used for expiration
+	txnFirstOffset   int64       // -1 if there is no open transaction
 	marked           int64       // the offset after the producer's last marker
-	batches          []sentBatch // newest last, at most dedupWindow; many producers only ever send one
+	batches          []sentBatch // oldest first, at most dedupWindow; many producers only send one
 	older, newer     *producer   // neighbours in the list of idle producers
 }
 
@@ -83,7 +83,7 @@ func (p *producer) add(b sentBatch) {
 	p.batches = append(p.batches, b)
 }
 
-// duplicateOf returns the remembered batch that has the same epoch and sequences, if there is one.
+// duplicateOf returns the cached batch that has the same epoch and sequences, if there is one.
 func (p *producer) duplicateOf(h *batch.Header) (sentBatch, bool) {
 	if p.epoch != h.ProducerEpoch {
 		return sentBatch{}, false
@@ -106,8 +106,8 @@ type completedTxn struct {
 	aborted bool
 }
 
-// producerState is what a log knows of its producers and transactions (Kafka's ProducerStateManager). The append side
-// owns it; readers use only firstUnstable and hasUnstable.
+// producerState is the producer and transaction state of a log (Kafka's ProducerStateManager). The append side owns it;
+// readers use only firstUnstable and hasUnstable.
 type producerState struct {
 	tp           TopicPartition
 	maxProducers int
@@ -117,8 +117,8 @@ type producerState struct {
 	// open are the transactions without a marker. unreplicated are those whose marker isn't below the high watermark yet.
 	// Both are sorted by first offset.
 	open, unreplicated []openTxn
-	// expected has the lowest sequence seen of each producer that has no records here yet: from batches that are being
-	// verified with a coordinator, or that the client has to retry.
+	// expected has the lowest sequence seen of each producer that has no records in this log yet. It comes from batches
+	// that are being verified with a coordinator, or that the client has to retry.
 	expected map[int64]expectedSequence
 	// end is the offset after the last batch that was applied.
 	end int64
@@ -163,7 +163,7 @@ type expectedSequence struct {
 // maxExpected limits the expected sequences. One is needed from a producer's first request to its first record.
 const maxExpected = 1000
 
-// expects records that a producer without records here has sent a batch with that sequence (Kafka's
+// expects records that a producer without records in this log has sent a batch with that sequence (Kafka's
 // VerificationStateEntry).
 func (s *producerState) expects(id int64, epoch int16, sequence int32) {
 	e, ok := s.expected[id]
@@ -277,7 +277,7 @@ func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done compl
 		p = &producer{id: h.ProducerID, epoch: h.ProducerEpoch, coordinatorEpoch: -1, txnFirstOffset: -1}
 		s.producers[h.ProducerID] = p
 		delete(s.expected, h.ProducerID)
-		s.expire(now, 2) // up to two for each new one, so that they can't pile up
+		s.expire(now, 2) // evict up to two per new producer, so that they can't accumulate
 	}
 	defer s.seen(p, now)
 	if p.epoch != h.ProducerEpoch {

@@ -12,8 +12,8 @@ import (
 func noRelease() {}
 
 // Read returns whole batches of one segment, from the batch that contains offset, or else the first after it, up to
-// upTo (exclusive). They have at most maxBytes; with atLeastOne the first batch is returned even if it is larger.
-// Chunks refer to the stored bytes, without a copy, and stay valid until Release. An empty read has no chunks.
+// upTo (exclusive). Their total size is at most maxBytes, but with atLeastOne the first batch is returned even if it is
+// larger. Chunks refer to the stored bytes, without a copy, and stay valid until Release. An empty read has no chunks.
 // ErrOffsetOutOfRange means that offset is below the log start or beyond the log's end (FETCH-01, 03 to 06, 13, 33).
 //
 // To continue, read at Next: nothing is skipped. If upTo lies within a batch, that batch isn't returned and Next is
@@ -41,7 +41,7 @@ func (l *Log) withView(fn func(v *view) error) error {
 			return nil
 		}
 		if rewound%2 != 0 || rewound != l.rewound.Load() {
-			// A truncation ran during fn, so fn's error means nothing. The truncation holds mu until it is complete or has
+			// A truncation ran during fn, so fn's error is irrelevant. The truncation holds mu until it is complete or has
 			// stopped the log.
 			l.mu.Lock()
 			l.mu.Unlock() //nolint:staticcheck // to wait is all that is wanted
@@ -50,7 +50,8 @@ func (l *Log) withView(fn func(v *view) error) error {
 		if v != l.view.Load() && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed)) {
 			continue
 		}
-		// After a truncation that failed half way, the view has files that are gone. That is no failure of the directory.
+		// After a truncation that failed halfway, the view references removed files. That doesn't mean that the directory has
+		// failed.
 		if l.Err() == nil && errors.Is(err, ErrStorage) && DiskFailed(err) {
 			l.home.Load().failed(err)
 		}
@@ -250,8 +251,8 @@ func mayBeIndexError(err error) bool {
 		errors.Is(err, vfs.ErrShortRead)
 }
 
-// reindex rebuilds x, the index of a closed segment, because it doesn't match the .log file. It leaves the active
-// segment's index alone: the append side owns that one, and it was checked at the start.
+// reindex rebuilds x, the index of a closed segment, because it doesn't match the .log file. It doesn't rebuild the
+// active segment's index, which the append side owns and which was checked at startup.
 func (s *segment) reindex(h *handle, x *segmentIndex, cause error) (*segmentIndex, error) {
 	s.openMu.Lock()
 	defer s.openMu.Unlock()

@@ -10,9 +10,9 @@ import (
 // recoverBuffer is how many bytes recovery reads at a time to verify checksums.
 const recoverBuffer = 256 << 10
 
-// recoverSegment verifies a segment's batches from the recovery point on, or all if the indexes don't show where that
-// is. first is the offset where it began to read, next the one after the last good batch. cut means that bytes were
-// truncated.
+// recoverSegment verifies a segment's batches from the recovery point on, or all of them if the indexes can't locate
+// the recovery point. first is the offset where it began to read, next the offset after the last valid batch. cut means
+// that bytes were truncated.
 func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, cut bool, err error) {
 	h, err := s.acquire()
 	if err != nil {
@@ -77,7 +77,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 		size = w.pos
 		s.size.Store(size)
 	}
-	s.dirty.Store(true) // the bytes may be in the system's cache only
+	s.dirty.Store(true) // the bytes may be in the page cache only
 	s.doubtful = [2]int64{from, size}
 	s.newest.Store(&b.newest)
 	s.sinceIndex = b.sinceIndex

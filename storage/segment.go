@@ -15,7 +15,7 @@ import (
 // The last segment of a log is the active one; only that one grows.
 type segment struct {
 	log  *Log
-	dir  string // folder of the segment's files; changes when the log that a partition moves to takes its name
+	dir  string // directory of the segment's files; changes when a future log replaces the log
 	base int64
 
 	// size is how many bytes of the .log file hold batches. The appender changes it until the segment is closed. Readers
@@ -31,21 +31,21 @@ type segment struct {
 	newest atomic.Pointer[timeEntry]
 	// dirty means that the .log file holds bytes that no sync has covered.
 	dirty atomic.Bool
-	// doubtful is where the bytes begin and end that may not be durable although a normal sync would skip them: an earlier
-	// process wrote them, or a sync found no space for them. Guarded by syncMu.
+	// doubtful is the byte range that may not be durable although a normal sync would skip it, because an earlier process
+	// wrote it or a sync ran out of space. Guarded by syncMu.
 	doubtful [2]int64
 	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
 	synced int64
-	// dropped means that the last sync found no space, so the system may have discarded the bytes that it was to write.
+	// dropped means that the last sync ran out of space, so the operating system may have discarded the unwritten bytes.
 	// Guarded by syncMu.
 	dropped bool
-	// syncAgainMillis is when an append may retry a sync that found no space, or 0 if no sync has to be retried. Used in
+	// syncAgainMillis is when an append may retry a sync that ran out of space, or 0 if no sync has to be retried. Used in
 	// the active segment.
 	syncAgainMillis atomic.Int64
 	// gone means that the files were renamed or removed.
 	gone atomic.Bool
-	// aside means that the files are being renamed for removal while the log still shows the segment. Readers look for
-	// them under both names.
+	// aside means that the files are being renamed for removal while the segment is still in the log's view. Readers look
+	// for them under both names.
 	aside atomic.Bool
 	// indexBytesPlusOne is the size of a closed segment's index files, plus one, or 0 if unknown.
 	indexBytesPlusOne atomic.Int64
@@ -57,8 +57,8 @@ type segment struct {
 
 	// The fields below belong to the append side (the log's mutex).
 
-	// firstMillis is the largest timestamp of the first batch, from which the segment's age is counted; noTimestamp: not
-	// read yet, or the batch has none.
+	// firstMillis is the largest timestamp of the first batch, from which the segment's age is counted. It is noTimestamp
+	// if it wasn't read yet or the batch has none.
 	firstMillis int64
 	// createdMillis is when the segment was created or, after a restart, when its .log file last changed. The age is
 	// counted from it if there is no firstMillis.
@@ -72,7 +72,7 @@ type segment struct {
 	ahead        ahead
 }
 
-// noTimestamp stands for a missing timestamp, as in Kafka.
+// noTimestamp represents a missing timestamp, as in Kafka.
 const noTimestamp = batch.NoTimestamp
 
 func newSegment(l *Log, base int64) *segment {
@@ -115,7 +115,7 @@ func (h *handle) unref() {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_ = h.log.Close() // a sync has reported whatever a close could
+	_ = h.log.Close() // a sync has already reported any write error
 	if h.index != nil {
 		_ = h.index.Close()
 	}
@@ -125,7 +125,7 @@ func (h *handle) unref() {
 	h.index, h.times = nil, nil
 }
 
-// acquire returns the open files with a new reference, which the caller gives back with unref.
+// acquire returns the open files with a new reference, which the caller releases with unref.
 func (s *segment) acquire() (*handle, error) {
 	for {
 		h := s.handle.Load()
@@ -165,7 +165,7 @@ func (s *segment) open(flag int) (*handle, error) {
 	return h, nil
 }
 
-// openFile opens one of the segment's files, also if it was just renamed for removal.
+// openFile opens one of the segment's files, even if it was just renamed for removal.
 func (s *segment) openFile(suffix string, flag int) (vfs.File, error) {
 	f, err := s.log.fs.Open(s.path(suffix), flag)
 	if s.wasRenamedForDeletion(err) {

@@ -8,13 +8,14 @@ import (
 	"strings"
 )
 
-// How a cleaned segment replaces the segments that it was made from. A crash at any point leaves the old ones or the
-// new one:
+// A cleaned segment replaces the original segments in four steps. A crash at any point leaves the old ones or the new
+// one:
 //
-//  1. All files of the new segment are durable and have the suffix .cleaned. After a crash the next start removes them.
+//  1. All files of the new segment are durable and have the suffix .cleaned. After a crash the next startup removes
+//     them.
 //  2. The indexes get the suffix .swap instead, and the directory is synced; then the same for the .log. From here on
-//     the new segment is valid, and after a crash the next start completes the steps below. If a crash left the
-//     indexes with .swap but not the .log, the next start removes them like .cleaned files.
+//     the new segment is valid, and after a crash the next startup completes the steps below. If a crash left the
+//     indexes with .swap but not the .log, the next startup removes them like .cleaned files.
 //  3. The old segments' files get the suffix .deleted, and the directory is synced.
 //  4. The indexes get their final names, and the directory is synced; then the .log does.
 //
@@ -26,9 +27,9 @@ var errSegmentsGone = fmt.Errorf("%w: the log's segments changed", ErrCleaningAb
 
 var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 
-// swapIn replaces the old segments by the cleaned segment s, whose files are open and have the suffix .cleaned. If the
-// log has changed since its counter rewound had the value rewinds, swapIn does nothing and returns errSegmentsGone.
-// Other errors change nothing either if they come before step 2 is complete; later ones stop the log.
+// swapIn replaces the old segments with the cleaned segment s, whose files are open and have the suffix .cleaned. If
+// the log was truncated since Log.rewound had the value rewinds, it does nothing and returns errSegmentsGone. Other
+// errors also leave the log unchanged if they occur before step 2 is complete. Later ones stop the log.
 func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, rewinds int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -68,7 +69,7 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, rewinds
 }
 
 // indexOfSegments returns the index in the view at which old begins. It returns -1 if the view doesn't have these
-// segments in a row, before the active one.
+// segments consecutively, before the active one.
 func indexOfSegments(v *view, old []*segment) int {
 	at := v.floor(old[0].base)
 	if at+len(old) >= len(v.segments) {
@@ -82,7 +83,7 @@ func indexOfSegments(v *view, old []*segment) int {
 	return at
 }
 
-// finishSwap shows the new segment to readers and does steps 3 and 4. The caller holds startMu and syncMu.
+// finishSwap publishes the new segment to readers and does steps 3 and 4. The caller holds startMu and syncMu.
 func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int64, at int) error {
 	// Until the files have their final names, the segment is read through the handle that it was written with.
 	h := s.handle.Load()
@@ -140,7 +141,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	return nil
 }
 
-// renameIndexes replaces the suffix from by to in the names of a segment's index files, if they exist.
+// renameIndexes renames a segment's index files, if they exist, from one suffix to another.
 func (l *Log) renameIndexes(base int64, from, to string) error {
 	for _, suffix := range indexSuffixes {
 		name := l.dir + "/" + offsetFile(base, suffix)
@@ -151,7 +152,7 @@ func (l *Log) renameIndexes(base int64, from, to string) error {
 	return nil
 }
 
-// finishSwaps completes, at a start, swaps that a crash interrupted after step 2. It reports whether there were any.
+// finishSwaps completes, at startup, swaps that a crash interrupted after step 2. It reports whether there were any.
 func (l *Log) finishSwaps(entries []fs.DirEntry) (bool, error) {
 	bases := map[int64]bool{}
 	var swaps []int64

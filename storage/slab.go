@@ -1,6 +1,6 @@
 package storage
 
-// maxSlab is how many values a slab allocates at a time, at most.
+// maxSlab is the maximum number of values that a slab allocates at a time.
 const maxSlab = 16
 
 // slab hands out new values, which it allocates in groups. The groups grow with the number of values taken. A value

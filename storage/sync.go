@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Sync makes everything durable that was in the log when Sync began. Usually that takes one fsync, or two if files were
-// created or removed.
+// Sync makes all data durable that was in the log when it was called. Usually that takes one fsync, or two if files
+// were created or removed.
 func (l *Log) Sync() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
@@ -85,7 +85,7 @@ func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 		*dir = true
 	}
 	for _, s := range segments {
-		if s.aside.Load() { // it is being deleted, which the directory's sync makes durable
+		if s.aside.Load() { // it is being deleted, which the directory sync makes durable
 			continue
 		}
 		if err := s.flushTxns(); err != nil {
@@ -122,12 +122,12 @@ func syncSegments(dirty []*segment) (rest []*segment, err error) {
 	return nil, nil
 }
 
-// unsyncedRetryMillis is how long appends fail after a sync that found no space, until one of them retries the sync.
+// unsyncedRetryMillis is how long appends fail after a sync that ran out of space, until one of them retries the sync.
 const unsyncedRetryMillis = 1000
 
 // syncError returns the error of a failed sync; rest are the segments that aren't synced. If the only problem was a
-// lack of space, the log continues once there is some. Until then nothing is appended after bytes that may be lost. The
-// caller holds mu.
+// lack of space, the log resumes once space is available. Until then nothing is appended after bytes that may be lost.
+// The caller holds mu.
 func (l *Log) syncError(rest []*segment, err error) error {
 	held.Check(&l.mu)
 	if !vfs.NoSpaceToSync(err) && !vfs.NoSpace(err) {
@@ -140,7 +140,7 @@ func (l *Log) syncError(rest []*segment, err error) error {
 	return fmt.Errorf("%w: %v: syncing: %w", ErrNoSpace, l.tp, err)
 }
 
-// syncAgain repeats a sync that found no space, before anything is appended. The caller holds syncMu and mu.
+// syncAgain retries a sync that ran out of space, before anything is appended. The caller holds syncMu and mu.
 func (l *Log) syncAgain() error {
 	v := l.view.Load()
 	if rest, err := syncSegments(takeDirty(v.segments)); err != nil {
@@ -153,7 +153,8 @@ func (l *Log) syncAgain() error {
 func (s *segment) sync() error {
 	h, err := s.acquire()
 	if err != nil {
-		if s.gone.Load() || s.wasRenamedForDeletion(err) { // deleted; without space to rename it, it is already gone
+		// Deleted, or removed immediately because there was no space to rename it.
+		if s.gone.Load() || s.wasRenamedForDeletion(err) {
 			return nil
 		}
 		return err
@@ -178,12 +179,12 @@ func (s *segment) sync() error {
 	return nil
 }
 
-// errDropped means that records are lost that the file system had accepted.
+// errDropped means that the file system lost records after it had accepted the write.
 var errDropped = errors.New("the file system ran out of space and dropped records that it had accepted")
 
-// writeAgain writes the doubtful bytes once more. After a failed sync, systems treat pages as clean that never reached
-// the disk: most can still be read, but a later sync skips them. If the system may have discarded some (dropped),
-// writeAgain checks all batches first.
+// writeAgain rewrites the segment's unconfirmed byte range. After a failed sync, operating systems mark pages as clean
+// that never reached the disk. Most of them can still be read, but a later sync skips them. If some may have been
+// discarded (dropped), it verifies all batches first.
 func (s *segment) writeAgain(h *handle) error {
 	from, end := s.doubtful[0], min(s.doubtful[1], s.size.Load())
 	if from >= end {

@@ -6,8 +6,8 @@ import "golang.org/x/sync/errgroup"
 const concurrentSyncs = 16
 
 // SyncTogether makes logs durable with one call of syncAll, which syncs their whole file system and reports whether
-// that worked. It first writes what Close would write, so that Close finds nothing left to sync. What it skips, or
-// syncAll fails to sync, is left to Close.
+// that worked. It first writes what Close would write, so that Close finds nothing left to sync. Close handles any log
+// that it skips or that syncAll fails to sync.
 func SyncTogether(logs []*Log, syncAll func() bool) {
 	var g errgroup.Group
 	g.SetLimit(concurrentSyncs)
@@ -32,15 +32,15 @@ type pendingSync struct {
 	log        *Log
 	view       *view
 	dirty      []*segment
-	sizes      []int64    // of dirty, in bytes
-	txns       []*segment // those whose transaction index has to be synced
+	sizes      []int64    // sizes of the dirty segments, in bytes
+	txns       []*segment // segments whose transaction index must be synced
 	epochs     bool       // whether the leader epochs have to be synced
 	dir        bool       // whether the directory has to be synced
 	dirCreated int64
 }
 
-// beginSync writes all that a start without recovery needs, and notes what has to be synced. It returns nil if there is
-// nothing to sync, or if something is in the way: then Close finds out what.
+// beginSync writes the state that is needed to start without recovery, and records what must be synced. It returns nil
+// if there is nothing to sync or an error occurs. Close then reports the error.
 func beginSync(l *Log) *pendingSync {
 	l.syncMu.Lock()
 	l.mu.Lock()
@@ -66,8 +66,8 @@ func beginSync(l *Log) *pendingSync {
 	return p
 }
 
-// write writes what Close would write, which then finds it done, and once more what an earlier process may not have got
-// to the disk (see writeAgain). It returns false if something fails. The caller holds the log's syncMu and mu.
+// write writes what Close would write, and rewrites the bytes that an earlier process may not have made durable (see
+// writeAgain). It returns false on failure. The caller holds the log's syncMu and mu.
 func (p *pendingSync) write() bool {
 	l := p.log
 	if p.view.active().flushIndexes(p.view.size > 0) != nil || l.epochs.save(l.fs) != nil || l.saveSnapshot() != nil {
@@ -93,7 +93,7 @@ func (p *pendingSync) write() bool {
 	return true
 }
 
-// end notes that everything is durable, or that all of it still has to be synced.
+// end marks everything as durable or, if done is false, as still unsynced.
 func (p *pendingSync) end(done bool) {
 	l := p.log
 	defer l.syncMu.Unlock()

@@ -13,8 +13,8 @@ var nothingFound = TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch:
 var errFound = errors.New("found")
 
 // OffsetForTimestamp returns the first record, from the log start on, whose timestamp is timestampMillis or later. It
-// looks into compressed batches too. Timestamps need not rise. If there is none below upTo, Offset is -1 (LOFF-03,
-// LOFF-04).
+// also searches within compressed batches. Timestamps need not be monotonic. If there is none below upTo, Offset is -1
+// (LOFF-03, LOFF-04).
 func (l *Log) OffsetForTimestamp(timestampMillis, upTo int64) (found TimestampOffset, err error) {
 	err = l.withView(func(v *view) error {
 		found, err = l.offsetForTimestamp(v, timestampMillis, upTo)
@@ -88,8 +88,8 @@ func (l *Log) firstIn(v *view, i int, timestampMillis int64) (TimestampOffset, e
 	return found, w.err
 }
 
-// firstRecord returns the first record of the walker's batch that fits. Its offset follows from the record's offset
-// delta, which the client chose if the batch is uncompressed.
+// firstRecord returns the first record of the walker's batch that matches. Its offset is derived from the record's
+// offset delta, which the client chose if the batch is uncompressed.
 func (l *Log) firstRecord(w *walker, fits func(timestamp, offset int64) bool) (TimestampOffset, error) {
 	found := nothingFound
 	b, err := w.batch()
@@ -97,7 +97,7 @@ func (l *Log) firstRecord(w *walker, fits func(timestamp, offset int64) bool) (T
 		return found, err
 	}
 	h := &w.header
-	// A leader accepted the batch, so it may be decompressed whatever the topic's limits are now.
+	// A leader accepted the batch, so it may be decompressed regardless of the topic's current limits.
 	err = batch.EachRecord(b, batch.DefaultMaxDecompressedBytes, func(i int, r batch.Record) error {
 		offset := h.BaseOffset + int64(r.OffsetDelta)
 		if ts := h.Timestamp(r); fits(ts, offset) {
@@ -147,7 +147,7 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	return found, nil
 }
 
-// firstOf returns the record of segment i that newest, the segment's largest timestamp, belongs to.
+// firstOf returns the first record of segment i that has the segment's largest timestamp.
 func (l *Log) firstOf(v *view, i int, newest timeEntry) (TimestampOffset, error) {
 	s, size := v.segments[i], v.sizeOf(i)
 	h, err := s.acquire()

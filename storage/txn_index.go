@@ -101,8 +101,8 @@ func (s *segment) flushTxns() error {
 
 // AbortedTxns lists the aborted transactions that overlap the offsets from (inclusive) to upTo (exclusive), in the
 // order of their markers, as Kafka's UnifiedLog.collectAbortedTransactions does. ErrOffsetOutOfRange means that the
-// segment with from was deleted, and with it the list of its aborted transactions. A caller that has read records there
-// must not deliver them.
+// segment with from was deleted, and with it the list of its aborted transactions. A caller that has read records from
+// that segment must not deliver them.
 func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 	txns, err := l.abortedTxns(from, upTo)
 	if errors.Is(err, errTxnIndexDamaged) {
@@ -126,7 +126,7 @@ func (l *Log) abortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 		if !changed {
 			return found, err
 		}
-		if err := l.Err(); err != nil { // a truncation failed half way, so the view won't change any more
+		if err := l.Err(); err != nil { // a truncation failed halfway, so the view won't change any more
 			return nil, err
 		}
 	}

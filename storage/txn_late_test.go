@@ -245,7 +245,7 @@ func TestTransactions_TXN_23_a_marker_is_taken_when_there_are_too_many_transacti
 	for pid := range int64(crowd * most) {
 		mustAppend(t, l, txn(pid, 0, 0))
 	}
-	// First records of further transactions are refused. Their coordinator still writes markers, because it has added the
+	// First records of further transactions are rejected. Their coordinator still writes markers, because it has added the
 	// partition to these transactions.
 	for pid := int64(100); pid < 200; pid++ {
 		_, err := appendAsLeader(l, testNow, 0, OriginClient, txn(pid, 0, 0).batch())
@@ -309,7 +309,7 @@ func TestIdempotence_IDEM_11_what_100000_producers_take(t *testing.T) {
 // connection is let through. The log must refuse the second one too: otherwise the first could never be written.
 func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_sent_away_is_not_overtaken(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
-	first, _ := l.TxnPoint(1, 0, 0) // the coordinator then refuses this batch
+	first, _ := l.TxnPoint(1, 0, 0) // the coordinator then rejects this batch
 	second, _ := l.TxnPoint(1, 0, 1)
 	if err := sendTxn(l, txn(1, 0, 1), &second); !errors.Is(err, ErrOutOfOrderSequence) {
 		t.Fatalf("the second one: %v", err)
@@ -340,7 +340,7 @@ func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_sent_away_is_not_ove
 }
 
 // A producer with a new epoch for each transaction begins each one at sequence 0. If the first sequence is another one,
-// records before it are lost, and committing the rest would leave a hole. Producers of the first protocol continue
+// records before it are lost, and committing the rest would leave a hole. Producers of transaction version 1 continue
 // their sequence, even if the log has forgotten them.
 func TestTransactions_IDEM_07_what_follows_lost_records_is_refused(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
@@ -370,7 +370,7 @@ func TestTransactions_IDEM_07_what_follows_lost_records_is_refused(t *testing.T)
 	}
 }
 
-// The same without a transaction: the first batch is refused because the disk is full, but there is room for the
+// The same without a transaction: the first batch is rejected because the disk is full, but there is room for the
 // second.
 func TestAppend_IDEM_07_a_first_batch_that_found_no_room_is_not_overtaken(t *testing.T) {
 	mem := vfs.NewMem(vfs.MemOptions{})
@@ -393,7 +393,7 @@ func TestAppend_IDEM_07_a_first_batch_that_found_no_room_is_not_overtaken(t *tes
 			t.Fatalf("batch %d again: %v", seq, err)
 		}
 	}
-	// Batches that were refused before they reached the log count too.
+	// Batches that were rejected before they reached the log count too.
 	missing := batchtest.Parse(produce{producer: true, pid: 2, seq: 0, n: 1, size: 30}.batch())
 	l.SentAway(&missing.Header)
 	_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{producer: true, pid: 2, seq: 1, n: 1, size: 30}.batch())

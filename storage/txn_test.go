@@ -80,7 +80,7 @@ func TestTransactions_TXN_19_22_31_first_unstable_and_aborted(t *testing.T) {
 					t.Fatalf("aborted within [%d, %d): %v, %v; want %s", c.from, c.upTo, got, err, c.want)
 				}
 			}
-			// The log refuses the marker of a stale coordinator, and a marker with a newer epoch fences the producer.
+			// The log rejects the marker of a stale coordinator, and a marker with a newer epoch fences the producer.
 			if _, err := appendAsLeader(l, testNow, 0, OriginCoordinator, batch.EndTxnMarker(testNow, 1, 0, batch.ControlAbort,
 				2)); !errors.Is(err, ErrCoordinatorFenced) {
 				t.Fatal(err)

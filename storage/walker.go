@@ -12,15 +12,15 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// What recovery may find instead of a good batch. It truncates the log at each of these; the log message shows which
-// one it was.
+// Errors for what recovery may find instead of a valid batch. Recovery truncates the log at each of them, and logs
+// which one it was.
 var (
 	ErrTornBatch    = errors.New("torn batch: the file ends in the middle of a batch")
 	ErrZeroedBatch  = errors.New("zeroed batch: the file has zeros where a batch should begin")
 	ErrInvalidBatch = errors.New("invalid batch")
 )
 
-// notABatch reports whether err is one of these.
+// notABatch reports whether err is one of the errors above.
 func notABatch(err error) bool {
 	return errors.Is(err, ErrTornBatch) || errors.Is(err, ErrZeroedBatch) || errors.Is(err, ErrInvalidBatch)
 }
@@ -33,12 +33,12 @@ var walkBuffers = sync.Pool{New: func() any { return new([walkBuffer]byte) }}
 // walker steps through the batch headers of a .log file between two positions.
 //
 //	for w.next() { use w.header, w.pos }
-//	if w.err != nil { no good batch stands at w.pos, before w.end }
+//	if w.err != nil { there is no valid batch at w.pos, before w.end }
 type walker struct {
 	file   vfs.File
 	end    int64
 	pos    int64        // position where the current batch begins
-	header batch.Header // of the current batch
+	header batch.Header // header of the current batch
 	err    error
 
 	size   int64 // size of the current batch in bytes
@@ -88,7 +88,8 @@ func (w *walker) next() bool {
 	return true
 }
 
-// retry is next after next has found no batch. A running broker may have written one since the walker read the file.
+// retry calls next again after it has found no batch, because a running broker may have written one since the walker
+// read the file.
 func (w *walker) retry() bool {
 	if !notABatch(w.err) || w.bufPos == w.pos {
 		return false
@@ -97,8 +98,8 @@ func (w *walker) retry() bool {
 	return w.next()
 }
 
-// CheckStoredHeader returns an error if a batch's header can't be right. b begins with the encoded header, and left
-// is how many bytes of the .log file there are from the beginning of the batch.
+// CheckStoredHeader returns an error if a batch's header is invalid. b begins with the encoded header, and left is how
+// many bytes of the .log file there are from the beginning of the batch.
 func CheckStoredHeader(h *batch.Header, left int64, b []byte) error {
 	switch {
 	case allZero(b):
@@ -160,7 +161,7 @@ func (w *walker) batch() ([]byte, error) {
 // castagnoli is read-only.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// attributesAt is the position in a batch from which on its checksum covers it.
+// attributesAt is the position in a batch at which the checksummed part starts.
 const attributesAt = 21
 
 // validCRC verifies the current batch's checksum. It reads the batch in chunks into buf, because a batch may be very
@@ -199,7 +200,7 @@ func parseMarker(b []byte) (m marker, ok bool) {
 const (
 	markerAbort  = 0
 	markerCommit = 1
-	// maxControlBatch bounds what a control batch may unpack to.
+	// maxControlBatch limits the decompressed size of a control batch.
 	maxControlBatch = 1 << 20
 )
 

@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	// aheadStep divides the position where zeros end.
+	// aheadStep is the alignment of the end of the preallocated zeros.
 	aheadStep = 64 << 10
 	// maxZerosAhead is the maximum number of zeros after a file's last batch.
 	maxZerosAhead = 2 * aheadStep
-	// aheadBatch is the size of the largest appends for which zeros are written: larger ones take long anyway.
+	// aheadBatch is the maximum size of an append for which zeros are preallocated. Larger appends are slow to sync
+	// anyway.
 	aheadBatch = aheadStep / 4
-	// oftenSyncs in oftenMillis are so many syncs that zeros are worth their disk space.
+	// Zeros are preallocated only if there are at least oftenSyncs syncs within oftenMillis.
 	oftenSyncs  = 32
 	oftenMillis = 1000
-	// diskPage divides the size of a file that ends with zeros written ahead, even if a loss of power has interrupted
-	// that.
+	// diskPage is the page size. A file that ends with preallocated zeros is a multiple of it, even if a power loss
+	// interrupted the write.
 	diskPage = 4096
 )
 
@@ -32,7 +33,8 @@ var zeros [maxZerosAhead]byte
 type ahead struct {
 	syncs atomic.Int64 // how often the file was synced
 	end   int64        // position where the zeros end, or 0 if there is none
-	// The syncs are counted from sinceMillis on, when there were sinceSyncs. often is the last count's result.
+	// The current counting window started at sinceMillis, when the sync count was sinceSyncs. often is the result of the
+	// previous window.
 	sinceMillis, sinceSyncs int64
 	often                   bool
 	refused                 bool // there was no space for zeros
@@ -85,7 +87,7 @@ func (l *Log) truncateZerosAhead(s *segment) error {
 	if s.ahead.end == 0 {
 		return nil
 	}
-	// A sync may be under way, and the system reports a failed write only once to each open file.
+	// A sync may be in progress, and the operating system reports a failed write only once per open file.
 	f, err := s.openFile(suffixLog, os.O_RDWR)
 	if err != nil {
 		return l.fail("closing a segment", err)
@@ -98,8 +100,8 @@ func (l *Log) truncateZerosAhead(s *segment) error {
 	return nil
 }
 
-// EndsWithZerosAhead reports whether all that a .log file of size bytes has from pos on, where the caller has found
-// zeros, are zeros that were written ahead. Beside a running broker, some may be batches by now.
+// EndsWithZerosAhead reports whether a .log file of size bytes contains only preallocated zeros from pos on, where the
+// caller has found zeros. If a broker is running, some of them may have been overwritten with batches by now.
 func EndsWithZerosAhead(f vfs.File, pos, size int64) (bool, error) {
 	if size%diskPage != 0 || size-pos > maxZerosAhead {
 		return false, nil

@@ -24,7 +24,7 @@ var errConnectionRate = errors.New("the address exceeds its connection_creation_
 func (s *Server) accept(l Listener) error {
 	const maxBackoff = time.Second
 	pause := time.Duration(0)
-	own := creationRate{} // of this listener
+	own := creationRate{} // this listener's connection creation rate
 	for s.awaitSlot(l) {
 		nc, err := l.Net.Accept()
 		if err != nil {
@@ -71,7 +71,7 @@ func (s *Server) isStopping() bool {
 	return s.stopping
 }
 
-// takeRate counts a new connection and returns how long it must wait. own is the listener's rate.
+// recordConnection records a new connection and returns how long to throttle it. own is the listener's creation rate.
 func (s *Server) takeRate(l Listener, own *creationRate) time.Duration {
 	if l.Internal {
 		return 0
@@ -83,7 +83,7 @@ func (s *Server) takeRate(l Listener, own *creationRate) time.Duration {
 	return max(wait, s.rate.take(now, limits.RateWindows, limits.ConnectionsPerSecond))
 }
 
-// awaitSlot waits until the listener may have one more connection. It returns false if the server stops.
+// awaitSlot waits until the listener is below its connection limit. It returns false if the server stops.
 func (s *Server) awaitSlot(l Listener) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,8 +110,9 @@ func (s *Server) sleep(d time.Duration) bool {
 	}
 }
 
-// register adds a connection to the server, or closes it and returns nil if its address has too many. It waits if there
-// are too many in total, which happens if the limit was lowered or another listener took the last slot.
+// register adds a connection to the server. If its IP address is at the per-IP limit, register closes it and returns
+// nil. It waits while the broker-wide limit is reached, which happens if the limit was lowered or another listener took
+// the last slot.
 func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	c := &Conn{srv: s, nc: nc, listener: l.Name, internal: l.Internal}
 	if !l.Internal {
@@ -148,7 +149,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	}
 	if !l.Internal && s.perIP[c.ip] >= most {
 		s.mu.Unlock()
-		s.refused.Add(1) // counted before the peer can notice
+		s.refused.Add(1) // count it before the client can observe the close
 		c.reportClose(fmt.Errorf("%s already has %d connections (max.connections.per.ip)", c.ip, most))
 		_ = nc.Close()
 		return nil
@@ -183,7 +184,7 @@ const maxDelayedRejections = 1000
 
 // rejectAfter closes a connection after a delay, without responding, to slow down a client that keeps reconnecting.
 func (s *Server) rejectAfter(nc net.Conn, after time.Duration) {
-	s.refused.Add(1) // counted before the peer can notice
+	s.refused.Add(1) // count it before the client can observe the close
 	if s.delayedRejections.Add(1) > maxDelayedRejections {
 		s.delayedRejections.Add(-1)
 		abort(nc)
@@ -196,8 +197,8 @@ func (s *Server) rejectAfter(nc net.Conn, after time.Duration) {
 	})
 }
 
-// shed closes the connections that have been idle the longest if the limit was lowered below their number. s.mu must be
-// held.
+// shed closes the longest-idle connections if max.connections was lowered below the current connection count. s.mu must
+// be held.
 func (s *Server) shed(limits *Limits) {
 	held.Check(&s.mu)
 	surplus := len(s.conns) - s.internal - limits.MaxConnections
@@ -223,8 +224,8 @@ func (s *Server) shed(limits *Limits) {
 // creationRate throttles new connections.
 type creationRate struct{ used rate.Usage }
 
-// take counts a new connection and returns how long it must wait: at most one window, as in Kafka. There is no limit if
-// perSecond <= 0.
+// take records a new connection and returns its throttle time, which is at most one quota window, as in Kafka. There is
+// no limit if perSecond <= 0.
 func (r *creationRate) take(now time.Time, w rate.Windows, perSecond int) time.Duration {
 	if perSecond <= 0 || perSecond == math.MaxInt32 { // Kafka's default
 		return 0

@@ -19,9 +19,9 @@ const (
 	Replied Outcome = iota
 	// Silent means that the client expects no response (Produce with acks=0).
 	Silent
-	// Closed means that the connection is closed instead of responding. Answer.Err may have the reason.
+	// Closed means that the connection is closed instead of responding. The Err field may hold the reason.
 	Closed
-	// Gone means that the connection closed before there was a response. It can no longer be changed.
+	// Gone means that the connection closed before there was a response. Interceptors can't change this outcome.
 	Gone
 )
 
@@ -32,7 +32,7 @@ type Answer struct {
 	Err     error
 
 	r        *Request
-	resp     kmsg.Response // nil: there is a body, or nothing
+	resp     kmsg.Response // nil if the response is already encoded in body, or there is none
 	body     Body
 	delay    time.Duration
 	withheld bool
@@ -54,8 +54,9 @@ func (a *Answer) Response() (kmsg.Response, error) {
 	return resp, nil
 }
 
-// Outline returns the response, or nil if there is none. In a field with more than keep bytes of records, the records
-// may be replaced by their size (see RecordBytes). The response must not be modified or retained.
+// Outline returns the response for read-only use, or nil if there is none. If a records field is larger than keep
+// bytes, it may hold a placeholder with the size instead of the records (see RecordBytes). The response must not be
+// modified or retained.
 func (a *Answer) Outline(keep int64) (kmsg.Response, error) {
 	if a.resp != nil || a.body.Chunks == nil {
 		return a.resp, nil
@@ -79,8 +80,8 @@ func (a *Answer) Close(err error) {
 	a.Outcome, a.Err = Closed, err
 }
 
-// Withhold never sends the response. The connection stays open until the client or the server closes it. Its later
-// requests are handled, but their responses are queued behind this one.
+// Withhold prevents the response from ever being sent. The connection stays open until the client or the server closes
+// it. Its later requests are handled, but their responses are queued behind this one.
 func (a *Answer) Withhold() { a.withheld = true }
 
 // Delay delays the response by d, and with it the connection's later responses. It is sent earlier if the server shuts
@@ -108,11 +109,12 @@ func (a *Answer) version() int16 {
 	return a.r.Version
 }
 
-// outlineMark starts a field in which the records are replaced by their size. No record batch starts like this, because
-// its base offset would be negative.
+// outlineMark is the prefix of a placeholder that replaces the records of a field with their size. No record batch
+// starts with these bytes, because its base offset would be negative.
 const outlineMark = -0x6f75746c696e6500
 
-// RecordBytes returns how many bytes of records a field has, in a request, a response or an outline.
+// RecordBytes returns the size of a records field of a request or response. For a placeholder from Outline, it returns
+// the size of the omitted records.
 func RecordBytes(field []byte) int64 {
 	if len(field) == 16 && int64(binary.BigEndian.Uint64(field)) == outlineMark {
 		return int64(binary.BigEndian.Uint64(field[8:]))
@@ -120,7 +122,7 @@ func RecordBytes(field []byte) int64 {
 	return int64(len(field))
 }
 
-// decode decodes a body. Fields with more than keep bytes of records get only their size.
+// decode decodes an encoded response body. Records fields larger than keep bytes are replaced by a size placeholder.
 func (a *Answer) decode(keep int64) (kmsg.Response, error) {
 	resp := kmsg.ResponseForKey(a.r.Key)
 	resp.SetVersion(a.version())

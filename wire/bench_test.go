@@ -109,7 +109,7 @@ func load(b *testing.B, addr string, frame []byte, inflight int) {
 	b.ReportMetric(float64(cpu()-start)/float64(b.N), "cpu-ns/op")
 }
 
-// cpu is the processor time that this process has used, client and server together.
+// cpu returns the processor time that this process has used, client and server together.
 func cpu() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

@@ -5,19 +5,19 @@ import (
 	"sync"
 )
 
-// budget is a limited amount of memory that all connections share. When it is exhausted, requests for more are queued,
-// so that small frames can't starve a large one. Holders of some memory have priority over those without any: started
-// frames complete or time out before others start, and don't queue again for each part. One holder at a time may
-// overdraw the budget. Otherwise, frames that each hold a part and wait for the rest would deadlock.
+// budget is a memory limit that all connections share. When it is exhausted, allocations wait in a queue, so that small
+// frames can't starve a large one. Holders that already have memory take priority over new ones, so a partially read
+// frame completes or times out before others start, and doesn't queue again for each part. One holder at a time may
+// exceed the budget (the overdraft). Otherwise, partially read frames that all wait for more memory would deadlock.
 type budget struct {
 	mu   sync.Mutex
 	max  int64
-	used int64 // without the overdraft
-	over int64 // the overdraft's bytes
-	// fullSince is when used exceeded max, in Server.nanos; 0 while it doesn't.
+	used int64 // bytes in use, excluding the overdraft
+	over int64 // bytes of the overdraft
+	// fullSince is the time (Server.nanos) at which used exceeded max, or 0 while used is within max.
 	fullSince int64
-	growing   []*budgetWaiter // they hold memory already
-	coming    []*budgetWaiter // they hold none yet
+	growing   []*budgetWaiter // waiters that already hold memory
+	coming    []*budgetWaiter // waiters that hold no memory yet
 
 	queues longQueues
 }
@@ -31,10 +31,10 @@ type budgetWaiter struct {
 	ready chan bool // receives true if granted, false if canceled
 }
 
-// share is the part of a budget that one holder has, such as a buffer.
+// share is the part of a budget that is reserved by one holder, such as a buffer.
 type share struct {
 	n    int64
-	over bool // this holder is the one that overdraws
+	over bool // this holder has the overdraft
 }
 
 func newBudget(maxBytes int64) *budget { return &budget{max: maxBytes} }
@@ -85,7 +85,7 @@ func (b *budget) wait(s *share, n, now int64) *budgetWaiter {
 	return w
 }
 
-// cancel removes w from the queue. It does nothing if w has been served.
+// cancel removes w from the queue. It does nothing if w has already been granted.
 func (w *budgetWaiter) cancel() {
 	b := w.of
 	b.mu.Lock()
@@ -100,8 +100,8 @@ func (w *budgetWaiter) cancel() {
 	}
 }
 
-// charge adds n bytes that are already in use to s, even if they don't fit. Others then wait until memory is free
-// again. now is in Server.nanos.
+// charge adds n bytes that are already in use to s, even if they don't fit. Other holders then wait until memory is
+// free again. now is in Server.nanos.
 func (b *budget) charge(s *share, n, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -181,7 +181,7 @@ func (b *budget) setMax(n int64) {
 }
 
 // longestWait returns how long the first waiter has waited or the budget has been exceeded, whichever is longer. ok is
-// false if there are no waiters and it isn't exceeded.
+// false if there are no waiters and the budget isn't exceeded.
 func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -196,7 +196,7 @@ func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 	return nanos, ok
 }
 
-// state returns the bytes in use, the size of the budget, and how many requests for memory wait.
+// state returns the bytes in use, the size of the budget, and the number of waiters.
 func (b *budget) state() (used, maxBytes int64, waiting int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// maxClosures is how many distinct closures a server remembers.
+	// maxClosures is the number of distinct Closure entries that a server retains.
 	maxClosures = 100
-	// maxClosureText is the most bytes of a client ID or reason that are kept and logged.
+	// maxClosureText is the length in bytes at which a client ID or reason is truncated for storage and logging.
 	maxClosureText = 512
 
 	// Clients that reconnect in a loop must not flood the log. In each closureLogWindow, at most maxLinesPerClosure
@@ -26,16 +26,16 @@ const (
 )
 
 // Closure describes connections that the server closed for the same reason, with the same listener and client ID.
-// Connections that the peer closed, or that were closed by a shutdown, aren't closures.
+// Connections closed by the peer or by a shutdown aren't included.
 type Closure struct {
 	Listener string
-	// ClientID is that of the connection's last request, or empty.
+	// ClientID is the client ID of the connection's last request, or empty.
 	ClientID string
-	// Reason is that of the latest connection. Those of earlier ones may differ in their numbers.
+	// Reason is the reason for the most recent close. The reasons for earlier ones may contain different numbers.
 	Reason string
 	// Count is the number of connections.
 	Count int
-	// Time and Remote are the closing time and the peer's address of the latest one.
+	// Time and Remote are the close time and remote address of the most recent connection.
 	Time   time.Time
 	Remote string
 }
@@ -63,14 +63,14 @@ type closureHistory struct {
 	mu          sync.Mutex
 	entries     []closureEntry // oldest first
 	windowStart time.Time
-	lines       int // logged in this window
+	lines       int // lines logged in this window
 	suppressed  int // closures since the last line that weren't logged
 }
 
 type closureEntry struct {
 	Closure
-	kind  string // the reason without its numbers
-	lines int    // logged in this window
+	kind  string // the reason with all numbers removed
+	lines int    // lines logged in this window
 }
 
 // add records one closed connection. It reports whether to log it, and how many weren't logged before it.
@@ -114,7 +114,7 @@ func dropNumbers(r rune) rune {
 }
 
 // reportClose logs why a connection is closed, and records it as a closure if that was the server's decision. It is
-// called before the socket is closed, so that a client that sees the end finds the reason.
+// called before the socket is closed, so that the reason is available as soon as the client notices the disconnect.
 func (c *Conn) reportClose(cause error) {
 	s := c.srv
 	if errors.Is(cause, io.EOF) || errors.Is(cause, errDone) {
@@ -147,7 +147,7 @@ func (c *Conn) reportClose(cause error) {
 	s.log.Log(s.ctx, level, "closing connection", attrs...)
 }
 
-// ErrInjected is the reason for closing a connection as a fault that a test has injected.
+// ErrInjected is the close reason for connections that are closed by fault injection.
 var ErrInjected = errors.New("injected fault")
 
 // closedByPeer reports whether an error means that the peer or the network has closed the connection.

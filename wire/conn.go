@@ -15,13 +15,13 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// Conn is a connection. Its reader, its only permanent goroutine, owns the input, calls the handler, and closes the
-// connection.
+// Conn is a client or inter-broker connection. Its only permanent goroutine, the reader, owns the input, calls the
+// handler, and closes the connection.
 type Conn struct {
 	id       uint64
 	srv      *Server
 	nc       net.Conn
-	raw      syscall.RawConn // nil: bytes can only be read and written through nc
+	raw      syscall.RawConn // nil if the connection can only be accessed through nc
 	listener string
 	internal bool
 	// socketless forbids starting goroutines for the connection (socketless.go).
@@ -30,27 +30,27 @@ type Conn struct {
 	session    atomic.Pointer[auth.Session] // only the reader replaces it
 
 	in       input
-	clientID string // of the last request; an equal one needs no new string
+	clientID string // client ID of the last request, reused to avoid an allocation
 	readFn   func(fd uintptr) bool
 	writeFn  func(fd uintptr) bool
-	turn     share   // the part of turnOf that a large request holds while it is handled
-	turnOf   *budget // the server's work or slowWork
+	turn     share   // memory reserved from workBudget while a large request is handled
+	turnOf   *budget // Server.work or Server.slowWork
 	readErr  error   // why readFn stopped reading
-	pausing  bool    // the reader's next goroutine starts by waiting for the throttle time
+	pausing  bool    // the next reader goroutine must first wait out the throttle time
 
-	// The sweeper reads these. Times are Server.nanos, 0 for none.
+	// The sweeper reads these fields. Times are in Server.nanos; 0 means not set.
 	lastRead      atomic.Int64
 	frameSince    atomic.Int64 // when the incomplete frame in the buffer started to arrive
 	frameMoved    atomic.Int64 // when that frame started, or last grew by steadyBytes
 	writeSince    atomic.Int64 // when the current write started waiting for the peer
 	quiet         atomic.Bool  // the sweeper has woken the reader because there was no input
 	readerBlocked atomic.Bool  // the reader is waiting for capacity in the queue or the output
-	holdsShare    atomic.Bool  // the incomplete frame holds memory of the budget
+	holdsShare    atomic.Bool  // the incomplete frame holds memory from the budget
 
 	responseBytesHeld atomic.Int64 // bytes of the budget held by responses that are waiting for the peer
 	responseSince     atomic.Int64 // when writing those responses started
 
-	mutedUntil atomic.Int64 // until when requests aren't handled
+	mutedUntil atomic.Int64 // end of the throttle time
 
 	// outputLarge is set when more than flushBytes of responses are ready.
 	outputLarge atomic.Bool
@@ -58,21 +58,21 @@ type Conn struct {
 	discardInput atomic.Bool
 
 	mu      sync.Mutex
-	changed sync.Cond // on mu; signals a shorter queue or output, a returned handler, or a dead connection
+	changed sync.Cond // uses mu; signals a shorter queue or output, a finished handler, or a dead connection
 	// The queue of requests, in the order of arrival.
 	head, tail       *Request
-	current          *Request // the last request that the reader handles, until the next flush
+	current          *Request // the request that the reader handled last, until the next flush
 	call             uint32   // counts handler calls, each of which may handle several requests
 	queued           int      // requests in the queue
 	queuedBytes      int64    // bytes of these requests and of their ready responses
-	kept             int64    // of queuedBytes, those of frames and decoded bodies
+	kept             int64    // the part of queuedBytes that is frames and decoded bodies
 	out              *batch   // responses to be sent next
 	writing          bool     // a goroutine is sending responses
 	sendScheduled    bool     // sendSoon is about to run
 	served           bool     // a response other than ApiVersions was added to out
 	sent             bool     // sending such a response has started
 	draining         bool     // the connection closes after the responses to all requests
-	closeAfterOutput bool     // no more responses are added, and the connection closes when out is sent
+	closeAfterOutput bool     // accept no more responses, and close the connection once out is sent
 	dead             bool
 	watchers         int // goroutines waiting for the connection's handlers and responses
 	cause            error
@@ -100,10 +100,10 @@ var (
 	errTooManyConnections = errors.New("max.connections was lowered, and this connection has been idle the longest")
 )
 
-// ID is unique among the server's connections.
+// ID returns an ID that is unique among the server's connections.
 func (c *Conn) ID() uint64 { return c.id }
 
-// Listener is the name of the listener that accepted the connection.
+// Listener returns the name of the listener that accepted the connection.
 func (c *Conn) Listener() string { return c.listener }
 
 // Session returns the client's identity.
@@ -112,7 +112,7 @@ func (c *Conn) Session() *auth.Session { return c.session.Load() }
 // LocalAddr returns the address that the peer connected to.
 func (c *Conn) LocalAddr() net.Addr { return c.nc.LocalAddr() }
 
-// RemoteAddr is the peer's address.
+// RemoteAddr returns the peer's address.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 
 // OnClose calls f once when the connection is closed, or immediately if it already is. The returned function
@@ -200,8 +200,8 @@ func (c *Conn) readPlain() error {
 	}
 }
 
-// received handles the frames that n more bytes have completed, and sends the ready responses. full indicates that the
-// read filled its buffer. It returns false if reading must stop, with the reason in readErr.
+// received is called after n bytes were read. It handles all complete frames, and sends the ready responses. full
+// indicates that the read filled its buffer. It returns false if reading must stop, with the reason in readErr.
 func (c *Conn) received(n int, full bool) bool {
 	in := &c.in
 	in.w += n
@@ -246,7 +246,7 @@ func (c *Conn) received(n int, full bool) bool {
 	case !partial:
 		c.frameCompleted()
 	case handled || c.frameSince.Load() == 0:
-		c.frameStarted(c.srv.nanos()) // now is too early: the handlers have run since
+		c.frameStarted(c.srv.nanos()) // now is stale, because handlers have run since
 	default:
 		if in.w-in.r-in.steady >= steadyBytes {
 			in.steady = in.w - in.r
@@ -274,7 +274,7 @@ func (c *Conn) frameStarted(now int64) {
 	c.holdsShare.Store(c.in.share.n > 0)
 }
 
-// frameCompleted stops those timeouts, which don't apply to the handler.
+// frameCompleted stops the frame timeouts, which don't apply while the handler runs.
 func (c *Conn) frameCompleted() {
 	if c.frameSince.Load() != 0 {
 		c.frameSince.Store(0)
@@ -353,8 +353,8 @@ func (c *Conn) closeIfDone() {
 }
 
 // abort closes a connection with a TCP reset, as if it had never been accepted. Clients interpret an orderly close
-// before the first response (other than ApiVersions) as a rejection, such as missing credentials or TLS, and some fail
-// their requests. A shutdown must not look like that.
+// before the first response (other than ApiVersions) as an authentication or TLS failure, and some fail their requests.
+// A shutdown must not look like that.
 func abort(nc net.Conn) {
 	tcp := nc
 	if t, ok := nc.(interface{ NetConn() net.Conn }); ok {
@@ -362,7 +362,7 @@ func abort(nc net.Conn) {
 	}
 	if t, ok := tcp.(interface{ SetLinger(seconds int) error }); ok {
 		_ = t.SetLinger(0)
-		_ = tcp.Close() // first, because TLS would send an orderly close
+		_ = tcp.Close() // close TCP first, because TLS would send close_notify
 	}
 	_ = nc.Close()
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// apiVersionsKey is ApiVersions, the only API that responds to unknown versions, and whose response header never has
-// tags.
+// apiVersionsKey is the key of ApiVersions, the only API that responds to unknown versions. Its response header never
+// has tagged fields.
 const apiVersionsKey = 18
 
 var (
@@ -24,13 +24,14 @@ var (
 	errPanic       = errors.New("the request handler panicked")
 )
 
-// servedAPI is an API of the table, with values that are computed once.
+// servedAPI is an entry of Config.APIs, with precomputed values.
 type servedAPI struct {
 	API
 	requestFlexibleFrom, responseFlexibleFrom int16
-	bodies                                    sync.Pool    // of kmsg.Request, if ReusesBody is set
-	hasBytes                                  bool         // a decoded body has views into its frame, which may be kept
-	responseBytes                             atomic.Int64 // of recent responses that were queued
+	bodies                                    sync.Pool // pool of kmsg.Request, used if ReusesBody is set
+	// Decoded bodies reference the frame, which may have to be retained.
+	hasBytes      bool
+	responseBytes atomic.Int64 // estimated size of recently queued responses
 }
 
 const neverFlexible = 1<<15 - 1
@@ -86,7 +87,7 @@ func hasBytes(t reflect.Type) bool {
 type header struct {
 	key, version  int16
 	correlationID int32
-	clientID      []byte // nil for null
+	clientID      []byte // nil if the client ID is null
 }
 
 // parseHeader parses a request header and returns the body after it. The header has version 2 if flexible returns true
@@ -137,7 +138,7 @@ func uvarint(b []byte) (uint32, []byte, bool) {
 	return uint32(v), b[n:], true
 }
 
-// api returns a served API, or nil.
+// api returns the API with a key, or nil if the server doesn't support it.
 func (s *Server) api(key int16) *servedAPI {
 	if key < 0 || int(key) >= len(s.apis) {
 		return nil
@@ -145,7 +146,7 @@ func (s *Server) api(key int16) *servedAPI {
 	return s.apis[key]
 }
 
-// unsupported returns the reason for rejecting a request whose API key or version isn't served.
+// unsupported returns the reason for rejecting a request whose API key or version isn't supported.
 func (s *Server) unsupported(key, version int16) error {
 	err := fmt.Errorf("%w: %s version %d", errUnsupported, apiName(key), version)
 	if a := s.api(key); a != nil {
@@ -279,9 +280,9 @@ func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) erro
 	return nil
 }
 
-// keepRequest reserves memory for what the handler may keep of a request: the decoded body, and the frame if the body
-// has views into it. What a connection keeps beyond freeKeptBytes counts towards the budget. It returns the body to
-// decode.
+// keepRequest reserves memory for the parts of a request that the handler may retain: the decoded body, and the frame
+// if the body references it. A connection's retained bytes beyond freeRetainedBytes count towards the budget. It
+// returns the body to decode.
 func (c *Conn) keepRequest(r *Request, a *servedAPI, frame, body []byte, size guard.Size) ([]byte, error) {
 	if a.hasBytes && len(body) > 0 {
 		kept, s, err := c.keep(frame)
@@ -306,8 +307,8 @@ func (c *Conn) keepRequest(r *Request, a *servedAPI, frame, body []byte, size gu
 	return body, nil
 }
 
-// awaitTurn waits for the memory to handle a large request. From then until endTurn, the reader must not wait for a
-// peer.
+// awaitTurn waits for the memory that is needed to handle a large request. The reader must not wait for a peer until it
+// has called releaseWorkMemory.
 func (c *Conn) awaitTurn(a *servedAPI, bytes int64) error {
 	c.flush()
 	c.mu.Lock()

@@ -18,7 +18,8 @@ func (s *Server) DisconnectAll() {
 	}
 }
 
-// shutDown makes the peer see the end of a connection whose reader, which would close it, is blocked in a handler.
+// shutDown shuts down the socket, so that the peer sees EOF even if the reader, which normally closes the connection,
+// is blocked in a handler.
 func shutDown(nc net.Conn) {
 	for {
 		wrapper, ok := nc.(interface{ NetConn() net.Conn })
@@ -28,7 +29,7 @@ func shutDown(nc net.Conn) {
 		nc = wrapper.NetConn()
 	}
 	if socket, ok := nc.(interface{ CloseWrite() error }); ok {
-		_ = socket.CloseWrite() // the connection is dead in any case
+		_ = socket.CloseWrite() // the connection is already marked dead
 		return
 	}
 	go func() { _ = nc.Close() }() // Close may wait for the reader

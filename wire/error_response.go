@@ -7,12 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// errorResponse returns a response that has the error code in every field that can have one, with an entry for each
-// entry of the request.
+// errorResponse returns a response with one entry per request entry, in which every error code field is set to e.
 func errorResponse(req kmsg.Request, e *kerr.Error) kmsg.Response {
 	resp := req.ResponseKind()
 	fillError(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), e.Code)
-	if find, ok := req.(*kmsg.FindCoordinatorRequest); ok { // its entries have another name
+	if find, ok := req.(*kmsg.FindCoordinatorRequest); ok { // the request and response arrays have different names
 		resp := resp.(*kmsg.FindCoordinatorResponse)
 		resp.NodeID, resp.Port = -1, -1
 		for _, key := range find.CoordinatorKeys {
@@ -24,8 +23,8 @@ func errorResponse(req kmsg.Request, e *kerr.Error) kmsg.Response {
 	return resp
 }
 
-// fillError fills a response, or one of its entries, from the part of the request that has the same fields. If the
-// request's entry is a string, it becomes the first field.
+// fillError fills in a response or response entry: it sets the error code and copies the fields of the same name from
+// the request. If the request entry is a string, it is copied to the first field.
 func fillError(req, resp reflect.Value, code int16) {
 	if d, ok := resp.Addr().Interface().(interface{ Default() }); ok {
 		d.Default()

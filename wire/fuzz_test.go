@@ -50,7 +50,7 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// FuzzHeader checks that every header is refused, or ends within its frame.
+// FuzzHeader checks that every header is rejected, or ends within its frame.
 func FuzzHeader(f *testing.F) {
 	f.Add([]byte{0, 3, 0, 9, 0, 0, 0, 1, 0, 1, 'a', 0, 1})
 	f.Add([]byte{0, 3, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 2, 77, 3, 1, 2, 3, 80, 0})
@@ -71,7 +71,7 @@ func FuzzHeader(f *testing.F) {
 	})
 }
 
-// FuzzBodies checks that every body of every API is refused, or decoded at a bounded cost.
+// FuzzBodies checks that every body of every API is rejected, or decoded at a bounded cost.
 func FuzzBodies(f *testing.F) {
 	for key := int16(0); key <= kmsg.MaxKey; key++ {
 		req := kmsg.RequestForKey(key)

@@ -8,18 +8,18 @@ import (
 	"sync"
 )
 
-// bufferClasses are the sizes of pooled read buffers. A frame of 4 to 64 KiB fills at least half of its buffer, because
-// thousands of them may wait there for their turn. Larger buffers have room for several frames, which saves reads.
-// Buffers up to freeBufferBytes don't count towards the budget, so that small requests always get through.
+// bufferClasses are the sizes of pooled read buffers. A frame of 4 to 64 KiB fills at least half of its buffer, which
+// matters because thousands of such frames may be waiting to be handled. Larger buffers hold several frames, which
+// saves reads. Buffers up to freeBufferBytes don't count towards the budget, so small requests are never blocked.
 var bufferClasses = [...]int{4 << 10, 8 << 10, 16 << 10, 32 << 10, 64 << 10, 256 << 10, 1 << 20}
 
 const (
 	freeBufferBytes = 16 << 10
-	// busyBufferBytes is the largest buffer that a connection gets only because it sends many frames at a time.
+	// busyBufferBytes is the maximum buffer size for a connection that sends many small frames at a time.
 	busyBufferBytes = 64 << 10
 )
 
-// freeKeptBytes is how many bytes of parked requests a connection may have that don't count towards the budget.
+// freeKeptBytes is the number of bytes of parked requests per connection that don't count towards the budget.
 const freeKeptBytes = 64 << 10
 
 // buffers are pools of read buffers, one per class.
@@ -27,7 +27,7 @@ type buffers struct {
 	pools [len(bufferClasses)]sync.Pool
 }
 
-// buffer is a read buffer. class is its index in bufferClasses, or -1 if its size isn't there.
+// buffer is a read buffer. class is its index in bufferClasses, or -1 if it isn't pooled.
 type buffer struct {
 	b     []byte
 	class int
@@ -60,16 +60,16 @@ func classFor(n int) int {
 type input struct {
 	// buf is nil while there are no bytes, except on connections that are read through net.Conn.
 	buf  *buffer
-	r, w int // buf.b[r:w] isn't handled yet
+	r, w int // buf.b[r:w] is the unhandled input
 	// need is the size of the frame at r, including its size prefix, if that size is known and the frame isn't
 	// complete; otherwise 0.
 	need int
-	// class is the initial buffer size. It is derived from recent frames, never from a size that a peer has only
-	// declared.
+	// class is the size class of the initial buffer. It is based on recently received frames, never on the size prefix
+	// alone.
 	class int
-	// share is the memory of the budget that buf holds.
+	// share is the budget memory that buf holds.
 	share share
-	// steady is how much of the frame at r had arrived at the time of Conn.frameMoved.
+	// steady is the number of bytes of the frame at r that had arrived at Conn.frameProgressAt.
 	steady int
 	// reads counts the reads since the connection was last idle.
 	reads int
@@ -87,7 +87,7 @@ var (
 	errUnexpectedHTTP = errors.New("the client sent an HTTP request to a Kafka listener")
 )
 
-// space returns the free end of the buffer. The buffer grows if an incomplete frame fills it. For a large frame, space
+// it returns the unused part of the buffer. The buffer grows if an incomplete frame fills it. For a large frame, space
 // returns no more than the frame needs, so that the next frame starts in a new buffer and doesn't have to be moved.
 func (c *Conn) space() ([]byte, error) {
 	in := &c.in
@@ -113,7 +113,7 @@ func (c *Conn) space() ([]byte, error) {
 	return in.buf.b[in.w:end], nil
 }
 
-// takeBuffer takes a buffer of a class, or of a smaller one if the budget has too little left.
+// takeBuffer gets a buffer of the given size class, or a smaller one if the budget is too low.
 func (c *Conn) takeBuffer(class int) {
 	for ; bufferClasses[class] > freeBufferBytes; class-- {
 		if c.srv.budget.try(&c.in.share, int64(bufferClasses[class])) {
@@ -159,7 +159,7 @@ func (c *Conn) grow() error {
 	return nil
 }
 
-// await adds n bytes of a budget to s. If it has to wait, it first sends the ready responses.
+// await reserves n bytes of budget b for s. If it has to wait, it first sends the ready responses.
 func (c *Conn) await(b *budget, s *share, n int64) error {
 	w := b.wait(s, n, c.srv.nanos())
 	if w != nil {
@@ -171,7 +171,7 @@ func (c *Conn) await(b *budget, s *share, n int64) error {
 		if dead {
 			w.cancel()
 		}
-		c.frameSince.Store(0) // the peer isn't slow: the server has stopped reading
+		c.frameSince.Store(0) // stop the frame timeout: the server is the one that isn't reading
 		granted := <-w.ready
 		c.mu.Lock()
 		c.waiter = nil
@@ -186,7 +186,7 @@ func (c *Conn) await(b *budget, s *share, n int64) error {
 		}
 	}
 	if s == &c.in.share {
-		c.holdsShare.Store(true) // received wouldn't set it if no further byte came
+		c.holdsShare.Store(true) // onBytesRead would not set it unless more bytes arrive
 	}
 	return nil
 }
@@ -248,8 +248,8 @@ func invalidFrame(input []byte, err error) error {
 	return err
 }
 
-// next returns the next complete frame in the buffer, without its size prefix, or nil. It may wait until the queues of
-// connections take less memory.
+// next returns the next complete frame in the buffer, without its size prefix, or nil. It may block while the request
+// queues of all connections exceed their memory limit.
 func (c *Conn) next() ([]byte, error) {
 	in := &c.in
 	have := in.w - in.r
@@ -281,15 +281,15 @@ func (c *Conn) next() ([]byte, error) {
 }
 
 // cannotBeRequest reports whether an incomplete frame can't become a request, so that the reader doesn't wait for the
-// rest: its API key isn't served, or it is a TLS ClientHello (type 22, version 3.x, a length, then 1). Read as a frame,
-// that is a Fetch of 352 MiB, which the size limit may allow. No real Fetch is that large.
+// rest: its API key isn't supported, or it is a TLS ClientHello (type 22, version 3.x, a length, then 1). Read as a
+// frame, that is a Fetch of 352 MiB, which the size limit may allow. No real Fetch is that large.
 func (s *Server) cannotBeRequest(b []byte) bool {
 	return len(b) >= 6 && (s.api(int16(binary.BigEndian.Uint16(b[4:]))) == nil || b[0] == 22 && b[1] == 3 && b[5] == 1)
 }
 
-// keep lets the handler keep the frame that next has just returned. If the frame is large and fills most of the buffer,
-// the handler gets the buffer, with its share of the budget; else it gets a copy. What a connection keeps beyond
-// freeKeptBytes counts towards the budget.
+// keep returns a version of the frame last returned by nextFrame that the handler may retain. If the frame is large and
+// fills most of the buffer, the buffer and its reservation are handed over. Otherwise the frame is copied. A
+// connection's retained bytes beyond freeRetainedBytes count towards the budget.
 func (c *Conn) keep(frame []byte) (kept []byte, s share, err error) {
 	in := &c.in
 	if len(frame) < keepFrameBytes || 2*len(frame) < len(in.buf.b) {

@@ -16,15 +16,15 @@ import (
 //   - respond itself, or close the connection, without calling handle;
 //   - hold the request back (Request.hold).
 //
-// SASL tokens that have no request around them aren't intercepted.
+// Raw SASL tokens (after SaslHandshake v0) aren't intercepted.
 //
 // An interceptor must not retain any part of Request.Body: APIs with ReusesBody reuse the struct for a later request,
 // those with ReusesFrame the memory of its byte slices, and those with UnsafeStrings that of its strings. Anything
 // needed later, including in OnAnswer, must be copied before handle is called, because handlers modify Body and set it
-// to nil. Request.ClientID and the numbers in Request may be retained. Body is nil if UnsupportedVersion is set.
+// to nil. Request.ClientID and the numeric fields of Request may be retained. Body is nil if UnsupportedVersion is set.
 type Interceptor func(r *Request, handle func(*Request))
 
-// Place is the position of an interceptor.
+// Place is the position of an interceptor between the client and the handler.
 type Place int
 
 const (
@@ -35,13 +35,13 @@ const (
 	places
 )
 
-// placedInterceptor is an interceptor with the APIs that it wants.
+// placedInterceptor is an interceptor with its API filter.
 type placedInterceptor struct {
-	call  Interceptor          // nil: none
-	wants func(key int16) bool // nil: all
+	call  Interceptor          // nil if no interceptor is set
+	wants func(key int16) bool // nil matches all APIs
 }
 
-// SetInterceptor replaces the interceptor at a place; nil removes it. It applies to requests that arrive afterwards.
+// SetInterceptor replaces the interceptor at a position; nil removes it. It applies to requests that arrive afterwards.
 // Without interceptors, the cost is one atomic load per request.
 func (s *Server) SetInterceptor(at Place, i Interceptor) { s.Intercept(at, i, nil) }
 
@@ -90,16 +90,16 @@ func (p *placedInterceptor) of(key int16) Interceptor {
 // interception is the interceptors' state for a response. Conn.mu guards everything except hooks.
 type interception struct {
 	hooks []func(*Answer)
-	seen  bool // hooks were called, or are about to be
+	seen  bool // the hooks have been called, or are about to be
 	held  bool // the response is ready but held back
 	timer *time.Timer
-	// withdraw, if set, cancels the wait for the context of Answer.LetGoWith.
+	// unregister, if set, removes the callback from the context that was passed to ReleaseWhenDone.
 	withdraw func() bool
 	free     bool // the response must not be held back, even if interceptors request it
 }
 
 // OnAnswer calls f once, on the responding goroutine, before the response is encoded. It is also called if the
-// connection closes first (Gone). Functions are called in reverse order of registration. f must not block. Only
+// connection closes first (Disconnected). Functions are called in reverse order of registration. f must not block. Only
 // interceptors may call OnAnswer, before they call handle.
 func (r *Request) OnAnswer(f func(*Answer)) {
 	if r.state.tap == nil {
@@ -130,7 +130,7 @@ func (r *Request) hold(ctx context.Context) bool {
 	c.lastRead.Store(c.srv.nanos())
 	ends := c.dead || c.draining
 	if !ends {
-		c.current = r // flush has cleared it, and Drain waits for handlers
+		c.current = r // flush has cleared c.current, which Drain uses to wait for handlers
 	}
 	c.mu.Unlock()
 	if ends {
@@ -252,5 +252,5 @@ func (a *Answer) drop() {
 	a.resp, a.body = nil, Body{}
 }
 
-// recordsFollow reports whether n bytes of records follow the chunk of a body.
+// recordsFollow reports whether the body chunk c is followed by records, and returns their size.
 func recordsFollow(c vfs.Chunk) (n int64, follow bool) { return c.N, c.Bytes != nil && c.N > 0 }

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// clusterOf reads the cluster id of a Metadata answer, version 9.
+// clusterOf reads the cluster ID of a Metadata answer, version 9.
 func clusterOf(t *testing.T, frame []byte) string {
 	t.Helper()
 	resp := kmsg.NewPtrMetadataResponse()
@@ -31,7 +31,7 @@ func clusterOf(t *testing.T, frame []byte) string {
 	return *resp.ClusterID
 }
 
-// answerTopics answers Metadata with the names of the topics that were asked for as the cluster's id.
+// answerTopics answers Metadata with the names of the topics that were asked for as the cluster's ID.
 func answerTopics(r *Request) {
 	resp := kmsg.NewPtrMetadataResponse()
 	var names []string
@@ -48,7 +48,7 @@ func asking(topic string) *kmsg.MetadataRequest {
 	return req
 }
 
-// adding is an interceptor that adds a word to each request and to each answer.
+// adding is an interceptor that adds a word to each request and to each response.
 func adding(word string) Interceptor {
 	return func(r *Request, handle func(*Request)) {
 		req := r.Body.(*kmsg.MetadataRequest)
@@ -176,7 +176,7 @@ func TestInterceptor_delays_a_response(t *testing.T) {
 	c.wantClosed()
 }
 
-// answersHeldBack counts the answers that are ready but held back.
+// answersHeldBack counts the responses that are ready but held back.
 func (s *running) answersHeldBack() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -300,7 +300,7 @@ func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
 	}
 }
 
-// An answer may wait for long behind another one. What an interceptor knows of it mustn't take memory meanwhile.
+// A response may wait for long behind another one. What an interceptor knows of it mustn't take memory meanwhile.
 func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 	park, answered := newParking(3), make(chan *Request, 1)
 	s := start(t, Limits{}, func(r *Request) {

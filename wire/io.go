@@ -67,7 +67,7 @@ func (c *Conn) writeAll(p []byte) error {
 	return nil
 }
 
-// load reads a small file range into memory.
+// load reads a small file range of the batch into memory.
 func (b *batch) load(run *vfs.Chunk) error {
 	n := int(run.N)
 	if cap(b.scratch)-len(b.scratch) < n {
@@ -102,7 +102,7 @@ func (b *batch) advance(n int) {
 	}
 }
 
-// pending estimates how many bytes wait in the batch. b may be nil.
+// pending estimates the number of unsent bytes. b may be nil.
 func (b *batch) pending() int {
 	if b == nil {
 		return 0

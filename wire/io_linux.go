@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// attachSocket lets TCP connections be read and written on their file descriptors.
+// attachSocket enables direct reads and writes on the file descriptor of a TCP connection.
 func (c *Conn) attachSocket() {
 	tc, ok := c.nc.(*net.TCPConn)
 	if !ok {
@@ -61,7 +61,7 @@ func (c *Conn) readable(fd uintptr) bool {
 	}
 }
 
-// write sends a batch. If wait is false and the socket's buffer is full, it returns false and no error.
+// write sends a batch of responses. If wait is false and the socket's buffer is full, it returns false and no error.
 func (c *Conn) write(b *batch, wait bool) (done bool, err error) {
 	if c.raw == nil {
 		return true, c.writePlain(b)
@@ -109,10 +109,10 @@ func (c *Conn) writable(fd uintptr) bool {
 	return true
 }
 
-// maxVectors is the most memory chunks that one system call sends.
+// maxVectors is the maximum number of memory chunks per system call.
 const maxVectors = 64
 
-// sendSome makes one system call for the batch's next runs, and returns how many bytes it sent.
+// sendSome makes one system call for the next chunks of the batch, and returns how many bytes it sent.
 func (b *batch) sendSome(fd int) (int, error) {
 	if run := b.runs[b.sent]; run.Bytes == nil && run.N > smallFileBytes {
 		off := run.Off

@@ -154,7 +154,7 @@ func (c *client) write(b []byte) {
 	}
 }
 
-// send sends a request and returns its correlation id.
+// send sends a request and returns its correlation ID.
 func (c *client) send(version int16, req kmsg.Request) int32 {
 	c.t.Helper()
 	req.SetVersion(version)
@@ -176,7 +176,7 @@ func (c *client) read() (correlation int32, rest []byte, err error) {
 	return int32(binary.BigEndian.Uint32(b)), b[4:], nil
 }
 
-// want reads a response, and checks that it answers the request with this correlation id.
+// want reads a response, and checks that it answers the request with this correlation ID.
 func (c *client) want(correlation int32) []byte {
 	c.t.Helper()
 	got, rest, err := c.read()

@@ -8,43 +8,44 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// None, as a connection limit, allows no connections.
+// None is the connection limit that allows no connections. Zero means unlimited.
 const None = -1
 
 // Limits bounds the resources that peers can use. SetLimits changes them at run time. Zero or less means unlimited,
-// except that MaxRequestBytes, FrameMemory, MaxParked and MaxQueuedBytes then have their defaults. Connection limits
+// except that MaxRequestBytes, FrameMemory, MaxParked and MaxQueuedBytes fall back to their defaults. Connection limits
 // may be None.
 type Limits struct {
-	// MaxRequestBytes is the largest frame (socket.request.max.bytes).
+	// MaxRequestBytes is the maximum frame size (socket.request.max.bytes).
 	MaxRequestBytes int
-	// FrameMemory is the memory for the frames of all connections, while they are read or kept for a parked request
-	// (queued.max.request.bytes). A connection whose frame doesn't fit is read later. Buffers up to freeBufferBytes
-	// don't count. One frame at a time may exceed the limit, so that there is always one that can be finished.
+	// FrameMemory is the total memory for frames that are being read or are retained for a parked request
+	// (queued.max.request.bytes). A connection isn't read until its frame fits. Buffers up to freeBufferBytes don't count.
+	// One frame at a time may exceed the limit, so that at least one frame can always complete.
 	FrameMemory int64
-	// FrameTimeout is how long a frame may take for its next steadyBytes. If others wait for the memory that it holds,
-	// the whole frame has to arrive within this time. Time spent waiting for memory doesn't count.
+	// FrameTimeout is the time within which the next minProgressBytes of a frame must arrive. If other connections are
+	// waiting for the memory that the frame holds, the whole frame must arrive within this time. Time spent waiting for
+	// memory doesn't count.
 	FrameTimeout time.Duration
 	// IdleTimeout closes connections that send no requests (connections.max.idle.ms).
 	IdleTimeout time.Duration
-	// WriteTimeout is how long a peer may read nothing while responses are waiting for it.
+	// WriteTimeout closes a connection whose peer hasn't read any pending response bytes for this long.
 	WriteTimeout time.Duration
-	// MaxConnections is max.connections. When it is reached, accepting waits. If it is lowered, the connections that have
-	// been idle the longest are closed.
+	// MaxConnections is max.connections. When it is reached, the server stops accepting connections. If it is lowered, the
+	// connections that have been idle the longest are closed.
 	MaxConnections int
 	// MaxConnectionsPerIP is max.connections.per.ip. Further connections are closed.
 	MaxConnectionsPerIP int
-	// MaxConnectionsOfIP overrides that limit for single addresses (max.connections.per.ip.overrides). Here 0 allows no
-	// connections.
+	// MaxConnectionsOfIP overrides that limit for individual addresses (max.connections.per.ip.overrides). Here 0 allows
+	// no connections.
 	MaxConnectionsOfIP map[netip.Addr]int
 	// ConnectionsPerSecond is max.connection.creation.rate, across all listeners. Above it, accepting is throttled.
 	ConnectionsPerSecond int
 	// RateWindows are the windows over which connection rates are measured (quota.window.num and
 	// quota.window.size.seconds).
 	RateWindows rate.Windows
-	// Listeners has additional limits for single listeners, by name.
+	// Listeners has additional limits for individual listeners, by name.
 	Listeners map[string]ListenerLimits
-	// MaxParked is how many requests of a connection may be waiting for their response, or for that of an earlier
-	// request. When it is reached, the connection isn't read.
+	// MaxParked is the maximum number of queued requests per connection, including completed ones behind an incomplete
+	// one. When it is reached, the connection isn't read.
 	MaxParked int
 	// MaxQueuedBytes is how many bytes of requests and ready responses a connection may have queued, excluding file
 	// ranges. When it is reached, the connection isn't read.
@@ -53,9 +54,9 @@ type Limits struct {
 
 // ListenerLimits bounds the connections of one listener.
 type ListenerLimits struct {
-	// MaxConnections is listener.name.NAME.max.connections. Once it is reached, accepting waits.
+	// MaxConnections is listener.name.NAME.max.connections. When it is reached, the listener stops accepting connections.
 	MaxConnections int
-	// ConnectionsPerSecond is listener.name.NAME.max.connection.creation.rate. Beyond it, accepting slows down.
+	// ConnectionsPerSecond is listener.name.NAME.max.connection.creation.rate. Above it, accepting is throttled.
 	ConnectionsPerSecond int
 }
 
@@ -73,7 +74,7 @@ func DefaultLimits() Limits {
 	}
 }
 
-// normal returns l with defaults filled in, and with the largest possible value where there is no bound.
+// normal returns l with defaults filled in, and with unlimited values replaced by the largest possible value.
 func (l Limits) normal() *Limits {
 	d := DefaultLimits()
 	orDefault(&l.MaxRequestBytes, d.MaxRequestBytes)
@@ -95,12 +96,13 @@ func (l Limits) normal() *Limits {
 	return &l
 }
 
-// queueMemory returns how much memory all long queues may use before connections are limited to short ones.
+// queueMemory returns the total memory that long request queues may use. Above it, queues are limited to
+// shortQueueBytes.
 func (l *Limits) queueMemory() int64 { return min(max(l.FrameMemory/queueShare, minQueues), maxQueues) }
 
 func (l *Limits) workMemory() int64 { return min(max(l.FrameMemory/workShare, minWork), maxWork) }
 
-// connections makes a connection limit comparable: None becomes 0, and unlimited becomes the largest int.
+// connections normalizes a connection limit: None becomes 0, and unlimited becomes the largest int.
 func connections(n *int) {
 	if *n == None {
 		*n = 0
@@ -109,7 +111,7 @@ func connections(n *int) {
 	}
 }
 
-// hasCapacity reports whether a listener with ofListener connections may accept another, given the total of all
+// hasCapacity reports whether a listener with ofListener connections may accept another, given the total for all
 // listeners.
 func (l *Limits) hasCapacity(listener string, ofListener, all int) bool {
 	if own, ok := l.Listeners[listener]; ok && ofListener >= own.MaxConnections {
@@ -124,7 +126,7 @@ func orDefault[T int | int64 | time.Duration](v *T, def T) {
 	}
 }
 
-// sweepEvery is how often connections are checked for timeouts. It depends on the shortest timeout.
+// sweepEvery returns how often connections are checked for timeouts. It depends on the shortest timeout.
 func (l *Limits) sweepEvery() time.Duration {
 	shortest := min(l.FrameTimeout, l.IdleTimeout, l.WriteTimeout, quietAfter)
 	return max(shortest/4, 5*time.Millisecond)
@@ -136,21 +138,22 @@ const (
 	quietAfter = time.Second
 	// steadyReads is the number of reads without an idle period after which a connection counts as busy.
 	steadyReads = 8
-	// stalledAfter is how long a frame that holds memory may stall while others wait for memory. Their waiting time is
-	// subtracted, but stalledAtLeast is always granted: retransmitting a lost packet, or an overloaded machine, can take
-	// that long.
+	// stalledAfter is how long a frame that holds memory may stall while other connections wait for memory. It is reduced
+	// by the time that they have waited, but not below stalledAtLeast: a packet retransmission or an overloaded machine
+	// can take that long.
 	stalledAfter   = 2 * time.Second
 	stalledAtLeast = time.Second
-	// steadyBytes is how much of a frame has to arrive within each FrameTimeout. No usable link is slower than that.
+	// steadyBytes is the number of bytes of a frame that must arrive within each FrameTimeout. No usable network is slower
+	// than that.
 	steadyBytes = 1 << 10
-	// freeWorkBytes is the estimated memory for handling a request up to which the request needn't wait for others.
+	// freeWorkBytes is the estimated handling memory up to which a request is handled without a reservation.
 	freeWorkBytes = 128 << 10
 	// Large requests may use 1/workShare of FrameMemory while they are handled, but at least minWork and at most
 	// maxWork bytes. This is in addition to FrameMemory.
 	workShare        = 8
 	minWork, maxWork = 4 << 20, 16 << 20
-	// maxRequestWork is the most memory that handling a request may take, unless workFactor times the request's size is
-	// more.
+	// maxRequestWork limits the memory for handling one request. The limit is workFactor times the request size if that is
+	// larger.
 	maxRequestWork = 64 << 20
 	workFactor     = 8
 	// The long queues of all connections may take 1/queueShare of FrameMemory, but at least minQueues and at most
@@ -159,7 +162,8 @@ const (
 	minQueues, maxQueues = 4 << 20, 32 << 20
 	// queuedRequestBytes is the approximate overhead of a queued request, excluding its frame, decoded body and response.
 	queuedRequestBytes = 1 << 10
-	// shortQueueBytes is how much memory a connection's queue may always take: that of at least five small requests.
+	// shortQueueBytes is the memory that a connection's queue may always use. It is enough for at least five small
+	// requests.
 	shortQueueBytes = 6 << 10
 	// freeResponseBytes is how many bytes of a connection's responses may wait without counting towards the budget.
 	freeResponseBytes = 32 << 10
@@ -175,7 +179,7 @@ const (
 	smallFileBytes = 16 << 10
 	// copyBytes is the size up to which memory is copied next to its neighbours instead of being sent from where it is.
 	copyBytes = 2 << 10
-	// maxHeaderTags is the most tags of a request header.
+	// maxHeaderTags is the maximum number of tagged fields in a request header.
 	maxHeaderTags = 10_000
 	// maxNonCompactString is the longest string in a non-compact encoding (CONN-23).
 	maxNonCompactString = 1<<15 - 1

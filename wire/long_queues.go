@@ -9,10 +9,11 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// longQueues tracks the total memory of all connections' queues, excluding short ones. Small requests behind a parked
-// one can use many times their size, because their responses are ready but can't be sent yet. Above Limits.queueMemory,
-// a connection whose queue is long, or would be with the next response, isn't read until it is short or empty. Clients
-// barely notice, since further requests would wait for the earlier responses anyway. Kafka reads one request at a time.
+// longQueues tracks the total memory of all connections' queues, excluding short queues (up to shortQueueBytes). Small
+// requests behind a parked one can use many times their size, because their responses are ready but can't be sent yet.
+// Above Limits.queueMemory, a connection whose queue is long, or would be with the next response, isn't read until it
+// is short or empty. Clients barely notice, since further requests would wait for the earlier responses anyway. Kafka
+// reads one request at a time.
 type longQueues struct {
 	mu    sync.Mutex
 	total int64
@@ -50,8 +51,8 @@ func (q *longQueues) refresh() {
 	}
 }
 
-// longQueue returns the memory of the connection's queue plus a response of more bytes, or 0 if the queue is short.
-// c.mu must be held.
+// longQueue returns the memory of the connection's queue plus the given number of additional bytes, or 0 if the queue
+// is short. c.mu must be held.
 func (c *Conn) longQueue(more int64) int64 {
 	held.Check(&c.mu)
 	bytes := int64(c.queued)*queuedRequestBytes + c.queuedBytes + more
@@ -73,7 +74,7 @@ func (c *Conn) awaitQueueMemory(frame []byte) {
 	if c.longQueue(more) == 0 || c.mayQueue(more) {
 		return
 	}
-	c.frameCompleted() // the peer isn't slow: its frame is complete
+	c.frameCompleted() // stop the frame timeouts: the frame is complete
 	c.readerBlocked.Store(true)
 	for !c.mayQueue(more) {
 		c.mu.Unlock()

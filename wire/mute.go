@@ -12,9 +12,10 @@ import (
 )
 
 // A client that exceeds a quota gets its response immediately. The response has the throttle time (KIP-219), during
-// which the connection is muted: its requests aren't handled. A client that waits costs nothing. If it sends anyway,
-// its reader waits with the buffered input, on a fresh stack. The sweeper checks that the peer is still connected, and
-// unmutes the connection early if others are waiting for its memory. Those requests are charged to the client, too.
+// which the connection is muted: its requests aren't handled. A client that honors the throttle time uses no resources.
+// If a client sends anyway, its reader keeps the buffered input and waits in a new goroutine, which has a small stack.
+// The sweeper checks that the peer is still connected, and unmutes the connection early if other connections are
+// waiting for its memory. Requests that are handled early still count towards the quota.
 
 var errMuted = errors.New("the client is throttled")
 
@@ -29,10 +30,11 @@ const NoAnswer = -1
 // Throttle throttles the client for at least d after the response to this request. It must be called before responding.
 func (r *Request) Throttle(d time.Duration) { r.state.throttle = max(r.state.throttle, d) }
 
-// Charged indicates that the handler has recorded all usage of the request, so its Quota isn't called.
+// Charged indicates that the handler has already recorded the request's quota usage, so the Quota function isn't
+// called.
 func (r *Request) Charged() { r.state.quota = nil }
 
-// Charge calls handle, which handles the request, and measures its duration. The response is subject to q.
+// Charge calls handle to handle the request, and measures its duration. q determines the throttle time of the response.
 func (r *Request) Charge(q Quota, handle func()) {
 	s := r.Conn.srv
 	r.state.quota = q
@@ -42,7 +44,7 @@ func (r *Request) Charge(q Quota, handle func()) {
 	r.state.handling.Store(-max(1, s.nanos()-began))
 }
 
-// HandlerTime returns how long the handler of a charged request has run.
+// HandlerTime returns how long the handler has run, for a request that is handled through Charge.
 func (r *Request) HandlerTime() time.Duration {
 	n := r.state.handling.Load()
 	if n > 0 {
@@ -83,7 +85,7 @@ func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 	}
 }
 
-// muted reports whether requests of the connection have to wait.
+// muted reports whether the connection is muted.
 func (c *Conn) muted() bool {
 	until := c.mutedUntil.Load()
 	return until != 0 && c.srv.nanos() < until
@@ -99,7 +101,7 @@ func (c *Conn) unmute() {
 
 // awaitUnmuted waits until the connection is unmuted, dead or draining. Only the reader calls it.
 func (c *Conn) awaitUnmuted() {
-	c.frameSince.Store(0) // the peer isn't slow: the server has stopped reading
+	c.frameSince.Store(0) // stop the frame timeout: the server is the one that isn't reading
 	c.holdsShare.Store(c.in.share.n > 0)
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -333,8 +333,8 @@ func TestShutdown_returns_when_its_context_is_done(t *testing.T) {
 	eventually(t, "withdrawn", func() bool { return gone.count() == 1 })
 }
 
-// If a connection closes in an orderly way before its first answer, clients take it for a refusal, and some fail their
-// records because of it.
+// If a connection closes in an orderly way before its first response, clients take it for a refusal, and some fail
+// their records because of it.
 func TestShutdown_resets_connections_without_a_response_yet(t *testing.T) {
 	for _, c := range []struct {
 		name string

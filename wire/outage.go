@@ -5,7 +5,7 @@ import "fmt"
 // errCutOff is the reason for resetting the connections of an isolated server.
 var errCutOff = fmt.Errorf("the broker is isolated from its clients: %w", ErrInjected)
 
-// SetSuspended suspends or resumes the server, like stopping its process. While it is suspended, no request is handled
+// SetSuspended suspends or resumes the server, like SIGSTOP and SIGCONT. While it is suspended, no request is handled
 // and no response is sent. Connections stay open.
 func (s *Server) SetSuspended(suspended bool) {
 	if !s.suspended.CompareAndSwap(!suspended, suspended) || suspended {
@@ -26,7 +26,7 @@ func (s *Server) SetSuspended(suspended bool) {
 	}
 }
 
-// SetCutOff starts or ends an isolation, during which all existing and new connections are reset.
+// SetCutOff starts or ends a simulated network outage, during which all existing and new connections are reset.
 func (s *Server) SetCutOff(cut bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

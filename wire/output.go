@@ -16,21 +16,21 @@ func (c *Conn) output() *batch {
 	return c.out
 }
 
-// batch is what one write sends: the runs, then the end of buf. A run is memory, which may be a part of buf, or a file
-// range.
+// batch holds the responses for one write: the chunks, followed by the unmarked tail of buf. A chunk is either memory,
+// possibly a part of buf, or a file range.
 type batch struct {
 	buf      []byte
-	marked   int // runs include buf up to here
+	marked   int // the prefix of buf that chunks already covers
 	runs     []vfs.Chunk
-	sent     int // how many runs are sent completely
+	sent     int // number of chunks that were sent completely
 	releases []func()
 	made     int      // bytes that were allocated for these responses only
-	share    share    // of the budget, for these responses
+	share    share    // budget memory held by these responses
 	vectors  [][]byte // reused for each system call
 	scratch  []byte   // file ranges that were read into memory
 }
 
-// maxKeptBatch is the largest buffer that goes back to the pool.
+// maxKeptBatch is the size of the largest buffer that is returned to the pool.
 const maxKeptBatch = 64 << 10
 
 func newBatchPool() sync.Pool { return sync.Pool{New: func() any { return new(batch) }} }
@@ -65,7 +65,7 @@ func (b *batch) addBytes(p []byte) {
 	b.made += len(p)
 }
 
-// mark turns the bytes that were added to buf since the last run into a run.
+// mark adds a chunk for the bytes that were appended to buf since the last chunk.
 func (b *batch) mark() {
 	if len(b.buf) > b.marked {
 		b.runs = append(b.runs, vfs.Chunk{Bytes: b.buf[b.marked:len(b.buf):len(b.buf)]})

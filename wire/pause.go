@@ -45,7 +45,7 @@ func (p *Pause) Hold(r *Request) bool {
 // End resumes the held requests.
 func (p *Pause) End() { p.end() }
 
-// AwaitHandlers waits until no handler is running, except blocked ones, or until ctx is done.
+// AwaitHandlers waits until no handler is running, except those that may block, or until ctx is done.
 func (p *Pause) AwaitHandlers(ctx context.Context) {
 	p.await(ctx, func(c *Conn) bool { return c.current == nil })
 }
@@ -62,7 +62,7 @@ func (p *Pause) AwaitAnswers(ctx context.Context) {
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		_, held := p.held[c.head] // then it is the only one
+		_, held := p.held[c.head] // a held request is the only one in its queue
 		return held
 	}
 	for _, c := range p.await(ctx, completed) {

@@ -23,7 +23,7 @@ func (r *Request) NextPipelined() *Request {
 		r.pipelined = next
 		return next
 	}
-	in.r = begin // the reader reads it again
+	in.r = begin // rewind, so that the reader handles the frame normally
 	return nil
 }
 

@@ -29,15 +29,15 @@ type replyState struct {
 	onGone    func()
 	// share is the budget's memory for what the handler retains of the request, and for the waiting response.
 	share share
-	kept  int64 // bytes that the handler may keep of the request
+	kept  int64 // bytes of the request that the handler may retain
 	ready int64 // bytes of the ready response
-	quota Quota // nil: none
+	quota Quota // nil if no quota applies
 	// tap is the interceptors' state for the response, or nil.
 	tap *interception
 	// throttle is the throttle time that the handler has requested.
 	throttle time.Duration
-	// handling is when the handler was called, in Server.nanos. After it has returned, handling is its negated duration.
-	// It is 0 if the request isn't measured.
+	// handling is the time (Server.nanos) at which the handler was called. After the handler returns, it is the negated
+	// duration of the call. It is 0 if the request isn't measured.
 	handling atomic.Int64
 }
 
@@ -406,14 +406,14 @@ func (c *Conn) sendSoon() {
 
 // flush sends the ready responses, and waits for the peer if necessary. Only the reader calls it.
 func (c *Conn) flush() {
-	c.endTurn() // while waiting for the peer, hold no memory that other requests need
+	c.endTurn() // release the memory that other requests need before waiting for the peer
 	c.mu.Lock()
 	c.current = nil
 	if c.draining || c.watchers > 0 {
 		c.changed.Broadcast()
 	}
 	if c.writing && c.out != nil && !c.dead {
-		// The peer reads responses more slowly than they are produced, so let it catch up before reading more.
+		// The peer reads responses more slowly than they are produced, so let it catch up before reading more requests.
 		held := c.readerBlocked.Swap(true) // awaitCapacity may have set it, and still needs it
 		for c.writing && c.out != nil && !c.dead {
 			c.changed.Wait()
@@ -428,8 +428,8 @@ func (c *Conn) flush() {
 	c.send(true)
 }
 
-// send sends the output until there is none left. c.mu is held; send unlocks it. If wait is false, a new goroutine
-// sends what would have to wait for the peer.
+// send sends the output until there is none left. c.mu is held; send unlocks it. If wait is false and the write would
+// block, a new goroutine finishes it.
 func (c *Conn) send(wait bool) {
 	held.Check(&c.mu)
 	c.writing = true
@@ -509,7 +509,7 @@ func (c *Conn) guarded(f func()) (ok bool) {
 }
 
 // checkStrings returns an error if a response has a string that is too long for a non-compact encoding (CONN-23): its
-// length would wrap. size is that of the encoded response. Small and flexible responses can't have such strings.
+// length would wrap. size is the size of the encoded response. Small and flexible responses can't have such strings.
 func checkStrings(resp kmsg.Response, size int) error {
 	if size <= maxNonCompactString || resp.IsFlexible() {
 		return nil

@@ -9,22 +9,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// API is an API that a Server serves, with the versions that it accepts. The handler may advertise others in its
-// ApiVersions response, as for Produce.
+// API is an API that a Server serves, with the versions that it accepts. The handler may advertise a different range in
+// its ApiVersions response, as it does for Produce.
 type API struct {
 	Key                    int16
 	Name                   string
 	MinVersion, MaxVersion int16
-	// ReusesFrame promises that the handler doesn't retain Body's byte slices, which are views into the frame. The
+	// ReusesFrame indicates that the handler doesn't retain Body's byte slices, which are views into the frame. The
 	// frame's memory is then reused immediately instead of being left to the garbage collector.
 	ReusesFrame bool
 	// UnsafeStrings makes the strings of Body views into the frame, too. With ReusesFrame, the handler must clone each
 	// string that it retains.
 	UnsafeStrings bool
-	// ReusesBody promises that the handler retains nothing of Body, so the struct can be reused for a later request of
+	// ReusesBody indicates that the handler retains nothing of Body, so the struct can be reused for a later request of
 	// the same API. It requires ReusesFrame.
 	ReusesBody bool
-	// RowBytes is the most memory that the handler and its response need for each element of the request's arrays, in
+	// RowBytes is the maximum memory that the handler and its response need for each element of the request's arrays, in
 	// addition to the decoded body. A large request isn't decoded until that memory is available.
 	RowBytes int
 	// MayBlock indicates that the handler may block. Ready responses are therefore sent before it is called.
@@ -37,7 +37,7 @@ type Request struct {
 	Conn          *Conn
 	Key, Version  int16
 	CorrelationID int32
-	ClientID      string // "" if null: see HasClientID
+	ClientID      string // empty if null; see HasClientID
 	HasClientID   bool
 	Received      time.Time
 	Bytes         int // size of the frame
@@ -47,13 +47,13 @@ type Request struct {
 	UnsupportedVersion bool
 
 	state     replyState
-	pipelined *Request // the one that NextPipelined returned
+	pipelined *Request // the request that NextPipelined returned
 }
 
 // Body is an encoded response body, without size and header.
 type Body struct {
-	// Chunks are the parts of the body, in order. If a memory chunk ends with the length of a field whose bytes are the
-	// following chunks, its N is that length, so that interceptors can skip records.
+	// Chunks are the parts of the body, in order. If a memory chunk ends with the length prefix of a records field whose
+	// bytes are in the following chunks, its N is that length. This lets interceptors skip the records.
 	Chunks []vfs.Chunk
 	// Release, if set, is called once after the body was sent or dropped.
 	Release func()
@@ -64,7 +64,7 @@ type Body struct {
 	ThrottleMillis []byte
 }
 
-// Listener is where a Server accepts connections.
+// Listener is a named network listener on which a Server accepts connections.
 type Listener struct {
 	Name string // PLAINTEXT, INTERNAL, ...
 	Net  net.Listener

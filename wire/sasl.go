@@ -17,7 +17,7 @@ import (
 // authenticationTimeout is how long a client has to authenticate after it connects.
 const authenticationTimeout = 30 * time.Second
 
-// minReauthenticationInterval is the least time between the starts of two re-authentications, as in Kafka.
+// minReauthenticationInterval is the minimum time between the starts of two re-authentications, as in Kafka.
 const minReauthenticationInterval = time.Second
 
 const (
@@ -43,7 +43,8 @@ type saslSession struct {
 	state saslState
 	// hasVersions is set after a successful ApiVersions request, of which only one is allowed (SASL-01).
 	hasVersions bool
-	// rawTokens is set if tokens are sent without a request around them, as after SaslHandshake version 0.
+	// rawTokens is set if tokens aren't wrapped in SaslAuthenticate requests, which is the case after SaslHandshake
+	// version 0.
 	rawTokens bool
 	mechanism string
 	exchange  sasl.Exchange // nil if the mechanism differs from that of the first authentication
@@ -231,7 +232,7 @@ func (l *saslSession) authenticationFailed(err error) error {
 	return fmt.Errorf("SASL %s authentication failed: %w", l.mechanism, err)
 }
 
-// dotted formats a principal as Kafka does in this one error message.
+// dotted formats a principal as Type.Name, as Kafka does in its re-authentication error.
 func dotted(p auth.Principal) string { return p.Type + "." + p.Name }
 
 // fail closes the connection after connection.failed.authentication.delay.ms. If resp is set, it is first sent as the
@@ -243,9 +244,9 @@ func (l *saslSession) fail(r *Request, resp kmsg.Response, cause error) {
 	respond := func() { r.Close(cause) }
 	if resp != nil {
 		resp.SetVersion(r.Version)
-		body := Body{Chunks: []vfs.Chunk{{Bytes: resp.AppendTo(nil)}}} // now, because r.Body may be reused
+		body := Body{Chunks: []vfs.Chunk{{Bytes: resp.AppendTo(nil)}}} // encode it now, because r.Body may be reused
 		respond = func() { r.ReplyBody(body) }
-		c.reject(cause) // after the response
+		c.reject(cause) // closes the connection after the response is sent
 	} else {
 		c.discardInput.Store(true)
 		r = (&Request{Conn: c})

@@ -16,7 +16,7 @@ import (
 )
 
 // byName lets everybody in who sends "more" and then a name. A name with a time behind a slash is a credential that
-// ends then. "nobody" is refused.
+// ends then. "nobody" is rejected.
 type byName string
 
 func (m byName) Name() string { return string(m) }
@@ -76,7 +76,7 @@ func withLogin(t *testing.T, name string, f func(t *testing.T, s *loginTest)) {
 	})
 }
 
-// ask sends a request and decodes the answer.
+// ask sends a request and decodes the response.
 func ask[R kmsg.Response](c *client, version int16, req kmsg.Request) R {
 	c.t.Helper()
 	rest := c.want(c.send(version, req))
@@ -124,7 +124,7 @@ func (s *loginTest) wantHandled(want string) {
 	}
 }
 
-// wantRefused checks that the connection ends after the delay of failed logins, and without an answer.
+// wantRefused checks that the connection ends after the delay of failed logins, and without a response.
 func (s *loginTest) wantRefused() {
 	s.t.Helper()
 	began := time.Now()

@@ -74,7 +74,7 @@ type Config struct {
 
 // Server serves the Kafka protocol on any number of listeners.
 type Server struct {
-	apis     []*servedAPI // by key, nil where not served
+	apis     []*servedAPI // indexed by API key; nil if not supported
 	handler  func(*Request)
 	observe  func(Observation)
 	admit    func(netip.Addr) time.Duration
@@ -95,17 +95,17 @@ type Server struct {
 	ctx          context.Context // for the logger
 
 	mu        sync.Mutex
-	changed   sync.Cond // on mu; signals a closed connection, new limits, or shutdown
+	changed   sync.Cond // uses mu; signals a closed connection, new limits, or shutdown
 	conns     map[*Conn]struct{}
 	perIP     map[netip.Addr]int
 	perName   map[string]int // open connections by listener
-	internal  int            // open connections of other brokers
-	rate      creationRate   // of all listeners together
+	internal  int            // open connections from other brokers
+	rate      creationRate   // broker-wide connection creation rate
 	listeners []net.Listener
 	nextID    uint64
 	stopping  bool
 	served    bool
-	cut       bool // all connections are reset (SetCutOff)
+	cut       bool // all connections are reset (SetIsolated)
 
 	suspended         atomic.Bool
 	accepted, refused atomic.Uint64
@@ -171,11 +171,11 @@ type Stats struct {
 	Connections        int
 	ConnectionsTotal   uint64
 	ConnectionsRefused uint64
-	// FrameMemoryInUse is how many bytes of the frame budget are in use, FrameMemory the size of the budget.
+	// FrameMemoryInUse is the number of bytes of the frame budget that are in use. FrameMemory is the size of the budget.
 	FrameMemoryInUse, FrameMemory int64
 	// FramesWaiting is the number of frames waiting for memory.
 	FramesWaiting int
-	// Parked counts the requests that are waiting for their response, or for that of an earlier request.
+	// Parked is the number of queued requests, including completed ones behind an incomplete one.
 	Parked int
 }
 
@@ -194,7 +194,7 @@ func (s *Server) Stats() Stats {
 	return st
 }
 
-// ConnectionsOf counts the open connections of a listener.
+// ConnectionsOf returns the number of open connections of a listener.
 func (s *Server) ConnectionsOf(listener string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

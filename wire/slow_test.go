@@ -60,7 +60,7 @@ func TestTimeout_CONN_22_a_slow_handler_does_not_make_frames_slow(t *testing.T) 
 		time.Sleep(time.Second)
 		go func() {
 			c.write(append(first[10:], second[:10]...))
-			time.Sleep(2*time.Minute + 10*time.Second) // the rest comes ten seconds after the first answer
+			time.Sleep(2*time.Minute + 10*time.Second) // the rest comes ten seconds after the first response
 			c.write(second[10:])
 		}()
 		_ = c.nc.SetReadDeadline(time.Now().Add(time.Hour))

@@ -7,9 +7,9 @@ import "net"
 // exhausted budget.
 type Socketless struct{ c *Conn }
 
-// Attach adds a connection to a server that doesn't Serve. Nothing is read from nc, and its Write must not block. The
-// server closes the connection by giving nc an expired deadline; the owner then calls Close. Attach returns nil if the
-// connection is rejected.
+// Attach adds a connection to a server on which Serve isn't called. Nothing is read from nc, and its Write must not
+// block. The server closes the connection by giving nc an expired deadline; the owner then calls Close. Attach returns
+// nil if the connection is rejected.
 func (s *Server) Attach(l Listener, nc net.Conn) *Socketless {
 	c := s.register(l, nc)
 	if c == nil {
@@ -19,7 +19,7 @@ func (s *Server) Attach(l Listener, nc net.Conn) *Socketless {
 	return &Socketless{c}
 }
 
-// Receive handles the requests that these bytes complete, and sends the ready responses.
+// Receive adds bytes to the input, handles all complete requests, and sends the ready responses.
 func (s *Socketless) Receive(bytes []byte) {
 	for c := s.c; len(bytes) > 0 && !c.isDead(); {
 		space, err := c.space()

@@ -34,7 +34,7 @@ func (s *Server) sweep(done <-chan struct{}) {
 	}
 }
 
-// sweepOnce reports whether there are connections.
+// sweepOnce checks the timeouts of all connections once, and reports whether there are any connections.
 func (s *Server) sweepOnce() bool {
 	limits := s.limits.Load()
 	now := s.nanos()
@@ -64,9 +64,9 @@ func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 	return p
 }
 
-// stallLimitFor returns how long a frame that holds memory may stall when another has waited this long for memory. The
-// limit shrinks as the wait grows. With a fixed limit, each group of stalled frames would get the full time, and the
-// last waiter would wait for all groups in turn.
+// stallLimitFor returns how long a frame that holds memory may stall when another connection has waited this long for
+// memory. The limit shrinks as the wait grows. With a fixed limit, each group of stalled frames would get the full
+// time, and the last waiter would wait for all groups in turn.
 func stallLimitFor(waited time.Duration) time.Duration {
 	return max(stalledAfter-waited, stalledAtLeast)
 }
@@ -97,7 +97,7 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		if c.peerGone() {
 			c.kill(errPeerGone)
 		} else if allowed.stall != math.MaxInt64 && c.holdsShare.Load() && c.muted() {
-			c.unmute() // others wait for its memory
+			c.unmute() // other connections are waiting for its memory
 		}
 		return
 	}

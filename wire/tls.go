@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// handshakeTime is how long a client may take for its TLS handshake.
+	// handshakeTime is the default timeout of a TLS handshake.
 	handshakeTime = 10 * time.Second
 	// alertTime is how long a connection stays half open after a failed handshake. Closing it immediately with unread
 	// input would make the kernel discard the alert that gives the client the reason.
@@ -26,7 +26,7 @@ const (
 	alertInput = 64 << 10
 	// closeNotifyTimeout is how long closing a TLS connection may wait for a peer that isn't reading.
 	closeNotifyTimeout = 100 * time.Millisecond
-	// recordBytes is the most that one TLS record carries.
+	// recordBytes is the maximum payload of a TLS record.
 	recordBytes = 16 << 10
 )
 
@@ -37,7 +37,7 @@ type TLS struct {
 	// Principal maps a client certificate to a principal. If it is nil, clients are anonymous until they authenticate
 	// with SASL.
 	Principal func(*x509.Certificate) (auth.Principal, error)
-	// HandshakeTime is how long a client may take for its handshake; 0 is handshakeTime.
+	// HandshakeTime is the timeout of the TLS handshake; 0 selects the default.
 	HandshakeTime time.Duration
 }
 
@@ -100,7 +100,7 @@ func (s *secureConn) handshake() (*tls.Conn, error) {
 	if err == nil {
 		err = s.SetDeadline(time.Time{})
 	}
-	if s.conn.isDead() { // kill may have set its deadline before that
+	if s.conn.isDead() { // SetDeadline may have overwritten the deadline set by kill
 		return nil, errDone
 	}
 	if err != nil {
@@ -157,11 +157,11 @@ func (s *secureConn) Close() error {
 // NetConn returns the underlying connection.
 func (s *secureConn) NetConn() net.Conn { return s.Conn }
 
-// writeBatch sends a batch in full records, and several of them with one system call.
+// writeBatch sends responses in full-size TLS records, several records per system call.
 func (s *secureConn) writeBatch(b *batch) error {
 	out := responseBuffers.Get().(*[responseBuffer]byte)
 	defer responseBuffers.Put(out)
-	n := 0 // bytes in out
+	n := 0 // bytes used in out
 	write := func(p []byte) error {
 		s.conn.writeSince.Store(s.conn.srv.nanos())
 		if len(p) <= recordBytes {
@@ -225,12 +225,12 @@ const responseBuffer = 4 * recordBytes
 // responseBuffers pools the buffers in which responses are assembled. An idle connection holds none.
 var responseBuffers = sync.Pool{New: func() any { return new([responseBuffer]byte) }}
 
-// records is what a tls.Conn writes to. It coalesces the records of a response, each of which would otherwise need a
-// system call.
+// records is the connection that a tls.Conn writes to. It coalesces the TLS records of a response, each of which would
+// otherwise need a system call.
 type records struct {
 	net.Conn
 	mu       sync.Mutex
-	gathered *[gatheredBytes]byte // nil unless records are being joined
+	gathered *[gatheredBytes]byte // nil unless records are being coalesced
 	n        int                  // bytes in gathered
 }
 
@@ -245,7 +245,7 @@ func (r *records) gather() {
 	r.mu.Unlock()
 }
 
-// flush writes the joined records.
+// flush writes the coalesced records.
 func (r *records) flush() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -267,7 +267,7 @@ func (r *records) send() error {
 	return err
 }
 
-// Write writes a record, or keeps it until flush.
+// Write writes a record, or buffers it until flush.
 func (r *records) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

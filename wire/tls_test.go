@@ -90,7 +90,7 @@ func TestTLS_TLS_02_a_certificate_sets_the_principal(t *testing.T) {
 		t.Errorf("session %+v", who)
 	}
 
-	// With TLS 1.3 the client learns of the refusal when it reads: the alert must reach it, although it has sent more.
+	// With TLS 1.3 the client learns of the rejection when it reads: the alert must reach it, although it has sent more.
 	stranger, _ := certified("mallory")
 	for alert, certificates := range map[string][]tls.Certificate{"certificate required": nil,
 		"unknown certificate authority": {stranger}} {

@@ -21,7 +21,7 @@ func wideMetadata(topics int) *kmsg.MetadataRequest {
 	return req
 }
 
-// rowsOf is the tests' table with this RowBytes in every API.
+// rowsOf returns the tests' table with this RowBytes in every API.
 func rowsOf(bytes int) []API {
 	apis := table()
 	for i := range apis {

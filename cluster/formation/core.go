@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// Times of the core, in milliseconds.
+// Timeouts and intervals of the state machine, in milliseconds.
 const (
-	// settleMillis is how long the candidates must have stayed the same before they are proposed, so that one that
-	// starts a little later is included.
+	// settleMillis is how long the set of candidates must be stable before it is proposed, so that a node that starts
+	// slightly later is included.
 	settleMillis = 400
-	// listenMillis is how long a founder that may have lost its data listens for its former cluster. Nodes that reach
-	// none of their addresses to join try them several times within it.
+	// listenMillis is how long a bootstrap node that may have lost its data waits to be contacted by its previous cluster.
+	// Nodes that can't reach any seed address retry several times within this period.
 	listenMillis = 1_200
 	// retryMillis is how long to wait after a response or a timeout before the next request to the same node.
 	retryMillis = 300
@@ -20,44 +20,44 @@ const (
 	collectMillis = 5_000
 	// proposalBackoffMillis is how long a proposer waits after it abandoned a proposal before it makes the next one.
 	proposalBackoffMillis = 1_000
-	// decisionTimeoutMillis is how long a member waits for its proposer's decision before it queries it.
+	// decisionTimeoutMillis is how long a member waits for its proposer's decision before it queries the proposer.
 	decisionTimeoutMillis = 1_500
 	// goneMillis is how long the proposer must have been unreachable before members may drop their promises.
 	goneMillis = 10_000
 	// joinMillis is the backoff between two join requests; it doubles up to maxJoinMillis.
 	joinMillis    = 200
 	maxJoinMillis = 3_000
-	// refusedMillis is how long a node retries after it was rejected: the cluster may not know yet that the earlier
-	// owner of the node id is gone.
+	// refusedMillis is how long a node keeps retrying a rejected join, because the cluster may not know yet that the
+	// previous owner of the node ID has stopped.
 	refusedMillis = 6_000
-	// foreignMillis is how long a node with data waits for its own cluster if it discovers only others.
+	// foreignMillis is how long a node with data waits for its own cluster if it discovers only other clusters.
 	foreignMillis = 3_000
-	// duplicateWaitMillis is how long a node with data keeps listening after it discovers its own cluster: another process
-	// with its identity may be the last one that it discovers.
+	// duplicateWaitMillis is how long a node with data continues discovery after it has found its own cluster, because a
+	// duplicate process with its identity may be discovered last.
 	duplicateWaitMillis = 100
-	// logIntervalMillis is how often the log repeats what the node waits for.
+	// logIntervalMillis is the interval at which the node logs what it is waiting for.
 	logIntervalMillis = 15_000
 )
 
 // peer is another node, as known from gossip.
 type peer struct {
 	Directory DirectoryID
-	NodeID    int32 // -1: none yet
+	NodeID    int32 // -1 if not assigned yet
 	ClusterID string
 	Formed    bool
 	Expect    int
 	Internal  string
 }
 
-// state is what a node remembers on disk.
+// state is the persistent state of a node.
 type state struct {
 	Version   int         `json:"version"`
 	Directory DirectoryID `json:"directory"`
-	// Seen is the latest ballot that this node has promised to or rejected.
+	// Seen is the latest ballot that this node has promised or rejected.
 	Seen     Ballot    `json:"seen"`
 	Promised *Proposal `json:"promised,omitempty"`
-	// Decided: this node proposed Promised, and all members have promised. Released: this node permanently rejects
-	// Promised.
+	// Decided is set if this node proposed Promised and all members have promised. Released is set if this node has
+	// permanently rejected Promised.
 	Decided  bool    `json:"decided,omitempty"`
 	Released bool    `json:"released,omitempty"`
 	Formed   *Formed `json:"formed,omitempty"`
@@ -66,53 +66,53 @@ type state struct {
 // coreConfig configures a core.
 type coreConfig struct {
 	state     state
-	nodeID    int32  // configured node id, -1: any
-	clusterID string // configured cluster, empty: any
+	nodeID    int32  // configured node ID, or -1 for any
+	clusterID string // configured cluster ID, or empty for any
 	internal  string
 	expect    int
-	// withData: the node resumes as state.Formed, unless another running process has that identity.
+	// withData is set if the node resumes as state.Formed, unless another running process has that identity.
 	withData bool
-	// listens: the node waits for listenMillis before it proposes a cluster.
+	// listens is set if the node waits for listenMillis before it proposes a cluster.
 	listens bool
-	// ranBefore: the node has lost its metadata log. It may only join a cluster.
+	// ranBefore is set if the node has lost its metadata log. It may then only join an existing cluster.
 	ranBefore bool
-	// newClusterID returns a random id for a new cluster.
+	// newClusterID returns a random ID for a new cluster.
 	newClusterID func() string
 }
 
-// core decides who this node is.
+// core is the state machine that determines the node ID and cluster ID of this node.
 type core struct {
 	cfg   coreConfig
 	state state
-	peers []peer // by directory
+	peers []peer // sorted by directory ID
 
 	out     output
 	lastID  uint64
 	open    map[uint64]sent
 	decided bool
 
-	// For the proposer: the members that have promised, those that are formed, and those that rejected it.
+	// Proposer state: the members that have promised, accepted the decision, or rejected the proposal.
 	promised, accepted, vetoed map[DirectoryID]bool
-	// began is when this node promised itself to the current proposal.
+	// began is when this node made its promise for the current proposal.
 	began           int64
-	notBefore       int64 // no proposal of this node before this time
+	notBefore       int64 // earliest time of this node's next proposal
 	candidates      []DirectoryID
 	candidatesSince int64
-	// For a member: when it last heard from the proposer, and which members will never be formed by the proposal.
+	// Member state: when this node last heard from the proposer, and which members will never accept the proposal.
 	heard int64
 	never map[DirectoryID]bool
-	// nextAsk is when a node may be asked again.
+	// nextAsk is the earliest time of the next request to each node.
 	nextAsk map[DirectoryID]int64
 
 	joinAt, joinBackoff int64
 	joinTurn            int
-	refusedSince        int64 // when the cluster first rejected this node; 0: it hasn't
+	refusedSince        int64 // when the cluster first rejected this node, or 0
 	started             int64
 	tried               bool
 	loggedAt            int64
 	lastLogged          string
-	ownSince            int64 // when a node with data first heard of its own cluster; 0: it hasn't
-	// checked are the members with this node's identity that were asked who they are, and aren't another process of it.
+	ownSince            int64 // when a node with data first discovered its own cluster, or 0
+	// checked holds the members that appeared to have this node's identity, but were found not to be duplicate processes.
 	checked map[DirectoryID]bool
 }
 
@@ -124,21 +124,21 @@ type sent struct {
 	releases bool
 }
 
-// call is a request to send; its response is passed to answered.
+// call is a request to send; its response is passed to onResponse.
 type call struct {
 	id      uint64
 	address string
 	request request
 }
 
-// output is what the shell has to do: first store the state, if it changed, then send the calls and log the lines.
+// output lists the actions for Formation: first persist the state if it changed, then send the calls and log the lines.
 type output struct {
 	store bool
 	calls []call
 	lines []string
-	// wakeAt is when tick has to be called next, in milliseconds.
+	// wakeAt is when step must be called next, in milliseconds.
 	wakeAt int64
-	// done is this node's identity; refused is why it cannot start.
+	// done is this node's identity, once it is determined. rejected is the reason why the node cannot start.
 	done    *Formed
 	refused string
 }
@@ -170,13 +170,14 @@ func (c *core) logf(format string, args ...any) {
 	c.out.lines = append(c.out.lines, fmt.Sprintf(format, args...))
 }
 
-// waiting logs what the node waits for: when that changes, and every logIntervalMillis.
+// waiting logs what the node is waiting for, whenever that changes and every logIntervalMillis.
 func (c *core) waiting(now int64, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	c.logThrottled(now, text, text)
 }
 
-// logThrottled logs a text, unless the last one was about the same thing and less than logIntervalMillis ago.
+// logThrottled logs a message, unless the previous one had the same subject and was logged less than logIntervalMillis
+// ago.
 func (c *core) logThrottled(now int64, about, text string) {
 	if about != c.lastLogged || now >= c.loggedAt+logIntervalMillis {
 		c.lastLogged, c.loggedAt = about, now
@@ -191,7 +192,7 @@ func (c *core) wake(at int64) {
 	}
 }
 
-// members passes the nodes that gossip knows. tried is true if every address to join was tried once.
+// members updates the nodes that are known from gossip. tried is true if every seed address has been tried once.
 func (c *core) members(now int64, peers []peer, tried bool) {
 	c.peers = slices.Clone(peers)
 	slices.SortStableFunc(c.peers, func(a, b peer) int { return cmp.Compare(a.Directory, b.Directory) })
@@ -199,7 +200,7 @@ func (c *core) members(now int64, peers []peer, tried bool) {
 	c.step(now)
 }
 
-// step does whatever is due now.
+// step performs the actions that are due.
 func (c *core) step(now int64) {
 	switch {
 	case c.decided || c.out.refused != "":
@@ -229,8 +230,8 @@ func (c *core) refuse(format string, args ...any) {
 	c.out.refused = fmt.Sprintf(format, args...)
 }
 
-// sendRequest sends a request to a node, unless another one is outstanding there or completed less than retryMillis
-// ago.
+// sendRequest sends a request to a node, unless another one to that node is outstanding or completed less than
+// retryMillis ago.
 func (c *core) sendRequest(now int64, to peer, r request) {
 	for _, s := range c.open {
 		if s.to.Directory == to.Directory {
@@ -272,7 +273,7 @@ func (c *core) onResponse(now int64, id uint64, a response, failed bool) {
 	c.step(now)
 }
 
-// others returns the other founders, at the addresses that gossip has for them now.
+// others returns the other bootstrap nodes, with their current addresses from gossip.
 func (c *core) others(p *Proposal) (list []peer) {
 	for _, f := range p.Founders {
 		if f.Directory == c.self() {

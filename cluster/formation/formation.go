@@ -31,11 +31,11 @@ const (
 	stateFile    = dirs.FormationFile
 	stateVersion = 1
 	maxStateFile = 1 << 20
-	// callTimeout is how long a request between candidates may take.
+	// callTimeout is the timeout of a request between candidates.
 	callTimeout = 2 * time.Second
-	// joinTimeout is how long a request to join may take: for it, the controller waits for the quorum.
+	// joinTimeout is the timeout of a join request. It is long because the controller must commit the join to the quorum.
 	joinTimeout = 15 * time.Second
-	// maxCalls is how many requests of other nodes are handled at the same time.
+	// maxCalls is the maximum number of requests from other nodes that are handled concurrently.
 	maxCalls = 64
 )
 
@@ -52,47 +52,47 @@ type Members interface {
 // Config configures a Formation.
 type Config struct {
 	FS vfs.FS
-	// MetadataDir has the metadata log and formation's file; DataDirs are the directories of the logs.
+	// MetadataDir contains the metadata log and the formation state file. DataDirs are the log directories.
 	MetadataDir string
 	DataDirs    []string
-	// NodeID is the configured node id, -1: any. ClusterID is the configured cluster; empty: any.
+	// NodeID is the configured node ID, or -1 for any. ClusterID is the configured cluster ID, or empty for any.
 	NodeID    int32
 	ClusterID string
-	// Expect is how many new nodes form a new cluster; 0: this node only joins an existing one.
+	// Expect is the number of new nodes that bootstrap a cluster. If it is 0, this node only joins an existing cluster.
 	Expect int
-	// Controller is true for a dedicated controller, whose data the brokers may outlive.
+	// Controller is true for a dedicated controller, which may have lost its data while the brokers still have theirs.
 	Controller bool
-	// Internal is this node's address for other brokers, HOST:PORT.
+	// Internal is this node's inter-broker address, as HOST:PORT.
 	Internal string
-	// Founders are the first voters of the cluster ClusterID, this node among them, if the caller knows them and
-	// starts no other process with this node's identity. If it is nil, the nodes discover each other.
+	// Founders are the initial voters of cluster ClusterID, including this node. Set it only if the voters are known in
+	// advance and no other process can have this node's identity. If it is nil, the nodes discover each other.
 	Founders []Founder
 	// Call sends a request to an address and waits for the response. It is peers.Peers.CallAddress.
 	Call   func(ctx context.Context, address string, request []byte) ([]byte, error)
 	Logger *slog.Logger
 }
 
-// Joiner lets a node join the cluster. It is cluster.Node.Join.
+// Joiner handles a join request. In production it is cluster.Node.Join.
 type Joiner func(ctx context.Context, r cluster.JoinRequest) (cluster.JoinAnswer, error)
 
-// Formation is the shell of the core. Open reads the data on disk, Run determines this node's identity, and Answer
-// responds to other nodes, during Run and afterwards.
+// Formation drives the state machine (core) and performs its I/O. Open reads the data on disk, Run determines this
+// node's identity, and HandleRequest responds to other nodes, during Run and afterwards.
 type Formation struct {
 	cfg Config
 	log *slog.Logger
 
-	mu         sync.Mutex // guards the fields below; held while the state is stored, so that nothing is sent before that
+	mu         sync.Mutex // guards the fields below; held while the state is persisted, so that no message is sent earlier
 	core       *core
 	failed     error
 	joiner     Joiner
-	answers    chan struct{} // holds a value for each request that may still be accepted
+	answers    chan struct{} // semaphore that limits concurrent requests
 	wake       chan struct{}
-	pending    output // what Run still has to do
+	pending    output // actions that Run hasn't performed yet
 	hasLog     bool
 	lastLogged string // the last line that was logged
 }
 
-// Open reads to which node the directories belong. It returns ErrRefused if this isn't the configured node.
+// Open reads the node identity from the directories. It returns ErrRejected if that doesn't match the configuration.
 func Open(cfg Config) (*Formation, error) {
 	f := &Formation{cfg: cfg, log: cfg.Logger, answers: make(chan struct{}, maxCalls), wake: make(chan struct{}, 1)}
 	for range maxCalls {
@@ -109,7 +109,7 @@ func Open(cfg Config) (*Formation, error) {
 
 func nowMillis() int64 { return time.Now().UnixMilli() }
 
-// begin makes the core's configuration from the data on disk.
+// begin builds the state machine's configuration from the data on disk.
 func (f *Formation) begin() (coreConfig, error) {
 	c := coreConfig{nodeID: f.cfg.NodeID, clusterID: f.cfg.ClusterID, internal: f.cfg.Internal, expect: f.cfg.Expect,
 		newClusterID: NewClusterID, listens: f.cfg.Expect == 1 || f.cfg.Controller}
@@ -159,7 +159,7 @@ func (f *Formation) begin() (coreConfig, error) {
 		if c.nodeID < 0 {
 			c.nodeID = defaultNodeID(c.state.Formed, quorum)
 		}
-		// The log has the voters; their first addresses may still help.
+		// The voters are in the log, but their initial addresses may still be useful.
 		formed := &Formed{ClusterID: c.clusterID, NodeID: c.nodeID}
 		if before := c.state.Formed; before != nil {
 			formed.Founders = before.Founders
@@ -167,14 +167,14 @@ func (f *Formation) begin() (coreConfig, error) {
 		}
 		c.state.Formed, c.withData = formed, true
 	case len(founders) == 0 && f.hadLog():
-		// Its votes and what it has acknowledged are gone, so it must not resume as the voter that it was.
+		// The node has lost its votes and acknowledged entries, so it must not resume as the same voter.
 		if before := c.state.Formed; before != nil && c.nodeID < 0 {
 			c.nodeID = before.NodeID
 		}
 		c.state = state{Version: stateVersion, Directory: c.state.Directory, Seen: c.state.Seen}
 		c.expect, c.ranBefore = 0, true
 	case c.state.Formed != nil:
-		// The node was formed, but has no metadata log yet: it begins one, unless it is configured to be another node.
+		// The node was formed, but has no metadata log yet: it creates one, unless a different node ID is configured.
 		if c.nodeID >= 0 && c.nodeID != c.state.Formed.NodeID {
 			return c,
 				fmt.Errorf(
@@ -198,7 +198,8 @@ func (f *Formation) hadLog() bool {
 	return err == nil || dirs.Layout{FS: f.cfg.FS, Data: f.cfg.DataDirs, Metadata: f.cfg.MetadataDir}.Used()
 }
 
-// Expect returns how many new nodes this one would form a cluster with, itself included; 0: it forms none.
+// Expect returns the number of new nodes, including this one, that bootstrap a cluster. It is 0 if this node doesn't
+// bootstrap.
 func (f *Formation) Expect() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -212,8 +213,8 @@ func or(a, b string) string {
 	return b
 }
 
-// defaultNodeID returns the node id if the data directories don't have it. A node that is alone is the only voter of
-// its log.
+// defaultNodeID returns the node ID to use if the data directories don't record one. A standalone node is the only
+// voter in its metadata log.
 func defaultNodeID(formed *Formed, quorum quorum.StoredQuorum) int32 {
 	switch {
 	case formed != nil:
@@ -224,14 +225,14 @@ func defaultNodeID(formed *Formed, quorum quorum.StoredQuorum) int32 {
 	return 1
 }
 
-// identity combines the identities in all directories. The directory id is that of the metadata directory.
+// identity combines the identities in all directories. The result has the directory ID of the metadata directory.
 func (f *Formation) identity() (dirs.Identity, error) {
 	all := dirs.Identity{NodeID: -1}
 	for _, dir := range append([]string{f.cfg.MetadataDir}, f.cfg.DataDirs...) {
 		id, err := dirs.ReadIdentity(f.cfg.FS, dir)
 		if err != nil {
 			if dir != f.cfg.MetadataDir {
-				continue // opening the data directories reports this one's error
+				continue // the error is reported when the data directories are opened
 			}
 			return all, fmt.Errorf("data directory %s: %w", dir, err)
 		}
@@ -276,21 +277,21 @@ func (f *Formation) store(s state) error {
 	return nil
 }
 
-// NewClusterID returns a random id for a new cluster.
+// NewClusterID returns a random ID for a new cluster.
 func NewClusterID() string {
 	id := dirs.NewDirectoryID()
 	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
-// Directory is the id of the metadata directory.
+// Directory returns the ID of the metadata directory.
 func (f *Formation) Directory() metadata.TopicID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.core.self().Bytes()
 }
 
-// Known returns this node's identity according to its data and configuration: its node id, -1 if that is open, and its
-// cluster.
+// Known returns the node ID and cluster ID according to the data and the configuration. The node ID is -1 if it isn't
+// determined yet.
 func (f *Formation) Known() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -300,7 +301,8 @@ func (f *Formation) Known() (nodeID int32, clusterID string) {
 	return f.core.cfg.nodeID, f.core.cfg.clusterID
 }
 
-// applyOutput stores the state and logs, as the core wants, and keeps the rest for Run. mu is held.
+// applyOutput persists the state and writes the log lines that the state machine requested, and leaves the other
+// actions to Run. mu is held.
 func (f *Formation) applyOutput() error {
 	if f.failed != nil {
 		return f.failed
@@ -330,8 +332,8 @@ func (f *Formation) applyOutput() error {
 	return nil
 }
 
-// Run determines this node's identity and writes it into its metadata directory. It waits as long as necessary. If the
-// founders are given, it needs no members.
+// Run determines this node's identity and writes it into its metadata directory. It waits as long as necessary. members
+// isn't needed if Config.Founders is set.
 func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 	if len(f.cfg.Founders) > 0 {
 		formed := f.core.state.Formed
@@ -381,7 +383,7 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 // writeIdentity writes the node's identity into the metadata directory.
 func (f *Formation) writeIdentity(formed *Formed) error {
 	if formed.ClusterID == "" {
-		return nil // a node with data whose cluster is known only to its log
+		return nil // the node has data, and its cluster ID is only recorded in the metadata log
 	}
 	want := dirs.Identity{ClusterID: formed.ClusterID, NodeID: formed.NodeID, DirectoryID: f.Directory()}
 	if now, err := dirs.ReadIdentity(f.cfg.FS, f.cfg.MetadataDir); err == nil && now == want {
@@ -431,7 +433,7 @@ func (f *Formation) call(ctx context.Context, c call) {
 	wake.Signal(f.wake)
 }
 
-// SetJoiner sets the function that handles join requests. Until then, the response is "later".
+// SetJoiner sets the function that handles join requests. Until then, joining nodes are told to retry later.
 func (f *Formation) SetJoiner(j Joiner) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -486,7 +488,7 @@ func (f *Formation) admit(ctx context.Context, r request) response {
 		Voters: joined.Voters}}
 }
 
-// rejection distinguishes a permanent rejection from a transient error.
+// rejection converts an error to a response: a permanent rejection, or a request to retry.
 func rejection(err error) response {
 	if errors.Is(err, cluster.ErrNodeIDTaken) {
 		return response{Said: saidRefused, Reason: err.Error() + ". Use another --node-id, or omit it"}
@@ -508,16 +510,16 @@ func (f *Formation) Waiting() string {
 	return f.lastLogged
 }
 
-// HasData reports whether the node has data of a cluster to resume with.
+// HasData reports whether the node has data from an existing cluster.
 func (f *Formation) HasData() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.core.cfg.withData
 }
 
-// Identity returns this node's id and cluster as other nodes may know them: -1 and "" until both are certain. A node
-// with data first has to ask any other node that runs with its identity, and a broker rejects any peer that claims its
-// own node ID.
+// Identity returns the node ID and cluster ID to present to other nodes: -1 and "" until both are confirmed. A node
+// with data must first query any other process that has its identity, and that process would reject a peer that claims
+// its node ID.
 func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -527,7 +529,7 @@ func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	return -1, ""
 }
 
-// Founders returns the first voters with their first addresses, if known.
+// Founders returns the initial voters with their initial addresses, if known.
 func (f *Formation) Founders() []Founder {
 	f.mu.Lock()
 	defer f.mu.Unlock()

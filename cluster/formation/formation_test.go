@@ -271,7 +271,7 @@ func TestFormation_data_of_others_are_refused(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		change func(*Config)
-		want   string // "": it isn't refused
+		want   string // "": it isn't rejected
 	}{
 		{"nothing is asked for", nil, ""},
 		{"the same", func(c *Config) { c.NodeID, c.ClusterID = 2, "C" }, ""},

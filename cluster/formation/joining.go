@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// clusterMembers returns the nodes that could let this node join their cluster.
+// clusterMembers returns the nodes that belong to a cluster and can handle a join request.
 func (c *core) clusterMembers() (members []peer) {
 	for _, p := range c.peers {
 		if p.Formed && p.ClusterID != "" && p.Directory != c.self() &&
@@ -16,7 +16,7 @@ func (c *core) clusterMembers() (members []peer) {
 	return members
 }
 
-// join asks to join a cluster that gossip knows; false if there is none.
+// join sends a join request to a cluster that is known from gossip. It returns false if there is none.
 func (c *core) join(now int64) bool {
 	members := c.clusterMembers()
 	if len(members) == 0 {
@@ -54,7 +54,7 @@ func (c *core) onJoinResponse(now int64, s sent, a response, failed bool) {
 		c.form(a.Joined)
 		return
 	case !failed && a.Said == saidRefused && c.refusedSince == 0:
-		c.refusedSince = now // the current owner of the node id may have just gone
+		c.refusedSince = now // the current owner of the node ID may have just stopped
 	case !failed && a.Said == saidRefused && now >= c.refusedSince+refusedMillis:
 		c.refuse("cluster %s rejected this broker: %s", s.to.ClusterID, a.Reason)
 		return
@@ -70,8 +70,8 @@ func (c *core) onJoinResponse(now int64, s sent, a response, failed bool) {
 	c.joinAt, c.joinBackoff = now+c.joinBackoff, min(2*c.joinBackoff, maxJoinMillis)
 }
 
-// resume lets a node with data resume, unless another process has its identity, or all nodes that it discovers
-// belong to another cluster.
+// resume resumes the identity of a node with data, unless another process has its identity, or all nodes that it
+// discovers belong to another cluster.
 func (c *core) resume(now int64) {
 	own, foreign := false, peer{}
 	for _, p := range c.peers {
@@ -86,7 +86,7 @@ func (c *core) resume(now int64) {
 		}
 		double := p.Directory == c.self() || p.NodeID == c.state.Formed.NodeID
 		if double && !c.checked[p.Directory] && p.Internal != c.cfg.internal {
-			// Ask it: it may be gone, and gossip learns of that late.
+			// Query it directly: it may have stopped, and gossip detects that with a delay.
 			c.sendRequest(now, p, request{kind: kindWho})
 			return
 		}

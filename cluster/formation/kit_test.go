@@ -18,11 +18,11 @@ type world struct {
 	nodes map[string]*testNode
 	names []string
 	calls []*testCall // in flight
-	// sees reports whether one node hears of another by gossip; nil: of every running one.
+	// sees reports whether one node hears of another by gossip; nil means of every running one.
 	sees func(at, of string) bool
-	// lose reports whether a request, or its answer, is lost.
+	// lose reports whether a request, or its response, is lost.
 	lose func(from, to string, k Kind, answer bool) bool
-	// delay returns how long a message takes; nil: no time.
+	// delay returns how long a message takes; nil means no time.
 	delay func() int64
 	// exchanged, if set, is told of each call when it ends.
 	exchanged func(c *testCall)
@@ -51,7 +51,7 @@ type testCall struct {
 	answer   *response // nil: it times out
 }
 
-// dir returns a directory id for a name; ids sort like names.
+// dir returns a directory ID for a name; IDs sort like names.
 func dir(name string) DirectoryID {
 	var id [16]byte
 	copy(id[:], name)
@@ -178,7 +178,7 @@ func (w *world) deliver(c *testCall) {
 	w.gossip()
 }
 
-// answer returns a node's answer as it arrives.
+// answer returns a node's response as it arrives.
 func (w *world) answer(n *testNode, r request) (a response) {
 	if r.kind == kindJoin {
 		a = w.admit(n, r)
@@ -283,7 +283,7 @@ func (w *world) allFormed() bool {
 	return true
 }
 
-// clusters returns every cluster id that a directory ever got, with the founders that were formed by it.
+// clusters returns every cluster ID that a directory ever got, with the founders that were formed by it.
 func (w *world) clusters() map[string][]string {
 	found := map[string][]string{}
 	for _, name := range w.names {

@@ -10,16 +10,16 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// DirectoryID is the id of a metadata directory as text, as in meta.properties. It identifies a node that has no node
-// id yet.
+// DirectoryID is the ID of a metadata directory in text form, as in meta.properties. It identifies a node that has no
+// node ID yet.
 type DirectoryID string
 
-// DirectoryText returns an id as text.
+// DirectoryText converts a directory ID to its text form.
 func DirectoryText(id metadata.TopicID) DirectoryID {
 	return DirectoryID(base64.RawURLEncoding.EncodeToString(id[:]))
 }
 
-// Bytes returns the id that the text stands for, the zero id if the text is invalid.
+// Bytes returns the binary form of the ID, or the zero ID if the text is invalid.
 func (d DirectoryID) Bytes() (id metadata.TopicID) {
 	if b, err := base64.RawURLEncoding.DecodeString(string(d)); err == nil && len(b) == len(id) {
 		copy(id[:], b)
@@ -44,11 +44,11 @@ func later(a, b Ballot) Ballot {
 	return a
 }
 
-// Founder is one of a new cluster's first voters.
+// Founder is one of the initial voters of a new cluster.
 type Founder struct {
 	Directory DirectoryID `json:"directory"`
 	NodeID    int32       `json:"node"`
-	// Internal is its address for other brokers, HOST:PORT.
+	// Internal is the node's inter-broker address, as HOST:PORT.
 	Internal string `json:"internal"`
 }
 
@@ -70,20 +70,20 @@ func (p *Proposal) founder(d DirectoryID) (Founder, bool) {
 
 func (p *Proposal) quorum() int { return len(p.Founders)/2 + 1 }
 
-// veto is how many members must reject the proposal so that it can't get a quorum.
+// veto returns the number of rejections that prevent the proposal from reaching a quorum.
 func (p *Proposal) veto() int { return len(p.Founders) - p.quorum() + 1 }
 
-// Formed is a node's identity: its cluster and its node id.
+// Formed is the identity of a node that belongs to a cluster: its cluster ID and node ID.
 type Formed struct {
 	ClusterID string `json:"cluster"`
 	NodeID    int32  `json:"node"`
-	// Voters are the first voters of a new metadata log; empty if there is a log already.
+	// Voters are the initial voters of a new metadata log. It is empty if the log already exists.
 	Voters []int32 `json:"voters,omitempty"`
-	// Founders are the first voters with their addresses, if known.
+	// Founders are the initial voters with their addresses, if known.
 	Founders []Founder `json:"founders,omitempty"`
 }
 
-// Newcomer reports whether the node joined an existing cluster and isn't one of its founders.
+// Newcomer reports whether the node joined an existing cluster rather than bootstrapping it.
 func (f *Formed) Newcomer() bool { return len(f.Voters) > 0 && len(f.Founders) == 0 }
 
 func (p *Proposal) formed(self DirectoryID) *Formed {
@@ -105,20 +105,20 @@ const (
 	FirstKind Kind = 64
 	LastKind  Kind = 127
 
-	kindPromise Kind = 64 // promise yourself to this proposal
-	kindCommit  Kind = 65 // all have promised: you are formed
-	kindQuery   Kind = 66 // have you promised yourself to this proposal, or refused it?
-	kindJoin    Kind = 67 // let me join your cluster
-	kindWho     Kind = 68 // who are you?
+	kindPromise Kind = 64 // phase 1: requests a promise to support a proposal
+	kindCommit  Kind = 65 // phase 2: announces that all members have promised
+	kindQuery   Kind = 66 // requests the receiver's state for a proposal
+	kindJoin    Kind = 67 // requests to join the receiver's cluster
+	kindWho     Kind = 68 // requests the receiver's identity
 )
 
-// request is what one node asks of another.
+// request is a formation request from one node to another.
 type request struct {
 	kind     Kind
 	Proposal *Proposal `json:"proposal,omitempty"` // for promise, commit and query
-	// Release asks a member to reject the proposal permanently if it can't reach the proposer either.
+	// Release requests a member to reject the proposal permanently if it can't reach the proposer either.
 	Release bool `json:"release,omitempty"`
-	// Join is the node that asks to join. If ClusterID isn't empty, it wants to join only that cluster.
+	// Join describes the joining node. If ClusterID isn't empty, the node may join only that cluster.
 	Join      *joinRequest `json:"join,omitempty"`
 	ClusterID string       `json:"cluster,omitempty"`
 }
@@ -133,16 +133,16 @@ type joinRequest struct {
 type verdict string
 
 const (
-	saidPromised verdict = "promised" // promise: yes; query: the promise still holds
-	saidBusy     verdict = "busy"     // it has promised itself to another proposal, Held
-	saidNever    verdict = "never"    // it isn't formed by this proposal and never will be
-	saidGone     verdict = "gone"     // it has no promise to this proposal and never will
-	saidUnfit    verdict = "unfit"    // never, for a Reason that the operator has to know
-	saidFormed   verdict = "formed"   // it is in a cluster; for commit and query: the proposed one
-	saidJoined   verdict = "joined"   // join: yes; Joined is the new member's identity
-	saidLater    verdict = "later"    // join: ask again later, for Reason
-	saidRefused  verdict = "refused"  // join: no, for Reason
-	saidHere     verdict = "here"     // who: Directory, NodeID and ClusterID say who
+	saidPromised verdict = "promised" // the node has promised, or its promise still holds
+	saidBusy     verdict = "busy"     // the node has promised to support another proposal (Held)
+	saidNever    verdict = "never"    // the node isn't formed by this proposal and never will be
+	saidGone     verdict = "gone"     // the node has made no promise for this proposal and never will
+	saidUnfit    verdict = "unfit"    // like resultNever, with a Reason for the operator
+	saidFormed   verdict = "formed"   // the node is in a cluster; for commit and query, the proposed one
+	saidJoined   verdict = "joined"   // the join succeeded; Joined is the new node's identity
+	saidLater    verdict = "later"    // the join should be retried; see Reason
+	saidRefused  verdict = "refused"  // the join was rejected; see Reason
+	saidHere     verdict = "here"     // Directory, NodeID and ClusterID hold the node's identity
 )
 
 // response is the result of a request.
@@ -205,7 +205,7 @@ func decodeRequest(b []byte) (r request, err error) {
 	return r, nil
 }
 
-// maxFounders is the most founders that a proposal may have.
+// maxFounders is the maximum number of initial voters in a proposal.
 const maxFounders = 64
 
 func (a response) encode() []byte {

@@ -25,7 +25,7 @@ func (c *core) handleRequest(now int64, r request) response {
 	return a
 }
 
-// handlePromise decides whether this node promises to a proposal.
+// handlePromise decides whether this node promises to support a proposal.
 func (c *core) handlePromise(now int64, p *Proposal) response {
 	if f := c.state.Formed; f != nil {
 		return response{Said: saidFormed}
@@ -48,7 +48,7 @@ func (c *core) handlePromise(now int64, p *Proposal) response {
 	if held != nil {
 		own := held.Ballot.Proposer == c.self() && !c.state.Decided
 		if !own || p.Ballot.Proposer > c.self() {
-			c.nextAsk[held.Ballot.Proposer] = 0 // ask soon whether that proposal still stands
+			c.nextAsk[held.Ballot.Proposer] = 0 // check soon whether that proposal is still active
 			c.heard = min(c.heard, now-decisionTimeoutMillis)
 			return response{Said: saidBusy, Held: held, Seen: c.state.Seen}
 		}
@@ -58,7 +58,7 @@ func (c *core) handlePromise(now int64, p *Proposal) response {
 	return response{Said: saidPromised}
 }
 
-// recordBallot remembers a ballot, so that this node never promises to it or an earlier one.
+// recordBallot remembers a ballot, so that this node never makes a promise for it or an earlier ballot.
 func (c *core) recordBallot(b Ballot) {
 	if c.state.Seen.compare(b) < 0 {
 		c.state.Seen, c.out.store = b, true
@@ -73,14 +73,14 @@ func (c *core) promise(now int64, p *Proposal) {
 	c.heard, c.began = now, now
 }
 
-// dropPromise ends a promise.
+// dropPromise withdraws this node's promise.
 func (c *core) dropPromise() {
 	c.state.Promised, c.state.Decided, c.state.Released = nil, false, false
 	c.out.store = true
 	c.resetProposalState()
 }
 
-// unfit returns why this node can't be the founder that a proposal wants, "" if it can.
+// unfit returns why this node can't be an initial voter as proposed, or "" if it can.
 func (c *core) unfit(p *Proposal) string {
 	f, ok := p.founder(c.self())
 	switch {
@@ -131,7 +131,7 @@ func (c *core) handleQuery(now int64, p *Proposal, release bool) response {
 	return response{Said: saidPromised}
 }
 
-// stepPromised does what a node has to do while it is promised to a proposal.
+// stepPromised performs the actions that are due while this node has an outstanding promise.
 func (c *core) stepPromised(now int64) {
 	p := c.state.Promised
 	if p.Ballot.Proposer == c.self() && !c.state.Released {
@@ -151,7 +151,7 @@ func (c *core) await(now int64) {
 	if c.state.Released {
 		for _, other := range c.peers {
 			if other.Formed && other.ClusterID == p.ClusterID {
-				c.join(now) // the cluster exists all the same; if a member answers, it has a quorum
+				c.join(now) // the cluster may exist anyway; if a member responds, it has a quorum
 				return
 			}
 		}

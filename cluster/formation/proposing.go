@@ -66,7 +66,7 @@ func (c *core) propose(now int64) {
 		c.wake(at)
 		return
 	}
-	if !c.tried { // a cluster may be at one of the addresses
+	if !c.tried { // an existing cluster may be at an address that wasn't tried yet
 		return
 	}
 	if candidates[0].Directory != c.self() {
@@ -81,7 +81,7 @@ func (c *core) propose(now int64) {
 	c.collect(now)
 }
 
-// proposal makes a proposal with these candidates; nil if they can't be in one cluster.
+// proposal creates a proposal with these candidates. It returns nil if their configurations conflict.
 func (c *core) proposal(now int64, candidates []peer) *Proposal {
 	p := &Proposal{Ballot: Ballot{c.state.Seen.Round + 1, c.self()}, ClusterID: c.cfg.clusterID}
 	taken := map[int32]string{}
@@ -121,7 +121,7 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 	return p
 }
 
-// collect asks the members for their promises and decides once it has all.
+// collect requests promises from the members, and decides once all have promised.
 func (c *core) collect(now int64) {
 	p := c.state.Promised
 	if len(c.clusterMembers()) > 0 {
@@ -155,7 +155,7 @@ func (c *core) onProposalResponse(now int64, s sent, a response) {
 	p := c.state.Promised
 	from := s.to.Directory
 	if a.Directory != "" && a.Directory != from {
-		// Another node has that address now: the response is not the founder's.
+		// A different node now has that address, so the response isn't from the proposed voter.
 		if s.kind == kindPromise {
 			c.abandonProposal(now, "a different broker is now at "+s.to.Internal+" now")
 		}
@@ -186,8 +186,8 @@ func (c *core) onProposalResponse(now int64, s sent, a response) {
 	case s.kind == kindQuery && a.Said == saidFormed && !c.state.Released:
 		c.form(p.formed(c.self()))
 	case s.kind == kindQuery && a.Said == saidGone:
-		// The founder never promised, or has ended its promise for good reason. So the proposal isn't decided and never
-		// will be.
+		// The member never promised, or has legitimately withdrawn its promise. So the proposal isn't decided and never will
+		// be.
 		c.dropPromise()
 	case s.kind == kindQuery && a.Said == saidNever:
 		// This is final: a member that might still be formed responds that it has promised.
@@ -197,14 +197,14 @@ func (c *core) onProposalResponse(now int64, s sent, a response) {
 	}
 }
 
-// abandonProposal ends this node's own proposal before it is decided.
+// abandonProposal withdraws this node's own proposal before it is decided.
 func (c *core) abandonProposal(now int64, why string) {
 	c.logf("abandoned the proposal for cluster %s: %s", c.state.Promised.ClusterID, why)
 	c.dropPromise()
 	c.notBefore = now + proposalBackoffMillis
 }
 
-// sendDecision tells the members that the cluster is formed.
+// sendDecision notifies the members that the cluster is formed.
 func (c *core) sendDecision(now int64) {
 	p := c.state.Promised
 	switch {

@@ -2,6 +2,6 @@
 
 package formation
 
-// raceDetector says that the tests run with the race detector. It makes tests with a single goroutine slow and finds
+// raceDetector means that the tests run with the race detector. It makes tests with a single goroutine slow and finds
 // nothing in them.
 const raceDetector = true

@@ -1,15 +1,16 @@
-// Package gossip tells a broker which other brokers are alive, at which addresses and of which cluster, by means of
-// hashicorp/memberlist. It only informs: it doesn't decide who leads, who is in sync, or who belongs to the cluster.
+// Package gossip implements broker discovery with hashicorp/memberlist: which other brokers are alive, their addresses,
+// and their cluster IDs. This information is advisory. It doesn't determine partition leadership, the ISR, or cluster
+// membership.
 //
 // With a cluster key, every packet and stream is encrypted and authenticated (AES-256-GCM, with a key derived from the
 // cluster key). Messages without that key are dropped and logged at most once a minute.
 //
-// Each process is a new member with a random name, so a broker that comes back at another address has no conflict with
-// its old self. Of two members with the same directory, the one that started last counts.
+// Each process is a new member with a random name, so a broker that restarts at another address doesn't conflict with
+// its previous process. If two members have the same directory ID, the one that started last takes precedence.
 //
-// Memberlist's goroutines call the delegate, which keeps the members under a mutex. One goroutine joins other members:
-// it resolves the names to join periodically, and never stops trying to reach missing members, at intervals that
-// grow up to a limit. So a cluster recovers from a network partition.
+// Memberlist's goroutines call the delegate, which maintains the member list under a mutex. One goroutine joins other
+// members: it periodically resolves the --join addresses, and retries missing members indefinitely with exponential
+// backoff. This lets a cluster recover from a network partition.
 package gossip
 
 import (
@@ -37,42 +38,42 @@ import (
 )
 
 const (
-	// label begins every packet and stream. Those without it are from strangers or another version.
+	// label is the prefix of every packet and stream. Messages without it come from another program or protocol version.
 	label = "kbroker-gossip-1"
-	// maxMembers is how many other members can be known.
+	// maxMembers is the maximum number of other members.
 	maxMembers = 256
-	// leaveTimeout is how long a stopping member waits for others to learn that it leaves.
+	// leaveTimeout is how long a stopping member waits for its leave message to be broadcast.
 	leaveTimeout = 500 * time.Millisecond
-	// updateTimeout is how long an update of this member's data waits until others have heard it; it spreads afterwards,
-	// too.
+	// updateTimeout is how long to wait for an update of this member's metadata to be broadcast. The update continues to
+	// propagate after the timeout.
 	updateTimeout = 200 * time.Millisecond
-	// streamTimeout is how long an exchange over TCP may take, dialTimeout how long connecting may take.
+	// streamTimeout is the timeout of an exchange over TCP. dialTimeout is the connection timeout.
 	streamTimeout = 5 * time.Second
 	dialTimeout   = 2 * time.Second
 )
 
-// Resolver looks up the addresses of a name; *net.Resolver is one.
+// Resolver resolves host names. *net.Resolver implements it.
 type Resolver interface {
 	LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, error)
 }
 
 // Config configures a Gossip.
 type Config struct {
-	// Sockets are the sockets to listen on; they are closed when Run ends.
+	// Sockets are the sockets to listen on; they are closed when Run returns.
 	Sockets *Sockets
-	// Advertise is the address at which others reach the sockets.
+	// Advertise is the address that other members use to reach the sockets.
 	Advertise netip.AddrPort
-	// Key is the cluster key; empty: nothing is encrypted.
+	// Key is the cluster key. If it is empty, gossip isn't encrypted.
 	Key string
-	// Join are the addresses to join, HOST:PORT.
+	// Join lists the seed addresses (--join), as HOST:PORT.
 	Join     []string
 	Resolver Resolver
-	// Self is what this member announces at first.
+	// Self is the initial metadata of this member.
 	Self   Member
 	Logger *slog.Logger
 }
 
-// Gossip is this process as a member of the gossip. New starts nothing; Run does.
+// Gossip is the local member of the gossip protocol. It is inactive until Run is called.
 type Gossip struct {
 	cfg  Config
 	log  *slog.Logger
@@ -80,18 +81,18 @@ type Gossip struct {
 
 	changed chan struct{}
 	tried   chan struct{}
-	kick    chan struct{} // a member has gone: look for it soon
-	updated chan struct{} // this member's data changed and have to be announced
-	untold  atomic.Bool   // Run ends without telling the others
+	kick    chan struct{} // signals that a member has left, so that the joiner retries soon
+	updated chan struct{} // signals that this member's metadata must be broadcast
+	untold  atomic.Bool   // Run returns without broadcasting a leave message
 
 	mu      sync.Mutex
 	self    Member
-	members map[string]Member    // by memberlist's name
-	former  map[string]time.Time // addresses of members that have gone, and when that was
-	foreign map[string]bool      // other clusters that were logged
+	members map[string]Member    // keyed by memberlist node name
+	former  map[string]time.Time // addresses of departed members, with the time of departure
+	foreign map[string]bool      // IDs of other clusters that were already logged
 }
 
-// New returns a Gossip that does nothing yet.
+// New creates a Gossip without starting it.
 func New(cfg Config) *Gossip {
 	if cfg.Resolver == nil {
 		cfg.Resolver = net.DefaultResolver
@@ -111,7 +112,7 @@ func gossipKey(key string) ([]byte, error) {
 	return hkdf.Key(sha256.New, []byte(key), nil, "kbroker gossip", 32)
 }
 
-// Run gossips until ctx ends, then tells the others that this member leaves.
+// Run runs the gossip protocol until ctx is done, then broadcasts a leave message.
 func (g *Gossip) Run(ctx context.Context) error {
 	t := newTransport(ctx, g.cfg.Sockets, g.cfg.Advertise)
 	c := memberlist.DefaultLANConfig()
@@ -145,23 +146,24 @@ func (g *Gossip) Run(ctx context.Context) error {
 	return list.Shutdown()
 }
 
-// LeaveUntold makes Run end without telling the others, which takes a few rounds of gossip. It is for when all others
-// stop, too.
+// LeaveUntold makes Run return without broadcasting a leave message, which would take a few gossip rounds. Use it when
+// all other members are stopping too.
 func (g *Gossip) LeaveUntold() { g.untold.Store(true) }
 
-// Changed receives a value after the members, or this member's own data, have changed.
+// Changed returns a channel that is signaled when the member list or this member's metadata changes.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed }
 
-// Tried is closed once every name to join was tried.
+// Tried returns a channel that is closed once every seed address has been tried.
 func (g *Gossip) Tried() <-chan struct{} { return g.tried }
 
-// Members returns the other live members, one for each directory and sorted by it, without those of other clusters.
+// Members returns the other live members, one per directory ID and sorted by that ID. Members of other clusters are
+// excluded.
 func (g *Gossip) Members() []Member {
 	own := g.Self().ClusterID
 	return slices.DeleteFunc(g.All(), func(m Member) bool { return own != "" && m.ClusterID != "" && m.ClusterID != own })
 }
 
-// All is Members including those of other clusters.
+// All is like Members, but includes the members of other clusters.
 func (g *Gossip) All() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -176,14 +178,14 @@ func (g *Gossip) All() []Member {
 	})
 }
 
-// Self returns what this member announces.
+// Self returns this member's metadata.
 func (g *Gossip) Self() Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.self
 }
 
-// announce tells the others of changes to this member's data, until ctx ends.
+// announce broadcasts changes to this member's metadata until ctx is done.
 func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		select {
@@ -197,7 +199,7 @@ func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
 	}
 }
 
-// Update changes what this member announces; the others learn it soon.
+// Update changes this member's metadata, which is then broadcast asynchronously.
 func (g *Gossip) Update(change func(*Member)) {
 	g.mu.Lock()
 	before := g.self
@@ -214,7 +216,7 @@ func (g *Gossip) Update(change func(*Member)) {
 	wake.Signal(g.updated)
 }
 
-// noteForeign logs, once for each other cluster, that its members are ignored. mu is held.
+// noteForeign logs, once per cluster ID, that the members of another cluster are ignored. mu is held.
 func (g *Gossip) noteForeign(m Member) {
 	own := g.self.ClusterID
 	if own == "" || m.ClusterID == "" || m.ClusterID == own || g.foreign[m.ClusterID] || len(g.foreign) >= maxMembers {
@@ -224,10 +226,10 @@ func (g *Gossip) noteForeign(m Member) {
 	g.log.Warn("ignoring a member of another cluster", "address", m.Gossip, "its_cluster", m.ClusterID, "cluster", own)
 }
 
-// delegate gets memberlist's callbacks. They run with memberlist's lock held, so they must not call memberlist.
+// delegate receives memberlist's callbacks. They run with memberlist's lock held, so they must not call memberlist.
 type delegate struct{ g *Gossip }
 
-// NodeMeta returns what this member announces.
+// NodeMeta returns this member's encoded metadata.
 func (d delegate) NodeMeta(limit int) []byte {
 	meta := d.g.Self().encode()
 	if len(meta) > limit {
@@ -236,7 +238,8 @@ func (d delegate) NodeMeta(limit int) []byte {
 	return meta
 }
 
-// NotifyMsg, GetBroadcasts, LocalState and MergeRemoteState are for messages of the application. There are none.
+// NotifyMsg, GetBroadcasts, LocalState and MergeRemoteState handle application messages, which this package doesn't
+// use.
 func (delegate) NotifyMsg([]byte)                {}
 func (delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
@@ -258,10 +261,10 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// NotifyJoin is called for a new member, or one that is back.
+// NotifyJoin is called when a member joins or rejoins.
 func (d delegate) NotifyJoin(n *memberlist.Node) { d.updateMember(n, true) }
 
-// NotifyUpdate is called when a member's data have changed.
+// NotifyUpdate is called when a member's metadata has changed.
 func (d delegate) NotifyUpdate(n *memberlist.Node) { d.updateMember(n, false) }
 
 func (d delegate) updateMember(n *memberlist.Node, joined bool) {
@@ -291,7 +294,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	g.mu.Lock()
 	m, known := g.members[n.Name]
 	delete(g.members, n.Name)
-	back := false // a newer process of the same broker is a member already
+	back := false // true if a newer process of the same broker has already joined
 	for _, other := range g.members {
 		back = back || other.Directory == m.Directory
 	}
@@ -302,7 +305,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	if !known || back {
 		return
 	}
-	// memberlist doesn't tell which of the two happened
+	// memberlist doesn't distinguish the two cases.
 	g.log.Info("member left or is unresponsive", "address", m.Gossip, "node", m.NodeID)
 	wake.Signal(g.changed)
 	wake.Signal(g.kick)

@@ -16,24 +16,25 @@ import (
 )
 
 const (
-	// While no other member is known, the names to join are tried again after firstRetry, then at intervals that double
-	// up to lastRetry. While a member is missing, the intervals begin with missingRetry. When all are there, the names
-	// are looked up again every resolveInterval.
+	// Backoff of join attempts. While no other member is known, it starts at initialBackoff and doubles up to maxBackoff.
+	// While a known member is missing, it starts at missingBackoff. When no member is missing, the seed addresses are
+	// resolved again every resolveInterval.
 	firstRetry      = 200 * time.Millisecond
 	missingRetry    = 2 * time.Second
 	lastRetry       = 10 * time.Second
 	resolveInterval = 30 * time.Second
-	// seedRetry is the longest interval while a member of a cluster reaches none of the addresses to join. A node that is
-	// started there without data must discover the cluster before it forms one.
+	// seedRetry is the maximum backoff while a cluster member can't reach any seed address. It is short because an empty
+	// node that starts at a seed address must discover the existing cluster before it bootstraps a new one.
 	seedRetry = 400 * time.Millisecond
-	// resolveTimeout is how long looking up a name may take.
+	// resolveTimeout is the timeout of a DNS lookup.
 	resolveTimeout = 3 * time.Second
-	// maxTargets is how many addresses one round tries, maxConcurrentJoins how many of them at the same time.
+	// maxTargets is the maximum number of addresses per round. maxConcurrentJoins is how many of them are tried
+	// concurrently.
 	maxTargets         = 128
 	maxConcurrentJoins = 8
-	// formerTime is how long the address of a member that has gone is tried.
+	// formerTime is how long the address of a departed member is retried.
 	formerTime = time.Hour
-	// logInterval is how often the log repeats why a name or address can't be joined.
+	// logInterval is the minimum interval between log messages about the same unreachable name or address.
 	logInterval = time.Minute
 )
 
@@ -41,12 +42,12 @@ const (
 type joiner struct {
 	g        *Gossip
 	list     *memberlist.Memberlist
-	loggedAt map[string]time.Time // names and addresses whose errors were logged, and when
-	// seedless is true if there are names to join, and that no member was at any of them in the last round.
+	loggedAt map[string]time.Time // when an error was last logged, by name or address
+	// seedless is true if seed addresses are configured and none of them had a member in the last round.
 	seedless bool
 }
 
-// joinOthers joins other members and looks for missing ones, until ctx ends.
+// joinOthers joins other members and retries missing ones until ctx is done.
 func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
 	j := &joiner{g: g, list: list, loggedAt: map[string]time.Time{}}
 	tried := sync.OnceFunc(func() { close(g.tried) })
@@ -95,7 +96,7 @@ func (g *Gossip) size() int {
 	return len(g.members)
 }
 
-// round tries every address that should be a member and isn't. missing is true if one couldn't be joined.
+// round tries to join every target address once. missing is true if any attempt failed.
 func (j *joiner) round(ctx context.Context) (missing bool) {
 	targets, unresolved := j.targets(ctx)
 	var (
@@ -123,7 +124,7 @@ func (j *joiner) round(ctx context.Context) (missing bool) {
 	return failed
 }
 
-// targets returns the addresses to try: those of the names to join and of members that have gone, without current
+// targets returns the addresses to try: the resolved seeds and the addresses of departed members, excluding current
 // members.
 func (j *joiner) targets(ctx context.Context) (addresses []string, unresolved bool) {
 	found := map[string]bool{}
@@ -203,7 +204,8 @@ func (j *joiner) logJoinFailure(address string, err error) {
 	j.g.log.Debug("cannot join a broker; retrying", "address", address, "error", text)
 }
 
-// shouldLog reports whether an error of a name or address may be logged: at most one in logInterval.
+// shouldLog reports whether to log an error for a name or address. It returns true at most once per logInterval for
+// each.
 func (j *joiner) shouldLog(about string) bool {
 	if at, said := j.loggedAt[about]; said && time.Since(at) < logInterval {
 		return false

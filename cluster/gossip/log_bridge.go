@@ -9,26 +9,26 @@ import (
 	"time"
 )
 
-// strangerInterval is how often the log says that gossip of strangers was dropped.
+// strangerInterval is the minimum interval between warnings about unreadable gossip.
 const strangerInterval = time.Minute
 
-// strangerWords occur in memberlist's log lines about packets and streams that it can't read: their sender has another
-// key, or doesn't speak this protocol.
+// strangerWords are substrings of memberlist's log lines about packets and streams that it can't decode, because the
+// sender uses a different key or protocol.
 var strangerWords = []string{
 	"decrypt", "label", "failed to receive", "not supported", "invalid", "decode", "checksum", "missing message type",
 	"truncated messages",
 	"encrypt", "remote state",
 }
 
-// logBridge receives memberlist's log lines. Those about strangers are logged as warnings, at most once in
-// strangerInterval. The rest is for debugging: Gossip itself logs members that come and go.
+// logBridge forwards memberlist's log lines. Lines about unreadable messages become warnings, at most one per
+// unreadableLogInterval. All others are logged at debug level, because Gossip itself logs membership changes.
 type logBridge struct {
 	log *slog.Logger
 	now func() time.Time
 
 	mu      sync.Mutex
 	told    time.Time
-	dropped int // not logged since then
+	dropped int // warnings suppressed since the last one
 }
 
 func newLogBridge(log *slog.Logger) *logBridge { return &logBridge{log: log, now: time.Now} }

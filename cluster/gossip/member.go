@@ -5,33 +5,34 @@ import (
 	"errors"
 )
 
-// Member is what a broker announces about itself.
+// Member is the metadata that a broker publishes about itself through gossip.
 type Member struct {
-	// Directory is the id of its metadata directory. It identifies the broker, whatever its address and node id.
+	// Directory is the ID of the broker's metadata directory. It identifies the broker regardless of its address and node
+	// ID.
 	Directory [16]byte
-	// NodeID is its node id, -1 while it has none. ClusterID is empty while it belongs to no cluster.
+	// NodeID is -1 until the broker has a node ID. ClusterID is empty until it belongs to a cluster.
 	NodeID    int32
 	ClusterID string
-	// Formed is true if it is a member of the cluster ClusterID: others may ask it to let them join.
+	// Formed is true if the broker is a member of cluster ClusterID and accepts join requests.
 	Formed bool
-	// Expect is how many new brokers have to form a new cluster, itself included; 0: it waits for a cluster to join.
+	// Expect is the broker's --bootstrap-expect: the number of new brokers, including itself, that bootstrap a cluster. 0
+	// means that it only joins an existing cluster.
 	Expect int
-	// Internal is its address for other brokers, HOST:PORT.
+	// Internal is the broker's inter-broker address, as HOST:PORT.
 	Internal string
 	Rack     string
 	Version  string
-	// Load is how many partitions it leads.
+	// Load is the number of partitions that the broker leads.
 	Load uint32
-	// StartedMillis is when its process started, by its own clock.
+	// StartedMillis is the start time of the broker's process, by its own clock.
 	StartedMillis int64
-	// Gossip is its address for gossip; it isn't part of the announcement.
+	// Gossip is the broker's gossip address. It isn't part of the encoded metadata.
 	Gossip string
 }
 
-// Format of an announcement: one byte with the format's number, the directory's 16 bytes, the varints node id, expect,
-// flags, load and start, and the texts cluster, internal address, rack and version, each with its length in front.
-// Later versions may append more. Strings are truncated, so that the whole stays below the 512 bytes that memberlist
-// carries.
+// The encoded metadata consists of a version byte, the 16-byte directory ID, varints for the node ID, Expect, flags,
+// load and start time, and length-prefixed strings for the cluster ID, internal address, rack and version. Later
+// versions may append fields. Strings are truncated to keep the total below memberlist's limit of 512 bytes.
 const (
 	memberFormat = 1
 	flagFormed   = 1

@@ -8,12 +8,11 @@ import (
 )
 
 const (
-	// maxStreams is how many streams others may have open to this node at the same time. Each further one closes
-	// another.
+	// maxStreams is the maximum number of concurrent inbound streams. Above it, each new stream evicts an existing one.
 	maxStreams = 64
-	// maxStreamBytes is the most that is read from a stream. memberlist itself would accept 20 MiB, and it keeps all of
-	// that in memory before it checks the key. The longest valid message is a member's list of all members, with less
-	// than 512 bytes each; for a while it includes members that have gone.
+	// maxStreamBytes is the maximum number of bytes read from a stream. memberlist itself would accept 20 MiB, and buffers
+	// all of it before it checks the key. The largest valid message is a full member list, with less than 512 bytes per
+	// member. That list temporarily includes departed members.
 	maxStreamBytes = 2 * maxMembers * 512
 )
 
@@ -52,8 +51,8 @@ func (s *stream) host() string {
 	return address
 }
 
-// openStreams are the streams that others opened. A stranger that holds many streams open can't keep others out: an
-// honest exchange is short.
+// openStreams tracks the inbound streams. A client that holds many streams open can't lock out other members, because
+// legitimate exchanges are short.
 type openStreams struct {
 	mu   sync.Mutex
 	open []*stream // oldest first

@@ -17,9 +17,9 @@ import (
 const (
 	// maxPacketBytes is the largest packet that is read.
 	maxPacketBytes = 1 << 16
-	// packetBufferBytes is how many bytes of packets the kernel is asked to buffer.
+	// packetBufferBytes is the requested size of the UDP receive buffer.
 	packetBufferBytes = 1 << 20
-	// portTries is how many free TCP ports are tried until one is free for UDP, too.
+	// portTries is the number of attempts to find a port that is free for both TCP and UDP.
 	portTries = 20
 	// acceptBackoff is the backoff after a failed accept, for example if file descriptors have run out.
 	acceptBackoff = 50 * time.Millisecond
@@ -80,8 +80,8 @@ type transport struct {
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-// newTransport returns a transport. It runs until Shutdown, not until ctx ends: the member tells others that it leaves
-// after that.
+// newTransport returns a transport. It runs until Shutdown, even if ctx is done, because the leave message is broadcast
+// after ctx is done.
 func newTransport(ctx context.Context, s *Sockets, advertise netip.AddrPort) *transport {
 	t := &transport{sockets: s, advertise: advertise, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn)}
 	t.ctx, t.stop = context.WithCancel(context.WithoutCancel(ctx))
@@ -126,7 +126,7 @@ func (t *transport) receive() {
 			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			continue // about a single packet, for example that its receiver doesn't listen
+			continue // the error affects only one packet, such as ICMP port unreachable
 		}
 		if n == 0 {
 			continue
@@ -155,7 +155,7 @@ func (t *transport) WriteTo(b []byte, address string) (time.Time, error) {
 	return time.Now(), err
 }
 
-// WriteToAddress is WriteTo.
+// WriteToAddress is like WriteTo.
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	return t.WriteTo(b, a.Addr)
 }
@@ -167,7 +167,7 @@ func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 func (t *transport) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
 	d := net.Dialer{Timeout: min(timeout, dialTimeout)}
 	if at, ok := t.sockets.udp.LocalAddr().(*net.UDPAddr); ok && at.IP.IsLoopback() {
-		d.LocalAddr = &net.TCPAddr{IP: at.IP} // the address that packets are sent from, too
+		d.LocalAddr = &net.TCPAddr{IP: at.IP} // use the same source address as for packets
 	}
 	conn, err := d.DialContext(t.ctx, "tcp", address)
 	if err != nil {
@@ -176,12 +176,12 @@ func (t *transport) DialTimeout(address string, timeout time.Duration) (net.Conn
 	return newStream(conn, nil), nil
 }
 
-// DialAddressTimeout is DialTimeout.
+// DialAddressTimeout is like DialTimeout.
 func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	return t.DialTimeout(a.Addr, timeout)
 }
 
-// StreamCh delivers the streams that others open.
+// StreamCh delivers inbound streams.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown closes the sockets and waits for the goroutines that read them.

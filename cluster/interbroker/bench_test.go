@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// BenchmarkRequest sends one request at a time and waits for its answer.
+// BenchmarkRequest sends one request at a time and waits for its response.
 func BenchmarkRequest(b *testing.B) {
 	p := &peer{answer: func(correlation int32, _ []byte) ([]byte, error) { return markersAnswer(correlation, 1), nil }}
 	c := client(p)
@@ -37,7 +37,7 @@ type answerer struct {
 func (a *answerer) SetWriteDeadline(time.Time) error { return nil }
 
 func (a *answerer) Write(b []byte) (int, error) {
-	copy(a.answer[4:8], b[8:12]) // the correlation id
+	copy(a.answer[4:8], b[8:12]) // the correlation ID
 	a.read = 0
 	return len(b), nil
 }
@@ -48,7 +48,7 @@ func (a *answerer) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// BenchmarkConn sends a follower's fetch and reads its answer.
+// BenchmarkConn sends a follower's fetch and reads its response.
 func BenchmarkConn(b *testing.B) {
 	for _, size := range []int{1_000, 1 << 20} {
 		b.Run(strconv.Itoa(size), func(b *testing.B) {

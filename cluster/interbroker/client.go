@@ -25,10 +25,10 @@ var (
 )
 
 const (
-	// DefaultTimeout is how long a response may take, including the time to connect. It is about the time until an
+	// DefaultTimeout is the default request timeout, including the time to connect. It is about the time until an
 	// unresponsive broker is fenced.
 	DefaultTimeout = 3 * time.Second
-	// defaultMaxRequests is how many requests to one broker may be in flight.
+	// defaultMaxRequests is the default limit of in-flight requests per connection.
 	defaultMaxRequests = 64
 	// maxResponseBytes limits the size of a response. Responses between brokers are about as large as their requests.
 	maxResponseBytes = 64 << 20
@@ -38,18 +38,19 @@ const (
 type Config struct {
 	// Dial connects to a broker.
 	Dial func(ctx context.Context, node int32) (net.Conn, error)
-	// ClientID is the client id that the other broker sees.
+	// ClientID is the client ID in the request headers.
 	ClientID string
-	// Timeout is how long a response may take; 0 means DefaultTimeout.
+	// Timeout is the request timeout; 0 means DefaultTimeout.
 	Timeout time.Duration
 	// MaxRequests is how many requests may be in flight on a connection; 0 means defaultMaxRequests.
 	MaxRequests int
-	// Connections is how many connections to each broker there may be; 0 means 1. A request gets an idle one if possible:
-	// a broker responds to each connection's requests in order, so a slow one holds up those behind it.
+	// Connections is the maximum number of connections per broker; 0 means 1. A request uses an idle connection if
+	// possible, because a broker responds to each connection's requests in order and a slow request blocks those behind
+	// it.
 	Connections int
 	// ChecksVersions makes the client send ApiVersions when it connects, and reject unsupported requests with
-	// ErrNotServed. A broker would close the connection at such a request, which fails the others in flight. It is needed
-	// for requests that a broker of an earlier release may get.
+	// ErrNotServed. A broker would close the connection on such a request, which would fail the other in-flight requests.
+	// Set it if requests may go to a broker that runs an earlier release.
 	ChecksVersions bool
 }
 
@@ -65,7 +66,7 @@ type Client struct {
 	byNode map[int32][]*link
 }
 
-// New makes a client. It connects with the first request.
+// New creates a client. It connects when the first request is sent.
 func New(cfg Config) *Client {
 	if cfg.Timeout <= 0 {
 		cfg.Timeout = DefaultTimeout
@@ -96,8 +97,8 @@ func (c *Client) Request(node int32, r kmsg.Request, done func(kmsg.Response, er
 	}
 }
 
-// linkTo returns the link to a broker with the fewest requests in flight, or a new one if there may be more. mu is
-// held.
+// linkTo returns the broker's link with the fewest in-flight requests, or a new link if all are busy and the limit
+// allows it. mu is held.
 func (c *Client) linkTo(node int32) *link {
 	var least *link
 	fewest := 0
@@ -123,7 +124,7 @@ func (c *Client) Close() {
 	c.links.Wait()
 }
 
-// forget drops a link, so that the next request connects again.
+// forget removes a link, so that the next request reconnects.
 func (c *Client) forget(l *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

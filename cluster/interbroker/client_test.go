@@ -60,7 +60,7 @@ func (p *peer) dial(context.Context, int32) (net.Conn, error) {
 	return near, nil
 }
 
-// markersAnswer returns an answer to WriteTxnMarkers for a producer.
+// markersAnswer returns a response to WriteTxnMarkers for a producer.
 func markersAnswer(correlation int32, producer int64) []byte {
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	resp.Version = 1
@@ -242,7 +242,7 @@ func TestRequest_that_the_broker_does_not_serve(t *testing.T) {
 	})
 }
 
-// An answer that doesn't come holds up only the requests on its own connection.
+// A response that doesn't come holds up only the requests on its own connection.
 func TestRequest_takes_an_idle_connection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow, first := make(chan struct{}), true

@@ -17,26 +17,26 @@ type Conn struct {
 	nc               net.Conn
 	clientID         string
 	maxResponseBytes int
-	// KeepLargeBuffer is for how many consecutive small responses a large read buffer is kept. Growing it again for each
-	// large response costs more than copying the records. Set it only where responses keep coming.
+	// KeepLargeBuffer is the number of consecutive small responses after which a large read buffer is released. Growing
+	// the buffer again for each large response costs more than copying the records. Set it only on connections that
+	// receive responses continuously.
 	KeepLargeBuffer int
 	smallResponses  int
 
-	out  []byte // added requests
-	sent int32  // correlation id of the last request
+	out  []byte // encoded requests that aren't flushed yet
+	sent int32  // correlation ID of the last request
 
-	in       []byte // bytes that were read: the last response, and maybe more
-	used     int    // length of the last response in in
+	in       []byte // read buffer: the last response, possibly followed by more bytes
+	used     int    // length of the last response in the read buffer
 	received int32  // correlation ID of the last response
 }
 
 const (
 	// keptBytes is the largest buffer that a connection keeps between messages.
 	keptBytes = 256 << 10
-	// firstBytes is the first size of a read buffer. It grows as bytes arrive, never by a size that the broker only
-	// declared.
+	// firstBytes is the initial size of a read buffer. The buffer grows as bytes arrive, not according to the size prefix.
 	firstBytes = 4 << 10
-	// droppedBytes is the size of the read buffer that replaces one of more than keptBytes.
+	// droppedBytes is the size of the read buffer that replaces one larger than keptBytes.
 	droppedBytes = 64 << 10
 )
 
@@ -45,7 +45,7 @@ var (
 	errCorrelation = errors.New("response has an unexpected correlation ID")
 )
 
-// NewConn wraps a connection. Its deadlines for reading are the caller's.
+// NewConn wraps a connection. The caller is responsible for read deadlines.
 func NewConn(nc net.Conn, clientID string, maxResponseBytes int) *Conn {
 	return &Conn{nc: nc, clientID: clientID, maxResponseBytes: maxResponseBytes}
 }
@@ -69,7 +69,7 @@ func (c *Conn) Add(r kmsg.Request) {
 	c.out = b
 }
 
-// Flush sends the added requests with one write, which may take as long as timeout.
+// Flush sends the added requests with one write, subject to the timeout.
 func (c *Conn) Flush(timeout time.Duration) error {
 	b := c.out
 	c.out = b[:0]
@@ -85,7 +85,7 @@ func (c *Conn) Flush(timeout time.Duration) error {
 	return nil
 }
 
-// Next waits for the next response and returns its body, which is valid until the next call. After an error that is
+// Next waits for the next response and returns its body, which is valid until the next call. After
 // os.ErrDeadlineExceeded, Next may be called again.
 func (c *Conn) Next() ([]byte, error) {
 	c.drop()
@@ -110,7 +110,7 @@ func (c *Conn) Next() ([]byte, error) {
 	return c.in[9:c.used], nil
 }
 
-// drop removes the last response, and its buffer if that is too large to keep.
+// drop discards the last response, and releases the buffer if it is too large to keep.
 func (c *Conn) drop() {
 	left := c.in[c.used:]
 	if c.used > keptBytes {
@@ -126,7 +126,7 @@ func (c *Conn) drop() {
 	c.in = c.in[:copy(c.in[:len(left)], left)]
 }
 
-// fill reads until the buffer has n bytes; there may be more.
+// fill reads until the buffer has at least n bytes.
 func (c *Conn) fill(n int) error {
 	for len(c.in) < n {
 		if len(c.in) == cap(c.in) {

@@ -7,13 +7,13 @@
 // # Client
 //
 //   - Request never blocks. done is called exactly once: with the response, or with the reason why there is none.
-//   - Each broker has one connection, unless Config.Connections allows more. While it lasts, requests are sent in the
-//     order of the calls. After an error it is unknown which requests arrived. So a caller that retries must expect
-//     the first attempt to arrive late.
+//   - Each broker has one connection, unless Config.Connections allows more. While it is open, requests are sent in the
+//     order of the calls. After an error it is unknown which requests arrived. So a caller that retries must expect the
+//     first attempt to arrive late.
 //   - If a broker does not respond in time, its connection is closed, and all requests in flight there fail. The next
 //     request reconnects.
 //   - With Config.ChecksVersions, a broker gets only requests that it supports. Brokers of earlier releases close the
-//     connection at a request that they do not know.
+//     connection on a request that they don't support.
 //   - The number of requests in flight to each broker, the size of a response and the time for each request are
 //     limited. Idle connections stay open.
 //
@@ -22,14 +22,15 @@
 //
 // # Queue
 //
-//   - A lane has one request at a time, so its queries stay in order. Those that arrive meanwhile wait and share the
-//     next request. A broker may have many lanes, which do not wait for each other.
+//   - A lane has one request in flight at a time, so its queries stay in order. Queries that arrive meanwhile are
+//     batched into the next request. A broker may have many lanes, which do not wait for each other.
 //   - Each query completes exactly once. It is not retried after an error: its caller looks up the leader again.
-//   - If a request fails, the queries that wait in its lane fail with it, since another broker may lead soon.
+//   - If a request fails, the queries that wait in its lane fail with it, since another broker may become the leader
+//     soon.
 //
 // # Followers
 //
-// A follower uses Conn without Client (cluster/replication). Its fetches wait at the leader until there are records,
-// their responses are large and are read without a copy, and the time for a response depends on its size. So it limits
-// the time without data instead, and decides itself when to fetch and when to reconnect.
+// A follower uses Conn without Client (cluster/replication). Its fetches are long polls, their responses are large and
+// are read without copying, and the transfer time depends on the size. So it uses an idle timeout instead of a request
+// timeout, and controls fetching and reconnecting itself.
 package interbroker

@@ -29,7 +29,7 @@ func deletions(waiting []deletion) (r kmsg.Request, n int) {
 	return req, n
 }
 
-// deleted tells each deletion its answer.
+// deleted tells each deletion its response.
 func deleted(asked []deletion, r kmsg.Response, err error) {
 	for i, d := range asked {
 		if err != nil {
@@ -40,7 +40,7 @@ func deleted(asked []deletion, r kmsg.Response, err error) {
 	}
 }
 
-// Questions that come while a request is under way share the next one.
+// Questions that come while a request is in progress share the next one.
 func ExampleQueue() {
 	peers := &otherBrokers{}
 	q := interbroker.Queue[deletion]{Peers: peers, MaxWaiting: 10_000, Request: deletions, Answered: deleted}

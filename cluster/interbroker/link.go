@@ -20,18 +20,18 @@ type call struct {
 	deadline time.Time
 }
 
-// link is one connection to a broker, from the first request until it ends.
+// link is one connection to a broker, from the first request until it closes.
 type link struct {
 	c    *Client
 	node int32
 	// more signals that there are requests to write.
 	more chan struct{}
-	// served has the versions that the broker serves of each request, by key; nil if the client doesn't check them.
+	// served holds the broker's supported versions by API key. It is nil if the client doesn't check versions.
 	served map[int16]kmsg.ApiVersionsResponseApiKey
 
 	mu      sync.Mutex
-	calls   []call // those without a response, in order
-	written int    // how many of calls are written
+	calls   []call // calls awaiting a response, in order
+	written int    // number of calls that were written
 }
 
 // take adds a call. It returns false if the link is full.
@@ -46,14 +46,14 @@ func (l *link) take(x call) bool {
 	return true
 }
 
-// inFlight returns how many requests wait for a response.
+// inFlight returns the number of requests awaiting a response.
 func (l *link) inFlight() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.calls)
 }
 
-// run connects, and sends requests until the connection ends. Then it fails the calls that are left.
+// run connects, and sends requests until the connection closes. Then it fails the remaining calls.
 func (l *link) run() {
 	err := l.serve()
 	l.c.forget(l) // no more calls are added
@@ -109,7 +109,7 @@ func timeoutOr(err error) error {
 	return err
 }
 
-// write sends requests as they come. It returns nil if the reader has ended.
+// write sends requests as they are queued. It returns nil if the reader has exited.
 func (l *link) write(conn *Conn, ended chan error) error {
 	for {
 		select {
@@ -145,7 +145,7 @@ func (l *link) expectAnswer(conn *Conn) {
 	if l.written > 0 {
 		deadline = l.calls[0].deadline
 	}
-	_ = conn.nc.SetReadDeadline(deadline) // an error means that the connection has ended, which the reader notices
+	_ = conn.nc.SetReadDeadline(deadline) // fails only if the connection is closed, which the reader notices
 }
 
 // read delivers responses until the connection closes. It always returns an error.
@@ -163,11 +163,11 @@ func (l *link) read(conn *Conn) error {
 		x := l.calls[0]
 		l.mu.Unlock()
 		resp := x.request.ResponseKind()
-		if err := resp.ReadFrom(slices.Clone(body)); err != nil { // the response may keep parts of its bytes
+		if err := resp.ReadFrom(slices.Clone(body)); err != nil { // the decoded response may reference the bytes
 			return fmt.Errorf("decoding the %s response: %w", kmsg.NameForKey(x.request.Key()), err)
 		}
 		l.mu.Lock()
-		l.calls[0] = call{} // the array stays in memory
+		l.calls[0] = call{} // release the references held by the backing array
 		l.calls = l.calls[1:]
 		l.written--
 		l.expectAnswer(conn)

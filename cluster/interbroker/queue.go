@@ -20,7 +20,7 @@ var errNoPeers = errors.New("there are no other brokers")
 // NoPeers is the Requester of a broker that is the only one in its cluster.
 type NoPeers struct{}
 
-// Request is part of Requester.
+// Request fails with errNoPeers (implements Requester).
 func (NoPeers) Request(_ int32, _ kmsg.Request, done func(kmsg.Response, error)) {
 	done(nil, errNoPeers)
 }
@@ -35,24 +35,24 @@ type Lane struct {
 	Name string
 }
 
-// Queue collects queries to other brokers. Those for the same lane share a request if they arrive while an earlier one
-// is in flight. A Queue is safe for concurrent use once its exported fields are set.
+// Queue batches queries to other brokers. Queries for the same lane that arrive while a request is in flight are
+// combined into the next request. A Queue is safe for concurrent use once its exported fields are set.
 type Queue[T any] struct {
 	Peers Requester
-	// MaxWaiting is how many queries of a lane may wait for the next request before Ask rejects more.
+	// MaxWaiting is the maximum number of waiting queries per lane. Above it, Enqueue rejects queries.
 	MaxWaiting int
-	// Request makes a request of the first n questions. There is at least one, and n must be at least 1.
+	// Request builds a request from the first n queries. It is called with at least one query, and must return n >= 1.
 	Request func(questions []T) (r kmsg.Request, n int)
 	// Answered is called with the queries of a request and their response, or with the reason why there is none. No lock
 	// is held.
 	Answered func(questions []T, resp kmsg.Response, err error)
 
 	mu sync.Mutex
-	// waiting has the lanes with a request in flight, and the queries that wait for the next one.
+	// waiting holds the waiting queries of each lane that has a request in flight.
 	waiting map[Lane]*[]T
 }
 
-// Ask adds questions, at least one. It never blocks. Answered may be called before Ask returns.
+// Ask adds one or more queries. It never blocks. OnResponse may be called before it returns.
 func (q *Queue[T]) Ask(to Lane, questions ...T) {
 	q.mu.Lock()
 	waiting, busy := q.waiting[to]
@@ -75,7 +75,7 @@ func (q *Queue[T]) Ask(to Lane, questions ...T) {
 	}
 }
 
-// send sends the lane's next request, or ends the lane if nothing waits.
+// send sends the lane's next request, or removes the lane if no queries are waiting.
 func (q *Queue[T]) send(to Lane, waiting *[]T) {
 	q.mu.Lock()
 	questions := *waiting
@@ -85,7 +85,7 @@ func (q *Queue[T]) send(to Lane, waiting *[]T) {
 		return
 	}
 	q.mu.Unlock()
-	r, n := q.Request(questions) // others only append behind them
+	r, n := q.Request(questions) // safe without the lock: other goroutines only append
 	q.mu.Lock()
 	*waiting = (*waiting)[n:]
 	q.mu.Unlock()

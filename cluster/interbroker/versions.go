@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// askVersions asks which requests the broker serves.
+// askVersions sends ApiVersions and stores the versions that the broker supports.
 func (l *link) askVersions(conn *Conn) error {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 3, "kbroker", "broker"
@@ -23,7 +23,8 @@ func (l *link) askVersions(conn *Conn) error {
 		return err
 	}
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
-	// This response's header never has tags. What Next took for them is the first byte of the error code.
+	// The ApiVersions response header has no tagged fields, so the byte that Next consumed as their count is the first
+	// byte of the error code.
 	if err := resp.ReadFrom(append([]byte{0}, body...)); err != nil {
 		return fmt.Errorf("decoding the ApiVersions response: %w", err)
 	}
@@ -34,7 +35,7 @@ func (l *link) askVersions(conn *Conn) error {
 	return nil
 }
 
-// refuse removes the calls that are not written yet and that the broker does not support. mu is held.
+// reject removes and returns the unsent calls that the broker does not support. mu is held.
 func (l *link) refuse() (refused []call) {
 	if l.served == nil {
 		return nil

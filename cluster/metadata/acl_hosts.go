@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// ParseHostRange reads the range of addresses of an ACL, ADDRESS/BITS. As in Kafka (CidrUtils), the address may have
-// bits beyond the range's, and leading zeros. Errors are worded as Kafka's.
+// ParseHostRange parses the CIDR host of an ACL, ADDRESS/BITS. As in Kafka (CidrUtils), the address may have host bits
+// set, and leading zeros. The error messages match Kafka's.
 func ParseHostRange(s string) (netip.Prefix, error) {
 	address, length, _ := strings.Cut(s, "/")
 	if strings.Contains(s, ":") {

@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// ACLs are stored as settings of a resource type of our own, so brokers that don't know them keep them. The resource is
-// the pattern that an entry applies to; the entry is the setting's name, and its value is empty:
+// ACLs are stored as settings of a private resource type, so brokers that don't know them keep them. The resource name
+// is the ACL's resource pattern, the config key is the access control entry, and the value is empty:
 //
 //	resource  TYPE PATTERN NAME                     TOPIC PREFIXED orders-
 //	setting   PERMISSION OPERATION "HOST" PRINCIPAL  ALLOW READ "10.0.0.0/8" User:alice
 //
-// Hosts are quoted as in Go; names and principals go on to the end and may contain spaces. A broker ignores entries
-// with words that it doesn't know: they are about something that it can't do.
+// Hosts are quoted as in Go; names and principals extend to the end of the string and may contain spaces. A broker
+// ignores entries with unknown keywords, since they refer to features that it doesn't support.
 const resourceACL int8 = -2
 
-// Kafka's numbers of what an ACL consists of, as far as this package needs them.
+// Kafka's codes for ACL resource types, pattern types and permission types, as far as this package needs them.
 const (
 	aclResourceCluster int8 = 4
 
@@ -33,7 +33,7 @@ const (
 	ACLAllow int8 = 3
 )
 
-// Their names, by number. The empty ones can't be stored.
+// The names of those codes, indexed by code. Codes with an empty name can't be stored.
 var (
 	aclResources = []string{2: "TOPIC", "GROUP", "CLUSTER", "TRANSACTIONAL_ID", "DELEGATION_TOKEN", "USER"}
 	aclPatterns  = []string{ACLPatternLiteral: "LITERAL", "PREFIXED"}
@@ -42,31 +42,31 @@ var (
 	aclPermissions = []string{ACLDeny: "DENY", "ALLOW"}
 )
 
-// AnyACLName is the literal name that stands for every resource of a type.
+// AnyACLName is the literal name that matches every resource of a type.
 const AnyACLName = "*"
 
-// ACLPattern is the resources that an ACL is about: those of a type with this name, or with names that begin with it.
+// ACLPattern is the resource pattern of an ACL: a resource type with a literal or prefixed name.
 type ACLPattern struct {
 	ResourceType, PatternType int8
 	Name                      string
 }
 
-// ACLEntry is who may do something, or must not.
+// ACLEntry is an access control entry: it allows or denies an operation to a principal.
 type ACLEntry struct {
 	// Principal is TYPE:NAME.
 	Principal string
-	// Host is "*", an address or a range of addresses.
+	// Host is "*", an IP address or a CIDR range.
 	Host                  string
 	Operation, Permission int8
 }
 
-// ACL is an entry of the access control lists. Its numbers are Kafka's.
+// ACL is an ACL binding: a resource pattern and an access control entry. It uses Kafka's codes.
 type ACL struct {
 	ACLPattern
 	ACLEntry
 }
 
-// aclName returns the name of a number, "" if it can't be stored.
+// aclName returns the name of a code, or "" if the code can't be stored.
 func aclName(names []string, n int8) string {
 	if n < 0 || int(n) >= len(names) {
 		return ""
@@ -79,7 +79,7 @@ func aclNumber(names []string, name string) (int8, bool) {
 	return int8(n), n > 0 && name != ""
 }
 
-// resource returns what has the pattern's entries as settings.
+// resource returns the config resource under which the pattern's entries are stored.
 func (p ACLPattern) resource() ConfigResource {
 	return ConfigResource{Type: resourceACL,
 		Name: aclName(aclResources, p.ResourceType) + " " + aclName(aclPatterns, p.PatternType) + " " + p.Name}
@@ -115,7 +115,7 @@ func parseACLEntry(s string) (e ACLEntry, ok bool) {
 	return e, err == nil && space && known && knownOperation
 }
 
-// ACLPatternOf returns the pattern that a resource of Delta.Configs stands for; ok is false if it isn't one of ACLs.
+// ACLPatternOf returns the ACL pattern for a resource in Delta.Configs. ok is false if the resource doesn't store ACLs.
 func ACLPatternOf(r ConfigResource) (p ACLPattern, ok bool) {
 	if r.Type != resourceACL {
 		return p, false
@@ -123,7 +123,7 @@ func ACLPatternOf(r ConfigResource) (p ACLPattern, ok bool) {
 	return parseACLPattern(r.Name)
 }
 
-// NumACLs is how many ACLs there are.
+// NumACLs returns the number of ACLs.
 func (i *Image) NumACLs() int { return i.acls }
 
 // ACLEntries ranges over the entries for a pattern in no particular order.
@@ -137,8 +137,8 @@ func (i *Image) ACLEntries(p ACLPattern) iter.Seq[ACLEntry] {
 	}
 }
 
-// ACLFilter selects ACLs. Null matches everything, as do Kafka's numbers for "any". Pattern type 2, "match", selects
-// all patterns that apply to a resource of that name (KIP-290).
+// ACLFilter selects ACLs. A nil field matches everything, as does Kafka's code ANY. Pattern type 2 (MATCH) selects all
+// patterns that apply to a resource of that name (KIP-290).
 type ACLFilter struct {
 	ResourceType, PatternType int8
 	Name                      *string
@@ -168,7 +168,8 @@ func (f *ACLFilter) matchesEntry(e ACLEntry) bool {
 		(f.Operation == aclAny || f.Operation == e.Operation) && (f.Permission == aclAny || f.Permission == e.Permission)
 }
 
-// exact returns the only patterns that the filter can match; ok is false if it has to be compared with all.
+// exact returns the only patterns that the filter can match; ok is false if the filter must be compared with every
+// pattern.
 func (f *ACLFilter) exact() (patterns []ACLPattern, ok bool) {
 	if f.Name == nil || f.ResourceType == aclAny || f.PatternType == aclPatternMatch {
 		return nil, false
@@ -181,7 +182,7 @@ func (f *ACLFilter) exact() (patterns []ACLPattern, ok bool) {
 	return patterns, true
 }
 
-// ACLs ranges over the ACLs that a filter selects, those of a pattern after one another.
+// ACLs ranges over the ACLs that a filter selects, grouped by pattern.
 func (i *Image) ACLs(f ACLFilter) iter.Seq[ACL] {
 	return func(yield func(ACL) bool) {
 		if patterns, ok := f.exact(); ok {

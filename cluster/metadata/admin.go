@@ -8,27 +8,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Limits for admin operations. Kafka has none for most of these, and large requests can kill it.
+// Limits for admin operations. Kafka has none for most of these, and large requests can crash a Kafka broker.
 const (
-	// MaxPartitionsPerRequest is how many partitions one request may add. So it is also the most that a new topic can
-	// have.
+	// MaxPartitionsPerRequest is the maximum number of partitions that one request may add, and so also the maximum for a
+	// new topic.
 	MaxPartitionsPerRequest = 10_000
 	// MaxPartitionsPerCluster is how many partitions a cluster may have.
 	MaxPartitionsPerCluster = 200_000
-	// maxConfigValueLength is the longest value of a setting, in UTF-16 units, as Kafka counts.
+	// maxConfigValueLength is the maximum length of a config value, in UTF-16 code units, as in Kafka.
 	maxConfigValueLength = 32767
-	// maxConfigsPerResource is how many settings one resource may have: brokers accept unknown keys.
+	// maxConfigsPerResource is the maximum number of configs per resource. It is needed because broker resources accept
+	// unknown keys.
 	maxConfigsPerResource = 1_000
-	// maxConfiguredGroups and maxClientMetricsSubscriptions limit the resources that come into being when they get a
-	// setting.
+	// maxConfiguredGroups and maxClientMetricsSubscriptions limit the resources that are created implicitly by setting a
+	// config.
 	maxConfiguredGroups           = 100_000
 	maxClientMetricsSubscriptions = 1_000
 )
 
-// Refusal is why an admin operation, or one row of it, was rejected: Kafka's error and the message for the user.
+// Refusal is the error for a rejected admin operation, or for one of its entries: a Kafka error code and a message for
+// the user.
 type Refusal struct {
 	Kafka *kerr.Error
-	// Message is shown to the client. If empty, the client gets null: Kafka has no text for some refusals.
+	// Message is sent to the client. If it is empty, the client gets null, as it does from Kafka for some errors.
 	Message string
 }
 
@@ -39,7 +41,7 @@ func (r *Refusal) Error() string {
 	return r.Kafka.Message + ": " + r.Message
 }
 
-// Unwrap returns Kafka's error.
+// Unwrap returns the Kafka error.
 func (r *Refusal) Unwrap() error { return r.Kafka }
 
 // Refuse returns a Refusal with a formatted message.
@@ -47,12 +49,12 @@ func Refuse(kafka *kerr.Error, format string, args ...any) *Refusal {
 	return &Refusal{Kafka: kafka, Message: fmt.Sprintf(format, args...)}
 }
 
-// MarshalJSON encodes a refusal for another node.
+// MarshalJSON encodes the error for another node.
 func (r *Refusal) MarshalJSON() ([]byte, error) {
 	return json.Marshal(refusalJSON{Kafka: r.Kafka.Code, Message: r.Message})
 }
 
-// UnmarshalJSON is MarshalJSON's inverse.
+// UnmarshalJSON is the inverse of MarshalJSON.
 func (r *Refusal) UnmarshalJSON(b []byte) error {
 	var j refusalJSON
 	if err := json.Unmarshal(b, &j); err != nil {

@@ -2,21 +2,21 @@ package metadata
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// The certificate authority that brokers with --tls share is stored as settings of a resource type of our own, so that
-// older brokers keep it. Its settings are
+// The CA that brokers with --tls share is stored as settings of a private resource type, so that older brokers keep it.
+// Its settings are
 //
-//	certificate  the authority's certificate, in PEM
+//	certificate  the CA certificate, in PEM
 //	key          its private key, which the brokers have encrypted with the cluster's key
-//	restored     set by a restore, until a broker has shared this authority or another one
+//	restored     set by a restore, until a broker has shared this CA or another one
 const (
 	resourceAuthority    int8 = -8
 	authorityRestoredKey      = "restored"
 )
 
-// maxAuthorityBytes bounds the authority's certificate and its key, each.
+// maxAuthorityBytes is the maximum size of the CA certificate, and of its key.
 const maxAuthorityBytes = 32767
 
-// Authority returns the cluster's certificate authority; both are empty if it has none.
+// Authority returns the certificate and encrypted key of the cluster's CA. Both are empty if it has none.
 func (i *Image) Authority() (certificate, sealedKey string) {
 	settings := i.Configs(ConfigResource{Type: resourceAuthority})
 	return settings["certificate"], settings["key"]
@@ -28,14 +28,14 @@ func (i *Image) AuthorityRestored() bool {
 	return i.Configs(ConfigResource{Type: resourceAuthority})[authorityRestoredKey] != ""
 }
 
-// ShareAuthority makes a CA the cluster's, unless the cluster has another one in use. If it is the cluster's CA
-// already, the encrypted key is replaced, which is needed after the cluster key has changed. It has no result.
+// ShareAuthority stores a CA as the cluster's CA, unless another one is in use. If it is the cluster's CA already, the
+// encrypted key is replaced, which is needed after the cluster key has changed. It has no result.
 type ShareAuthority struct {
 	Certificate string `json:"Certificate"`
 	SealedKey   string `json:"SealedKey"`
 }
 
-// Decide makes the records that store the authority.
+// Decide returns the records that store the CA.
 func (op ShareAuthority) Decide(img *Image, _ Env) (d Decision, err error) {
 	if min(len(op.Certificate), len(op.SealedKey)) == 0 ||
 		max(len(op.Certificate), len(op.SealedKey)) > maxAuthorityBytes {

@@ -39,7 +39,7 @@ func decommission(img *Image, b *BrokerInfo) []Record {
 		ConfigRecord{decommissionedBrokers, id, new(hex.EncodeToString(b.Directory[:]))}}
 }
 
-// reuseID returns the record that lets a new node have the ID of a decommissioned broker, if it is one.
+// reuseID returns the record that clears the decommission mark of an ID for a new node, or none if the ID has no mark.
 func reuseID(img *Image, id int32) []Record {
 	if !img.hasDecommissioned(id) {
 		return nil

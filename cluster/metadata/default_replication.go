@@ -7,14 +7,14 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// maxDefaultReplicas is the most replicas that a topic gets by default.
+// maxDefaultReplicas is the maximum default replication factor.
 const maxDefaultReplicas = 3
 
 const defaultReplicationFactor = "default.replication.factor"
 
-// DefaultReplicas is how many replicas a topic gets if the request doesn't say: default.replication.factor if that is
-// set, else one for each registered broker, at most three. Brokers that are down count, so that they also get replicas
-// of topics that are created meanwhile.
+// DefaultReplicas returns the replication factor for a request that doesn't specify one: default.replication.factor if
+// that is set, and otherwise the number of registered brokers, up to three. Brokers that are down count, so that they
+// also get replicas of topics that are created meanwhile.
 func DefaultReplicas(img *Image, static *config.Static) int {
 	if static.IsSet(defaultReplicationFactor) {
 		return static.Int(defaultReplicationFactor)
@@ -22,8 +22,8 @@ func DefaultReplicas(img *Image, static *config.Static) int {
 	return min(max(len(img.brokers), 1), maxDefaultReplicas)
 }
 
-// matchingMinISR returns the min.insync.replicas for a number of replicas. With three and more it is 2: every
-// acknowledged record has two copies, and one replica may be down.
+// matchingMinISR returns the default min.insync.replicas for a replication factor. It is 2 for three or more replicas:
+// every acknowledged record is then on two replicas, and one replica may be down.
 func matchingMinISR(replicas int) int {
 	if replicas >= maxDefaultReplicas {
 		return 2
@@ -31,15 +31,16 @@ func matchingMinISR(replicas int) int {
 	return 1
 }
 
-// resourceChoices is the resource type under which the cluster stores which settings somebody chose. Kafka doesn't use
-// this number, and no client sees it. Versions of kbroker that don't know it keep these records.
+// resourceChoices is the private resource type that records which configs an operator set explicitly. Kafka doesn't use
+// this number, and clients don't see it. Older kbroker versions preserve these records.
 const resourceChoices int8 = 1
 
 var clusterChoices, clusterDefaults = ConfigResource{Type: resourceChoices}, ConfigResource{Type: ResourceBroker}
 
-// unmatchedMinISR returns the min.insync.replicas that the cluster should have but hasn't: what this broker was started
-// with, else what matches the number of brokers. ok is false if the cluster has it already, or if somebody chose
-// another value. Any value but the 1 that a small cluster is formatted with counts as chosen.
+// unmatchedMinISR returns the value that the cluster's min.insync.replicas should be changed to: this broker's static
+// config if set, and otherwise the default for the number of brokers. ok is false if the cluster already has that
+// value, or if an operator set another one. Any value other than 1, with which a small cluster is formatted, counts as
+// set by an operator.
 func unmatchedMinISR(img *Image, static *config.Static) (want string, ok bool) {
 	_, chosen := img.Configs(clusterChoices)[MinInsyncReplicas]
 	if chosen || len(img.brokers) < maxDefaultReplicas || img.Configs(clusterDefaults)[MinInsyncReplicas] != "1" {
@@ -49,7 +50,7 @@ func unmatchedMinISR(img *Image, static *config.Static) (want string, ok bool) {
 	return want, want != "1"
 }
 
-// InitialMinISR is the min.insync.replicas of a new cluster of that many brokers.
+// InitialMinISR returns the min.insync.replicas for a new cluster with the given number of brokers.
 func InitialMinISR(brokers int, static *config.Static) int {
 	if static.IsSet(MinInsyncReplicas) {
 		return static.Int(MinInsyncReplicas)
@@ -57,7 +58,7 @@ func InitialMinISR(brokers int, static *config.Static) int {
 	return matchingMinISR(brokers)
 }
 
-// noteMinISRChoice records that somebody set the cluster's min.insync.replicas to 1 at run time.
+// noteMinISRChoice records that an operator dynamically set the cluster's min.insync.replicas to 1.
 func (a *alteration) noteMinISRChoice(next map[string]string) []Record {
 	if a.resource != clusterDefaults || next[MinInsyncReplicas] != "1" {
 		return nil
@@ -70,9 +71,10 @@ func (a *alteration) noteMinISRChoice(next map[string]string) []Record {
 	return nil
 }
 
-// matchMinISR raises the cluster's min.insync.replicas to match the number of brokers, unless somebody chose it.
-// Existing topics must not change by that: if one with several replicas would, the cluster's setting stays, and each
-// new topic gets a setting of its own (topicCreation.matchMinISR). Only __consumer_offsets gets its own setting here.
+// matchMinISR raises the cluster's min.insync.replicas to match the number of brokers, unless an operator set it. This
+// must not affect existing topics. If it would affect one with several replicas, the cluster-wide value is left
+// unchanged, and each new topic gets a topic-level override instead (topicCreation.matchMinISR). Only
+// __consumer_offsets gets its override here.
 func matchMinISR(img *Image, env Env) []Record {
 	want, ok := unmatchedMinISR(img, env.Static)
 	if !ok {

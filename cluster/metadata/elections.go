@@ -8,26 +8,27 @@ import (
 
 const uncleanElection = "unclean.leader.election.enable"
 
-// elections decides who leads the partitions of an image, who is in the ISR, and who may lead once nobody is.
-// Everything that changes a partition goes through settle: a broker that starts, fails, stops or loses a data
-// directory, a leader's ISR change, a reassignment, a setting. So these rules stand in one place:
+// elections determines the leader, ISR and eligible leader replicas (ELR) of an image's partitions. Every partition
+// change goes through resolve: a broker that starts, fails, stops or loses a data directory, an ISR change, a
+// reassignment, or a config change. So these rules are implemented in one place:
 //
-//   - A leader is in the ISR, and its broker is live: registered, not fenced, not draining, and with a readable data
-//     directory for the replica.
-//   - A broker whose disk is full leads a partition only if no eligible broker has room.
-//   - The ISR and the eligible leader replicas are replicas of the partition, and no broker is in both lists.
-//   - With eligible leader replicas (KIP-966), a replica becomes one if it leaves the ISR last, or while the ISR is too
-//     small for the high watermark to advance. Without them, the last member stays in the ISR. Either way, only an
+//   - A leader is in the ISR, and its broker is live: registered, not fenced, not in controlled shutdown, and with a
+//     readable data directory for the replica.
+//   - A broker whose disk is full leads a partition only if no eligible broker has free space.
+//   - The ISR and the ELR are disjoint subsets of the partition's replicas.
+//   - If ELR is enabled (KIP-966), a replica joins the ELR if it is the last to leave the ISR, or leaves while the ISR
+//     is too small for the high watermark to advance. Otherwise the last member stays in the ISR. Either way, only an
 //     unclean election can lose acknowledged records.
-//   - Epochs never fall. The leader epoch rises with every new leader, also if there is none, and when a replica is
-//     removed. The partition epoch rises with any change.
+//   - Epochs never decrease. The leader epoch increases with every leader change, including a change to no leader, and
+//     when a replica is removed. The partition epoch increases with any change.
 //
-// The result depends on the arguments alone.
+// The result depends only on the arguments.
 type elections struct {
 	img      *Image
 	env      Env
-	eligible bool // the cluster has eligible leader replicas
-	// joins counts as live and leaves does not, regardless of the image; noBroker for none.
+	eligible bool // the ELR feature is enabled
+	// The broker joins is treated as live and the broker leaves as not live, regardless of the image. Each may be
+	// noBroker.
 	joins, leaves int32
 
 	topic   *TopicInfo // topic that minISR and unclean belong to
@@ -41,12 +42,13 @@ const noBroker int32 = -1
 type electionKind int8
 
 const (
-	// electAny keeps the leader if it may still lead, else takes the first replica that may. If the topic allows
-	// unclean elections, any live replica will do in the end.
+	// electAny keeps the leader if it is still eligible, and otherwise elects the first eligible replica. If the topic
+	// allows unclean elections, it falls back to any live replica.
 	electAny electionKind = iota
-	// electPreferred takes the first replica if it may lead, else works like electAny, without unclean elections.
+	// electPreferred elects the preferred replica if it is eligible, and otherwise works like electAny without unclean
+	// elections.
 	electPreferred
-	// electUnclean takes any live replica if none may lead.
+	// electUnclean elects any live replica if none is eligible.
 	electUnclean
 )
 
@@ -76,29 +78,29 @@ func (e *elections) active(id int32) bool {
 	return b != nil && b.Active()
 }
 
-// Active reports whether a broker may lead and be in the ISR: it is neither fenced nor about to stop.
+// Active reports whether a broker may lead and be in the ISR: it is neither fenced nor in controlled shutdown.
 func (b *BrokerInfo) Active() bool { return !b.Fenced && !b.Draining }
 
-// EffectiveMinISR is how many replicas have to be in sync for the high watermark to advance: min.insync.replicas, but
-// no more than the partition has replicas (PROD-24). Replicas that a reassignment is adding don't count.
+// EffectiveMinISR returns how many replicas must be in sync for the high watermark to advance: min.insync.replicas,
+// capped at the replication factor (PROD-24). Replicas that a reassignment is adding don't count.
 func (p *PartitionInfo) EffectiveMinISR(minInSyncReplicas int) int {
 	return max(1, min(minInSyncReplicas, len(p.Replicas)-len(p.Adding)))
 }
 
-// losses names brokers whose replicas may have lost records.
+// losses identifies brokers whose replicas may have lost records.
 type losses struct {
-	// unclean may have lost the latest records: the broker crashed.
+	// unclean is a broker that crashed and may have lost its latest records.
 	unclean int32
-	// wiped may have lost everything: the broker came back with another metadata directory, or without the data
-	// directory that the replica was in.
+	// wiped is a broker that may have lost all records: it returned with another metadata directory, or without the
+	// replica's data directory.
 	wiped int32
 }
 
 func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker} }
 
-// settle returns what a partition becomes when old is changed to next. The caller has changed Replicas, ISR, Offline,
-// Adding, Removing or Recovering in next; settle completes a reassignment, elects a leader, and sets everything else.
-// If changed is false, old stays as it is.
+// settle returns the final state of a partition that changes from old to next. The caller has changed Replicas, ISR,
+// Offline, Adding, Removing or Recovering in next. This function completes a reassignment, elects a leader, and sets
+// all other fields. If changed is false, the partition remains old.
 func (e *elections) settle(t *TopicInfo, old *PartitionInfo, next PartitionInfo, kind electionKind,
 	lost losses) (settled PartitionInfo, changed bool) {
 	e.settings(t)
@@ -116,8 +118,8 @@ func (e *elections) settle(t *TopicInfo, old *PartitionInfo, next PartitionInfo,
 	return next, true
 }
 
-// keepEligible remembers the former members of an ISR that became too small or empty: as eligible leader replicas, or
-// in the ISR if the cluster doesn't have that feature.
+// keepEligible records the former members of an ISR that became too small or empty: in the ELR, or in the ISR if ELR is
+// disabled.
 func (e *elections) keepEligible(old, next *PartitionInfo, lost losses) {
 	if !e.eligible {
 		if len(next.ISR) == 0 {
@@ -159,8 +161,8 @@ func (e *elections) hasRoomFor(p *PartitionInfo, id int32) bool {
 	return e.mayLead(p, id) && !e.full(id)
 }
 
-// strands reports whether changing old to next would remove every replica that has its records, or leave none of those
-// that are live.
+// strands reports whether changing old to next would remove every replica that has the partition's records, or all such
+// replicas that are live.
 func (e *elections) strands(old, next *PartitionInfo) bool {
 	return len(next.ISR)+len(next.ELR) == 0 ||
 		old.Leader != noBroker && !slices.ContainsFunc(next.Replicas, func(id int32) bool { return e.mayLead(next, id) })
@@ -210,7 +212,7 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	next.Leader = leader
 	next.LeaderEpoch = old.LeaderEpoch + 1
 	switch {
-	case unclean: // the new leader may be missing records; the others have to follow it anyway
+	case unclean: // the new leader may be missing records; the followers truncate to match it
 		next.ISR, next.ELR = []int32{leader}, nil
 		next.Recovering = len(next.Replicas) > 1
 	case leader != noBroker && len(next.ISR) == 0:
@@ -243,7 +245,7 @@ func (e *elections) rememberLastLeader(old, next *PartitionInfo, lost losses) {
 	}
 }
 
-// completeReassignment ends a reassignment whose new replicas are all in sync (KIP-455).
+// completeReassignment completes a reassignment whose new replicas are all in sync (KIP-455).
 func completeReassignment(p *PartitionInfo) {
 	if !p.Reassigning() {
 		return
@@ -261,7 +263,7 @@ func completeReassignment(p *PartitionInfo) {
 // Reassigning reports whether a reassignment of the partition is in progress.
 func (p *PartitionInfo) Reassigning() bool { return len(p.Adding)+len(p.Removing) > 0 }
 
-// change applies edit to a partition, settles it, and appends the record if anything changed.
+// change applies edit to a partition, resolves its state, and appends the record if anything changed.
 func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind electionKind, lost losses,
 	edit func(next *PartitionInfo)) []Record {
 	old := t.Partitions[partition]
@@ -273,7 +275,7 @@ func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind
 	return records
 }
 
-// leave returns the records that take all leaderships from a broker and remove it from every ISR.
+// leave returns the records that remove a broker as leader and from every ISR.
 func (e *elections) leave(broker int32) (records []Record) {
 	e.leaves = broker
 	for t, n := range e.img.partitionsWhere(func(p *PartitionInfo) bool {
@@ -294,9 +296,9 @@ func (e *elections) leaderless() (records []Record) {
 	return records
 }
 
-// electionsAfter returns the partition records that follow from changes of settings or features that elections depend
-// on. For example, a partition without a leader may now accept an unclean one, or former ISR members stop being
-// eligible leaders.
+// electionsAfter returns the partition records that result from changes to configs or features that affect elections.
+// For example, a partition without a leader may now accept an unclean one, or former ISR members stop being eligible
+// leaders.
 func electionsAfter(img *Image, env Env, records []Record) []Record {
 	matters, everywhere := false, false
 	topics := map[string]bool{}
@@ -354,7 +356,8 @@ func samePartition(a, b *PartitionInfo) bool {
 		slices.Equal(a.ELR, b.ELR) && slices.Equal(a.LastKnownELR, b.LastKnownELR)
 }
 
-// keepIDs returns the ids for which keep is true, nil if there are none. It never changes ids.
+// keepIDs returns the elements of the slice for which keep is true, or nil if there are none. It doesn't modify the
+// slice.
 func keepIDs(ids []int32, keep func(int32) bool) (kept []int32) {
 	for _, id := range ids {
 		if keep(id) {

@@ -45,7 +45,7 @@ func TestRegisterBroker_REPL_02_a_new_process_begins_without_leading(t *testing.
 	if b := s.img.Broker(1); !b.Fenced || b.Epoch != registration.Epoch || b.Epoch <= before {
 		t.Fatalf("%+v, registered as %+v, epoch %d before", b, registration, before)
 	}
-	again := s.must(first, "1,2,3 isr 2,3 leader 2 e5").(BrokerRegistration) // the answer was lost
+	again := s.must(first, "1,2,3 isr 2,3 leader 2 e5").(BrokerRegistration) // the response was lost
 	if again != registration {
 		t.Errorf("%+v then %+v", registration, again)
 	}

@@ -5,18 +5,18 @@ import (
 	"fmt"
 )
 
-// ExpectedTopic is a topic that this cluster doesn't have yet, although groups have committed offsets for it, or share
-// groups have read it: their progress was taken over from another cluster, which still has the topic. It is kept until
-// the topic is taken over, too, with the same id.
+// ExpectedTopic is a topic that doesn't exist in this cluster yet, but for which consumer groups or share groups
+// already have offsets. The offsets were imported from another cluster, which still has the topic. The entry is kept
+// until the topic is imported too, with the same ID.
 type ExpectedTopic struct {
 	ID TopicID
-	// TakenMillis is when the progress was taken over, in ms since 1970. Offsets committed before that without a topic
-	// id belong to this topic.
+	// TakenMillis is when the offsets were imported, in Unix milliseconds. Offsets committed before that without a topic
+	// ID belong to this topic.
 	TakenMillis int64
 }
 
-// Expected topics are stored as settings of a resource type of our own, which clients can neither see nor change. So
-// brokers that don't know this type keep them.
+// Expected topics are stored as settings of a private resource type, which clients can neither see nor change. Older
+// brokers preserve them.
 const (
 	resourceExpectedTopic int8 = -1
 	expectedTopicKey           = "topic"
@@ -25,7 +25,7 @@ const (
 // maxExpectedTopics is how many topics may be expected.
 const maxExpectedTopics = 100_000
 
-// ExpectedTopic returns what is known of an expected topic; ok is false if it isn't expected.
+// ExpectedTopic returns an expected topic by name. ok is false if the topic isn't expected.
 func (i *Image) ExpectedTopic(name string) (e ExpectedTopic, ok bool) {
 	value, ok := i.Configs(ConfigResource{resourceExpectedTopic, name})[expectedTopicKey]
 	if !ok {
@@ -39,7 +39,7 @@ func (i *Image) ExpectedTopic(name string) (e ExpectedTopic, ok bool) {
 	return e, true
 }
 
-// ExpectedTopicIDs returns the ids of all expected topics.
+// ExpectedTopicIDs returns the IDs of all expected topics.
 func (i *Image) ExpectedTopicIDs() map[[16]byte]bool {
 	ids := map[[16]byte]bool{}
 	for _, name := range i.ConfigResources(resourceExpectedTopic) {
@@ -55,7 +55,7 @@ func expectTopic(name string, e ExpectedTopic) Record {
 	return ConfigRecord{Resource: ConfigResource{resourceExpectedTopic, name}, Key: expectedTopicKey, Value: &value}
 }
 
-// topicCame removes a topic from the expected ones.
+// topicCame returns the record that removes a topic from the expected topics.
 func topicCame(name string) Record {
 	return ConfigRecord{Resource: ConfigResource{resourceExpectedTopic, name}, Key: expectedTopicKey}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// FeatureEligibleLeaderReplicas is the feature of eligible leader replicas (KIP-966). With it, brokers can't have a
-// min.insync.replicas of their own.
+// FeatureEligibleLeaderReplicas is the feature of eligible leader replicas (KIP-966). When it is enabled,
+// min.insync.replicas can't be set per broker.
 const FeatureEligibleLeaderReplicas = "eligible.leader.replicas.version"
 
 // FeatureMetadataVersion is the feature whose level is the version of the metadata.
@@ -36,7 +36,7 @@ func SupportedFeatures() []Feature {
 	}
 }
 
-// UpgradeType is which change of a feature's level is allowed, with Kafka's numbers.
+// UpgradeType specifies which direction of change is allowed for a feature level. It uses Kafka's codes.
 type UpgradeType int8
 
 const (
@@ -52,14 +52,14 @@ type FeatureUpdate struct {
 	Type  UpgradeType
 }
 
-// UpdateFeatures changes the levels of features, all or none. It has no result; if an update is refused, the error is a
+// UpdateFeatures changes the levels of features atomically. It has no result; if an update is rejected, the error is a
 // *Refusal.
 type UpdateFeatures struct {
 	Updates      []FeatureUpdate
 	ValidateOnly bool
 }
 
-// Decide makes the records of the new levels.
+// Decide returns the records of the new levels.
 func (op UpdateFeatures) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	for _, u := range op.Updates {
@@ -78,8 +78,8 @@ func (op UpdateFeatures) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// oneMinInsyncReplicas makes one min.insync.replicas apply everywhere, as eligible leader replicas need (KIP-966): it
-// gives the cluster a dynamic value and removes those of single brokers.
+// oneMinInsyncReplicas returns the records that make a single min.insync.replicas apply to all brokers, as ELR requires
+// (KIP-966): they set a cluster-wide dynamic value and remove the per-broker values.
 func oneMinInsyncReplicas(img *Image, env Env) (records []Record) {
 	whole := ConfigResource{Type: ResourceBroker}
 	if _, set := img.Configs(whole)[MinInsyncReplicas]; !set {
@@ -95,7 +95,7 @@ func oneMinInsyncReplicas(img *Image, env Env) (records []Record) {
 	return records
 }
 
-// check returns what is wrong, "" if nothing is.
+// check returns an error message, or "" if the update is valid.
 func (u FeatureUpdate) check(img *Image, env Env) string {
 	invalid := func(why string) string {
 		return "Invalid update version " + strconv.Itoa(int(u.Level)) + " for feature " + u.Name + ". " + why

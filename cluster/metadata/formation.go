@@ -1,19 +1,20 @@
 package metadata
 
-// A second cluster can get the same ID: when all controllers have lost their data, they form a new one. So the first
-// records of a cluster also have a text that is unique to its formation. It is stored as a setting of a private
-// resource type, so that older brokers keep it. Clusters formed by older versions have none.
+// Two clusters can have the same cluster ID: if all controllers lose their data, they bootstrap a new cluster. So the
+// first records of a cluster include a formation ID, which is unique to each bootstrap. It is stored as a config of a
+// private resource type, so that older brokers preserve it. Clusters bootstrapped by older versions have none.
 const (
 	resourceFormation int8 = -7
 	formationKey           = "formation"
 )
 
-// Formation returns the text that distinguishes this cluster from others with the same ID; empty if it has none.
+// Formation returns the formation ID, which distinguishes this cluster from others with the same cluster ID. It may be
+// empty.
 func (i *Image) Formation() string {
 	return i.Configs(ConfigResource{Type: resourceFormation})[formationKey]
 }
 
-// FormationOf returns the formation that records have, empty if they have none.
+// FormationOf returns the formation ID in records, or "" if they have none.
 func FormationOf(records []Record) string {
 	for _, r := range records {
 		if c, ok := r.(ConfigRecord); ok && c.Resource.Type == resourceFormation && c.Key == formationKey && c.Value != nil {

@@ -1,23 +1,23 @@
 package metadata
 
-// Former is what running clients remember of a cluster whose metadata were reset.
+// Former is the metadata that running clients may still have cached from before a cluster was reset.
 type Former struct {
-	// NextProducerID is the first producer id that wasn't given out.
+	// NextProducerID is the first producer ID that wasn't allocated.
 	NextProducerID int64
-	// Topic returns what clients know of a topic that existed; the zero FormerTopic: nothing.
+	// Topic returns the cached state of a topic, or the zero FormerTopic if the topic didn't exist.
 	Topic func(name string) FormerTopic
 }
 
-// FormerTopic is what clients remember of a topic. It gets both when it is created again.
+// FormerTopic is the cached state of a topic. Both values are reused when the topic is re-created.
 type FormerTopic struct {
-	// ID: franz-go does not continue with a topic whose ID has changed.
+	// ID is reused because franz-go stops using a topic whose ID has changed.
 	ID TopicID
-	// LeaderEpoch is the first unused leader epoch. librdkafka and Java ignore metadata with an older one. A newer one
-	// shows consumers that the log is not the one that they have read, and they apply auto.offset.reset.
+	// LeaderEpoch is the first unused leader epoch. librdkafka and Java ignore metadata with an older one. A newer epoch
+	// lets consumers detect that the log was replaced, so that they apply auto.offset.reset.
 	LeaderEpoch int32
 }
 
-// topic is Topic. A nil Former knows none.
+// topic calls Topic. It returns the zero value if the receiver is nil.
 func (f *Former) topic(name string) FormerTopic {
 	if f == nil {
 		return FormerTopic{}
@@ -25,7 +25,7 @@ func (f *Former) topic(name string) FormerTopic {
 	return f.Topic(name)
 }
 
-// nextProducerID returns the first producer id that was given out neither before nor since.
+// nextProducerID returns the first producer ID that was allocated neither before nor after the reset.
 func (f *Former) nextProducerID(img *Image) int64 {
 	if f == nil {
 		return img.NextProducerID

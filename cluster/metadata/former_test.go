@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// What clients remember goes on: a topic's id, leader epochs and producer ids.
+// What clients remember goes on: a topic's ID, leader epochs and producer IDs.
 func TestFormer(t *testing.T) {
 	env := metadatatest.Env()
 	env.Static = metadatatest.Static(t)
@@ -73,7 +73,7 @@ func TestImage_Renewed(t *testing.T) {
 	}
 }
 
-// A broker in memory, or one with a restored backup, doesn't know which ids its living producers have.
+// A broker in memory, or one with a restored backup, doesn't know which IDs its living producers have.
 func TestAllocateProducerIDs_IDEM_02_metadata_that_forget_give_no_id_twice(t *testing.T) {
 	env := metadatatest.Env()
 	env.NowMillis = 1_800_000_000_000

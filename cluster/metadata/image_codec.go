@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 )
 
-// SnapshotMagic begins a stored image. Then come the CRC-32C of everything after it (4 bytes, big endian), the image's
-// Index (uvarint), and the records that build the image (Image.Records) as one batch.
+// SnapshotMagic is the prefix of an encoded image. It is followed by the CRC-32C of everything after it (4 bytes, big
+// endian), the image's Index (uvarint), and the records that build the image (Image.Records) as one batch.
 const SnapshotMagic = "kbimg1\r\n"
 
 var (
@@ -16,7 +16,7 @@ var (
 	Castagnoli     = crc32.MakeTable(crc32.Castagnoli)
 )
 
-// EncodeSnapshot returns the image as bytes: always the same for the same image.
+// EncodeSnapshot encodes the image. The result is deterministic.
 func (i *Image) EncodeSnapshot() []byte {
 	b := append([]byte(SnapshotMagic), 0, 0, 0, 0)
 	b = binary.AppendUvarint(b, i.Index)
@@ -26,7 +26,7 @@ func (i *Image) EncodeSnapshot() []byte {
 	return b
 }
 
-// DecodeSnapshot is the inverse of EncodeSnapshot. For any bytes, it returns an image or an error.
+// DecodeSnapshot is the inverse of EncodeSnapshot. It never panics on malformed input.
 func DecodeSnapshot(b []byte) (*Image, error) {
 	header := len(SnapshotMagic) + 4
 	if len(b) < header || string(b[:len(SnapshotMagic)]) != SnapshotMagic {

@@ -5,20 +5,21 @@ import (
 	"slices"
 )
 
-// Renewal says how an old image becomes the beginning of new metadata, while clients may know newer ones.
+// Renewal describes how to turn an old image into the initial image of a new metadata log, while clients may have
+// cached newer metadata.
 type Renewal struct {
-	// ClusterID is the cluster's id; empty: the image's.
+	// ClusterID is the new cluster ID. If it is empty, the image's ID is kept.
 	ClusterID string
-	// NextProducerID is the smallest producer id that wasn't given out yet.
+	// NextProducerID is the lowest producer ID that wasn't allocated yet.
 	NextProducerID int64
-	// Brokers are the brokers, by ascending ids. Each takes the place of the image's one at the same position, and is
-	// registered as it is here, but unfenced and with a new epoch.
+	// Brokers are the new brokers, in ascending order of ID. Each replaces the image's broker at the same position, and is
+	// registered as given, but unfenced and with a new epoch.
 	Brokers []BrokerInfo
-	// LeaderEpoch returns the smallest leader epoch for a topic that clients don't know yet.
+	// LeaderEpoch returns the lowest leader epoch of a topic that clients haven't seen.
 	LeaderEpoch func(topic string) int32
 }
 
-// Renewed returns an image that begins new metadata. It is always the same for the same image and renewal.
+// Renewed returns the initial image of a new metadata log. The result is deterministic.
 func (i *Image) Renewed(r Renewal) (*Image, error) {
 	old := i.Brokers()
 	if len(old) != len(r.Brokers) {
@@ -72,8 +73,8 @@ func clusterOf(brokers int) string {
 	return fmt.Sprintf("a cluster of %d brokers", brokers)
 }
 
-// handedOn returns the partition with other brokers in the places of those that had it. Brokers that the cluster had
-// lost are left out; if nobody is left, the partition is the first one's.
+// handedOn returns the partition with each broker replaced by its successor. Brokers without a successor are dropped.
+// If no replica is left, the partition is assigned to the broker first.
 func (p PartitionInfo) handedOn(successor map[int32]int32, first int32) PartitionInfo {
 	to := func(ids []int32) (others []int32) {
 		for _, id := range ids {

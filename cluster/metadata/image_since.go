@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Since returns the delta from an older image to this one. It is for when the records between them aren't known because
-// a snapshot replaced them.
+// Since returns the delta from an older image to this one. It is used after loading a snapshot, when the records in
+// between aren't available.
 func (i *Image) Since(old *Image) Delta {
 	if old.ClusterID == "" && old.NumTopics() == 0 && len(old.brokers) == 0 {
 		return i.Everything()

@@ -6,9 +6,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// InternalTopic returns an internal topic as it is created on first use. Partitions, replicas and settings come from
-// the broker's settings for it, but it gets no more replicas than brokers are registered. ok is false if name
-// isn't internal.
+// InternalTopic returns the definition of an internal topic, which is created on first use. Its partition count,
+// replication factor and configs come from the broker's configs, but the replication factor is capped at the number of
+// registered brokers. ok is false if name isn't an internal topic.
 func InternalTopic(name string, static *config.Static, img *Image) (t NewTopic, ok bool) {
 	t = NewTopic{Name: name, ClampReplicas: true}
 	set := func(key, value string) { t.Configs = append(t.Configs, ConfigValue{Key: key, Value: &value}) }
@@ -17,7 +17,7 @@ func InternalTopic(name string, static *config.Static, img *Image) (t NewTopic, 
 		t.ReplicationFactor = int16(static.Int(prefix + ".replication.factor"))
 		set("segment.bytes", strconv.Itoa(static.Int(prefix+".segment.bytes")))
 	}
-	// A topic that gets fewer replicas than it is set to must still be written while one of them is down.
+	// A topic with a reduced replication factor must still be writable while one replica is down.
 	minISR := func(key string) {
 		n := min(static.Int(key), int(t.ReplicationFactor))
 		if brokers := len(img.brokers); brokers > 0 && brokers < int(t.ReplicationFactor) {

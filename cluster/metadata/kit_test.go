@@ -31,7 +31,7 @@ func releasedRecords() []Record {
 	}
 }
 
-// someID returns a different id for each n.
+// someID returns a different ID for each n.
 func someID(n byte) (id TopicID) {
 	for i := range id {
 		id[i] = n + byte(i)

@@ -2,7 +2,7 @@ package metadata
 
 import "strconv"
 
-// The time of the latest backup is stored as a setting of a resource type of our own, so that older brokers keep it.
+// The time of the latest backup is stored as a setting of a private resource type, so that older brokers keep it.
 const (
 	resourceBackup int8 = -12
 	lastBackupKey       = "last"

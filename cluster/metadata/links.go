@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Cluster links, their topics and their notes are stored as settings of private resource types.
+// Cluster links, their topic states and their notes (see LinkNote) are stored as configs of private resource types.
 const (
 	// resourceLinks has one resource, with a link as JSON under each link's name.
 	resourceLinks int8 = -16
@@ -25,7 +25,8 @@ var allLinks = ConfigResource{Type: resourceLinks}
 // Link is a cluster link: it describes what this cluster mirrors from another one, its source.
 type Link struct {
 	Name string `json:"name"`
-	// From are the source's bootstrap addresses, Properties those of a Java client for it. They may hold a password.
+	// From lists the source cluster's bootstrap servers. Properties are Java client properties for the source, and may
+	// include a password.
 	From       []string          `json:"from"`
 	Properties map[string]string `json:"properties,omitempty"`
 	// Topics and Exclude are regular expressions that match whole names.
@@ -33,11 +34,11 @@ type Link struct {
 	Exclude []string `json:"exclude,omitempty"`
 	// SinceMillis is the time of the first records to mirror, in Unix milliseconds; 0 for all.
 	SinceMillis int64 `json:"sinceMillis,omitempty"`
-	// BytesPerSecond limits what the whole cluster mirrors; 0 for no limit.
+	// BytesPerSecond limits the mirroring rate of the whole cluster; 0 means unlimited.
 	BytesPerSecond int64 `json:"bytesPerSecond,omitempty"`
 	// IntervalMillis is how often topics, settings, groups and ACLs are synced.
 	IntervalMillis int64 `json:"intervalMillis"`
-	// Groups copies committed offsets, Rights ACLs and quotas.
+	// Groups enables mirroring of committed offsets. Rights enables mirroring of ACLs and quotas.
 	Groups bool `json:"groups,omitempty"`
 	Rights bool `json:"rights,omitempty"`
 	// Writable stops mirroring a topic at the first local write. Forward sends writes to the source.
@@ -48,7 +49,8 @@ type Link struct {
 	Ending bool `json:"ending,omitempty"`
 }
 
-// FollowState is a topic's stage on the way from a mirror to an ordinary topic. It is empty outside a link.
+// FollowState is the state of a mirror topic, from mirroring to promotion. It is empty for topics that don't belong to
+// a link.
 type FollowState string
 
 const (
@@ -64,13 +66,13 @@ const (
 	Promoted FollowState = "promoted"
 )
 
-// Copy reports whether the log is the source's: it has the source's offsets and epochs, and none of this cluster's.
+// Copy reports whether the log is an exact mirror: it has only the source's offsets and leader epochs.
 func (s FollowState) Copy() bool { return s == Following || s == Stopped || s == Promoting }
 
 // InPromotion reports whether a promotion is in progress.
 func (s FollowState) InPromotion() bool { return s == Promoting || s == Sealed }
 
-// Followed is a topic of a link.
+// Followed is the state of a topic that belongs to a link.
 type Followed struct {
 	Link  string      `json:"-"`
 	State FollowState `json:"-"`
@@ -78,31 +80,31 @@ type Followed struct {
 	SourceID TopicID `json:"sourceId"`
 	// Reason is why the topic is stopped, why a promotion failed, or what a promotion left behind.
 	Reason string `json:"reason,omitempty"`
-	// Promotion is the one in progress, or the completed one.
+	// Promotion is the current or completed promotion.
 	Promotion Promotion `json:"promotion,omitzero"`
 	// Ends are the partitions' end offsets when the topic was sealed, at SealedMillis.
 	Ends         []int64 `json:"ends,omitempty"`
 	SealedMillis int64   `json:"sealedMillis,omitempty"`
 }
 
-// Promotion describes how mirrors become ordinary topics. Topics with the same one are promoted together.
+// Promotion describes how mirrors become ordinary topics. Topics with the same Promotion are promoted together.
 type Promotion struct {
 	// BegunMillis is when it was requested, in Unix milliseconds.
 	BegunMillis int64 `json:"begunMillis,omitempty"`
 	// DeadlineMillis is when it times out, in Unix milliseconds.
 	DeadlineMillis int64 `json:"deadlineMillis"`
-	// QuietMillis is how long no producer may have written to the source.
+	// QuietMillis is how long the source must have received no writes.
 	QuietMillis int64 `json:"quietMillis"`
-	// Force promotes the topics as they are, whatever the source has.
+	// Force promotes the topics as they are, regardless of the state of the source.
 	Force bool `json:"force,omitempty"`
 	// Why is the cause of a promotion that the operator did not request.
 	Why string `json:"why,omitempty"`
 
 	// The fields below are new in format version 8. Older brokers drop them.
 
-	// Topics is how many topics the promotion started with. It fails if one of them drops out.
+	// Topics is the number of topics that the promotion started with. The promotion fails if any of them drops out.
 	Topics int `json:"topics,omitempty"`
-	// All includes every topic that the link selects, also those that appear at the source meanwhile.
+	// All includes every topic that the link selects, including those that appear at the source meanwhile.
 	All bool `json:"all,omitempty"`
 	// AcceptLoss proceeds although the result differs from the source.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
@@ -110,7 +112,7 @@ type Promotion struct {
 	DirectQuietMillis int64 `json:"directQuietMillis,omitempty"`
 }
 
-// same reports whether two values describe one promotion, even if one has passed through an older broker.
+// same reports whether two values describe the same promotion, even if one has passed through an older broker.
 func (p Promotion) same(other Promotion) bool {
 	p.Topics, p.All, p.AcceptLoss = other.Topics, other.All, other.AcceptLoss
 	p.DirectQuietMillis = other.DirectQuietMillis
@@ -164,12 +166,12 @@ func FollowedTopicOf(r ConfigResource) (topic string, ok bool) {
 	return r.Name, r.Type == resourceFollowed
 }
 
-// AboutLinks reports whether a changed resource is about a link, its topics or its notes.
+// AboutLinks reports whether a changed resource belongs to a link, its topics or its notes.
 func AboutLinks(r ConfigResource) bool {
 	return r.Type == resourceLinks || r.Type == resourceFollowed || r.Type == resourceLinkNote
 }
 
-// LinkNote returns one of a link's notes: a small value that its brokers share.
+// LinkNote returns one of a link's notes: a small key-value entry that is shared by all brokers.
 func (i *Image) LinkNote(link, name string) (text string, ok bool) {
 	text, ok = i.Configs(noteResource(link, name))[noteKey]
 	return text, ok
@@ -186,10 +188,10 @@ func (i *Image) LinkNotes(link, prefix string) map[string]string {
 	return notes
 }
 
-// BrokerNote names the note by which a broker confirms that it supports links.
+// BrokerNote returns the name of the note with which a broker confirms that it supports links.
 func BrokerNote(broker int32) string { return "broker/" + strconv.Itoa(int(broker)) }
 
-// refusalOfCopy returns the error for a change to a mirror; nil for any other topic.
+// refusalOfCopy returns the error for a change to a mirror topic, or nil for any other topic.
 func (i *Image) refusalOfCopy(topic string) *Refusal {
 	if state, link := i.FollowState(topic); state.Copy() {
 		return CopyRefusal(topic, link)
@@ -197,7 +199,7 @@ func (i *Image) refusalOfCopy(topic string) *Refusal {
 	return nil
 }
 
-// CopyRefusal is the error for a write to a mirror. It explains how to make the topic writable.
+// CopyRefusal returns the error for a write to a mirror. It explains how to make the topic writable.
 func CopyRefusal(topic, link string) *Refusal {
 	return Refuse(kerr.PolicyViolation, "Topic %s is a read-only mirror of cluster link %s. "+
 		"'kbroker follow promote %s --topic %s' makes it writable.", topic, link, link, topic)
@@ -208,7 +210,7 @@ func noteResource(link, name string) ConfigResource {
 }
 
 func (f Followed) records(topic string) []Record {
-	details, _ := json.Marshal(f) // it has nothing that can fail
+	details, _ := json.Marshal(f) // marshaling this type can't fail
 	r := ConfigResource{resourceFollowed, topic}
 	return []Record{ConfigRecord{r, followedLinkKey, &f.Link}, ConfigRecord{r, followedStateKey, new(string(f.State))},
 		ConfigRecord{r, followedDetailsKey, new(string(details))}}

@@ -8,22 +8,22 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// NodeSettings follows the settings of a node as they change, so that hot paths needn't look them up and parse them.
+// NodeSettings tracks a node's configs as they change, so that hot paths needn't look them up and parse them.
 type NodeSettings struct {
 	NodeID int32
 	Static *config.Static
-	// Subscribe calls fn with every change, one after the other. The first call has everything there is.
+	// Subscribe registers fn to be called with every change, in order. The first call contains the whole image.
 	Subscribe func(fn func(Delta, *Image))
 }
 
-// ChangesBrokerSettings reports whether broker settings changed that apply to a node: its own, or the cluster's.
+// ChangesBrokerSettings reports whether the delta changes the node's per-broker configs or the cluster-wide defaults.
 func (d Delta) ChangesBrokerSettings(nodeID int32) bool {
 	return slices.ContainsFunc(d.Configs, func(r ConfigResource) bool {
 		return r.Type == ResourceBroker && (r.Name == "" || r.Name == strconv.Itoa(int(nodeID)))
 	})
 }
 
-// OnChange calls fn when the node's broker settings change, and to begin with if some were set at run time.
+// OnChange calls fn whenever the node's broker configs change, and initially if there are dynamic ones.
 func (s NodeSettings) OnChange(fn func(config.Layers)) {
 	s.Subscribe(func(d Delta, img *Image) {
 		if d.ChangesBrokerSettings(s.NodeID) {
@@ -32,22 +32,22 @@ func (s NodeSettings) OnChange(fn func(config.Layers)) {
 	})
 }
 
-// TopicSetting has the current values of one setting of topics. Reading takes no lock.
+// TopicSetting holds the current value of one topic config for every topic. Reads take no lock.
 type TopicSetting[T any] struct {
 	name   string
 	parse  func(config.Layers, config.Scope, string) T
 	values atomic.Pointer[topicValues[T]]
 }
 
-// topicValues are replaced, never changed.
+// topicValues is an immutable snapshot of the values.
 type topicValues[T any] struct {
-	// own has the topics that set the setting. All others take the broker's.
+	// own holds the topic-level overrides. All other topics use the broker's value.
 	own     ShardMap[string, T]
 	brokers T
 }
 
-// NewTopicSetting follows a setting of topics from now on. parse is the method of config.Layers for its type, such as
-// config.Layers.Long. Those who subscribe later see a change's values when they are called with it.
+// NewTopicSetting starts tracking a topic config. parse is the config.Layers method for its type, such as
+// config.Layers.Long. Subscribers that register later already see the new values when they are notified of a change.
 func NewTopicSetting[T any](s NodeSettings, name string,
 	parse func(config.Layers, config.Scope, string) T) *TopicSetting[T] {
 	t := &TopicSetting[T]{name: name, parse: parse}
@@ -84,7 +84,7 @@ func (t *TopicSetting[T]) readTopics(d Delta, img *Image) {
 		}
 	}
 	for _, topic := range d.DeletedTopics {
-		read(topic.Name) // a new topic may have the name already
+		read(topic.Name) // a new topic with the same name may already exist
 	}
 	for _, r := range d.Configs {
 		if r.Type == ResourceTopic {

@@ -14,19 +14,19 @@ const (
 	maxACLsPerRequest = 10_000
 	// maxACLs is how many ACLs a cluster may have.
 	maxACLs = 100_000
-	// maxACLLength is how many bytes the name, the principal and the host of an ACL may have together.
+	// maxACLLength is the maximum combined length in bytes of an ACL's resource name, principal and host.
 	maxACLLength = 32767
-	// maxACLSearches is how many filters of one request may have to be compared with every ACL.
+	// maxACLSearches is the maximum number of filters per request that require a scan of all ACLs.
 	maxACLSearches = 100
-	// featureLevelACLRanges is the metadata version that allows ranges of addresses (KIP-1276).
+	// featureLevelACLRanges is the metadata version that allows CIDR hosts (KIP-1276).
 	featureLevelACLRanges = 32
 )
 
-// CreateACLs adds ACLs. The result is []*Refusal, one for each ACL, in their order; nil where it was added or had been
-// there.
+// CreateACLs adds ACLs. The result is []*Refusal, one for each ACL, in request order. An entry is nil if the ACL was
+// added or already existed.
 type CreateACLs struct{ ACLs []ACL }
 
-// Decide makes the records of the new ACLs.
+// Decide returns the records of the new ACLs.
 func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 	results := make([]*Refusal, len(op.ACLs))
 	d := Decision{Result: results}
@@ -54,7 +54,8 @@ func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// check rejects an ACL that cannot be created. As in Kafka, the operation need not exist for the type of resource.
+// check rejects an ACL that cannot be created. As in Kafka, the operation doesn't have to be valid for the resource
+// type.
 func (a ACL) check(img *Image) *Refusal {
 	switch {
 	case a.ResourceType == aclResourceCluster && a.Name != "kafka-cluster":
@@ -102,11 +103,11 @@ type DeletedACLs struct {
 	Refusal *Refusal `json:",omitempty"`
 }
 
-// DeleteACLs removes the ACLs that filters select. The result is []DeletedACLs, one for each filter, in their order. An
-// ACL that several filters select is in the result of each.
+// DeleteACLs removes the ACLs that filters select. The result is []DeletedACLs, one for each filter, in request order.
+// An ACL that several filters select is in the result of each.
 type DeleteACLs struct{ Filters []ACLFilter }
 
-// Decide makes the records that remove the ACLs.
+// Decide returns the records that remove the ACLs.
 func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 	results := make([]DeletedACLs, len(op.Filters))
 	deleted := map[ACL]bool{}
@@ -153,7 +154,7 @@ func (f *ACLFilter) check() *Refusal {
 	return nil
 }
 
-// Compare sorts ACLs by what they are about, then by principal. Those of a pattern follow one another.
+// Compare orders ACLs by resource pattern, then by principal.
 func (a ACL) Compare(b ACL) int {
 	return cmp.Or(cmp.Compare(a.ResourceType, b.ResourceType), cmp.Compare(a.Name, b.Name),
 		cmp.Compare(a.PatternType, b.PatternType), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host),

@@ -10,28 +10,27 @@ import (
 type AdoptedTopic struct {
 	Name string
 	ID   TopicID
-	// Configs are the topic's own settings.
+	// Configs are the topic-level config overrides.
 	Configs map[string]string
-	// LeaderEpochs has the new leader epoch of each partition: above every epoch in its log.
+	// LeaderEpochs has the new leader epoch of each partition, which is higher than every epoch in its log.
 	LeaderEpochs []int32
 }
 
-// AdoptTopics registers topics of which this node has every partition, all or none. A topic that already exists in the
+// AdoptTopics atomically registers topics whose partitions are all on this node. A topic that already exists in the
 // same form stays as it is, so the operation can be repeated. Its result is the number of topics that it created; if it
 // is rejected, the error is a *Refusal.
 type AdoptTopics struct {
 	Topics []AdoptedTopic
-	// Expected are topics that stay behind for now although groups have offsets for them, in the __consumer_offsets
-	// among Topics.
+	// Expected are topics that aren't adopted yet, but have committed offsets in the adopted __consumer_offsets.
 	Expected map[string]ExpectedTopic
-	// NextProducerID is above every producer id in the logs: new ids begin there.
+	// NextProducerID is higher than every producer ID in the logs. New IDs are allocated from there.
 	NextProducerID int64
 }
 
-// Lasting is true: the logs are already in place, and a power loss must not leave them without their topics.
+// Lasting returns true: the logs are already in place, and a power loss must not leave them without their topics.
 func (op AdoptTopics) Lasting() bool { return true }
 
-// Decide makes the topics' records.
+// Decide returns the topics' records.
 func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	made, total := 0, img.NumPartitions()

@@ -9,7 +9,7 @@ type RecordBackup struct {
 }
 
 // Decide keeps the later of the two times, because concurrent backups finish in any order. A stored time in the future,
-// from a clock that was wrong, is replaced: it would hide that backups have stopped.
+// caused by a wrong clock, is replaced, because it would hide that backups have stopped.
 func (op RecordBackup) Decide(img *Image, env Env) (Decision, error) {
 	millis := min(op.Millis, env.NowMillis)
 	if last, ok := img.LastBackupMillis(); ok && millis <= last && last <= env.NowMillis {

@@ -13,8 +13,8 @@ import (
 
 const MinInsyncReplicas = "min.insync.replicas"
 
-// checkBroker checks settings of a broker that are changed at run time (Kafka's DynamicBrokerConfig). Unknown keys are
-// accepted: they may belong to a plugin.
+// checkBroker validates dynamic broker configs (Kafka's DynamicBrokerConfig). Unknown keys are accepted, since they may
+// belong to a plugin.
 func (a *alteration) checkBroker(next map[string]string) *Refusal {
 	var readOnly, unprefixed, perBroker []string
 	for _, name := range sortedKeys(next) {
@@ -82,10 +82,10 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 // that, so they keep the values that the broker was started with.
 var listening = []string{"listeners", "listener.security.protocol.map"}
 
-// loginKeys are settings of a listener's logins. Kafka accepts new values, too, but goes on with the old users.
+// loginKeys are the SASL configs of a listener. Kafka accepts new values for them, but keeps using the old users.
 var loginKeys = []string{"sasl.enabled.mechanisms", "sasl.jaas.config"}
 
-// keptFromStart reports whether a setting keeps the value that the broker was started with.
+// keptFromStart reports whether a config only takes effect at startup.
 func keptFromStart(name string) bool {
 	listener, base := config.SplitListenerName(name)
 	return slices.Contains(listening, name) || listener != "" && slices.Contains(loginKeys, base)
@@ -100,14 +100,15 @@ func (a *alteration) atStart(name, value string) bool {
 // clusterListenerKeys are the settings of a listener that may be set for the whole cluster.
 var clusterListenerKeys = []string{"max.connections", "max.connection.creation.rate", "num.network.threads"}
 
-// storeKeys are settings of keys and certificates, which can be changed only for a single listener.
+// storeKeys are the keystore and truststore configs, which can only be changed per listener.
 var storeKeys = []string{
 	"ssl.key.password", "ssl.keystore.certificate.chain", "ssl.keystore.key", "ssl.keystore.location",
 	"ssl.keystore.password", "ssl.keystore.type",
 	"ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type",
 }
 
-// checkBrokerTogether refuses settings that conflict with the broker's other settings or can't follow its current ones.
+// checkBrokerTogether rejects configs that conflict with the broker's other configs, or that aren't a valid transition
+// from the current values.
 func (a *alteration) checkBrokerTogether(next map[string]string) *Refusal {
 	if a.started == nil || len(next) == 0 && len(a.current) == 0 {
 		return nil
@@ -120,13 +121,13 @@ func (a *alteration) checkBrokerTogether(next map[string]string) *Refusal {
 		return Refuse(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), config.Origin{}.String()+": "))
 	}
 	before, err := a.whole(a.current)
-	if err != nil { // invalid settings that an older version accepted are no reason to refuse valid ones
+	if err != nil { // invalid configs that an older version accepted must not block valid changes
 		before = a.started
 	}
 	return brokerChange{before: before, after: after}.check()
 }
 
-// whole returns all settings of the broker if the resource had these ones. Unknown keys are left out.
+// whole returns the broker's effective configuration if the resource had the given configs. Unknown keys are omitted.
 func (a *alteration) whole(own map[string]string) (*config.Static, error) {
 	layers := []map[string]string{a.img.Configs(ConfigResource{Type: ResourceBroker}), own}
 	if a.resource.Name == "" {

@@ -20,7 +20,7 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_refuses(t *testing.T) {
 	for _, c := range []struct {
 		before  []string // settings of the cluster before the change
 		changes []ConfigChange
-		text    string // error message; empty: accepted
+		text    string // error message; empty means accepted
 	}{
 		{nil, set("num.io.threads", "14"), ""},
 		{nil, set("num.io.threads", "15"),

@@ -38,7 +38,7 @@ const (
 	minTaskOffsetIntervalMillis = 15_000
 )
 
-// checkGroupConfigs checks a group's own settings (Kafka's GroupConfig).
+// checkGroupConfigs validates a group's config overrides (Kafka's GroupConfig).
 func checkGroupConfigs(set map[string]string, static *config.Static) *Refusal {
 	for _, name := range sortedKeys(set) {
 		if _, known := config.Lookup(config.Group, name); !known {

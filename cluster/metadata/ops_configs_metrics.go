@@ -49,7 +49,7 @@ func checkClientMetrics(set map[string]string) *Refusal {
 	return nil
 }
 
-// isJavaRegexp reports whether this can be a valid regular expression in Java. It accepts whatever only Java supports
+// isJavaRegexp reports whether an expression may be a valid Java regular expression. It accepts all Java-only syntax
 // (lookaround, back references, possessive quantifiers).
 func isJavaRegexp(expression string) bool {
 	_, err := syntax.Parse(expression, syntax.Perl)

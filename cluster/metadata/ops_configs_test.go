@@ -53,7 +53,7 @@ func TestIncrementalAlterConfigs_CFGAPI_08_09_10_11_12_17_18_21(t *testing.T) {
 		changes  []ConfigChange
 		kafka    *kerr.Error
 		text     string
-		want     map[string]string // settings of the resource afterwards; nil: unchanged
+		want     map[string]string // settings of the resource afterwards; nil means unchanged
 	}{
 		"set": {topicT, set("retention.ms", "777", "segment.ms", "888"), nil, "",
 			with("retention.ms", "777", "segment.ms", "888")},

@@ -14,7 +14,7 @@ type DirectoryFailed struct {
 	Partitions  []storage.TopicPartition
 }
 
-// Decide makes the records of the partitions that change.
+// Decide returns the records of the partitions that change.
 func (op DirectoryFailed) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	if b := img.Broker(op.BrokerID); b != nil && b.Epoch != op.BrokerEpoch {
@@ -37,11 +37,11 @@ func (op DirectoryFailed) Decide(img *Image, env Env) (Decision, error) {
 }
 
 // Abandoned reports whether no replica is known to have the partition's records, so that waiting for a broker can't
-// give it a leader. That takes an unclean election, or a data directory that comes back.
+// give it a leader. It needs an unclean election, or the return of a missing data directory.
 func (p *PartitionInfo) Abandoned() bool {
 	return p.Leader == noBroker && len(p.ISR)+len(p.ELR)+len(p.LastKnownELR) == 0
 }
 
-// regains reports whether a replica in a data directory that has come back has all of the partition's records. With
-// other replicas, these may have gone on meanwhile.
+// regains reports whether a replica in a data directory that has returned has all of the partition's records. That is
+// only certain for a single replica, because other replicas may have accepted writes in the meantime.
 func (p *PartitionInfo) regains() bool { return p.Abandoned() && len(p.Replicas) == 1 }

@@ -2,17 +2,18 @@ package metadata
 
 import "strconv"
 
-// maxPartitionsGrownAtATime is how many partitions one GrowInternalTopics may give more replicas.
+// maxPartitionsGrownAtATime is the maximum number of partitions that one GrowInternalTopics operation adds replicas to.
 const maxPartitionsGrownAtATime = 200
 
-// maxInternalReplicas is the most replicas that internal topics grow to by themselves. For more, reassign them.
+// maxInternalReplicas is the maximum replication factor that internal topics reach automatically. A higher one requires
+// a reassignment.
 const maxInternalReplicas = 3
 
-// GrowInternalTopics gives internal topics more replicas as brokers join, up to their configured number, at most three:
-// on first use they are created with no more replicas than there are brokers. New replicas are added as by a
-// reassignment, and the preferred leaders are spread. Once a topic has its new replicas in sync everywhere, its
-// min.insync.replicas rises, too (raisedMinISR). The cluster's own rises with the number of brokers (matchMinISR). The
-// result is a topicGrowth.
+// GrowInternalTopics raises the replication factor of internal topics as brokers join, up to the configured value but
+// at most three. This is needed because they are created with no more replicas than there are brokers. Replicas are
+// added by reassignment, and the preferred leaders are balanced. Once the new replicas of all partitions are in sync,
+// the topic's min.insync.replicas is raised too (raisedMinISR). The cluster-wide value is raised with the number of
+// brokers (matchMinISR). The result is a topicGrowth.
 type GrowInternalTopics struct{}
 
 // topicGrowth is the result of GrowInternalTopics.
@@ -33,7 +34,7 @@ func internalTopics() [3]struct{ name, prefix, minISR string } {
 	}
 }
 
-// Decide makes the records of the new replicas.
+// Decide returns the records of the new replicas.
 func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	var growth topicGrowth
@@ -73,9 +74,9 @@ func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// raisedMinISR raises min.insync.replicas of internal topics for which changes, an ISR change, complete the new
-// replicas of every partition. It goes up to the configured value, but always allows one replica to be down. For a
-// topic that hasn't grown it changes nothing: an operator may have lowered the value.
+// raisedMinISR returns the records that raise min.insync.replicas for internal topics whose last new replicas join the
+// ISR with changes. The value is raised up to the configured one, but always allows one replica to be down. Topics that
+// haven't gained replicas are left unchanged, since an operator may have lowered the value.
 func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 	for _, internal := range internalTopics() {
 		t := img.Topic(internal.name)
@@ -109,8 +110,8 @@ func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 	return records
 }
 
-// settledReplicas is the smallest number of replicas of a topic's partitions, without those that are being added. next
-// has the partitions that are about to change.
+// settledReplicas returns the smallest replica count among a topic's partitions, excluding replicas that are being
+// added. next holds the partitions that are about to change.
 func settledReplicas(t *TopicInfo, next map[int32]PartitionInfo) (smallest int) {
 	for n, p := range t.Partitions {
 		if changed, ok := next[int32(n)]; ok {

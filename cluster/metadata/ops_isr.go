@@ -27,7 +27,7 @@ type AlterPartition struct {
 	Recovered bool
 }
 
-// ISRMember is a replica and the broker epoch in its last fetch; -1 isn't checked (KIP-903).
+// ISRMember is a replica and the broker epoch in its last fetch (KIP-903). An epoch of -1 isn't checked.
 type ISRMember struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -44,7 +44,7 @@ type AlteredPartition struct {
 	Info *PartitionInfo
 }
 
-// Decide makes the records of the partitions that change. An ISR that completes a reassignment ends it.
+// Decide returns the records of the partitions that change. An ISR change may also complete a reassignment.
 func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 	if _, r := registered(img, op.BrokerID, op.BrokerEpoch); r != nil {
 		return Decision{}, r
@@ -69,8 +69,8 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 			next.Recovering = next.Recovering && !a.Recovered
 			settled, changed := e.settle(t, p, next, electAny, noLosses())
 			if !changed {
-				// The leader has taken back an earlier request: a new partition epoch makes sure that no copy of that
-				// is accepted later.
+				// The leader has withdrawn an earlier request. Bumping the partition epoch ensures that a delayed copy of that
+				// request is rejected.
 				settled.PartitionEpoch++
 			}
 			d.Records = append(d.Records, PartitionRecord{TopicID: a.TopicID, Partition: a.Partition, PartitionInfo: settled})

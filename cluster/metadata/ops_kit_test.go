@@ -22,7 +22,7 @@ func adminImage(t testing.TB, brokers int, more ...Record) *Image {
 	return img
 }
 
-// adminEnv returns an Env whose ids count up.
+// adminEnv returns an Env whose IDs count up.
 func adminEnv() Env {
 	n := 0
 	return Env{NodeID: 1, NewUUID: func() TopicID { n++; return TopicID{0: 9, 3: byte(n), 15: byte(n)} }}
@@ -66,8 +66,8 @@ func staticOf(t testing.TB, settings ...string) *config.Static {
 	return s
 }
 
-// wantRefusal checks a refusal's Kafka error and, unless text is empty, its message. If kafka is nil, there must be no
-// refusal.
+// wantRefusal checks a rejection's Kafka error and, unless text is empty, its message. If kafka is nil, there must be
+// no rejection.
 func wantRefusal(t testing.TB, got *Refusal, kafka *kerr.Error, text string) {
 	t.Helper()
 	switch {

@@ -2,7 +2,7 @@ package metadata
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// ElectionType selects the kind of election, with Kafka's numbers (KIP-460).
+// ElectionType selects the kind of election, with Kafka's codes (KIP-460).
 type ElectionType int8
 
 const (
@@ -16,11 +16,11 @@ type PartitionsOf struct {
 	Partitions []int32
 }
 
-// ElectLeaders gives partitions their preferred leader, or any leader if they have none. Its result is
+// ElectLeaders elects the preferred leader of partitions, or any leader for partitions that have none. Its result is
 // []TopicElections.
 type ElectLeaders struct {
 	Type ElectionType
-	// Topics selects the partitions; nil means all, and then the result leaves out those that need no election.
+	// Topics selects the partitions; nil means all, and then the result omits those that need no election.
 	Topics []PartitionsOf
 }
 
@@ -36,7 +36,7 @@ type PartitionOutcome struct {
 	Refusal   *Refusal
 }
 
-// Decide makes the records of the new leaders.
+// Decide returns the records of the new leaders.
 func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 	if op.Type != PreferredElection && op.Type != UncleanElection {
 		return Decision{}, Refuse(kerr.InvalidRequest, "Unknown election type %d", op.Type)
@@ -108,7 +108,7 @@ func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType
 // QuorumController.MAX_ELECTIONS_PER_IMBALANCE).
 const maxElectionsAtATime = 1000
 
-// BalanceLeaders gives partitions back to their preferred leaders if those are in sync, and elects leaders for
+// BalanceLeaders moves leadership back to the preferred replicas if those are in sync, and elects leaders for
 // partitions without one, where possible (auto.leader.rebalance.enable). Its result is a leaderBalance.
 type BalanceLeaders struct{}
 
@@ -120,7 +120,7 @@ type leaderBalance struct {
 	More bool
 }
 
-// Decide makes the records of the new leaders.
+// Decide returns the records of the new leaders.
 func (op BalanceLeaders) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	var balance leaderBalance

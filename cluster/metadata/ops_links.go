@@ -27,7 +27,7 @@ type SetLink struct {
 	Previous *Link `json:",omitempty"`
 }
 
-// Lasting is true: a mirror without its link would accept writes.
+// Lasting returns true: a mirror without its link would accept writes.
 func (SetLink) Lasting() bool { return true }
 
 // Decide returns the link's record.
@@ -79,7 +79,8 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 type SetLinkNotes struct {
 	Link  string
 	Notes map[string]string
-	// If has the texts that notes must currently have, or nothing is written. An empty text means no note.
+	// If is a precondition: nothing is written unless these notes currently have these values. An empty value means that
+	// the note doesn't exist.
 	If map[string]string `json:",omitempty"`
 }
 
@@ -115,34 +116,34 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 	return d, nil
 }
 
-// SourceTopic is a topic as a link's source has it.
+// SourceTopic describes a topic in a link's source cluster.
 type SourceTopic struct {
 	Name string
 	// ID is zero if the source has no topic IDs.
 	ID TopicID
-	// LeaderEpochs has an epoch for each partition. The mirror's is never below it: clients hang on a record whose epoch
-	// is above that of the metadata.
+	// LeaderEpochs has an epoch for each partition. The mirror's leader epoch must not be lower, because clients hang on a
+	// record whose epoch is higher than the one in the metadata.
 	LeaderEpochs []int32
-	// Configs are the settings that the mirror is to have; nil leaves them as they are.
+	// Configs are the desired configs of the mirror topic. If nil, they are left unchanged.
 	Configs map[string]string
 }
 
-// FollowTopics creates mirrors, or gives existing ones the partitions, epochs and settings that the source has
-// now. The result is []*Refusal, one for each topic.
+// FollowTopics creates mirror topics, or updates existing ones with the source's current partitions, epochs and
+// configs. The result is []*Refusal, one for each topic.
 type FollowTopics struct {
 	Link   string
 	Topics []SourceTopic
 }
 
-// Lasting is true: the log is about to get records with these epochs.
+// Lasting returns true: the log is about to get records with these epochs.
 func (FollowTopics) Lasting() bool { return true }
 
-// Decide returns the records of what differs.
+// Decide returns the records for the differences.
 func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	if l, ok := img.Link(op.Link); !ok || l.Ending {
 		return Decision{}, noLink(op.Link)
 	}
-	for _, b := range img.Brokers() { // those that are fenced have to register again, and are checked then
+	for _, b := range img.Brokers() { // fenced brokers are checked when they register again
 		if _, knows := img.LinkNote(op.Link, BrokerNote(b.ID)); !knows && !b.Fenced {
 			return Decision{}, Refuse(kerr.UnsupportedVersion, "broker %d has not confirmed that it keeps mirrors read-only; "+
 				"if it runs an older version, upgrade it", b.ID)
@@ -254,32 +255,33 @@ func ChangedSettings(img *Image, topic string, wanted map[string]string) (record
 	return records
 }
 
-// inEpoch returns the record of a partition that is unchanged except for a higher leader epoch.
+// inEpoch returns a record that only raises a partition's leader epoch.
 func inEpoch(t *TopicInfo, partition int, epoch int32) Record {
 	p := *t.Partitions[partition]
 	p.LeaderEpoch, p.PartitionEpoch = epoch, p.PartitionEpoch+1
 	return PartitionRecord{TopicID: t.ID, Partition: int32(partition), PartitionInfo: p}
 }
 
-// MoveFollowed moves topics of a link to another state, all or none. It has no result. Each topic must be in one of the
-// states From, so two brokers that both act as the link's coordinator cannot both move it.
+// MoveFollowed atomically moves topics of a link to another state. It has no result. Each topic must be in one of the
+// states in From, so two brokers that both act as the link's coordinator cannot both move it.
 type MoveFollowed struct {
 	Link   string
 	Topics []MovedTopic
 	From   []FollowState
 	To     FollowState
-	// Promotion is the one that starts. From Promoting to Following or Sealed, it must be the one in progress.
+	// Promotion is the promotion to start. For a move from Promoting to Following or Sealed, it must match the one in
+	// progress.
 	Promotion Promotion
 }
 
 // MovedTopic is a topic with the details to store for its new state.
 type MovedTopic struct {
 	Name, Reason string
-	// Ends are for Sealed.
+	// Ends are the end offsets, for a move to Sealed.
 	Ends []int64
 }
 
-// Lasting is true: records that are written after a promotion must never end up in a mirror.
+// Lasting returns true: records that are written after a promotion must never end up in a mirror.
 func (MoveFollowed) Lasting() bool { return true }
 
 // Decide returns the records of the new states. Sealed partitions get a new leader epoch, above all of the source's.

@@ -21,7 +21,7 @@ type opsModel struct {
 	complete map[changedPartition]map[int32]bool
 	// emptied has, for each partition, the replicas that lost everything.
 	emptied map[changedPartition]map[int32]bool
-	// directories has the id of each broker's metadata directory.
+	// directories has the ID of each broker's metadata directory.
 	directories map[int32]TopicID
 	// uncleans counts elections of replicas that may lack acknowledged records.
 	uncleans int
@@ -96,7 +96,7 @@ func (m *opsModel) again(op Operation, d Decision, err error) {
 		m.t.Fatal(jsonErr)
 	}
 	if _, random := op.(CreateTopics); random {
-		return // it gets new random ids
+		return // it gets new random IDs
 	}
 	d2, err2 := v.Elem().Interface().(Operation).Decide(m.img, m.env)
 	if !reflect.DeepEqual(d, d2) || (err == nil) != (err2 == nil) {

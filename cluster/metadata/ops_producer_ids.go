@@ -5,22 +5,22 @@ import (
 	"math"
 )
 
-// ProducerIDBlock is how many producer ids a broker reserves at a time (KIP-730).
+// ProducerIDBlock is how many producer IDs a broker reserves at a time (KIP-730).
 const ProducerIDBlock = 1000
 
-// maxBlockMillis keeps a clock that is far ahead from using up all ids.
+// maxBlockMillis keeps a clock that is far ahead from using up all IDs.
 const maxBlockMillis = 1 << 52 / ProducerIDBlock
 
 var errNoProducerIDs = errors.New("producer IDs are exhausted")
 
-// AllocateProducerIDs reserves the next block of producer ids. Its result is the block's first id.
+// AllocateProducerIDs reserves the next block of producer IDs. Its result is the block's first ID.
 //
-// Metadata can forget which ids were given out, while the producers live on: in memory, or after a restored backup.
-// A second producer with the same id would have its records taken for duplicates. So ids go up with the time: each
-// millisecond since 1970 has one block. They stay below 2^53, which JSON's readers count exactly.
+// The record of allocated IDs can be lost while producers keep running, with in-memory storage or after a restore from
+// backup. The records of a second producer with the same ID would be dropped as duplicates. So IDs increase with time,
+// by one block per Unix millisecond. They stay below 2^53, so that JSON parsers represent them exactly.
 type AllocateProducerIDs struct{}
 
-// Lasting is true: an ID must not be allocated twice, even after a power loss in os mode.
+// Lasting returns true: an ID must not be allocated twice, even after a power loss with --durability os.
 func (AllocateProducerIDs) Lasting() bool { return true }
 
 func (AllocateProducerIDs) Decide(img *Image, env Env) (Decision, error) {

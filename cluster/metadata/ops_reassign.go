@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Reassignment is the new list of a partition's replicas; nil Replicas cancel the current reassignment.
+// Reassignment is the new list of a partition's replicas. If Replicas is nil, it cancels the current reassignment.
 type Reassignment struct {
 	Partition int32
 	Replicas  []int32
@@ -22,17 +22,17 @@ type TopicReassignment struct {
 // the request.
 //
 // New replicas are added to the old ones first. Once all replicas of the new list are in sync, the others are removed.
-// A change that needs no new copy (another order, fewer replicas) takes effect immediately if the remaining replicas
-// are in sync. If another reassignment is in progress, the new one starts from the replicas before that one: replicas
+// A change that adds no replica (a different order, or fewer replicas) takes effect immediately if the remaining
+// replicas are in sync. If another reassignment is in progress, the new one starts from the original replicas: replicas
 // that only the earlier one added are removed immediately.
 type AlterReassignments struct {
 	Topics []TopicReassignment
-	// KeepReplicationFactor rejects a change of the number of replicas; during a reassignment, that of its target counts
-	// (KIP-860).
+	// KeepReplicationFactor rejects a change of the replication factor (KIP-860). During a reassignment, the target
+	// replica count is compared.
 	KeepReplicationFactor bool
 }
 
-// Decide makes the records of the new assignments.
+// Decide returns the records of the new assignments.
 func (op AlterReassignments) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	e := newElections(img, env)
@@ -99,8 +99,8 @@ func (e *elections) reassigned(p *PartitionInfo, target []int32) PartitionInfo {
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
 	if e.strands(p, &next) {
-		// only replicas that the last reassignment added have the records and are live: they stay until others have
-		// caught up
+		// The only live replicas with the records were added by the previous reassignment. Keep them until others have caught
+		// up.
 		next.Replicas = unionIDs(next.Replicas, p.Replicas)
 		next.Removing = keepIDs(next.Replicas, func(id int32) bool { return !slices.Contains(target, id) })
 		next.ISR, next.ELR, next.Offline = p.ISR, p.ELR, p.Offline

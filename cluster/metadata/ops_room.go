@@ -3,8 +3,8 @@ package metadata
 import "slices"
 
 // SetBrokerFull records that a broker's disk is full, or no longer is. If it is full, other in-sync replicas with free
-// space take over its leaderships; the rest stays with it. Once it has space again, BalanceLeaders gives its partitions
-// back. An unknown broker or another epoch is STALE_BROKER_EPOCH.
+// space take over its leaderships, and it keeps those for which there is no such replica. Once it has space again,
+// BalanceLeaders moves leadership back. An unknown broker or a different epoch fails with STALE_BROKER_EPOCH.
 //
 // One operation produces at most maxElectionsAtATime records, so that they fit into the metadata log even if the
 // controller's own disk is full; the next operation continues.
@@ -14,7 +14,7 @@ type SetBrokerFull struct {
 	Full        bool
 }
 
-// Decide makes the records of the broker and of the partitions that others take.
+// Decide returns the records for the broker and for the partitions whose leader changes.
 func (op SetBrokerFull) Decide(img *Image, env Env) (Decision, error) {
 	b, r := registered(img, op.BrokerID, op.BrokerEpoch)
 	if r != nil {
@@ -43,14 +43,15 @@ func (op SetBrokerFull) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// needsRoom reports for a partition whether this full broker leads it while another one with free space could.
+// needsRoom returns a predicate for the partitions that this full broker leads and that a broker with free space could
+// lead.
 func (e *elections) needsRoom(broker int32) func(p *PartitionInfo) bool {
 	return func(p *PartitionInfo) bool {
 		return p.Leader == broker && slices.ContainsFunc(p.ISR, func(id int32) bool { return e.hasRoomFor(p, id) })
 	}
 }
 
-// OthersHaveRoom reports whether SetBrokerFull could give partitions of this broker to others.
+// OthersHaveRoom reports whether SetBrokerFull could move any leadership from this broker to one with free space.
 func OthersHaveRoom(img *Image, broker int32) bool {
 	for range img.partitionsWhere(newElections(img, Env{}).needsRoom(broker)) {
 		return true

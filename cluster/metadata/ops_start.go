@@ -15,23 +15,23 @@ func initialFeatures() []Feature {
 	return slices.DeleteFunc(SupportedFeatures(), func(f Feature) bool { return f.Name == featureKRaftVersion })
 }
 
-// FormatCluster writes the first records of a new cluster; its first controller does that. A cluster that has an id
-// keeps it. The result is the id.
+// FormatCluster writes the first records of a new cluster. The first active controller submits it. A cluster that has
+// an ID keeps it. The result is the ID.
 type FormatCluster struct {
-	// ClusterID is the id for a new cluster, and the id that an existing one must have. Empty: a random id, or any
-	// existing one.
+	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, a new cluster gets a
+	// random ID, and any existing ID is accepted.
 	ClusterID string
-	// MinInSyncReplicas is the first value of the cluster's dynamic min.insync.replicas, which Kafka sets, too: the
+	// MinInSyncReplicas is the initial value of the cluster's dynamic min.insync.replicas, which Kafka sets, too: the
 	// static setting, or the value that matches the number of brokers.
 	MinInSyncReplicas string
-	// Formation is what Image.Formation returns from then on.
+	// Formation is the formation ID (see Image.Formation).
 	Formation string
 }
 
-// Lasting is true: no client may learn of a cluster that a power loss would erase.
+// Lasting returns true: clients must not see a cluster that a power loss would erase.
 func (op FormatCluster) Lasting() bool { return true }
 
-// Decide makes the first records, or none if the cluster has an id.
+// Decide returns the first records, or none if the cluster has an ID.
 func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	if img.ClusterID != "" {
 		if op.ClusterID != "" && op.ClusterID != img.ClusterID {
@@ -62,9 +62,10 @@ func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 //
 // After a clean shutdown, the node continues in the same leader epochs: nothing was lost and no other node led
 // meanwhile. After an unclean one, every partition that it leads gets the next epoch. Acknowledged records may be gone
-// (a power loss in os mode), and new ones at the same offsets must not pass for them: the epoch lets clients that have
-// read beyond the end of the old one detect the loss (KIP-320). The node also becomes leader again of the partitions
-// that lost their leader when it was unregistered, or while their data directory was missing.
+// (after a power loss with --durability os), and new records at the same offsets must not be mistaken for them. The new
+// epoch lets clients that have read beyond the end of the old epoch detect the loss (KIP-320). The node also becomes
+// leader again of the partitions that lost their leader when it was unregistered, or while their data directory was
+// missing.
 type StartNode struct {
 	Format  FormatCluster
 	Broker  BrokerInfo
@@ -72,15 +73,16 @@ type StartNode struct {
 	// Lost are the partitions whose data directory can't be read. Missing are those whose directory is gone, Returned
 	// those whose directory is back.
 	Lost, Missing, Returned []storage.TopicPartition
-	// NewDirs is set if the data directories have changed, which the next start has to know.
+	// NewDirs is set if the data directories have changed. The next startup depends on that being recorded.
 	NewDirs bool
 }
 
-// Lasting is true after an unclean shutdown: an epoch that a log may have seen must not be reused, even after a power
-// loss in os mode. And a directory has to be known before it gets records.
+// Lasting returns true after an unclean shutdown, because an epoch that a log may have seen must not be reused, even
+// after a power loss with --durability os. It also returns true for new directories, which must be recorded before they
+// receive records.
 func (s StartNode) Lasting() bool { return s.Unclean || s.NewDirs }
 
-// Decide makes the records of the registration and of the partitions that change.
+// Decide returns the records of the registration and of the partitions that change.
 func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 	d, err := s.Format.Decide(img, env)
 	if err != nil {
@@ -117,12 +119,12 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// concerns reports whether the start of this broker may change the partition.
+// concerns reports whether this broker's startup may change the partition.
 func (s StartNode) concerns(p *PartitionInfo) bool {
 	return len(s.Lost)+len(s.Missing) > 0 || s.Unclean || p.Leader < 0 || len(p.Offline) > 0
 }
 
-// started returns the partition after the start of this broker.
+// started returns the partition after this broker's startup.
 func (s StartNode) started(e *elections, t *TopicInfo, old *PartitionInfo, next PartitionInfo,
 	lost losses) (_ PartitionInfo, changed bool) {
 	next, changed = e.settle(t, old, next, electAny, lost)

@@ -13,47 +13,47 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Client quotas are stored as settings of a resource type of our own, which clients can't see among the settings. So
-// brokers that don't know this type keep them.
+// Client quotas are stored as settings of a private resource type, which DescribeConfigs doesn't expose. Older brokers
+// preserve them.
 //
-// A resource is an entity, and each of its settings a quota: the key is Kafka's name of the quota, the value a decimal
-// number as strconv writes it in format 'g' ("12.5", "1e+09"). The resource's name has the entity's parts, joined by
-// '&' in the order client-id, ip, user. A part is its type, then '=' and the name as in the query of a URL; the
-// default entity has neither '=' nor name:
+// Each resource is a quota entity, and each of its configs is a quota: the key is Kafka's name of the quota, the value
+// a decimal number as strconv writes it in format 'g' ("12.5", "1e+09"). The resource's name has the entity's parts,
+// joined by '&' in the order client-id, ip, user. A part is its type, then '=' and the URL-encoded name; the default
+// entity has neither '=' nor name:
 //
 //	user=alice                     the user alice
-//	client-id=my+app&user=alice    her clients that call themselves "my app"
-//	client-id&user                 each other client id of each other user
+//	client-id=my+app&user=alice    alice's clients with client ID "my app"
+//	client-id&user                 the default client ID of the default user
 //	ip=10.1.2.3                    an address
 const resourceQuota int8 = -4
 
 // maxQuotaEntities is how many entities may have quotas.
 const maxQuotaEntities = 100_000
 
-// The quotas that there are, by Kafka's names.
+// The supported quotas, with Kafka's names.
 const (
 	ProducerByteRate       = "producer_byte_rate"
 	ConsumerByteRate       = "consumer_byte_rate"
 	RequestPercentage      = "request_percentage"
 	ControllerMutationRate = "controller_mutation_rate"
-	ConnectionCreationRate = "connection_creation_rate" // the only one of addresses
+	ConnectionCreationRate = "connection_creation_rate" // the only quota for IP entities
 )
 
-// The types of parts that an entity can have.
+// The entity types.
 const (
 	QuotaUser     = "user"
 	QuotaClientID = "client-id"
 	QuotaIP       = "ip"
 )
 
-// QuotaEntity is whom a quota is for.
+// QuotaEntity is the user, client ID or IP address that a quota applies to.
 type QuotaEntity struct{ User, ClientID, IP QuotaPart }
 
-// QuotaPart names users, client ids or addresses.
+// QuotaPart is one component of a quota entity.
 type QuotaPart struct {
 	// Given is false if the entity has no such part.
 	Given bool
-	// Name is empty for the default: all that have no quota of their own.
+	// Name is empty for the default entity, which applies wherever there is no specific quota.
 	Name string
 }
 
@@ -100,7 +100,7 @@ func QuotaEntityOf(r ConfigResource) (e QuotaEntity, ok bool) {
 		name, err := url.QueryUnescape(name)
 		p := e.part(kind)
 		if p == nil || err != nil {
-			return QuotaEntity{}, false // of a later version
+			return QuotaEntity{}, false // written by a later version
 		}
 		*p = QuotaPart{Given: true, Name: name}
 	}
@@ -134,8 +134,8 @@ func quotaValues(settings map[string]string) map[string]float64 {
 	return values
 }
 
-// AlterClientQuotas changes quotas, all of an entity or none. The result is []*Refusal, one for each entity, in their
-// order; nil where all is well.
+// AlterClientQuotas changes client quotas, atomically per entity. The result is []*Refusal, one per entity in request
+// order, and nil on success.
 type AlterClientQuotas struct {
 	Entities     []QuotaAlteration
 	ValidateOnly bool `json:",omitempty"`
@@ -147,7 +147,7 @@ type QuotaAlteration struct {
 	Changes []QuotaChange
 }
 
-// QuotaEntityPart is a part of an entity as a request names it. The Name of the default is nil.
+// QuotaEntityPart is an entity component as it appears in a request. Name is nil for the default entity.
 type QuotaEntityPart struct {
 	Type string
 	Name *string `json:",omitempty"`
@@ -159,7 +159,7 @@ type QuotaChange struct {
 	Value *float64 `json:",omitempty"`
 }
 
-// Decide makes the records that change the quotas.
+// Decide returns the records that change the quotas.
 func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 	results := make([]*Refusal, len(op.Entities))
 	entities := make([]QuotaEntity, len(op.Entities))
@@ -168,7 +168,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 	}
 	first := map[QuotaEntity]int{}
 	d := Decision{Result: results}
-	room := -1 // how many more entities there may be; counted when it matters
+	room := -1 // remaining entity capacity; computed when needed
 	for i, a := range op.Entities {
 		if results[i] != nil {
 			continue
@@ -205,7 +205,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// maxQuotaName is the longest name of a user or client id that can have a quota, in bytes.
+// maxQuotaName is the maximum length in bytes of a user name or client ID in a quota entity.
 const maxQuotaName = 32767
 
 func quotaEntity(parts []QuotaEntityPart) (e QuotaEntity, _ *Refusal) {
@@ -248,7 +248,8 @@ var quotaLimits = map[string]float64{
 	ConnectionCreationRate: math.MaxInt32,
 }
 
-// wholeTolerance is how far from a whole number a value may be that has to be one: clients send floating point numbers.
+// wholeTolerance is how much the value of an integer quota may deviate from an integer, since clients send floating
+// point numbers.
 const wholeTolerance = 1e-6
 
 func quotaRecords(r ConfigResource, current map[string]string, ofIP bool, changes []QuotaChange) ([]Record, *Refusal) {
@@ -295,8 +296,8 @@ func checkQuota(key string, value float64, ofIP bool) *Refusal {
 	return nil
 }
 
-// QuotaMatch selects the entities with a part of this type: those with a certain name, or with any, the default
-// included.
+// QuotaMatch is a filter component. It matches entities with a component of this type that has the given name or, with
+// Any, any name including the default.
 type QuotaMatch struct {
 	Type string
 	Any  bool
@@ -310,8 +311,8 @@ type DescribedQuota struct {
 	Values map[string]float64
 }
 
-// MatchingQuotas lists the entities that all of matches select, and if strict only those without further parts, sorted.
-// Each type may appear once in matches.
+// MatchingQuotas returns the sorted entities that satisfy all matches. If strict is set, it omits entities with
+// additional components. Each type may appear once in matches.
 func (i *Image) MatchingQuotas(matches []QuotaMatch, strict bool) []DescribedQuota {
 	found := map[string]DescribedQuota{}
 	for e, values := range i.quotas() {

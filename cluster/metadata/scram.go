@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// SCRAM credentials are stored as settings of a resource type of our own, which clients can't see among the settings.
-// So brokers that don't know this type keep them.
+// SCRAM credentials are stored as settings of a private resource type, which DescribeConfigs doesn't expose. Older
+// brokers preserve them.
 //
-// A resource is a user, and each of its settings a credential: the key is the name of the mechanism, the value what is
-// kept of the password, in the form in which Kafka wrote it to ZooKeeper, with bytes in base64:
+// Each resource is a user, and each of its configs is a credential: the key is the name of the mechanism, and the value
+// is the salted credential in the format that Kafka used in ZooKeeper, with bytes in base64:
 //
 //	salt=...,stored_key=...,server_key=...,iterations=4096
 const resourceScram int8 = -3
@@ -23,16 +23,16 @@ const resourceScram int8 = -3
 const (
 	// maxScramUsers is how many users may have credentials.
 	maxScramUsers = 100_000
-	// maxScramBytes is the longest name of a user, and the longest salt.
+	// maxScramBytes is the maximum length of a user name and of a salt.
 	maxScramBytes = 1 << 10
-	// Passwords have to be hashed at least and at most so often, as in Kafka.
+	// The allowed range of the iteration count, as in Kafka.
 	minScramIterations, maxScramIterations = 4096, 16384
 )
 
-// scramMechanisms are the names of the mechanisms by Kafka's numbers.
+// scramMechanisms are the mechanism names, indexed by Kafka's type code.
 var scramMechanisms = []string{1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
 
-// ScramMechanismName returns the name of the mechanism with one of Kafka's numbers; "" if there is none.
+// ScramMechanismName returns the name of the mechanism with a type code, or "" if it is unknown.
 func ScramMechanismName(mechanism int8) string {
 	if mechanism < 1 || int(mechanism) >= len(scramMechanisms) {
 		return ""
@@ -40,10 +40,10 @@ func ScramMechanismName(mechanism int8) string {
 	return scramMechanisms[mechanism]
 }
 
-// ScramMechanismNumber returns Kafka's number of the mechanism with this name; 0 if there is none.
+// ScramMechanismNumber returns the type code of a mechanism, or 0 if it is unknown.
 func ScramMechanismNumber(name string) int8 { return int8(max(0, slices.Index(scramMechanisms, name))) }
 
-// ScramCredential is what is kept of a user's password for one mechanism.
+// ScramCredential is a user's stored credential for one mechanism.
 type ScramCredential struct {
 	Salt, StoredKey, ServerKey []byte
 	Iterations                 int32
@@ -89,14 +89,14 @@ func (i *Image) ScramCredential(mechanism, user string) (ScramCredential, bool) 
 	return decodeScram(text)
 }
 
-// ScramMechanism is a mechanism that a user can log in with.
+// ScramMechanism is a mechanism that a user can authenticate with.
 type ScramMechanism struct {
-	// Mechanism is Kafka's number.
+	// Mechanism is Kafka's type code.
 	Mechanism  int8
 	Iterations int32
 }
 
-// ScramMechanisms lists the mechanisms that a user has credentials for, by their numbers.
+// ScramMechanisms lists the mechanisms that a user has credentials for, ordered by type code.
 func (i *Image) ScramMechanisms(user string) (list []ScramMechanism) {
 	for n, name := range scramMechanisms {
 		if c, ok := i.ScramCredential(name, user); ok {
@@ -118,29 +118,29 @@ type AlterScramCredentials struct {
 	Upsertions []ScramUpsertion
 }
 
-// ScramDeletion removes a user's credential for a mechanism, which is Kafka's number.
+// ScramDeletion removes a user's credential for a mechanism, given by its type code.
 type ScramDeletion struct {
 	User      string
 	Mechanism int8
 }
 
-// ScramUpsertion sets a user's credential for a mechanism, which is Kafka's number.
+// ScramUpsertion sets a user's credential for a mechanism, given by its type code.
 type ScramUpsertion struct {
 	User       string
 	Mechanism  int8
 	Credential ScramCredential
 }
 
-// ScramResult is what became of a user's credentials. Refusal is nil if they were changed.
+// ScramResult is the result for one user. Refusal is nil on success.
 type ScramResult struct {
 	User    string
 	Refusal *Refusal `json:",omitempty"`
 }
 
-// Decide makes the records that change the credentials.
+// Decide returns the records that change the credentials.
 func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	var results []ScramResult
-	var records []Record // of each user
+	var records []Record // the records for one user
 	index := map[string]int{}
 	add := func(user string, decide func() (Record, *Refusal)) {
 		i, twice := index[user]

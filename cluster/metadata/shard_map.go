@@ -2,11 +2,11 @@ package metadata
 
 import "iter"
 
-// numShards is how many parts a ShardMap has. A change copies one part and the table of parts: with 10,000 topics that
-// is some 40 entries and 2 KB.
+// numShards is the number of shards in a ShardMap. A change copies one shard and the shard table. With 10,000 topics,
+// that is about 40 entries plus 2 KB.
 const numShards = 256
 
-// ShardMap is an immutable map. A changed copy (EditShards) shares every part that didn't change, so that a new image
+// ShardMap is an immutable map. A changed copy (EditShards) shares every shard that didn't change, so that a new image
 // with thousands of topics is cheap. The zero value is empty. Reading needs no lock.
 type ShardMap[K comparable, V any] struct {
 	shards *[numShards]map[K]V
@@ -38,10 +38,10 @@ func (m ShardMap[K, V]) All() iter.Seq2[K, V] {
 	}
 }
 
-// shardEdit makes a changed copy of a ShardMap. It copies each part at most once, however many changes there are.
+// shardEdit builds a modified copy of a ShardMap. It copies each shard at most once.
 type shardEdit[K comparable, V any] struct {
 	M     ShardMap[K, V]
-	owned *[numShards]bool // nil: nothing has changed yet
+	owned *[numShards]bool // nil until the first change
 }
 
 func EditShards[K comparable, V any](m ShardMap[K, V]) shardEdit[K, V] { return shardEdit[K, V]{M: m} }

@@ -11,17 +11,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Delegation tokens (KIP-48) are stored as settings of a resource type of our own, so brokers that don't know them keep
-// them. The resource's name is the token's id. Its settings are
+// Delegation tokens (KIP-48) are stored as settings of a private resource type, so brokers that don't know them keep
+// them. The resource's name is the token's ID. Its settings are
 //
-//	owner      TYPE:NAME of the user whom the token stands for
-//	requester  TYPE:NAME of the user who asked for it
-//	renewers   TYPE:NAME of those who may renew it besides the owner, each on a line of its own
-//	issued     when it was made, in ms since 1970
-//	expires    when it ends unless it is renewed
-//	max        when it ends for good
+//	owner      TYPE:NAME of the user that the token authenticates as
+//	requester  TYPE:NAME of the user who requested it
+//	renewers   TYPE:NAME of the other users who may renew it, one per line
+//	issued     the issue time, in Unix milliseconds
+//	expires    the expiry time, which a renewal extends
+//	max        the time beyond which it can't be renewed
 //
-// The token's secret isn't stored: it follows from the id and the brokers' delegation.token.secret.key.
+// The token's secret isn't stored: it is derived from the ID and the brokers' delegation.token.secret.key.
 const resourceToken int8 = -5
 
 const (
@@ -29,7 +29,7 @@ const (
 	maxTokens = 100_000
 	// maxRenewers is how many renewers a token may have.
 	maxRenewers = 1_000
-	// maxTokenPrincipals is how many bytes the principals of a token may have together.
+	// maxTokenPrincipals is the maximum combined length in bytes of a token's principals.
 	maxTokenPrincipals = 32767
 )
 
@@ -38,21 +38,21 @@ type Token struct {
 	ID               string
 	Owner, Requester string
 	Renewers         []string
-	// Times are in ms since 1970.
+	// Times are in Unix milliseconds.
 	IssuedMillis, ExpiresMillis, MaxMillis int64
 }
 
-// Renews reports whether a user may renew and end the token, and see it.
+// Renews reports whether a principal may renew, expire and describe the token.
 func (t *Token) Renews(principal string) bool {
 	return t.Owner == principal || slices.Contains(t.Renewers, principal)
 }
 
-// expired reports whether the token has ended.
+// expired reports whether the token has expired.
 func (t *Token) expired(nowMillis int64) bool { return min(t.ExpiresMillis, t.MaxMillis) < nowMillis }
 
 func tokenResource(id string) ConfigResource { return ConfigResource{resourceToken, id} }
 
-// TokenID returns the id of the token whose settings a resource has; ok is false if it has something else.
+// TokenID returns the ID of the token that a config resource stores. ok is false for other resources.
 func TokenID(r ConfigResource) (id string, ok bool) { return r.Name, r.Type == resourceToken }
 
 // Token returns a delegation token; ok is false if there is none.
@@ -64,7 +64,7 @@ func (i *Image) Token(id string) (t Token, ok bool) {
 	number := func(key string) int64 {
 		n, err := strconv.ParseInt(settings[key], 10, 64)
 		if err != nil {
-			return 0 // in the past, so the token is worth nothing
+			return 0 // a time in the past, so the token counts as expired
 		}
 		return n
 	}
@@ -109,7 +109,7 @@ func removeToken(id string, settings map[string]string) (records []Record) {
 	return records
 }
 
-// later returns the time that is a while after now, which is never before now.
+// later returns nowMillis plus millis, guarding against overflow. The result is never before nowMillis.
 func later(nowMillis, millis int64) int64 {
 	if millis > math.MaxInt64-nowMillis {
 		return math.MaxInt64
@@ -121,11 +121,11 @@ func later(nowMillis, millis int64) int64 {
 type CreateToken struct {
 	Owner, Requester string
 	Renewers         []string
-	// LifeMillis is how long the token can be renewed, RenewMillis how long it is good without that.
+	// LifeMillis is the token's maximum lifetime. RenewMillis is how long it is valid without a renewal.
 	LifeMillis, RenewMillis int64
 }
 
-// Decide makes the token's records.
+// Decide returns the token's records.
 func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 	bytes := len(op.Owner) + len(op.Requester)
 	for _, renewer := range op.Renewers {
@@ -151,13 +151,13 @@ func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 // error is a *Refusal.
 type ChangeToken struct {
 	ID string
-	// By is who asks for it, TYPE:NAME.
+	// By is the requesting principal, as TYPE:NAME.
 	By string
-	// Millis is how long the token shall be good from now on. If it is negative, the token is removed.
+	// Millis is how long the token remains valid from now. If it is negative, the token is removed.
 	Millis int64
 }
 
-// Decide makes the records of the change.
+// Decide returns the records of the change.
 func (op ChangeToken) Decide(img *Image, env Env) (Decision, error) {
 	t, ok := img.Token(op.ID)
 	switch {
@@ -175,10 +175,10 @@ func (op ChangeToken) Decide(img *Image, env Env) (Decision, error) {
 	return Decision{Records: []Record{record}, Result: expires}, nil
 }
 
-// RemoveExpiredTokens removes the tokens that have ended. It has no result.
+// RemoveExpiredTokens removes the tokens that have expired. It has no result.
 type RemoveExpiredTokens struct{}
 
-// Decide makes the records that remove the tokens.
+// Decide returns the records that remove the tokens.
 func (RemoveExpiredTokens) Decide(img *Image, env Env) (d Decision, err error) {
 	for _, id := range img.ConfigResources(resourceToken) {
 		if t, ok := img.Token(id); ok && t.expired(env.NowMillis) {
@@ -188,7 +188,7 @@ func (RemoveExpiredTokens) Decide(img *Image, env Env) (d Decision, err error) {
 	return d, nil
 }
 
-// ExpiredTokens counts the tokens that have ended.
+// ExpiredTokens counts the tokens that have expired.
 func (i *Image) ExpiredTokens(nowMillis int64) (n int) {
 	for t := range i.Tokens() {
 		if t.expired(nowMillis) {

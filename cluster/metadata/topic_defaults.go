@@ -2,7 +2,7 @@ package metadata
 
 import "github.com/kbroker/kbroker/internal/config"
 
-// OverridePrefix starts the name of a cluster-wide dynamic setting that overrides one of overridable. Kafka can change
+// OverridePrefix is the prefix of a cluster-wide dynamic setting that overrides one of overridable. Kafka can change
 // these only by a restart, but Redpanda's setup scripts change them on a running cluster.
 const OverridePrefix = "kbroker."
 

@@ -2,7 +2,7 @@ package metadata
 
 import "io"
 
-// RandomUUIDs returns Env.NewUUID: a function that draws version 4 UUIDs. These are never zero, and never one of
+// RandomUUIDs returns a function for Env.NewUUID that generates version 4 UUIDs. These are never zero, and never one of
 // Kafka's reserved ones.
 func RandomUUIDs(random io.Reader) func() TopicID {
 	return func() (id TopicID) {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// VoterPin is an operator's decision about a node's vote in the metadata quorum (KIP-853).
+// VoterPin is an operator's explicit choice of whether a node is a voter in the metadata quorum (KIP-853).
 type VoterPin string
 
 const (
@@ -27,7 +27,7 @@ var voterPins = ConfigResource{Type: resourceVoterPins}
 // maxPinnedVoters is the largest quorum that an operator can build.
 const maxPinnedVoters = 9
 
-// VoterPin returns the operator's decision about a node's vote. A decommissioned broker counts as removed.
+// VoterPin returns the pin of a node. A decommissioned broker counts as removed.
 func (i *Image) VoterPin(id int32) VoterPin {
 	if i.Broker(id) == nil && i.Controller(id) == nil && i.hasDecommissioned(id) {
 		return VoterRemoved
@@ -36,8 +36,8 @@ func (i *Image) VoterPin(id int32) VoterPin {
 }
 
 // PinVoter adds a node to the voters of the metadata quorum or removes it. The other voters are pinned too, so that the
-// controller does not make up for the change by demoting one of them. Brokers that only stand in for missing dedicated
-// controllers are not. A pin lasts until its node is unregistered. The operation has no result.
+// controller does not compensate for the change by demoting one of them. Brokers that are only voters in place of
+// missing dedicated controllers aren't pinned. A pin lasts until its node is unregistered. The operation has no result.
 type PinVoter struct {
 	NodeID int32    `json:"NodeID"`
 	Pin    VoterPin `json:"Pin"`

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// certificatesEvery is how often the files of certificates are looked at for changes.
+	// certificatesEvery is the interval at which the certificate files are checked for changes.
 	certificatesEvery = 10 * time.Second
-	// certificateWarning is how long before a certificate expires a warning is logged, and again every
-	// certificateWarnEvery.
+	// certificateWarning is how long before its expiry a certificate causes a warning. The warning is repeated every
+	// certificateWarnInterval.
 	certificateWarning   = 14 * 24 * time.Hour
 	certificateWarnEvery = 24 * time.Hour
 )
@@ -29,9 +29,9 @@ var (
 	errRefused         = errors.New("the peer rejected this broker's certificate")
 )
 
-// verifyPeer checks the certificate of another node. It has to lead to the roots; its names aren't checked. Its usage
-// may be that of servers alone, as in all certificates that public authorities issue today. Since such authorities sign
-// for everybody, those certificates must be for the same registered domain as this node's own.
+// verifyPeer verifies the certificate of another node. It must chain to the roots; host names aren't verified. A
+// certificate for server authentication only is accepted, because public CAs issue no others. Since public CAs issue
+// certificates to anyone, such a certificate must be for the same registered domain as this node's own.
 func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 {
 		return errors.New("no certificate")
@@ -55,8 +55,8 @@ func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.Ce
 	return err
 }
 
-// sameOwner reports whether a certificate may belong to the owner of another one: it has no name that a public
-// authority could confirm to a stranger, or one in a registered domain of the other's.
+// sameOwner reports whether peer may have the same owner as own. That is the case if peer has no name that a public CA
+// would issue a certificate for, or has a name in one of own's registered domains.
 func sameOwner(own, peer *x509.Certificate) bool {
 	domains := func(c *x509.Certificate) (registered []string) {
 		for _, name := range c.DNSNames {
@@ -79,8 +79,8 @@ func sameOwner(own, peer *x509.Certificate) bool {
 	return len(public) == 0 || slices.ContainsFunc(domains(own), func(d string) bool { return slices.Contains(public, d) })
 }
 
-// certificateProblem describes what is wrong with a certificate that could not be verified; "" if the error is about
-// something else.
+// certificateProblem describes what is wrong with a certificate that could not be verified. It returns "" for other
+// errors.
 func certificateProblem(err error) string {
 	var invalid x509.CertificateInvalidError
 	var unknown x509.UnknownAuthorityError
@@ -155,7 +155,7 @@ func sameFile(a, b os.FileInfo) bool {
 	return a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && os.SameFile(a, b)
 }
 
-// isRefusal reports whether the other side aborted a handshake because of this node's certificate.
+// isRefusal reports whether the peer aborted a handshake because of this node's certificate.
 func isRefusal(err error) bool {
 	op := (*net.OpError)(nil)
 	return errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate")

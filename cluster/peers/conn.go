@@ -41,19 +41,19 @@ type conn struct {
 	directory [16]byte
 	service   service
 	dialed    bool
-	kept      bool            // closed once its node no longer has an address
-	number    uint64          // in the order in which connections were made
-	calls     *pendingCalls   // calls that wait for a response; only for a dialed Control connection
-	serving   context.Context // context of the requests that arrive on a Control connection; ends with it
+	kept      bool            // close the connection when its node no longer has an address
+	number    uint64          // sequence number, in order of creation
+	calls     *pendingCalls   // calls awaiting a response; only for an outbound Control connection
+	serving   context.Context // context of inbound Control requests; canceled when the connection closes
 	stop      context.CancelFunc
 
 	lastRead, lastWrite atomic.Int64 // in Peers.nanos; lastRead is busy while a frame is being handled
 
-	wake  chan struct{} // something is queued
+	wake  chan struct{} // signals that frames are queued
 	ended chan struct{}
 
 	mu    sync.Mutex
-	room  sync.Cond // on mu: signals that the queue was emptied or the connection has ended
+	room  sync.Cond // uses mu; signals that the queue was emptied or the connection closed
 	queue []frame
 	bytes int
 	done  bool
@@ -63,7 +63,7 @@ type conn struct {
 // busy is the value of lastRead while a frame is being handled: meanwhile the peer does not count as idle.
 const busy = math.MaxInt64
 
-// newConn returns a conn, which has to be passed to adopt.
+// newConn returns a conn, which must be passed to register.
 func (p *Peers) newConn(made *connected, service service, dialed bool) *conn {
 	c := &conn{
 		p: p, raw: made.raw, nc: made.nc, node: made.node, instance: made.instance, directory: made.directory,
@@ -78,7 +78,7 @@ func (p *Peers) newConn(made *connected, service service, dialed bool) *conn {
 	return c
 }
 
-// adopt adds a connection to the tables, within their limits. If read is given, it also starts the writer and the
+// adopt adds a connection to the tables if the limits allow it. If read isn't nil, it also starts the writer and the
 // reader. After an error, the caller has to close the connection.
 func (p *Peers) adopt(c *conn, read func()) error {
 	p.mu.Lock()
@@ -120,8 +120,8 @@ func (p *Peers) adoptLocked(c *conn) error {
 	return nil
 }
 
-// excessLocked returns the oldest connection that c's node has made for the same service if there are too many, else
-// nil.
+// excessLocked returns the oldest connection from c's node for the same service if that node has too many, and
+// otherwise nil.
 func (p *Peers) excessLocked(c *conn) (oldest *conn) {
 	count := 0
 	for other := range p.nodes[c.node].conns {
@@ -259,7 +259,7 @@ func (c *conn) write(queue []frame) error {
 	return w.Flush()
 }
 
-// Read reads from the connection and notes when something arrived.
+// Read reads from the connection and records the time of the read.
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.nc.Read(b)
 	if n > 0 {
@@ -268,8 +268,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// readFrames passes each frame that isn't empty to take, which may keep it. It returns when the connection ends; if
-// take returns an error, it ends the connection.
+// readFrames passes each non-empty frame to take, which may retain it. It returns when the connection closes. An error
+// from take closes the connection.
 func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 	r := c.p.readers.Get().(*bufio.Reader)
 	r.Reset(c)
@@ -298,7 +298,7 @@ func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 }
 
 // sweep checks all connections until Close. It closes those that are idle or whose node was replaced or is no longer
-// known, and sends an empty frame where nothing else was sent lately.
+// known, and sends a keepalive on those that haven't sent anything recently.
 func (p *Peers) sweep() {
 	for p.pause(sweepEvery, nil) {
 		p.mu.Lock()

@@ -20,7 +20,7 @@ type connected struct {
 	address   string // the address that was dialed; "" for an incoming connection
 }
 
-// refusedError is the response of a node that rejected a hello.
+// refusedError holds the response of a node that rejected a hello.
 type refusedError struct {
 	answer answer
 }
@@ -46,8 +46,8 @@ func (p *Peers) secureClient(ctx context.Context, raw net.Conn) (net.Conn, error
 	return nc, nc.HandshakeContext(ctx)
 }
 
-// connect opens a connection for a service. Its errors are errNotSent. If the port is closed, connectionRefused is true
-// for the error; if the hello was rejected, it wraps a *refusedError.
+// connect opens a connection for a service. Its errors wrap errNotSent. If the port is closed, connectionRefused is
+// true for the error; if the hello was rejected, it wraps a *refusedError.
 func (p *Peers) connect(ctx context.Context, address string, service service, to int32) (*connected, error) {
 	if p.ctx.Err() != nil {
 		return nil, errClosed
@@ -128,7 +128,7 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 	return &connected{raw: raw, nc: nc, node: a.Node, instance: a.Instance, directory: a.Directory, address: address}, nil
 }
 
-// explain adds the usual cause to an error of the handshake.
+// explain adds the likely cause to a handshake error.
 func explain(err error) error {
 	k, ok := kindOf(err)
 	switch {

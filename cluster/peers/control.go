@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// errEnded is an errNotSent: the connection had closed before the request was sent. A new connection may work.
+// errEnded wraps errNotSent: the connection closed before the request was sent. A retry on a new connection may
+// succeed.
 var errEnded = fmt.Errorf("%w: the connection is closed", errNotSent)
 
 // caller sends Control requests to one node, over a connection that it opens on demand.
@@ -22,12 +23,12 @@ type caller struct {
 
 	mu       sync.Mutex
 	conn     *conn
-	attempt  *attempt // to connect, in progress
+	attempt  *attempt // connection attempt in progress, or nil
 	failed   error    // error of the last attempt
 	failedAt time.Time
 }
 
-// attempt is an attempt to connect, for which all calls that need the connection wait.
+// attempt is a connection attempt. All calls that need the connection wait for it.
 type attempt struct {
 	done chan struct{}
 	err  error
@@ -68,7 +69,7 @@ func (p *Peers) forgetCallers() {
 }
 
 func (c *caller) call(ctx context.Context, request []byte) ([]byte, error) {
-	const attempts = 3 // a connection may end between being made and being used
+	const attempts = 3 // a connection may close before it is first used
 	for n := 1; ; n++ {
 		conn, err := c.connection(ctx)
 		if err != nil {
@@ -118,7 +119,7 @@ func (c *caller) connection(ctx context.Context) (*conn, error) {
 	return c.conn, nil
 }
 
-// connect makes an attempt and notifies its waiters.
+// connect runs a connection attempt and notifies its waiters.
 func (c *caller) connect(a *attempt) {
 	conn, err := c.dial()
 	c.mu.Lock()
@@ -149,7 +150,7 @@ func (c *caller) dial() (*conn, error) {
 	return conn, nil
 }
 
-// pendingCalls are the calls on a connection that wait for their responses.
+// pendingCalls tracks the calls on a connection that are awaiting a response.
 type pendingCalls struct {
 	mu      sync.Mutex
 	last    uint64
@@ -185,7 +186,7 @@ func (w *pendingCalls) remove(id uint64) {
 	delete(w.waiting, id)
 }
 
-// answer passes a response to its call, unless that has stopped waiting.
+// answer passes a response to its call, unless the caller has stopped waiting.
 func (w *pendingCalls) answer(id uint64, b []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -242,15 +243,15 @@ func (p *Peers) readResponses(c *conn) {
 	})
 }
 
-// served counts the requests of a connection that are being handled.
+// served counts the inbound requests of a connection that are being handled.
 type served struct {
 	mu    sync.Mutex
-	room  sync.Cond // on mu: signals that a request has completed
+	room  sync.Cond // uses mu; signals that a request has completed
 	calls int
 	bytes int
 }
 
-// readRequests passes a connection's requests to the handler, many of them at the same time.
+// readRequests passes a connection's requests to the handler, which handles them concurrently.
 func (p *Peers) readRequests(c *conn) {
 	s := &served{}
 	s.room.L = &s.mu

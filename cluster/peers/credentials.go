@@ -17,14 +17,14 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// alpn is the protocol's name in TLS. caName is the common name of a CA that is derived from a cluster key.
+// alpn is the ALPN protocol name. caName is the common name of a CA that is derived from a cluster key.
 const (
 	alpn   = "kbroker-peers/1"
 	caName = "kbroker cluster"
 )
 
-// credentials are the TLS configurations of both sides, and the certificate that both show; a nil *credentials means no
-// TLS.
+// credentials holds the server and client TLS configurations, and the certificate that both present. A nil *credentials
+// means no TLS.
 type credentials struct {
 	server, client *tls.Config
 	own            *x509.Certificate
@@ -84,8 +84,8 @@ func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return tls.X509KeyPair(certificate, key)
 }
 
-// mint makes a node's certificate, signed by the CA that is derived from the key. Certificates never expire: the clocks
-// of nodes may differ, and a certificate lives only as long as its process.
+// mint creates a node certificate, signed by the CA that is derived from the cluster key. Certificates never expire:
+// the clocks of nodes may differ, and a certificate lives only as long as its process.
 func mint(key []byte) (tls.Certificate, *x509.CertPool, error) {
 	if len(key) < minKeyBytes {
 		return tls.Certificate{}, nil, fmt.Errorf("the cluster key must have at least %d bytes, but has %d", minKeyBytes,
@@ -133,7 +133,8 @@ func mint(key []byte) (tls.Certificate, *x509.CertPool, error) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: leaf}, roots, nil
 }
 
-// mutual makes both sides show a certificate that chains to the roots, with any name.
+// mutual configures mutual TLS: both sides must present a certificate that chains to the roots. Host names aren't
+// verified.
 func mutual(certificate tls.Certificate, roots *x509.CertPool) *credentials {
 	own := certificate.Leaf
 	base := tls.Config{
@@ -143,11 +144,11 @@ func mutual(certificate tls.Certificate, roots *x509.CertPool) *credentials {
 	}
 	server, client := base.Clone(), base.Clone()
 	server.ClientAuth = tls.RequireAnyClientCert
-	client.InsecureSkipVerify = true // names aren't checked; VerifyConnection does the rest
+	client.InsecureSkipVerify = true // skip host name verification; VerifyConnection verifies the chain
 	return &credentials{server: server, client: client, own: own}
 }
 
-// notABrokerError is why a certificate of the right CA is rejected.
+// notABrokerError is the error for a certificate that is signed by the CA but doesn't identify a broker.
 type notABrokerError struct{ error }
 
 // onlyBrokers makes both sides reject the certificates that isBroker rejects.

@@ -9,14 +9,14 @@ import (
 
 var errFrameSize = errors.New("frame exceeds the size limit")
 
-// frame is a frame to send: its length, a header for requests and answers, and the body, which isn't copied.
+// frame is a frame to send: its length, a header for requests and responses, and the body, which isn't copied.
 type frame struct {
 	head [4 + requestHead]byte
 	n    int // bytes used in head
 	body []byte
 }
 
-// requestHead and answerHead are the sizes of the headers of requests and answers.
+// requestHead and responseHead are the header sizes of requests and responses.
 const (
 	requestHead  = 8 + 4
 	responseHead = 8
@@ -55,7 +55,7 @@ func (f *frame) write(w *bufio.Writer) error {
 }
 
 // readFrame reads a frame of at most maxBytes into new memory. It allocates as bytes arrive, not by the announced
-// length. An empty frame is nil.
+// length. It returns nil for an empty frame.
 func readFrame(r io.Reader, maxBytes int) ([]byte, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// FuzzHello checks that every input is refused, or is a hello that encodes to the same bytes, and that nothing after it
-// is read.
+// FuzzHello checks that every input is rejected, or is a hello that encodes to the same bytes, and that nothing after
+// it is read.
 func FuzzHello(f *testing.F) {
 	f.Add((hello{Service: raft, From: 1, To: 2, Instance: 3, Directory: [16]byte{15: 7}, ClusterID: "a cluster"}).append())
 	f.Add((hello{Service: control, From: -1, To: -1, Instance: 1 << 63}).append())

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// service is what a connection is for.
+// service identifies the protocol that a connection carries.
 type service byte
 
 // The services of the internal port.
@@ -41,8 +41,8 @@ const (
 	accepted     status = 0
 	otherVersion status = 1
 	otherCluster status = 2
-	otherNode    status = 3 // another node than the dialer meant
-	sameNode     status = 4 // another process has the dialer's node id
+	otherNode    status = 3 // the receiver isn't the node that the dialer expected
+	sameNode     status = 4 // another process has the dialer's node ID
 	oneself      status = 5 // the dialer has reached itself
 	notReady     status = 6 // the service isn't available yet, or no longer
 	tooMany      status = 7
@@ -88,7 +88,7 @@ func withPrefix(body []byte) []byte {
 	return append(b, body...)
 }
 
-// readPrefixed reads a hello or an answer, and no byte after it.
+// readPrefixed reads a hello or a hello response, without reading past its end.
 func readPrefixed(r io.Reader) (v uint16, body []byte, err error) {
 	var prefix [prefixBytes]byte
 	if _, err := io.ReadFull(r, prefix[:]); err != nil {
@@ -140,7 +140,7 @@ func readHello(r io.Reader) (hello, error) {
 		return hello{}, errHello
 	}
 	if h.From < 0 && (h.Service == raft || h.Service == kafka) {
-		return hello{}, errHello // these services need a node id
+		return hello{}, errHello // these services require a node ID
 	}
 	return h, nil
 }

@@ -76,7 +76,7 @@ func TestHostile_strangers_are_told_nothing_and_logged_once_a_minute(t *testing.
 			}
 			unmoved(t, a, b)
 		}
-		if n := a.log.count("rejected a connection"); n < 1 || n > 3 { // one for each kind of refusal
+		if n := a.log.count("rejected a connection"); n < 1 || n > 3 { // one for each kind of rejection
 			t.Errorf("logged %d times: %v", n, a.log)
 		}
 		before := a.log.count("rejected a connection")

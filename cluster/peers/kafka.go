@@ -13,7 +13,7 @@ type kafkaListener struct {
 	conns chan net.Conn
 	done  chan struct{}
 	once  sync.Once
-	taken atomic.Bool // Listener was called: someone is going to Accept
+	taken atomic.Bool // Listener was called, so Accept will be called
 	addr  atomic.Pointer[addrBox]
 }
 
@@ -39,7 +39,7 @@ func (l *kafkaListener) open() bool {
 	}
 }
 
-// hand passes a connection to Accept, or closes it if nobody accepts it in time.
+// hand passes a connection to Accept, or closes it if it isn't accepted in time.
 func (l *kafkaListener) hand(ctx context.Context, nc net.Conn) {
 	t := time.NewTimer(handshakeTime)
 	defer t.Stop()

@@ -28,7 +28,7 @@ var (
 	otherKey = []byte("another key, and as good as that")
 )
 
-// network is a network in memory. Its ports can refuse, its links can be cut, and its processes can die.
+// network is a network in memory. Its ports can reject, its links can be cut, and its processes can die.
 type network struct {
 	mu        sync.Mutex
 	listeners map[string]*memListener
@@ -287,7 +287,7 @@ func onLoopback(t *testing.T, n int32, node func(id int32) (Config, Handler)) (a
 	return all
 }
 
-// cluster has a few nodes in a network of their own. A node's address is addressOf its id.
+// cluster has a few nodes in a network of their own. A node's address is addressOf its ID.
 type cluster struct {
 	t   *testing.T
 	net *network

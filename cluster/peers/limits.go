@@ -3,73 +3,74 @@ package peers
 import "time"
 
 const (
-	// minKeyBytes is the shortest cluster key. A key has to be random: see the package documentation.
+	// minKeyBytes is the minimum length of a cluster key. The key must be random; see the package documentation.
 	minKeyBytes = 16
 	// maxRaftMessage is the largest message that Send accepts. A snapshot has to fit into it.
 	maxRaftMessage = 256 << 20
 	// maxControlMessage is the largest request or response of a Call.
 	maxControlMessage = 64 << 20
 
-	// maxHelloBytes is the most that a hello or its response may have after the length.
+	// maxHelloBytes is the maximum size of a hello or its response, excluding the prefix.
 	maxHelloBytes = 1 << 10
-	// maxClusterID is the longest cluster id, in bytes.
+	// maxClusterID is the maximum length of a cluster ID in bytes.
 	maxClusterID = 255
-	// maxText is the longest reason for a refusal, in bytes.
+	// maxText is the maximum length of a rejection reason in bytes.
 	maxText = 512
 
 	// maxQueuedMessages and maxQueuedBytes limit the frames that wait to be sent on a connection; a single frame may be
 	// larger.
 	maxQueuedMessages = 4096
 	maxQueuedBytes    = 64 << 20
-	// maxCalls is how many calls on one connection may wait for responses.
+	// maxCalls is the maximum number of calls per connection that are awaiting a response.
 	maxCalls = 4096
-	// maxServedCalls and maxServedBytes limit the requests of a connection that are being handled. At the limit,
-	// nothing more is read from it.
+	// maxServedCalls and maxServedBytes limit the requests of a connection that are being handled. At the limit, the
+	// connection isn't read.
 	maxServedCalls = 256
 	maxServedBytes = 64 << 20
-	// maxHandshakes is how many incoming connections may be in their handshake. Another one closes the oldest.
+	// maxHandshakes is the maximum number of concurrent inbound handshakes. Above it, the oldest one is closed.
 	maxHandshakes = 256
-	// maxConnections is how many connections there may be, without those for Kafka.
+	// maxConnections is the maximum number of connections, excluding Kafka protocol connections.
 	maxConnections = 2048
-	// maxConnectionsOfNode is how many connections one node may open for one service. Another one closes its oldest.
+	// maxConnectionsOfNode is the maximum number of connections per node and service. Above it, the node's oldest
+	// connection is closed.
 	maxConnectionsOfNode = 4
-	// maxNodes is how many nodes can be known and be sent to.
+	// maxNodes is the maximum number of known nodes.
 	maxNodes = 1024
 	// maxWaitingKafka is how many Kafka connections may wait for Accept.
 	maxWaitingKafka = 64
 
-	// dialTime is how long connecting may take.
+	// dialTime is the timeout for establishing a TCP connection.
 	dialTime = time.Second
-	// handshakeTime is how long TLS and the hello may take together.
+	// handshakeTime is the timeout for the TLS handshake and the hello combined.
 	handshakeTime = 3 * time.Second
-	// pingEvery is how long a side may send nothing before it sends an empty frame.
+	// pingEvery is the idle time after which a keepalive (an empty frame) is sent.
 	pingEvery = 500 * time.Millisecond
 	// idleTimeout is the idle timeout of a connection.
 	idleTimeout = 3 * time.Second
-	// sweepEvery is how often the connections are checked.
+	// sweepEvery is the interval at which connections are checked for timeouts.
 	sweepEvery = 250 * time.Millisecond
-	// minBackoff and maxBackoff are the shortest and the longest pause between two attempts to connect.
+	// minBackoff and maxBackoff bound the reconnect backoff.
 	minBackoff = 10 * time.Millisecond
 	maxBackoff = 500 * time.Millisecond
-	// steadyAfter is how long a connection has to last for the pauses to start again from none.
+	// steadyAfter is how long a connection must stay open before the reconnect backoff is reset.
 	steadyAfter = time.Second
 	// forgetAfter is how long a link is kept after its node has lost its address.
 	forgetAfter = time.Minute
-	// maxCallTime is the longest that a call may wait and its handler may take.
+	// maxCallTime is the maximum timeout of a call and of its handler.
 	maxCallTime = time.Minute
-	// replacedWait is how long a node's new process waits for the connections of the old one to end.
+	// replacedWait is how long a node's new process waits for the previous process's connections to close.
 	replacedWait = 200 * time.Millisecond
-	// refusalEvery is how often rejected connections are logged, for each reason.
+	// refusalEvery is the minimum interval between log messages about rejected connections, per reason.
 	refusalEvery = time.Minute
 
-	// chunkBytes is how much memory a frame gets at first; it gets more as its bytes arrive.
+	// chunkBytes is the initial buffer size for a frame. The buffer grows as more bytes arrive.
 	chunkBytes = 1 << 20
 	// bufferBytes is the size of read and write buffers.
 	bufferBytes = 32 << 10
 )
 
 // probePauses are the delays before each probe of a node whose connection has closed. More than one may be needed: an
-// exiting process closes its connections one by one, and maybe its port last.
+// exiting process closes its connections one by one, and may close its listener last.
 func probePauses() []time.Duration {
 	const ms = time.Millisecond
 	return []time.Duration{0, ms, 2 * ms, 5 * ms, 10 * ms, 20 * ms, 50 * ms, 100 * ms, 200 * ms}

@@ -200,7 +200,7 @@ func TestLost_a_port_that_closes_last_is_waited_for_by_who_was_dialed(t *testing
 	})
 }
 
-// A new process at a port may not know its node id yet. All the same, the old process is certainly gone.
+// A new process at a port may not know its node ID yet. All the same, the old process is certainly gone.
 func TestLost_another_process_at_the_port_is_the_end_of_the_first(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b, d := joined(c)
@@ -238,11 +238,11 @@ func TestLost_comes_before_anything_of_the_next_process(t *testing.T) {
 	})
 }
 
-// While a process is paused, another broker may take over its node id. After that, nobody takes one of them for the
+// While a process is paused, another broker may take over its node ID. After that, nobody takes one of them for the
 // other.
 func TestReplaced_a_process_speaks_no_more_for_the_node_that_it_was(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
-		var taken atomic.Bool // whether the id was taken over
+		var taken atomic.Bool // whether the ID was taken over
 		directory := func(id byte) func(*Config) {
 			return func(cfg *Config) {
 				cfg.Directory = [16]byte{15: id}

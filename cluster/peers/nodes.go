@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// node is what this node knows of another node's process.
+// node is the known state of another node's process.
 type node struct {
 	instance  uint64
-	gone      bool   // the instance was reported lost
+	gone      bool   // the exit of this instance was already reported
 	reachedAt string // address at which it last responded
 	conns     map[*conn]struct{}
 	probing   bool // a probe is running
-	again     bool // another connection has closed since: probe again
+	again     bool // another connection closed during the probe, so probe again
 }
 
-// connectionsOf returns how many connections of an instance are left.
+// connectionsOf returns the number of open connections of a process instance.
 func (n *node) connectionsOf(instance uint64) int {
 	living := 0
 	for c := range n.conns {
@@ -49,9 +49,9 @@ func (p *Peers) nodeLocked(id int32) *node {
 }
 
 // recordInstance records that a node's process is alive. If it is a new process, the old one has exited. Its
-// connections get replacedWait to close; then the handler is notified, before anything of the new process is accepted.
-// If connections of the old process remain, two processes have the same ID, and both continue. It returns false if
-// there are too many nodes.
+// connections get replacedWait to close; then the handler is notified, before any message from the new process is
+// accepted. If connections of the old process remain, two processes have the same ID, and both continue. It returns
+// false if there are too many nodes.
 func (p *Peers) recordInstance(id int32, instance uint64) bool {
 	for waited := time.Duration(0); ; waited += time.Millisecond {
 		p.mu.Lock()
@@ -109,8 +109,8 @@ func (p *Peers) goneFrom(id int32, address string, instance uint64) {
 	p.gone(id, address, instance, "another process is at its address")
 }
 
-// gone reports a node's exit because its address refuses connections or another instance has it. It does so only if the
-// node last responded at that address and has no connections left.
+// gone reports a node's exit because its address refuses connections or now belongs to another process. It does so only
+// if the node last responded at that address and has no connections left.
 func (p *Peers) gone(id int32, address string, instance uint64, reason string) {
 	p.mu.Lock()
 	n := p.nodes[id]
@@ -133,8 +133,8 @@ func (p *Peers) reportLost(exit Exit, reason string) {
 	}
 }
 
-// ended is called when a node's connection has closed and this side did not close it. It finds out whether the process
-// has exited.
+// ended is called when a node's connection has closed and this side did not close it. It checks whether the process has
+// exited.
 func (p *Peers) ended(id int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -149,8 +149,8 @@ func (p *Peers) ended(id int32) {
 	n.probing = p.backgroundLocked(func() { p.probe(id, n) })
 }
 
-// probe checks at a node's last address whether the node is still there. refusedAt, goneFrom and recordInstance act on
-// the result.
+// probe checks whether a node is still running at its last address. onConnectionRefused, onOtherProcess and
+// recordInstance act on the result.
 func (p *Peers) probe(id int32, n *node) {
 	for {
 		p.mu.Lock()
@@ -177,8 +177,8 @@ func (p *Peers) probe(id int32, n *node) {
 	}
 }
 
-// inconclusive reports whether a probe failed as it does while a process is exiting: the port accepted the connection,
-// and no response followed.
+// inconclusive reports whether a probe failed in a way that is typical of an exiting process: the port accepted the
+// connection, and no response followed.
 func inconclusive(err error) bool {
 	var refused *refusedError
 	switch {

@@ -18,19 +18,19 @@ import (
 	"time"
 )
 
-// Config configures Peers. Its functions are called at any time, from any goroutine, and must not wait.
+// Config configures Peers. Its functions are called at any time, from any goroutine, and must not block.
 type Config struct {
-	// NodeID is this node's id, -1 while it has none.
+	// NodeID returns this node's ID, or -1 while it has none.
 	NodeID func() int32
-	// ClusterID is this node's cluster, or "" while that is unknown. Nodes reject each other if both clusters are known
+	// ClusterID returns this node's cluster ID, or "" while it is unknown. Nodes reject each other if both IDs are known
 	// and differ.
 	ClusterID func() string
-	// Directory is the id of this node's metadata directory. It distinguishes this node from another broker that took
-	// over its id.
+	// Directory is the ID of this node's metadata directory. It distinguishes this node from another broker that took over
+	// its node ID.
 	Directory [16]byte
-	// Instance identifies this process to other nodes; 0: a random one is drawn.
+	// Instance identifies this process to other nodes. If it is 0, a random value is used.
 	Instance uint64
-	// Replaced reports whether a node id belongs to a broker with another directory now; nil: never.
+	// Replaced reports whether a node ID now belongs to a broker with a different directory ID. It may be nil.
 	Replaced func(node int32, directory [16]byte) bool
 	// Key is the cluster key: at least minKeyBytes random bytes. Without a key or certificates, connections are plain,
 	// unauthenticated TCP.
@@ -38,27 +38,28 @@ type Config struct {
 	// CertFile, KeyFile and CAFile are PEM files with this node's certificate, its private key, and the CA that signed
 	// all nodes' certificates. They take precedence over Key.
 	CertFile, KeyFile, CAFile string
-	// IsBroker returns why a certificate that the CA has signed isn't a broker's; nil accepts all of them.
+	// IsBroker returns an error if a certificate that the CA has signed doesn't identify a broker. If it is nil, all such
+	// certificates are accepted.
 	IsBroker func(own, peer *x509.Certificate) error
 	// Address returns the address of a node's internal port, HOST:PORT, or "" if that isn't known.
 	Address func(node int32) string
-	// Logger may be nil: then nothing is logged.
+	// Logger may be nil, which disables logging.
 	Logger *slog.Logger
-	// Dial opens TCP connections; nil: net.Dialer does.
+	// Dial opens TCP connections. If it is nil, net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Handler receives messages and requests. Its methods are called concurrently.
 type Handler interface {
-	// Raft handles a message. Messages of one node arrive in order, one at a time: the next one waits until Raft
-	// returns. The handler may keep the message.
+	// Raft handles a message. Messages of one node arrive in order, one at a time: the next one waits until Raft returns.
+	// The handler may retain the message.
 	Raft(from int32, message []byte)
 	// Call handles a request; from is -1 for a node that has no ID yet. The context is cancelled when the connection
-	// closes or the other side stops waiting. The handler may keep the request. A response beyond maxControlMessage closes
-	// the connection.
+	// closes or the other side stops waiting. The handler may retain the request. A response larger than maxControlMessage
+	// closes the connection.
 	Call(ctx context.Context, from int32, request []byte) []byte
 	// Lost reports that a node's process has exited: its connections have closed, and its port is closed or belongs to
-	// another process. It is called once for each process, and before anything of the node's next process.
+	// another process. It is called once per process, before any message from the node's next process is delivered.
 	Lost(exit Exit)
 }
 
@@ -78,20 +79,20 @@ func (notSent) NotSent() bool { return true }
 
 // Errors of Call, CallAddress and Dial.
 var (
-	// errNotSent means that the request was certainly not executed: it never left. Code that does not import this package
-	// can look for an error in the chain with the method NotSent() bool.
+	// errNotSent means that the request was certainly not executed, because it was never sent. Code that does not import
+	// this package can look for an error in the chain with the method NotSent() bool.
 	errNotSent error = notSent{}
 	// errInterrupted means that the request may have been executed, or may still be.
 	errInterrupted = errors.New("the connection closed before the response")
-	// errUnknownAddress is an errNotSent: the node's address is unknown.
+	// errUnknownAddress wraps errNotSent: the node's address is unknown.
 	errUnknownAddress = fmt.Errorf("%w: the node's address isn't known", errNotSent)
-	// errSelf is an errNotSent: the address is this process's own.
+	// errSelf wraps errNotSent: the address is this process's own.
 	errSelf = fmt.Errorf("%w: the address belongs to this node", errNotSent)
-	// errClosed is an errNotSent: this node is stopping.
+	// errClosed wraps errNotSent: this node is stopping.
 	errClosed = fmt.Errorf("%w: this node is stopping", errNotSent)
-	// errTooLarge is an errNotSent: the request is larger than maxControlMessage.
+	// errTooLarge wraps errNotSent: the request is larger than maxControlMessage.
 	errTooLarge = fmt.Errorf("%w: larger than %d bytes", errNotSent, maxControlMessage)
-	// errBusy is an errNotSent: too many requests wait for that node already.
+	// errBusy wraps errNotSent: too many requests wait for that node already.
 	errBusy = fmt.Errorf("%w: too many requests to the node are pending", errNotSent)
 )
 
@@ -99,7 +100,7 @@ var (
 type Peers struct {
 	cfg       Config
 	log       *slog.Logger
-	creds     atomic.Pointer[credentials] // replaced when the files of certificates change
+	creds     atomic.Pointer[credentials] // replaced when the certificate files change
 	instance  uint64
 	start     time.Time
 	ctx       context.Context
@@ -111,7 +112,7 @@ type Peers struct {
 	readers   sync.Pool // of *bufio.Reader
 	work      sync.WaitGroup
 	sweepOnce sync.Once
-	made      atomic.Uint64 // number of connections made so far
+	made      atomic.Uint64 // number of connections created so far
 
 	mu         sync.Mutex
 	closed     bool
@@ -123,7 +124,7 @@ type Peers struct {
 	handshakes []*handshake // oldest first
 }
 
-// New returns Peers that neither connect nor listen yet. Its errors are about keys and certificates.
+// New creates a Peers that doesn't connect or listen yet. It fails if the key or the certificates are invalid.
 func New(cfg Config) (*Peers, error) {
 	creds, err := newCredentials(cfg)
 	if err != nil {
@@ -169,8 +170,8 @@ func (p *Peers) SetHandler(h Handler) { p.handler.Store(&h) }
 // secure reports whether connections are authenticated and encrypted.
 func (p *Peers) secure() bool { return p.creds.Load() != nil }
 
-// Close ends all connections and goroutines and waits for them, but not for calls of the Handler: those may wait for
-// something that has stopped already. Nothing is sent any more. Close can be called more than once.
+// Close closes all connections and waits for all goroutines to exit. It doesn't wait for Handler calls, which may be
+// blocked on a component that has already stopped. No further messages are sent. Close can be called more than once.
 func (p *Peers) Close() {
 	p.mu.Lock()
 	p.closed = true
@@ -207,7 +208,7 @@ func (p *Peers) backgroundLocked(f func()) bool {
 // nanos returns the time since the start in nanoseconds, never 0.
 func (p *Peers) nanos() int64 { return int64(time.Since(p.start)) + 1 }
 
-// pause waits for d or a kick. It returns false once Close was called.
+// pause waits for d or for a signal on kick. It returns false once Close was called.
 func (p *Peers) pause(d time.Duration, kick <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -221,9 +222,9 @@ func (p *Peers) pause(d time.Duration, kick <-chan struct{}) bool {
 	}
 }
 
-// Send sends a Raft message to a node and doesn't wait. Messages arrive in order; a message is dropped if the node
-// can't be reached or too many are queued. Neither the caller nor Peers may change the message from now on. A message
-// to this node itself is dropped.
+// Send sends a Raft message to a node without blocking. Messages arrive in order; a message is dropped if the node
+// can't be reached or too many are queued. The message must not be modified afterwards. A message to this node itself
+// is dropped.
 func (p *Peers) Send(to int32, message []byte) {
 	if to < 0 || to == p.cfg.NodeID() || len(message) == 0 || len(message) > maxRaftMessage {
 		return
@@ -234,7 +235,7 @@ func (p *Peers) Send(to int32, message []byte) {
 }
 
 // Call sends a request to a node's Handler and returns the response. It waits until ctx is done, at most maxCallTime.
-// The caller must not change the request before Call returns; after errInterrupted or an error of the context, never.
+// The caller must not modify the request until Call returns, and not at all after errInterrupted or a context error.
 func (p *Peers) Call(ctx context.Context, to int32, request []byte) ([]byte, error) {
 	if to < 0 || to == p.cfg.NodeID() {
 		return nil, errSelf
@@ -249,7 +250,8 @@ func (p *Peers) Call(ctx context.Context, to int32, request []byte) ([]byte, err
 	return c.call(ctx, request)
 }
 
-// CallAddress is Call to the node at an address, HOST:PORT, whichever it is, over a separate connection.
+// CallAddress is like Call, but sends the request to whichever node is at an address (HOST:PORT), over a separate
+// connection.
 func (p *Peers) CallAddress(ctx context.Context, address string, request []byte) ([]byte, error) {
 	if len(request) > maxControlMessage-requestHead {
 		return nil, errTooLarge
@@ -268,7 +270,7 @@ func (p *Peers) CallAddress(ctx context.Context, address string, request []byte)
 	return c.request(ctx, request)
 }
 
-// Dial opens a connection to a node for Kafka's protocol. The other side gets it from its Listener.
+// Dial opens a Kafka protocol connection to a node, which accepts it through its Listener.
 func (p *Peers) Dial(ctx context.Context, to int32) (net.Conn, error) {
 	if to < 0 || to == p.cfg.NodeID() {
 		return nil, errSelf
@@ -284,8 +286,8 @@ func (p *Peers) Dial(ctx context.Context, to int32) (net.Conn, error) {
 	return made.nc, nil
 }
 
-// Listener returns the listener for Kafka connections from other nodes. Accept waits for one; for that, Serve has to
-// run.
+// Listener returns the listener for Kafka connections from other nodes. It only receives connections while Serve is
+// running.
 func (p *Peers) Listener() net.Listener {
 	p.kafka.taken.Store(true)
 	return p.kafka

@@ -250,7 +250,7 @@ func TestControl_reaches_an_address_whose_node_is_not_known(t *testing.T) {
 			t.Errorf("%q, %v", got, err)
 		}
 		if got, err := a.CallAddress(ctx, d.addr, []byte("hi")); err != nil || string(got) != "-1: hi" {
-			// neither has a node id
+			// neither has a node ID
 			t.Errorf("%q, %v", got, err)
 		}
 		if got, err := b.CallAddress(ctx, a.addr, []byte("hi")); err != nil || string(got) != "2: hi" {

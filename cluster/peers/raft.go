@@ -12,7 +12,7 @@ import (
 type link struct {
 	p    *Peers
 	to   int32
-	kick chan struct{} // connect now, without waiting any longer
+	kick chan struct{} // signals the link to skip the backoff and connect immediately
 
 	mu          sync.Mutex
 	conn        *conn
@@ -38,7 +38,7 @@ func (p *Peers) linkTo(to int32) *link {
 	return l
 }
 
-// kickLink makes the link to a node connect now: the node has just connected to this one.
+// kickLink makes the link to a node connect immediately, because the node has just connected to this one.
 func (p *Peers) kickLink(to int32) {
 	p.mu.Lock()
 	l := p.links[to]
@@ -140,7 +140,7 @@ func (l *link) connect(address string) (*conn, error) {
 	return c, nil
 }
 
-// drop empties the queue and drops further messages until open.
+// drop empties the queue and drops further messages until open is called.
 func (l *link) drop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,7 +153,7 @@ func (l *link) open() {
 	l.paused = false
 }
 
-// logFailure logs why a node can't be reached; the same reason at most once in refusalEvery.
+// logFailure logs why a node can't be reached. The same reason is logged at most once per refusalEvery.
 func (l *link) logFailure(address string, err error) {
 	if errors.Is(err, errClosed) {
 		return

@@ -43,12 +43,12 @@ func (k kind) String() string {
 	}[k]
 }
 
-// refusals logs rejected connections, at most once in refusalEvery for each kind.
+// refusals logs rejected connections, at most once per refusalEvery for each kind.
 type refusals struct {
 	log  *slog.Logger
 	mu   sync.Mutex
 	last [kinds]time.Time
-	more [kinds]int // not logged since then
+	more [kinds]int // messages suppressed since the last one
 }
 
 func (r *refusals) note(k kind, remote net.Addr, detail error) {
@@ -76,7 +76,8 @@ func (r *refusals) note(k kind, remote net.Addr, detail error) {
 	r.log.Warn("rejected a connection on the internal port", args...)
 }
 
-// kindOf returns the kind for an error in TLS or before the hello; ok is false if the other side only went away.
+// kindOf classifies an error that occurred in the TLS handshake or before the hello. ok is false if the peer just
+// disconnected.
 func kindOf(err error) (k kind, ok bool) {
 	var record tls.RecordHeaderError
 	var timeout net.Error

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// handshake is an incoming connection before the end of its hello.
+// handshake is an inbound connection whose hello isn't complete yet.
 type handshake struct{ raw net.Conn }
 
 // errServed is returned by Serve when it is called again.
@@ -105,7 +105,7 @@ func (p *Peers) handleIncoming(h *handshake) {
 		_ = h.raw.Close()
 		return
 	}
-	go serve() // not in background: it ends with the connection, and Close must not wait for the handler
+	go serve() // not via background: Close must not wait for the handler
 }
 
 // acceptHandshake does the handshake of an incoming connection. It returns the function that serves the connection, or
@@ -174,7 +174,7 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 	}
 }
 
-// checkHello decides whether to accept a hello. The kind is -1 for a refusal that isn't logged.
+// checkHello decides whether to accept a hello. The kind is -1 for a rejection that isn't logged.
 func (p *Peers) checkHello(h hello) (status, kind, string) {
 	own, cluster := p.cfg.NodeID(), p.cfg.ClusterID()
 	switch {

@@ -5,14 +5,14 @@ import (
 	"syscall"
 )
 
-// Error numbers of Windows for connections. On Windows, the constants of package syscall with these names are numbers
-// invented by Go, which no system call returns. On other systems, no error has these numbers.
+// Winsock error numbers for connections. On Windows, the corresponding constants in package syscall are placeholders
+// that no system call returns. On other systems, no error has these numbers.
 const (
 	winsockReset   = syscall.Errno(10054)
 	winsockRefused = syscall.Errno(10061)
 )
 
-// connectionRefused reports whether nobody listens on the port.
+// connectionRefused reports whether err means that nothing is listening on the port.
 func connectionRefused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, winsockRefused)
 }

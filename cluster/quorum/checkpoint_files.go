@@ -38,7 +38,7 @@ func (m *MetadataLog) writeSnapshot(index, term uint64, conf *raftpb.ConfState, 
 	return vfs.ReplaceFile(m.fs, m.dir, checkpointName(index, term), b)
 }
 
-// replaceBy replaces the whole log by a snapshot from the leader.
+// replaceBy replaces the whole log with a snapshot from the leader.
 func (m *MetadataLog) replaceBy(s *raftpb.Snapshot) error {
 	meta := s.GetMetadata()
 	if err := m.writeSnapshot(meta.GetIndex(), meta.GetTerm(), meta.GetConfState(), s.GetData()); err != nil {
@@ -48,8 +48,8 @@ func (m *MetadataLog) replaceBy(s *raftpb.Snapshot) error {
 	return m.log.Reset(int64(meta.GetIndex()))
 }
 
-// newestSnapshot returns the newest snapshot that is intact; nil: there is none. damaged is the newest one of all, if
-// that is another.
+// newestSnapshot returns the latest intact snapshot, or nil if there is none. If a later snapshot is corrupt, it
+// returns that one as well.
 func (m *MetadataLog) newestSnapshot() (_ *raftpb.Snapshot, damaged snapshotPoint, err error) {
 	names, err := m.snapshots()
 	if err != nil {
@@ -68,7 +68,7 @@ func (m *MetadataLog) newestSnapshot() (_ *raftpb.Snapshot, damaged snapshotPoin
 	return nil, damaged, nil
 }
 
-// replaces returns an error unless the log has all entries from the snapshot in use up to a damaged one.
+// replaces returns an error unless the log has all entries between the snapshot in use and a later, corrupt snapshot.
 func (m *MetadataLog) replaces(damaged snapshotPoint) error {
 	if damaged.Index == 0 ||
 		m.log.LogStartOffset() <= int64(m.checkpoint) && m.log.LogEndOffset() >= int64(damaged.Index) {
@@ -105,7 +105,7 @@ func (m *MetadataLog) readSnapshot(name string) (*raftpb.Snapshot, error) {
 	}}, nil
 }
 
-// snapshots lists the names of the snapshots' files, the oldest first.
+// snapshots lists the names of the snapshot files, oldest first.
 func (m *MetadataLog) snapshots() ([]string, error) {
 	files, err := m.fs.ReadDir(m.dir)
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Bounds of the controller.
+// Limits of the controller.
 const (
-	// maxProposalBytes bounds the records of one operation.
+	// maxProposalBytes is the maximum size of the records of one operation.
 	maxProposalBytes = 32 << 20
-	// maxUncommittedBytes bounds the entries that the leader holds and that aren't committed yet.
+	// maxUncommittedBytes is the maximum size of the leader's uncommitted entries.
 	maxUncommittedBytes = 2 * maxProposalBytes
 
 	heartbeatTicks = 1
@@ -34,13 +34,14 @@ var (
 	ErrNoController = errors.New("no controller is reachable")
 	// ErrLogBehind means that this node's metadata log has lost entries that the node had acknowledged.
 	ErrLogBehind = errors.New("this node's metadata log has lost entries")
-	// ErrProposalTooBig rejects an operation whose records exceed maxProposalBytes.
+	// ErrProposalTooBig is the error for an operation whose records exceed maxProposalBytes.
 	ErrProposalTooBig = fmt.Errorf("the operation produces more than %d bytes of metadata", maxProposalBytes)
 )
 
-// controller is the core of the metadata quorum: etcd's Raft, and the image that results from the committed entries. It
-// has no goroutine, clock or I/O. Its shell passes it events (campaign, Tick, step, submit) and calls work while
-// hasWork is true. Writes are asynchronous: the shell makes them durable in order, and then passes each to written.
+// controller is the state machine of the metadata quorum: etcd's Raft, and the image that results from the committed
+// entries. It has no goroutine, clock or I/O. Its owner, a Member, passes it events (campaign, Tick, step, submit) and
+// calls work while hasWork is true. Writes are asynchronous: the owner makes them durable in order, and then passes
+// each to written.
 //
 // Only one operation is in flight at a time, so each is decided on an image that includes all earlier ones.
 type controller struct {
@@ -49,7 +50,7 @@ type controller struct {
 	storage *raftStorage
 	image   *metadata.Image
 	applied uint64 // index of the last entry applied
-	term    uint64 // of the last entry applied
+	term    uint64 // term of the last entry applied
 	// lastIndex is the index of the last entry that Raft has appended in this process, durable or not.
 	lastIndex uint64
 	conf      *raftpb.ConfState
@@ -57,10 +58,10 @@ type controller struct {
 	votedTerm, votedFor uint64
 	// electionTicks is Raft's election timeout.
 	electionTicks int
-	// readIndex is the highest commit index that the leader has returned for askReadIndex or ask; 0 before the first. Once
-	// it is applied, this node has everything that was committed at the time of the request.
+	// readIndex is the highest commit index that the leader has returned for a ReadIndex request, or 0 before the first
+	// response. Once it is applied, this node has everything that was committed at the time of the request.
 	readIndex uint64
-	// lastReadState is the latest response to askReadIndex or ask.
+	// lastReadState is the latest response to a ReadIndex request.
 	lastReadState raft.ReadState
 
 	// newcomer is set while a node that joined an existing cluster catches up. It neither votes nor campaigns: a former
@@ -69,24 +70,24 @@ type controller struct {
 	newcomer bool
 	// silentTicks counts the ticks since a leader last sent a heartbeat, entries or a snapshot.
 	silentTicks int
-	// unheard has the nodes that joined the quorum and have not responded to this leader yet, by Raft ID, each with the
-	// index of the entry that added it.
+	// unheard holds the nodes that joined the quorum and haven't responded to this leader yet. It maps each Raft ID to the
+	// index of the entry that added the node.
 	unheard map[uint64]uint64
 
 	// inFlight is the proposed operation, or nil.
 	inFlight *inFlight
 
-	// What was logged since the last snapshot, and the size of that snapshot.
+	// The bytes and entries appended since the last snapshot, and the size of that snapshot.
 	sinceSnapshotBytes   int
 	sinceSnapshotEntries int
 	lastSnapshotBytes    int
-	// SnapshotEntries and KeptEntries are MaxSnapshotEntries and KeptEntries, except in simulations, which use smaller
-	// ones.
+	// SnapshotEntries and KeptEntries default to the constants MaxSnapshotEntries and KeptEntries. Simulations use smaller
+	// values.
 	SnapshotEntries, KeptEntries int
 }
 
-// raftStorage holds in memory what Raft may read: the newest snapshot, the entries since then, and KeptEntries before
-// it.
+// raftStorage holds in memory what Raft may read: the latest snapshot, the entries after it, and KeptEntries entries
+// before it.
 type raftStorage struct {
 	*raft.MemoryStorage
 	bootstrap *raftpb.ConfState // the voters before the first snapshot
@@ -100,21 +101,21 @@ func (s *raftStorage) InitialState() (*raftpb.HardState, *raftpb.ConfState, erro
 	return hard, conf, err
 }
 
-// controllerState is what a controller starts from.
+// controllerState is the stored state that a controller starts from.
 type controllerState struct {
-	// term and vote are Raft's; 0: none is stored.
+	// term and vote are Raft's hard state. They are 0 if none is stored.
 	term, vote uint64
-	// voters are the voters that the log begins with.
+	// voters are the initial voters of the log.
 	voters   []uint64
-	Snapshot *raftpb.Snapshot // nil: none
+	Snapshot *raftpb.Snapshot // nil if there is no snapshot
 	Entries  []*raftpb.Entry
-	// committed is the index up to which entries are known to be committed; 0: unknown.
+	// committed is the index up to which entries are known to be committed; 0 means unknown.
 	committed uint64
-	// newcomer is controller.newcomer.
+	// newcomer initializes the controller's field of the same name.
 	newcomer bool
 }
 
-// raftID is a node's id in Raft, where 0 is no node.
+// raftID converts a node ID to a Raft ID. Raft reserves 0 for "no node".
 func raftID(nodeID int32) uint64 { return uint64(nodeID) + 1 }
 
 func newController(nodeID int32, s controllerState, electionTicks int, log *slog.Logger) (*controller, error) {
@@ -137,8 +138,8 @@ func newController(nodeID int32, s controllerState, electionTicks int, log *slog
 		c.logged(e)
 	}
 	if s.term != 0 {
-		// Raft starts with the voters as of the commit index. With the log's first voters a node could elect itself,
-		// alone.
+		// Raft starts with the voters as of the commit index. If it used the log's initial voters, a node could elect itself
+		// without a real majority.
 		last, err := c.storage.LastIndex()
 		if err != nil {
 			return nil, fmt.Errorf("metadata log: %w", err)
@@ -162,9 +163,9 @@ func newController(nodeID int32, s controllerState, electionTicks int, log *slog
 	return c, nil
 }
 
-// committedChange returns the index of the last change of the quorum but one. It must be committed, since a change is
-// proposed only after the one before it was applied. The last change may be unknown to a node without harm, as it is to
-// a node that hears of it late: majorities before and after a single change overlap.
+// committedChange returns the index of the second-to-last membership change. That change must be committed, since a
+// change is proposed only after the previous one was applied. It is safe for a node not to know about the last change,
+// because the majorities before and after a single change overlap.
 func committedChange(entries []*raftpb.Entry) (index uint64) {
 	newest := uint64(0)
 	for _, e := range entries {
@@ -175,8 +176,8 @@ func committedChange(entries []*raftpb.Entry) (index uint64) {
 	return index
 }
 
-// campaign starts an election, unless this node is a newcomer. A sole voter leads as soon as the resulting writes are
-// durable.
+// campaign starts an election, unless this node has just joined and is still catching up. A sole voter leads as soon as
+// the resulting writes are durable.
 func (c *controller) campaign() error {
 	if c.newcomer {
 		return nil
@@ -187,7 +188,7 @@ func (c *controller) campaign() error {
 // Image returns the latest metadata, with everything that this node knows to be committed.
 func (c *controller) Image() *metadata.Image { return c.image }
 
-// firstFormation returns the formation that the log's first entries have, empty if they have none.
+// firstFormation returns the formation ID in the log's first entries, or "" if they have none.
 func (c *controller) firstFormation() string {
 	first, err := c.storage.FirstIndex()
 	last, e := c.storage.LastIndex()
@@ -211,27 +212,29 @@ func (c *controller) firstFormation() string {
 	return ""
 }
 
-// formationEntries is how many entries firstFormation searches: a cluster is formatted before anything else.
+// formationEntries is how many entries firstFormation searches. Few are enough, because a cluster is formatted before
+// anything else.
 const formationEntries = 16
 
 // settled records that the node has caught up with the cluster and may vote.
 func (c *controller) settled() { c.newcomer = false }
 
-// Tick advances time by one tick. A newcomer's Raft needs no ticks: followers use them only to start elections.
+// Tick advances time by one tick. A joining node doesn't tick Raft, because followers only use ticks to start
+// elections.
 func (c *controller) Tick() {
 	if !c.newcomer {
 		c.raft.Tick()
 	}
-	// A learner's Raft never gives up its leader. But the leader may have removed this node from the quorum, and then
-	// sends nothing more. So forget an unresponsive leader: without one the node requests to join again.
+	// In Raft, a learner never times out its leader. But the leader may have removed this node from the quorum, and then
+	// sends it nothing more. So forget an unresponsive leader, which makes the node send a new join request.
 	c.silentTicks++
 	if c.silentTicks >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
 	}
 }
 
-// step takes a message from another node of the quorum. After ErrLogBehind this node must stop: the others count on
-// entries that it has lost.
+// step handles a message from another node of the quorum. After ErrLogBehind this node must stop: the other nodes rely
+// on entries that it has lost.
 func (c *controller) step(m *raftpb.Message) error {
 	switch m.GetType() {
 	// ReadIndex responses do not count: a leader also responds to nodes that it has removed.
@@ -245,7 +248,7 @@ func (c *controller) step(m *raftpb.Message) error {
 			return err
 		}
 		if m.GetCommit() > last && c.newcomer {
-			return nil // a late heartbeat, meant for the former node with this id
+			return nil // a delayed heartbeat for the previous node with this ID
 		}
 		if m.GetCommit() > last {
 			return fmt.Errorf("%w: the node acknowledged entry %d, but the log ends with entry %d", ErrLogBehind, m.GetCommit(),
@@ -265,16 +268,16 @@ func (c *controller) step(m *raftpb.Message) error {
 		}
 	case raftpb.MsgReadIndex:
 		if c.commitIndexIsStale() {
-			return nil // the sender asks again
+			return nil // the sender retries
 		}
 	}
 	return c.raft.Step(m)
 }
 
-// isLate reports whether a response comes from a former node with its sender's ID. Counting it would credit the new
-// node with entries that it is missing. The leader first sends a new node its latest entries. The new node either
-// rejects them, since it is missing earlier ones, or has everything up to its own admission. So a response that accepts
-// less is the former node's.
+// isLate reports whether a response is a delayed message from a previous node with the sender's ID. Counting it would
+// credit the new node with entries that it doesn't have. The leader first sends a new node its latest entries. The new
+// node either rejects them, because it is missing earlier ones, or has everything up to the entry that added it. So a
+// response that accepts less must come from the previous node.
 func (c *controller) isLate(m *raftpb.Message) bool {
 	entry, unheard := c.unheard[m.GetFrom()]
 	if !unheard {
@@ -287,9 +290,9 @@ func (c *controller) isLate(m *raftpb.Message) bool {
 	return false
 }
 
-// joinSnapshot adds this node to a snapshot's learners if the snapshot doesn't name it. Raft ignores a snapshot that
-// doesn't name its receiver, and the leader's may be older than this node's admission. Following as a learner is safe:
-// learners count for no majority, and the entry that admits this node comes after the snapshot.
+// joinSnapshot adds this node to a snapshot's learners if the snapshot doesn't list it. Raft ignores a snapshot that
+// doesn't list its receiver, and the leader's snapshot may be older than this node's admission. Following as a learner
+// is safe: learners don't count towards a majority, and the entry that admits this node comes after the snapshot.
 func (c *controller) joinSnapshot(conf *raftpb.ConfState) {
 	if conf != nil && !slices.Contains(conf.GetVoters(), c.id) && !slices.Contains(conf.GetLearners(), c.id) {
 		conf.Learners = append(conf.Learners, c.id)
@@ -308,8 +311,8 @@ func (c *controller) forgetLeader() error { return c.raft.ForgetLeader() }
 // askReadIndex requests the leader's commit index, for CaughtUp. The response may never arrive.
 func (c *controller) askReadIndex() { c.ask([]byte{1}) }
 
-// ask requests the leader's current commit index, for knows. name identifies the request. The response may never
-// arrive.
+// ask sends a ReadIndex request for the leader's current commit index. name identifies the request for hasAppliedRead.
+// The response may never arrive.
 func (c *controller) ask(name []byte) {
 	if !c.commitIndexIsStale() {
 		c.raft.ReadIndex(name)
@@ -317,13 +320,14 @@ func (c *controller) ask(name []byte) {
 }
 
 // commitIndexIsStale reports whether this node has won an election and not yet committed an entry. Raft postpones
-// requests for the commit index meanwhile, except as the only voter: then it responds with the index it started with.
+// requests for the commit index meanwhile, except as the only voter: then it responds with its initial, possibly stale
+// commit index.
 func (c *controller) commitIndexIsStale() bool {
 	return len(c.conf.GetVoters()) == 1 && c.Leader() == c.id && !c.Leads()
 }
 
-// knows reports whether this node has applied everything that was committed when the request called name was sent. Only
-// the latest response counts.
+// knows reports whether this node has applied everything that was committed when the ReadIndex request with this name
+// was sent. Only the latest response counts.
 func (c *controller) knows(name []byte) bool {
 	return bytes.Equal(c.lastReadState.RequestCtx, name) && c.applied >= c.lastReadState.Index
 }
@@ -340,7 +344,7 @@ func (c *controller) currentTerm() uint64 { return c.raft.BasicStatus().GetTerm(
 // candidate reports whether this node is campaigning and has won the pre-vote.
 func (c *controller) candidate() bool { return c.raft.BasicStatus().RaftState == raft.StateCandidate }
 
-// Leader returns the Raft id of the leader that this node follows, which may be this node; 0: it knows none.
+// Leader returns the Raft ID of the current leader, which may be this node, or 0 if it is unknown.
 func (c *controller) Leader() uint64 { return c.raft.BasicStatus().Lead }
 
 // Leads reports whether this node can decide operations: it is the leader and has applied all entries of earlier
@@ -361,11 +365,11 @@ type raftWrite struct {
 	responses []*raftpb.Message
 }
 
-// controllerOutput is what the shell has to do after a call of work or written.
+// controllerOutput lists the actions for the owner after a call of work or written.
 type controllerOutput struct {
 	// messages can be sent immediately.
 	messages []*raftpb.Message
-	// write is to be made durable after all earlier ones; nil if there is none.
+	// write must be made durable after all earlier writes. It may be nil.
 	write *raftWrite
 	// applied has the newly committed batches, in order.
 	applied []appliedBatch
@@ -416,7 +420,7 @@ func (c *controller) work() (out controllerOutput, err error) {
 	return out, nil
 }
 
-// writeOf returns what has to be stored of Raft's output.
+// writeOf returns the part of Raft's output that must be persisted.
 func (c *controller) writeOf(rd raft.Ready) *raftWrite {
 	w := &raftWrite{logWrite: logWrite{entries: rd.Entries}}
 	if n := len(rd.Entries); n > 0 {

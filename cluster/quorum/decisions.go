@@ -13,7 +13,7 @@ import (
 // inFlight is the entry that was proposed and isn't committed yet: an operation, or a change of the quorum's members.
 type inFlight struct {
 	index, term uint64
-	// image and delta are the operation's outcome. A change of the members has none.
+	// image and delta are the operation's outcome. They aren't set for a membership change.
 	image  *metadata.Image
 	delta  metadata.Delta
 	change bool
@@ -40,7 +40,7 @@ func (c *controller) decide(op metadata.Operation, env metadata.Env) (decision, 
 	if err != nil || len(d.Records) == 0 {
 		return decision{result: d.Result}, err
 	}
-	// Records that cannot be applied must not be committed: every node would fail on them at every start.
+	// Records that cannot be applied must not be committed: every node would fail on them at every startup.
 	img, delta, err := c.image.Apply(c.applied+1, d.Records)
 	if err != nil {
 		return decision{}, err
@@ -70,8 +70,8 @@ func (c *controller) submit(d decision) error {
 	return nil
 }
 
-// proposeChange proposes a change of the quorum's members. Once busy returns false it is committed, or lost with the
-// leadership. A handOver commits nothing.
+// proposeChange proposes a membership change. Once busy returns false, the change is either committed or was lost in a
+// leader change. A leadership transfer commits nothing.
 func (c *controller) proposeChange(v VoterChange) error {
 	if !c.Leads() || c.busy() {
 		return ErrNotController

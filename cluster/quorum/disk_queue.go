@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// maxQueuedDiskJobs is how many jobs may wait for the disk before the node drops the Raft messages that would add
-	// more. Their senders repeat them.
+	// maxQueuedDiskJobs is the maximum number of queued disk jobs. At the limit, the node drops Raft messages that would
+	// add more, and their senders retransmit them.
 	maxQueuedDiskJobs = 1024
-	// storageRetry is the wait between attempts to store metadata on a full disk.
+	// storageRetry is the backoff between attempts to store metadata on a full disk.
 	storageRetry = 100 * time.Millisecond
 )
 
@@ -22,14 +22,14 @@ type diskQueue struct {
 	running *runningJob
 	// background is set once the node has started in a cluster. Until then jobs run on the owner's goroutine.
 	background bool
-	// closing ends the wait for free space.
+	// closing is closed to abort the wait for free space.
 	closing chan struct{}
 }
 
 // diskJob is either a write for Raft or other I/O.
 type diskJob struct {
 	write *raftWrite
-	// run does the other I/O. done then receives its error on the owner's goroutine; an error of done is fatal.
+	// run does the other I/O. done then receives its error on the owner's goroutine; an error from done is fatal.
 	run  func() error
 	done func(error) error
 }
@@ -38,7 +38,7 @@ type diskJob struct {
 type runningJob struct {
 	jobs        []diskJob
 	startMillis int64
-	// run does the I/O once, however often it is called.
+	// run performs the I/O. Only the first call has an effect.
 	run      func() error
 	finished bool
 }
@@ -63,7 +63,7 @@ func (d *diskQueue) take() []diskJob {
 	return jobs
 }
 
-// combineWrites returns one write that leaves the log as the jobs' writes would.
+// combineWrites returns a single write with the same effect as the jobs' writes.
 func combineWrites(jobs []diskJob) logWrite {
 	all := logWrite{snapshot: jobs[0].write.snapshot}
 	for _, j := range jobs {
@@ -152,7 +152,7 @@ func (m *Member) completeDiskJob(job *runningJob) error {
 	return nil
 }
 
-// store writes to the metadata log. If the disk is full it waits for free space, since Raft cannot take a write back.
+// store writes to the metadata log. If the disk is full it waits for free space, since Raft cannot roll back a write.
 // The space reserved for metadata makes that rare.
 func (m *Member) store(stop <-chan struct{}, w logWrite) error {
 	for warned := false; ; warned = true {
@@ -181,7 +181,7 @@ func (m *Member) closeDisk() {
 		return
 	}
 	for len(d.queued) > 0 {
-		// Nothing of these writes was acknowledged, so an error loses nothing.
+		// None of these writes was acknowledged, so an error loses nothing.
 		if jobs := d.take(); jobs[0].write != nil && m.store(nil, combineWrites(jobs)) != nil {
 			return
 		}

@@ -1,8 +1,8 @@
-// Package quorum is the controller: it replicates the metadata log with the other voters and supervises the brokers.
-// Everything here is a core without goroutines, except for MetadataLog, which does I/O. Nodes (package cluster) and
+// Package quorum implements the controller: it replicates the metadata log with the other voters and supervises the
+// brokers. All types are state machines without goroutines, and only MetadataLog does I/O. Nodes (package cluster) and
 // simulations drive a Member. docs/running/failure-detection.md describes the timeouts for operators.
 //
-//	Member        a node's part in the quorum; it runs the next three
+//	Member        one node in the quorum; it runs the next three
 //	controller    etcd's Raft and the latest metadata.Image: takes proposals, returns messages, writes and images
 //	MetadataLog   the log, the quorum state and snapshots on disk; its documentation has the formats
 //	supervisor    the active controller's view of the brokers: fencing, controlled shutdown, leader balance, voters
@@ -10,7 +10,7 @@
 //
 // # Storage
 //
-// In a cluster, votes and entries are fsynced before the node acknowledges them, whatever the durability of the data.
+// In a cluster, votes and entries are fsynced before the node acknowledges them, regardless of the durability mode.
 // That happens in the background (diskQueue), so heartbeats never wait for the disk. A standalone node fsyncs only what
 // it needs to restart.
 //
@@ -20,8 +20,8 @@
 //
 //   - immediately when the inter-broker port reports that its registered process has exited (ProcessExit). After a
 //     false report it is unfenced with its next heartbeat; after three in a minute, a report only shortens its session;
-//   - after a session without a heartbeat. Time in which the controller itself was paused does not count, and the
-//     session grows while fencings prove premature (sessionBackoff);
+//   - after a session timeout without a heartbeat. Time in which the controller itself was paused does not count, and
+//     the timeout grows while fencings prove premature (sessionBackoff);
 //   - when it reports a stalled disk.
 //
 // A heartbeat response grants a lease, during which no other broker takes over this one's partitions because of missing
@@ -30,13 +30,13 @@
 //
 // # Controller elections
 //
-// When the controller's process exits, the voters forget it and campaign one after the other (peerTracker). Each starts
+// When the controller's process exits, the voters clear their leader and campaign in turn (peerTracker). Each starts
 // with a pre-vote, so a voter that still hears from the controller keeps following it. An unresponsive controller is
 // replaced after Raft's election timeout, which adapts to slow disks (electionClock). Heartbeat responses list the
 // brokers whose heartbeats are overdue, so that the next controller does not restart their sessions.
 //
 // # Voters
 //
-// The number of voters is odd and at most five, spread so that no rack holds a majority. Dedicated controllers vote
-// first; if there are fewer than three, brokers vote too. voterWatch.choose has all rules.
+// The number of voters is odd and at most five, spread so that no rack holds a majority. Dedicated controllers are
+// preferred as voters. If there are fewer than three, brokers vote too. voterWatch.choose has all rules.
 package quorum

@@ -20,20 +20,20 @@ func electionTicksOf(static *config.Static) int {
 
 // electionClock decides which ticks reach Raft, whose own timeout is fixed. Withholding ticks lengthens it:
 //
-//   - A node that does not lead waits for its own disk without a timeout. It can neither vote nor win meanwhile.
+//   - A non-leader doesn't time out while it waits for its own disk, since it can neither vote nor win in that time.
 //   - While an election is in progress the timeout is controller.quorum.election.timeout.ms, doubled after each term
 //     without a winner, which leaves time for the disks of the other voters.
-//   - All timeouts grow with the brokers' sessions, when the cluster is overloaded.
+//   - When the cluster is overloaded, all timeouts grow with the broker session timeout.
 type electionClock struct {
 	// raftMillis is Raft's own timeout, electionMillis the configured one for an election in progress.
 	raftMillis, electionMillis int64
 	// ledTerm is the last term in which this node knew a leader, or the term in which it started.
 	ledTerm uint64
-	// credit is the time that has not become a tick yet, in units of 1/raftMillis ticks.
+	// credit is the accumulated fraction of a tick, in units of 1/raftMillis ticks.
 	credit int64
 }
 
-// clockState is what the electionClock depends on.
+// clockState holds the inputs of the electionClock.
 type clockState struct {
 	term               uint64
 	leaderKnown, leads bool

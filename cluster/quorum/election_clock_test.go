@@ -12,7 +12,7 @@ func TestElectionClock(t *testing.T) {
 		name     string
 		settings []string
 		state    clockState
-		// want is after how many milliseconds Raft reaches its timeout; 0: never.
+		// want is after how many milliseconds Raft reaches its timeout; 0 means never.
 		want int64
 	}{
 		{"a follower times out after half the fetch timeout at the earliest", nil,

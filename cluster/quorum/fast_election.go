@@ -9,7 +9,7 @@ import (
 
 // Timing of a fast election, which does not wait for Raft's timers, in milliseconds.
 const (
-	// fastElectionDelayMillis is how long the first voter in line waits for the others to notice the exit, too.
+	// fastElectionDelayMillis is how long the first voter waits so that the others detect the exit too.
 	fastElectionDelayMillis = 10
 	// electionTurnMillis is how long each further voter waits for the one before it.
 	electionTurnMillis = 60
@@ -17,16 +17,17 @@ const (
 	electionRetryMillis = 150
 	// maxFastElectionTries is how many attempts a voter makes before it leaves the election to Raft's timers.
 	maxFastElectionTries = 8
-	// fastElectionCooldownMillis is how long after a failed fast election no other one starts.
+	// fastElectionCooldownMillis is the minimum time between a failed fast election and the next one.
 	fastElectionCooldownMillis = 2_000
 	// staleMessageMillis is how long after the report of an exit a message that the process sent earlier may still arrive.
 	staleMessageMillis = 100
-	// exitMemoryMillis is how long an exit matters to a new controller. The previous one has handled older exits.
+	// exitMemoryMillis is how long a new controller takes an exit into account. The previous controller has handled older
+	// exits.
 	exitMemoryMillis = 2_000
 )
 
-// peerTracker is what every node knows about the others: whose process has exited, and whose heartbeats are overdue at
-// the controller. It lets a voter campaign immediately when the controller's process exits, rather than after Raft's
+// peerTracker tracks, on every node, which other processes have exited and which brokers' heartbeats are overdue at the
+// controller. It lets a voter campaign immediately when the controller's process exits, rather than after Raft's
 // election timeout, and tells a new controller which brokers not to wait for.
 //
 // Campaigning is harmless if the report is false: a voter that still hears from its leader rejects the pre-vote, and
@@ -35,15 +36,15 @@ const (
 // their IDs, to avoid a split vote.
 type peerTracker struct {
 	self int32
-	// leader is the node that this node followed last; -1: none yet.
+	// leader is the last known leader, or -1.
 	leader      int32
 	leaderHeard int64 // time of leader's last message
 	// losses has the nodes whose process has exited, by ID.
 	losses map[int32]loss
 	// silent has the brokers whose heartbeats are overdue at the controller.
 	silent   map[int32]lastContact
-	election *fastElection // nil: none
-	// holdUntil is the earliest time to campaign again, after a vote took long to store.
+	election *fastElection // nil if no fast election is in progress
+	// holdUntil is the earliest time to campaign again, after a slow write of a vote.
 	holdUntil int64
 	leftAt    int64 // when a fast election was last abandoned
 }
@@ -55,28 +56,28 @@ type lastContact struct{ at, epoch int64 }
 type loss struct {
 	exit  ProcessExit
 	at    int64
-	index uint64 // the metadata's index at that time: a broker that registered later is a new process
+	index uint64 // metadata index at that time; a broker that registered later is a new process
 }
 
 // fastElection is an election that does not wait for Raft's timers.
 type fastElection struct {
-	lost  int32 // the controller that has exited; -1 if none is known to
+	lost  int32 // the controller that has exited, or -1 if none is known
 	since int64
 	turn  int64 // how many voters campaign before this one
 	tries int
 	// next is when to try again.
 	next     int64
 	split    bool  // an attempt was due while this node was still a candidate, so the vote seems to be split
-	forgotAt int64 // when Raft was last told to forget the leader; 0: not yet
+	forgotAt int64 // when ForgetLeader was last called, or 0
 }
 
-// electionStep is what the shell has to tell Raft, in this order.
+// electionStep lists the Raft calls that the Member must make, in field order.
 type electionStep struct {
-	// Forget: call RawNode.ForgetLeader.
+	// Forget requests a call of RawNode.ForgetLeader.
 	Forget bool
-	// Campaign: call RawNode.Campaign.
+	// Campaign requests a call of RawNode.Campaign.
 	Campaign bool
-	// WakeAt is when to call Due again; 0: not before something happens.
+	// WakeAt is when to call Due again, or 0 if only an event requires a call.
 	WakeAt int64
 }
 
@@ -138,8 +139,8 @@ func (p *peerTracker) turn(img *metadata.Image, q Quorum) (turn int64) {
 	return turn
 }
 
-// onCandidacy is called when this node has become a candidate through Raft's timeout and has a rival. Each then
-// campaigns once more in its turn, rather than after another election timeout.
+// onCandidacy is called when this node has become a candidate through Raft's timeout and there is a competing
+// candidate. Each candidate then campaigns once more in its turn, rather than after another election timeout.
 func (p *peerTracker) onCandidacy(now int64, img *metadata.Image, q Quorum) electionStep {
 	if p.election != nil || now-p.leftAt < fastElectionCooldownMillis {
 		return electionStep{}
@@ -150,8 +151,8 @@ func (p *peerTracker) onCandidacy(now int64, img *metadata.Image, q Quorum) elec
 	return electionStep{WakeAt: p.election.next}
 }
 
-// voteStored reports that storing a term or vote took so many milliseconds. If that is long, the other voters probably
-// need as long, and the next attempt waits for them.
+// voteStored reports that storing a term or vote took the given number of milliseconds. If that is long, the other
+// voters are probably slow too, and the next attempt waits for them.
 func (p *peerTracker) voteStored(now, took int64) {
 	if took >= electionTurnMillis {
 		p.holdUntil = now + took
@@ -203,8 +204,8 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 	return step
 }
 
-// takeover returns what a new supervisor on this node starts with: the overdue brokers, and those whose process has
-// exited. img is the latest image.
+// takeover returns the initial state for a new supervisor on this node: the overdue brokers, and those whose process
+// has exited. img is the latest image.
 func (p *peerTracker) takeover(now int64, img *metadata.Image) (silent []Silence, lost []int32) {
 	for _, id := range slices.Sorted(maps.Keys(p.silent)) {
 		if last := p.silent[id]; id != p.leader {

@@ -1,6 +1,6 @@
 package quorum
 
-// Heartbeat is what a broker regularly sends to the active controller. It isn't committed: it only extends the
+// Heartbeat is the periodic request from a broker to the active controller. It isn't committed: it only extends the
 // broker's session.
 type Heartbeat struct {
 	BrokerID    int32
@@ -13,7 +13,7 @@ type Heartbeat struct {
 	WantDrain bool
 	// Full is set while the broker's disk has no space for the partitions that it leads.
 	Full bool
-	// HeardMillis is the age of the latest heartbeat that got a response, or -1 if none has in this epoch. It shows the
+	// HeardMillis is the age of the latest heartbeat that got a response, or -1 if none has in this epoch. It tells the
 	// controller whether its responses arrive.
 	HeardMillis int64
 	// Stalled is set while an operation on one of the broker's disks hangs. Older controllers ignore it.
@@ -24,13 +24,13 @@ type Heartbeat struct {
 type HeartbeatStatus int8
 
 const (
-	// HeartbeatAccepted: the sender is registered with this epoch.
+	// HeartbeatAccepted means that the sender is registered with this epoch.
 	HeartbeatAccepted HeartbeatStatus = iota
-	// HeartbeatNotController: another node is the controller, or none is.
+	// HeartbeatNotController means that the receiver isn't the active controller.
 	HeartbeatNotController
-	// HeartbeatUnknownBroker: no broker is registered with this id.
+	// HeartbeatUnknownBroker means that no broker is registered with this ID.
 	HeartbeatUnknownBroker
-	// HeartbeatStaleEpoch: the broker has registered again since.
+	// HeartbeatStaleEpoch means that the broker has since registered with a newer epoch.
 	HeartbeatStaleEpoch
 )
 
@@ -43,14 +43,14 @@ type HeartbeatAnswer struct {
 	LeaseMillis int64
 	// MayStop is set when a controlled shutdown is complete.
 	MayStop bool
-	// Silent are the brokers whose heartbeats are overdue, for the next controller to continue their sessions.
+	// Silent lists the brokers whose heartbeats are overdue, so that the next controller can continue their sessions.
 	Silent []Silence
 }
 
-// Silence is the time since a broker's last heartbeat.
+// Silence describes a broker whose heartbeats are overdue, with the time since its last one.
 type Silence struct {
 	BrokerID int32
 	Millis   int64
-	// BrokerEpoch identifies the registration that is meant. Older controllers omit it.
+	// BrokerEpoch identifies the broker's registration. Older controllers omit it.
 	BrokerEpoch int64 `json:",omitempty"`
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// ReadImage returns the image that results from a node's metadata log, an empty one if there is no log. The node must
-// not be running. ReadImage works on a copy in memory and changes nothing.
+// ReadImage returns the image that results from a node's metadata log, or an empty image if there is no log. The node
+// must not be running. ReadImage works on a copy in memory and changes nothing.
 func ReadImage(fsys vfs.FS, metadataDir string, nodeID int32) (*metadata.Image, error) {
 	const dir = "/metadata"
 	folder := path.Join(metadataDir, MetadataTopic+"-0")
@@ -53,8 +53,8 @@ func ReadImage(fsys vfs.FS, metadataDir string, nodeID int32) (*metadata.Image, 
 	return img, errors.Join(err, m.Close())
 }
 
-// replay returns the image that results from what is stored. In a quorum of several voters this may include entries
-// that were never committed.
+// replay returns the image that results from the stored snapshot and entries. In a quorum of several voters this may
+// include entries that were never committed.
 func replay(state controllerState) (*metadata.Image, error) {
 	img := &metadata.Image{}
 	if state.Snapshot != nil {

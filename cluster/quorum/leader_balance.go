@@ -8,25 +8,25 @@ import (
 
 // Timing of preferred leader election, in milliseconds.
 const (
-	// balanceSettleMillis is how long all brokers must have been stable before leaders return early. For a broker that was
-	// recently fenced several times it doubles with each further time.
+	// balanceSettleMillis is how long all brokers must have been stable before an early preferred leader election. It
+	// doubles with each recent repeated fencing of a broker.
 	balanceSettleMillis = 2_000
-	// balanceCheckMillis is how often all partitions are checked while leaders are waiting to return.
+	// balanceCheckMillis is the interval at which all partitions are checked while a preferred leader election is pending.
 	balanceCheckMillis = 1_000
-	// balanceMaxWaitMillis is how long leaders that could return wait for others whose preferred replica isn't
-	// in sync yet.
+	// balanceMaxWaitMillis is how long partitions that are ready for a preferred leader election wait for others whose
+	// preferred replica isn't in sync yet.
 	balanceMaxWaitMillis = 30_000
 )
 
 // leaderBalance decides when leadership returns to the preferred replicas automatically. Kafka does that every
-// leader.imbalance.check.interval.seconds; here that is the upper bound. Leaders return as soon as all brokers are back
-// and have been in sync for a moment, so a rolling restart ends with the leaders where they were. A flapping broker
-// must be stable for longer each time.
+// leader.imbalance.check.interval.seconds; here that is the upper bound. The election runs as soon as all brokers are
+// back and have been in sync for a short time, so a rolling restart ends with the leaders where they were. A flapping
+// broker must be stable for longer each time.
 type leaderBalance struct {
 	interval int64
-	at       int64 // when the interval next ends
+	at       int64 // end of the current interval
 	pending  bool  // brokers have come back since leadership was last balanced
-	since    int64 // since when pending is set
+	since    int64 // when pending was set
 	// lookAt is when to check the partitions next.
 	lookAt int64
 }
@@ -64,11 +64,11 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 		l.pending = false
 		return false
 	}
-	// Return all leaders together if that is possible soon, else those that can return now.
+	// Elect all preferred leaders at once if that will be possible soon. Otherwise elect those that are ready.
 	return ready > 0 && (waiting == 0 || s.at-l.since >= balanceMaxWaitMillis)
 }
 
-// doubled returns millis, doubled times-1 times, up to most.
+// doubled returns millis * 2^(times-1), capped at most.
 func doubled(millis int64, times int, most int64) int64 {
 	for range times - 1 {
 		millis = min(2*millis, most)
@@ -76,8 +76,8 @@ func doubled(millis int64, times int, most int64) int64 {
 	return millis
 }
 
-// misplacedLeaders counts the partitions whose preferred replica could lead them and doesn't: ready are those where it
-// is in sync, waiting those where it isn't yet.
+// misplacedLeaders counts the partitions that aren't led by their preferred replica although its broker is active.
+// ready counts those where that replica is in sync, and waiting counts the others.
 func misplacedLeaders(img *metadata.Image) (ready, waiting int) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {

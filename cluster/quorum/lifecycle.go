@@ -10,7 +10,7 @@ import (
 const (
 	// HeartbeatTimeoutMillis is how long a broker waits for a response before it sends the next heartbeat.
 	HeartbeatTimeoutMillis = 500
-	// heartbeatAgainMillis is how long after a failed heartbeat, or one that found no controller, the next one is sent.
+	// heartbeatAgainMillis is the backoff after a heartbeat that failed or found no controller.
 	heartbeatAgainMillis = 100
 	// drainHeartbeatMillis is the heartbeat interval during a controlled shutdown.
 	drainHeartbeatMillis = 50
@@ -20,26 +20,27 @@ const (
 	// RegisterRefusedMillis is how long a broker retries a rejected registration: the broker that it replaces may not be
 	// fenced yet.
 	RegisterRefusedMillis = 15_000
-	// drainMillis is how long a drain takes at most.
+	// drainMillis is the maximum duration of a controlled shutdown.
 	drainMillis = 8_000
 	// drainSilenceMillis is how long a draining broker waits for an unresponsive controller: the whole cluster may be
 	// stopping.
 	drainSilenceMillis = 3_000
 )
 
-// BrokerState is a stage of a broker's lifecycle.
+// BrokerState is a state in a broker's lifecycle.
 type BrokerState int8
 
 const (
-	// BrokerUnregistered: the broker isn't registered yet, or not any more.
+	// BrokerUnregistered means that the broker isn't registered yet, or no longer is.
 	BrokerUnregistered BrokerState = iota
-	// BrokerFenced: the broker is registered and may not lead.
+	// BrokerFenced means that the broker is registered but may not lead.
 	BrokerFenced
-	// BrokerUnfenced: the broker may lead.
+	// BrokerUnfenced means that the broker may lead.
 	BrokerUnfenced
-	// BrokerDraining: the broker has requested a controlled shutdown, and others are taking over its partitions.
+	// BrokerDraining means that the broker has requested a controlled shutdown, and other brokers are taking over its
+	// partitions.
 	BrokerDraining
-	// BrokerMayStop: the controlled shutdown is complete, or has timed out.
+	// BrokerMayStop means that the controlled shutdown is complete or has timed out.
 	BrokerMayStop
 )
 
@@ -60,8 +61,8 @@ func (s BrokerState) String() string {
 	}
 }
 
-// Lifecycle is the core of a broker's relation to the controller: registration, heartbeats and controlled shutdown. It
-// has no goroutine, clock or I/O: its shell reports events and does what Next returns.
+// Lifecycle is the state machine for a broker's session with the controller: registration, heartbeats and controlled
+// shutdown. It has no goroutine, clock or I/O: its owner reports events and performs the actions that Next returns.
 //
 // A heartbeat response grants a lease: for LeaseMillis after the heartbeat was sent, the controller does not fence this
 // broker for missing heartbeats. Without a lease a broker must not act as a leader for clients: its partitions may have
@@ -75,21 +76,21 @@ type Lifecycle struct {
 	// session is the configured session timeout.
 	session int64
 
-	// epoch is the epoch of the registration; -1: not registered.
+	// epoch is the broker epoch, or -1 if the broker isn't registered.
 	epoch       int64
 	again       bool // this process has registered the broker before
 	registering bool
 	registerAt  int64 // when to register next
 	registerGap int64
-	refusedAt   int64 // since when the controller has been rejecting the registration; 0 if it is not
-	err         error // why the broker has given up; nil: it hasn't
+	refusedAt   int64 // when the controller started to reject the registration, or 0
+	err         error // why the broker has given up, or nil
 
 	sent     int64 // when the latest heartbeat was sent
 	waiting  bool  // the latest heartbeat has no response yet
 	nextAt   int64 // when to send the next one
 	heardAt  int64 // when the latest heartbeat with a response was sent
 	heard    bool
-	leaseEnd int64 // 0: there is no lease
+	leaseEnd int64 // 0 if there is no lease
 	applied  uint64
 	ready    bool
 	full     bool
@@ -99,7 +100,7 @@ type Lifecycle struct {
 	leased      int64
 	knownFenced bool
 	// info is this broker in the applied image; nil if it is not registered there. unfenced is set if it may lead
-	// according to that.
+	// according to that image.
 	info           *metadata.BrokerInfo
 	unfenced       bool
 	mayStop        bool
@@ -112,12 +113,12 @@ type Lifecycle struct {
 	reportedIndex    uint64 // the value of applied in the latest heartbeat
 }
 
-// lifecycleStep is what the shell has to do.
+// lifecycleStep lists the actions for the owner of a Lifecycle.
 type lifecycleStep struct {
-	// Register asks for a RegisterBroker operation, followed by a call of Registered. Again is set if this process has
+	// Register requests a RegisterBroker operation, followed by a call of Registered. Again is set if this process has
 	// registered before.
 	Register, Again bool
-	// Heartbeat is to be sent to the controller; nil: none. Then call Answered or Failed with Sent.
+	// Heartbeat, if set, must be sent to the controller. Afterwards, call OnHeartbeatResponse or Failed with Sent.
 	Heartbeat *Heartbeat
 	Sent      int64
 	// TimeoutMillis is how long to wait for the response to the heartbeat.
@@ -131,7 +132,7 @@ func NewLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64) *Lifecycle
 		registerGap: registerAgainMillis}
 }
 
-// State returns the broker's stage.
+// State returns the broker's state.
 func (l *Lifecycle) State() BrokerState {
 	switch {
 	case l.drain && l.mayStop:
@@ -147,19 +148,20 @@ func (l *Lifecycle) State() BrokerState {
 	}
 }
 
-// Epoch returns the epoch of the broker's registration; -1: it isn't registered.
+// Epoch returns the broker epoch, or -1 if the broker isn't registered.
 func (l *Lifecycle) Epoch() int64 { return l.epoch }
 
-// Err returns why the broker has given up; nil: it hasn't.
+// Err returns why the broker has given up, or nil.
 func (l *Lifecycle) Err() error { return l.err }
 
-// LeaseEnd returns when the broker's lease ends; 0: it has none.
+// LeaseEnd returns when the broker's lease expires, or 0 if it has none.
 func (l *Lifecycle) LeaseEnd() int64 { return l.leaseEnd }
 
-// MayLead reports whether the broker may act as leader of the partitions that it leads by the metadata: it has a lease.
+// MayLead reports whether the broker has a lease, and so may act as leader of the partitions that the metadata assigns
+// to it.
 func (l *Lifecycle) MayLead(now int64) bool { return now < l.leaseEnd }
 
-// Standing is what a broker knows about its right to lead, beyond its possibly outdated metadata.
+// Standing is a broker's own view of whether it may lead, which can be more recent than its metadata.
 type Standing int8
 
 const (
@@ -167,11 +169,11 @@ const (
 	StandingCurrent Standing = iota
 	// StandingLeaseExpired means that other brokers may have taken over its partitions.
 	StandingLeaseExpired
-	// StandingFenced means that they have.
+	// StandingFenced means that the controller has fenced the broker and moved its leaderships.
 	StandingFenced
 )
 
-// Standing returns the broker's standing.
+// Standing returns the state of the broker's lease.
 func (l *Lifecycle) Standing(now int64) Standing {
 	switch {
 	case l.leased == 0 || l.MayLead(now):
@@ -183,7 +185,7 @@ func (l *Lifecycle) Standing(now int64) Standing {
 	}
 }
 
-// Next returns what the shell has to do now.
+// Next returns the actions that are due.
 func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 	step.WakeAt = now + l.heartbeat
 	if l.drain && !l.mayStop {
@@ -248,7 +250,7 @@ func (l *Lifecycle) nextHeartbeat(now int64) *Heartbeat {
 // sendSoon makes the next heartbeat due immediately, or as soon as the one in flight completes.
 func (l *Lifecycle) sendSoon(now int64) { l.nextAt = min(l.nextAt, now) }
 
-// Registered takes the outcome of a registration.
+// Registered handles the result of a registration.
 func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	l.registering = false
 	if err == nil {
@@ -271,7 +273,7 @@ func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	}
 }
 
-// Answered handles the response to the heartbeat that was sent at the time sent, in the given epoch.
+// Answered handles the response to the heartbeat with the given send time, in the given epoch.
 func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 	if epoch != l.epoch {
 		return // the response belongs to an earlier registration
@@ -295,7 +297,7 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 	if l.heard && sent < l.heardAt {
 		return // a later heartbeat got its response first
 	}
-	// The controller ignores a heartbeat that reports such an old response, so send another one.
+	// The controller ignores a heartbeat whose last response is this old, so send another one.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
 	l.knownFenced = a.Fenced && l.leased > 0
@@ -309,7 +311,7 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 	}
 }
 
-// Failed reports that the heartbeat sent at the time sent got no response.
+// Failed reports that the heartbeat with the given send time got no response.
 func (l *Lifecycle) Failed(now, sent int64) {
 	if sent == l.sent && l.waiting {
 		l.waiting = false
@@ -325,8 +327,8 @@ func (l *Lifecycle) ControllerMoved(now int64) {
 	}
 }
 
-// MetadataApplied reports that this node has applied the metadata up to index. info is this broker in them; nil if it
-// is not registered.
+// MetadataApplied reports that this node has applied the metadata up to index. info is this broker's registration, or
+// nil if it is not registered.
 func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.BrokerInfo) {
 	fresh := l.epoch >= 0 && l.applied < uint64(l.epoch) && index >= uint64(l.epoch)
 	l.applied, l.info = max(l.applied, index), info
@@ -391,7 +393,7 @@ func (l *Lifecycle) OtherGone(id int32) {
 	}
 }
 
-// maxStopping bounds how many stopping brokers are remembered that this node's metadata don't list.
+// maxStopping limits the number of remembered stopping brokers that aren't in this node's metadata.
 const maxStopping = 1024
 
 // Alone reports whether all other brokers have exited or are shutting down too, so that none can take over. When a

@@ -125,8 +125,8 @@ func TestLifecycle_heartbeats(t *testing.T) {
 	if s := l.Next(3510); s.Heartbeat != nil || s.WakeAt != 3610 {
 		t.Error("a heartbeat that fails", s)
 	}
-	// The controller doesn't count a heartbeat from a broker that got no answer for so long, so the next one
-	// follows at once.
+	// The controller doesn't count a heartbeat from a broker that got no response for so long, so the next one follows at
+	// once.
 	s := l.Next(3610)
 	l.Answered(3620, s.Sent, 7, HeartbeatAnswer{})
 	if s := l.Next(3620); s.Heartbeat == nil || s.Heartbeat.HeardMillis != 10 {
@@ -170,7 +170,7 @@ func TestLifecycle_registers_again(t *testing.T) {
 	}
 }
 
-// A process that goes on with its registration isn't fenced. Its node has carried that out before the answer arrives.
+// A process that goes on with its registration isn't fenced. Its node has carried that out before the response arrives.
 func TestLifecycle_goes_on_with_a_registration(t *testing.T) {
 	l := NewLifecycle(2, 250, 2500)
 	l.Next(1000)

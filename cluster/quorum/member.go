@@ -28,13 +28,13 @@ const (
 	supervisionPause = 100 * time.Millisecond
 	// readIndexRetry is the interval at which a ReadIndex request is repeated.
 	readIndexRetry = 200 * time.Millisecond
-	// snapshotTimeout is after how long without a response a snapshot for a follower counts as lost.
+	// snapshotTimeout is the time without a response after which a snapshot sent to a follower counts as lost.
 	snapshotTimeout = 10 * time.Second
 )
 
-// Member is a node's part in the metadata quorum: Raft, the metadata log, and, while this node is the controller, the
-// supervision of the brokers. Its owner passes it messages, proposals and the time, and calls Drive after each of them.
-// Only Reads may be used concurrently. An error of any method is fatal for the node.
+// Member is one node in the metadata quorum. It runs Raft, the metadata log, and, while this node is the controller,
+// the supervision of the brokers. Its owner passes it messages, proposals and the time, and calls Drive after each of
+// them. Only Reads may be used concurrently. An error from any method is fatal for the node.
 type Member struct {
 	cfg  MemberConfig
 	core *controller
@@ -58,16 +58,16 @@ type Member struct {
 	clusterState
 }
 
-// MemberConfig is what a Member needs.
+// MemberConfig configures a Member.
 type MemberConfig struct {
 	NodeID int32
-	// ClusterID is the id that a new cluster gets, and that an existing one must have; empty: any.
+	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, any ID is accepted.
 	ClusterID string
-	// Voters are the initial voters of a new metadata log; nil for this node alone.
+	// Voters are the initial voters of a new metadata log. If it is nil, this node is the only voter.
 	Voters []int32
 	// Newcomer is set if the node has joined an existing cluster. It does not vote until it has caught up.
 	Newcomer bool
-	// Directory is the id of the node's metadata directory. Internal is the address at which other nodes reach it.
+	// Directory is the ID of the node's metadata directory. Internal is the address at which other nodes reach it.
 	Directory metadata.TopicID
 	Internal  string
 	// FS and MetadataDir locate the metadata log.
@@ -80,11 +80,11 @@ type MemberConfig struct {
 	Logger *slog.Logger
 	// Random is the source of randomness for UUIDs.
 	Random io.Reader
-	// Former is what clients remember of metadata that these replace; nil: nothing.
+	// Former is the metadata that clients may still have cached from before a reset, or nil.
 	Former *metadata.Former
 	// Together is set if all voters start at the same moment, so that none will find an existing leader.
 	Together bool
-	// NowMillis is a clock that never jumps. WallMillis is the time of day, in ms since 1970.
+	// NowMillis is a monotonic clock. WallMillis is the wall-clock time in Unix milliseconds.
 	NowMillis, WallMillis func() int64
 	// Send sends a Raft message to another node without blocking; nil for a standalone node.
 	Send func(to int32, message []byte)
@@ -99,8 +99,8 @@ type MemberConfig struct {
 	// returned. Only a node in a cluster needs it.
 	Disk  func(func())
 	Reads *NewestReads
-	// SnapshotEntries is after how many entries a snapshot of the metadata is taken; 0: the usual number. KeptEntries is
-	// how many entries before a snapshot stay in the log; it counts only with SnapshotEntries.
+	// SnapshotEntries is the number of entries between metadata snapshots; 0 selects the default. KeptEntries is the
+	// number of entries before a snapshot that stay in the log. It applies only if SnapshotEntries is set.
 	SnapshotEntries, KeptEntries int
 }
 
@@ -108,7 +108,8 @@ type MemberConfig struct {
 type Committed struct {
 	Delta metadata.Delta
 	Image *metadata.Image
-	// Proposal is to be finished with Result after that; nil: the change wasn't proposed on this node.
+	// Proposal must be finished with Result once the change is applied. It is nil if the change wasn't proposed on this
+	// node.
 	Proposal *Proposal
 	Result   any
 }
@@ -120,15 +121,15 @@ type clusterState struct {
 	// supervised is the supervisor's last proposal, until its outcome has been checked.
 	supervised *Proposal
 	pausedTo   int64 // the supervisor isn't called before this time
-	asked      int64 // when a starting node last asked for the commit index
+	asked      int64 // when a starting node last requested the commit index
 	// heard has the time of each node's last message.
 	heard       map[int32]int64
-	snapshotsTo map[uint64]int64 // when a snapshot was sent, by Raft id
-	// peers is what this node knows of the others, to elect a new controller without delay.
+	snapshotsTo map[uint64]int64 // when a snapshot was sent, by Raft ID
+	// peers tracks the other nodes, so that a new controller can be elected without delay.
 	peers *peerTracker
 	// fastElectionAt is when to call peers.Due next; 0 if no fast election is in progress.
 	fastElectionAt int64
-	// leader is the node that leads the quorum; -1: none is known.
+	// leader is the quorum leader, or -1 if it is unknown.
 	leader    int32
 	readIndex readIndexRequest
 	clock     electionClock
@@ -140,9 +141,10 @@ type clusterState struct {
 	// diskStalled is set while the node reports a stalled disk. stallMillis is the threshold for that.
 	diskStalled bool
 	stallMillis int64
-	// resignAgainAt is the earliest time for the next attempt to hand over because of a stalled disk.
+	// resignAgainAt is the earliest time for the next attempt to transfer leadership because of a stalled disk.
 	resignAgainAt int64
-	// allotted has the ids allotted to joining nodes, by metadata directory. An id belongs to the last one that got it.
+	// allotted holds the node IDs assigned to joining nodes, by metadata directory. An ID belongs to the node that
+	// received it last.
 	allotted map[metadata.TopicID]allotment
 }
 
@@ -186,7 +188,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	return m, nil
 }
 
-// Close fails the proposal in flight and the callers of Reads, the latter with ended, and closes the metadata log.
+// Close fails the proposal in flight, fails the callers of Reads with the given error, and closes the metadata log.
 func (m *Member) Close(ended error) error {
 	m.endReads(ended)
 	if m.current != nil {
@@ -200,7 +202,7 @@ func (m *Member) Close(ended error) error {
 }
 
 // StartAlone starts a standalone node: it wins the election, replays the log, registers the node and loads the image.
-// register returns the operation, or why the node cannot start with these metadata.
+// register returns the operation, or why the node cannot start with this metadata.
 func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) (metadata.Operation, error)) error {
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
 		return err
@@ -243,7 +245,7 @@ func (m *Member) finishReplay() error {
 	m.core.settled()
 	m.sessions.observe(m.cfg.NowMillis(), m.core.Image())
 	m.disk.queued = append(m.disk.queued, diskJob{run: m.log.settled, done: func(err error) error {
-		if err != nil { // harmless: the node catches up again at its next start before it votes
+		if err != nil { // harmless: after a restart, the node catches up again before it votes
 			m.cfg.Logger.Warn("cannot store the state of the metadata quorum", "error", err)
 		}
 		return nil
@@ -299,10 +301,11 @@ func needsDisk(t raftpb.MessageType) bool {
 	return t == raftpb.MsgApp || t == raftpb.MsgSnap || t == raftpb.MsgVote || t == raftpb.MsgPreVote
 }
 
-// ErrSecondCluster stops a controller that has formed a cluster while all other nodes of its former one were down.
+// ErrSecondCluster is the fatal error of a controller that has bootstrapped a new cluster while all other nodes of its
+// previous cluster were down.
 var ErrSecondCluster = errors.New("this node has bootstrapped a second cluster with the same cluster ID")
 
-// secondCluster reports whether an unknown node counts on this node's vote while this cluster is still empty.
+// secondCluster reports whether an unknown node treats this node as a voter while this cluster is still empty.
 func (m *Member) secondCluster(message *raftpb.Message) bool {
 	img := m.core.Image()
 	asks := []raftpb.MessageType{raftpb.MsgPreVote, raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat}
@@ -355,14 +358,14 @@ func (m *Member) Propose(p *Proposal) {
 	})
 }
 
-// durableOperation is an operation whose records are fsynced before it returns, whatever the durability.
+// durableOperation is an operation whose records are fsynced before it returns, regardless of the durability mode.
 type durableOperation interface {
 	metadata.Operation
 	Lasting() bool
 }
 
-// Drive does all pending work of the core. An error is fatal: the core's state is ahead of what is stored, or the
-// storage has lost entries.
+// Drive performs all pending work of the controller. An error is fatal: the controller's state is ahead of what is
+// stored, or the storage has lost entries.
 func (m *Member) Drive(ctx context.Context) error {
 	err := m.drive(ctx)
 	m.stopped = m.stopped || err != nil
@@ -388,7 +391,7 @@ func (m *Member) drive(ctx context.Context) error {
 	}
 }
 
-// emit acts on the core's output.
+// emit acts on the controller's output.
 func (m *Member) emit(out controllerOutput) {
 	m.send(out.messages)
 	if w := out.write; w != nil {
@@ -461,7 +464,7 @@ func (m *Member) publishQuorum() {
 // Quorum returns the state of the quorum, as this node knows it.
 func (m *Member) Quorum() Quorum { return m.core.quorum() }
 
-// TakeSnapshot stores a snapshot in the background, if one is due. Snapshots has the outcome.
+// TakeSnapshot stores a snapshot in the background, if one is due. The result is delivered through Snapshots.
 func (m *Member) TakeSnapshot() {
 	if m.snapshotting || !m.core.snapshotDue() {
 		return
@@ -474,10 +477,10 @@ func (m *Member) TakeSnapshot() {
 	})
 }
 
-// Snapshots has the outcomes of TakeSnapshot, for SnapshotStored.
+// Snapshots returns the channel with the results of TakeSnapshot. Pass each to SnapshotStored.
 func (m *Member) Snapshots() <-chan StoredSnapshot { return m.snapshots }
 
-// SnapshotStored takes the outcome of a snapshot, and trims the log.
+// SnapshotStored handles the result of a snapshot, and trims the log.
 func (m *Member) SnapshotStored(s StoredSnapshot) error {
 	m.snapshotting = false
 	if s.err != nil {

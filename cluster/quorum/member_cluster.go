@@ -16,7 +16,7 @@ import (
 // maxSupervisedPerTurn is how many of the supervisor's operations are committed before the owner handles other events.
 const maxSupervisedPerTurn = 16
 
-// firstAllottedID is the lowest node id that is allotted to a joining node.
+// firstAllottedID is the lowest node ID that is assigned to a joining node.
 const firstAllottedID int32 = 1
 
 // StartAmongOthers starts a node in a cluster. The only voter of a quorum campaigns immediately, and so does the first
@@ -35,7 +35,7 @@ func (m *Member) StartAmongOthers(ctx context.Context) error {
 	return m.Drive(ctx)
 }
 
-// Tick is one tick of Raft's clock: call it every RaftTick.
+// Tick advances Raft's clock by one tick. Call it every RaftTick.
 func (m *Member) Tick() {
 	for range m.clock.ticks(m.clockState()) {
 		m.core.Tick()
@@ -152,7 +152,7 @@ func (m *Member) Poll(ctx context.Context) error {
 }
 
 // votesPending reports whether the current term may still produce a winner, however long the voters' disks take: this
-// node is storing a vote, or is a candidate without a known rival. A new term would void those votes.
+// node is storing a vote, or is a candidate without a known competitor. A new term would invalidate those votes.
 func (m *Member) votesPending() bool {
 	return m.disk.storesVote() || m.core.candidate() && m.contestedTerm != m.core.currentTerm()
 }
@@ -172,7 +172,7 @@ func (m *Member) advanceFastElection(ctx context.Context, now int64) error {
 	return m.Drive(ctx)
 }
 
-// catchUp ends the replay once the node has all that was committed when it started.
+// catchUp ends the replay once the node has everything that was committed when it started.
 func (m *Member) catchUp(ctx context.Context, now int64) error {
 	if !m.core.CaughtUp() {
 		if m.leader >= 0 && now-m.asked >= readIndexRetry.Milliseconds() {
@@ -204,7 +204,7 @@ func (m *Member) supervise(ctx context.Context) error {
 		cfg := newSupervisorConfig(m.cfg.NodeID, m.cfg.Static)
 		cfg.SessionMillis = m.sessions.sessionMillis(now)
 		brokers := len(m.cfg.Voters)
-		if m.cfg.Static.ControllerOnly() { // the brokers come later, and raise it
+		if m.cfg.Static.ControllerOnly() { // it is raised later, when brokers register
 			brokers = 0
 		}
 		cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
@@ -259,13 +259,15 @@ func (m *Member) checkSupervised(now int64) {
 	if p.err == nil {
 		return
 	}
-	if !errors.Is(p.err, ErrNotController) && !errors.Is(p.err, ErrControllerMoved) { // else this node is handing over
+	// Otherwise this node is transferring leadership.
+	if !errors.Is(p.err, ErrNotController) && !errors.Is(p.err, ErrControllerMoved) {
 		m.cfg.Logger.Warn("controller operation failed; retrying", "operation", fmt.Sprintf("%T", p.op), "error", p.err)
 	}
 	m.pausedTo = now + supervisionPause.Milliseconds()
 }
 
-// JoinStep returns the next voter change that is needed for a node to join, or, once none is, the response to the node.
+// JoinStep returns the next voter change that is needed for a node to join. If none is needed, it returns the response
+// for the node.
 func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err error) {
 	img := m.core.Image()
 	if !m.core.Leads() || img.ClusterID == "" {
@@ -286,7 +288,7 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 	if !known || r.NodeID >= 0 {
 		id = m.nodeIDFor(r)
 	}
-	// other: the id belongs to another node. running: that node isn't fenced. at: its address.
+	// other is set if the ID belongs to another node, and running if that node isn't fenced. at is that node's address.
 	other, running, at, epoch := false, false, "", int64(-1)
 	if b := img.Broker(id); b != nil {
 		other, running, at, epoch = b.Directory != r.Directory, !b.Fenced, b.Internal, b.Epoch
@@ -303,12 +305,12 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 		return nil, a, fmt.Errorf("%w: node ID %d belongs to a broker that is running at %s", ErrNodeIDTaken, id, at)
 	}
 	// A node without metadata is not the voter that had its ID, even in the same directory. It keeps the ID that it was
-	// allotted until it registers, since it may repeat its request.
+	// assigned until it registers, since it may repeat its request.
 	other = (other || r.New) && (!known || allotted != allotment{id, epoch})
 	switch member := m.core.Member(id); {
-	case member && other && !r.New: // the asking node has been replaced
+	case member && other && !r.New: // the requesting node has been replaced
 		return nil, a, fmt.Errorf("%w: node ID %d belongs to the broker that was last seen at %s", ErrNodeIDTaken, id, at)
-	case member && other: // the member's data are gone, and its votes with them
+	case member && other: // the member has lost its data, including its votes
 		return &VoterChange{Kind: removeVoter, Node: id}, a, nil
 	case !member:
 		if len(m.allotted) >= maxAllotted {
@@ -321,17 +323,17 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 	return nil, JoinAnswer{NodeID: id, ClusterID: img.ClusterID, Voters: m.log.Voters()}, nil
 }
 
-// allotment is a node id that a joining node got, and the epoch of the broker that was registered with it at that time;
-// -1: none was.
+// allotment is a node ID that was assigned to a joining node, with the epoch of the broker that was registered with
+// that ID at the time, or -1.
 type allotment struct {
 	id    int32
 	epoch int64
 }
 
-// maxAllotted is how many allotted ids are remembered.
+// maxAllotted is the maximum number of assigned IDs that are remembered.
 const maxAllotted = 1024
 
-// nodeIDFor returns the id for a node: the one that it wants, the one that it had, or the lowest free one.
+// nodeIDFor returns the ID for a node: the requested one, its previous one, or the lowest free one.
 func (m *Member) nodeIDFor(r JoinRequest) int32 {
 	if r.NodeID >= 0 {
 		return r.NodeID
@@ -346,7 +348,7 @@ func (m *Member) nodeIDFor(r JoinRequest) int32 {
 			return c.ID
 		}
 	}
-	promised := map[int32]bool{} // allotted to other nodes that aren't members yet
+	promised := map[int32]bool{} // assigned to other nodes that aren't members yet
 	for directory, a := range m.allotted {
 		promised[a.id] = promised[a.id] || directory != r.Directory
 	}
@@ -357,7 +359,7 @@ func (m *Member) nodeIDFor(r JoinRequest) int32 {
 	return id
 }
 
-// Formation returns the formation of the stored metadata, even if none of them is known to be committed yet.
+// Formation returns the formation ID of the stored metadata, even if no entry is known to be committed yet.
 func (m *Member) Formation() string {
 	if f := m.core.Image().Formation(); f != "" {
 		return f
@@ -365,8 +367,8 @@ func (m *Member) Formation() string {
 	return m.core.firstFormation()
 }
 
-// Successor returns the change of the quorum that makes another voter the controller in this node's place; nil: this
-// node isn't the controller, or no other voter can be.
+// Successor returns the change that transfers the controller role to another voter. It returns nil if this node isn't
+// the controller, or if no other voter can take over.
 func (m *Member) Successor() *VoterChange {
 	if !m.core.Leads() || m.sup == nil {
 		return nil
@@ -402,8 +404,8 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatAnswer {
 // Misses records the overdue brokers from a heartbeat response.
 func (m *Member) Misses(silent []Silence) { m.peers.recordOverdue(m.cfg.NowMillis(), silent) }
 
-// Described returns the state of the quorum with each node's progress, which only the controller knows. Times are in ms
-// since 1970.
+// Described returns the state of the quorum with each node's progress, which only the controller knows. Times are in
+// Unix milliseconds.
 func (m *Member) Described() (Quorum, error) {
 	if !m.core.Leads() {
 		return Quorum{}, ErrNotController
@@ -414,7 +416,7 @@ func (m *Member) Described() (Quorum, error) {
 		q.StalledDisks = m.sup.stalledBrokers()
 	}
 	for id, p := range q.Progress {
-		if p.LastContactMillis > 0 { // this clock means nothing to other nodes
+		if p.LastContactMillis > 0 { // convert from this node's monotonic clock
 			p.LastContactMillis += m.cfg.WallMillis() - m.cfg.NowMillis()
 			q.Progress[id] = p
 		}
@@ -422,5 +424,5 @@ func (m *Member) Described() (Quorum, error) {
 	return q, nil
 }
 
-// CaughtUp reports whether the node has all metadata that were committed when it started.
+// CaughtUp reports whether the node has all metadata that was committed when it started.
 func (m *Member) CaughtUp() bool { return !m.replaying }

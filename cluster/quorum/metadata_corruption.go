@@ -16,23 +16,23 @@ import (
 // Opening a log truncates it at its first bad batch. That is right for the tail that a crash leaves, but after
 // corruption it would silently drop topics, users and ACLs. So the metadata log is checked before it is opened:
 //
-//	the bad batch                                    the start
+//	the bad batch                                    action at startup
 //	-----------------------------------------------  --------------------------------------------------
-//	is followed by all entries after the checkpoint  drops the log's beginning, and loses nothing
-//	was there at a clean stop                        fails
-//	is in a segment before the last                  fails: those were synced
-//	has zeros where a write didn't reach the disk    truncates there: the power was lost
-//	has a right checksum, or good batches behind it  fails
-//	is the last one                                  truncates there: its write may have been interrupted
+//	is followed by all entries after the checkpoint  drop the start of the log; nothing is lost
+//	was present at a clean shutdown                  fail
+//	is in a segment before the last                  fail: those segments were synced
+//	has zeros where a write didn't reach the disk    truncate there: it was a power loss
+//	has a valid checksum, or valid batches after it  fail
+//	is the last one                                  truncate there: its write may have been interrupted
 
 // ErrMetadataDamaged means that starting would lose metadata. The message has the location and the remedies.
 var ErrMetadataDamaged = errors.New("the metadata log is corrupt")
 
-// recoveryAdvice is what an operator can do about any corruption.
+// recoveryAdvice is the remedy that applies to any corruption.
 const recoveryAdvice = "in a cluster, move the directory %s away and restart; the other nodes have the metadata. " +
 	"A standalone broker must be restored from a backup"
 
-// sectorBytes is the least that a disk writes or loses.
+// sectorBytes is the smallest unit that a disk writes or loses.
 const sectorBytes = 512
 
 // corruptionSearch reads the segments of a metadata log that isn't open.
@@ -42,15 +42,16 @@ type corruptionSearch struct {
 	out *slog.Logger
 	// covered is the offset below which the checkpoint has all entries.
 	covered int64
-	// closed is where the log ended at its last clean stop, or when its last segment began; 0: neither has happened.
+	// closed is the log end offset at the last clean shutdown or the last segment roll, or 0 if neither has happened.
 	closed int64
-	bases  []int64 // of the segments, ascending
-	// next is the offset, and term the least term, of the next batch.
+	bases  []int64 // base offsets of the segments, ascending
+	// next and term are the expected offset and the minimum term of the next batch.
 	next int64
 	term int32
 }
 
-// FindDamage does to the log in dir what a start does before it opens it. Tools call it on an overlay.
+// FindDamage runs the startup check for corruption on the log in dir. It may modify the log, so tools call it on an
+// overlay file system.
 func FindDamage(fsys vfs.FS, dir string, out *slog.Logger) error {
 	m := &MetadataLog{fs: fsys, dir: dir, out: slog.New(slog.DiscardHandler)}
 	s, _, err := m.newestSnapshot()
@@ -90,7 +91,7 @@ func (s *corruptionSearch) segment(base int64) string {
 	return path.Join(s.dir, storage.SegmentFileName(base, storage.FileLog))
 }
 
-// list finds the segments, and the last clean stop: closing a log leaves a producer snapshot at its end.
+// list finds the segments, and the last clean shutdown: closing a log leaves a producer snapshot at its end.
 func (s *corruptionSearch) list() error {
 	files, err := s.fs.ReadDir(s.dir)
 	for _, f := range files {
@@ -117,14 +118,15 @@ func (s *corruptionSearch) skipGood(b []byte) (pos int) {
 	}
 }
 
-// wholeBatch returns the header of the batch that b begins with, if that is complete and has the right checksum.
+// wholeBatch returns the header of the batch that b begins with, if that is complete and has a valid checksum.
 func wholeBatch(b []byte) (batch.Header, bool) {
 	h, err := batch.ParseHeader(b)
 	return h, err == nil && h.Magic == batch.Magic && h.Size() >= batch.HeaderSize && h.Size() <= len(b) &&
 		h.NumRecords == 1 && batch.ValidCRC(b[:h.Size()])
 }
 
-// nextGood returns the position and offset of the first later entry behind position bad; len(b) if there is none.
+// nextGood returns the position and offset of the first valid entry after position bad. The position is len(b) if there
+// is none.
 func (s *corruptionSearch) nextGood(b []byte, bad int) (pos int, offset int64) {
 	for pos = bad + 1; pos+batch.HeaderSize <= len(b); pos++ {
 		if h, err := batch.ParseHeader(b[pos:]); err != nil || h.BaseOffset <= s.next ||
@@ -164,7 +166,7 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	return nil
 }
 
-// neverWritten reports whether b[from:to] has the zeros that a loss of power leaves: from where the file once ended to
+// neverWritten reports whether b[from:to] has the zeros that a power loss leaves: from the previous end of the file to
 // the end of that sector or write, or in a whole sector.
 func neverWritten(b []byte, from, to int) bool {
 	zeros := func(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
@@ -182,7 +184,7 @@ func neverWritten(b []byte, from, to int) bool {
 }
 
 // beginAt drops the log before an offset, and searches the rest. rest are the batches from there to the end of their
-// segment; nil: a segment begins there. If a crash interrupts it, the next start does the same.
+// segment, or nil if a segment starts there. If a crash interrupts it, the next startup repeats it.
 func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
 	s.out.Warn("dropping a corrupt part of the metadata log that a checkpoint covers", "dir", s.dir,
 		"entry", s.next+1)
@@ -217,7 +219,7 @@ func (s *corruptionSearch) refuse(i, pos int, why string) error {
 		pos, file, why, s.dir, cut)
 }
 
-// segments returns the segments' paths, each after a space.
+// segments returns the segments' paths, each preceded by a space.
 func (s *corruptionSearch) segments(bases []int64) (list string) {
 	for _, base := range bases {
 		list += " " + s.segment(base)

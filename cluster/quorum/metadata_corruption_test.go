@@ -139,7 +139,7 @@ func TestMetadataLog_is_private(t *testing.T) {
 		t.Skip("rights come from the parent folder")
 	}
 	dir := filepath.Join(t.TempDir(), MetadataTopic+"-0")
-	// An earlier version has left the folder readable.
+	// An earlier version has left the directory readable.
 	testkit.Check(t, errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(dir+"/"+damagedSegment, nil, 0o644)))
 	m, _, err := openMetadataLog(vfs.OS(), dir, 1, []uint64{1}, false, false, func() int64 { return 1 },
 		slog.New(slog.DiscardHandler))

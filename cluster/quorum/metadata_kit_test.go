@@ -2,7 +2,7 @@ package quorum
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
-// someID returns a different id for each n.
+// someID returns a different ID for each n.
 func someID(n byte) (id metadata.TopicID) {
 	for i := range id {
 		id[i] = n + byte(i)

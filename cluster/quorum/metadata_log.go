@@ -21,13 +21,13 @@ import (
 // MetadataTopic is Kafka's name for the metadata log, and the prefix of its directory's name.
 const MetadataTopic = "__cluster_metadata"
 
-// metadataTopicID is the id that Kafka reserves for the metadata topic.
+// metadataTopicID is the ID that Kafka reserves for the metadata topic.
 var metadataTopicID = metadata.TopicID{15: 1}
 
 const (
-	// QuorumStateFile has the quorum's state, as JSON.
+	// QuorumStateFile stores the quorum state as JSON.
 	QuorumStateFile = "quorum-state"
-	// CheckpointSuffix ends the names of snapshots.
+	// CheckpointSuffix is the file name suffix of snapshots.
 	CheckpointSuffix = ".checkpoint"
 	// metadataReadBytes is the size of one read from the log.
 	metadataReadBytes = 1 << 20
@@ -37,20 +37,21 @@ const (
 	MaxStoredFileBytes = 1 << 30
 )
 
-// MetadataLog stores the controller's state in a folder, which holds
+// MetadataLog stores the controller's state in a directory, which holds
 //
 //   - an ordinary log: the entry with Raft index i is the batch at offset i-1. Its leader epoch is the entry's term,
 //     and the value of its only record is the entry's type (one byte) and data.
-//   - quorum-state, JSON that is replaced atomically: term and vote, the voters that the log begins with, the newest
-//     change of them that is known to be committed, and whether the node is a newcomer.
+//   - quorum-state, JSON that is replaced atomically: term and vote, the initial voters, the latest voter change that
+//     is known to be committed, and whether the node has just joined and is catching up.
 //   - <index>-<term>.checkpoint, the snapshots: the CRC-32C of what follows (4 bytes), the number of voters and the
-//     voters (uvarints), the same for the learners if there are any, then the image (Image.EncodeSnapshot). The one
-//     before the newest is kept, with the entries that follow it, in case the newest gets damaged.
+//     voters (uvarints), the same for the learners if there are any, then the image (Image.EncodeSnapshot). The
+//     previous snapshot is kept, with the entries that follow it, in case the latest one is corrupted.
 //
-// The commit index is stored only for changes of the voters: a leader finds it again. quorum-state and snapshots are
+// The commit index is stored only for voter changes, because a leader re-establishes it. quorum-state and snapshots are
 // durable before anything relies on them: a trimmed log can't be read without the snapshot that it continues. With
-// sync, entries are durable before the core hears that they are written, since other nodes count on them. Without it
-// they are durable when the operating system has written them, and a start continues from what it finds.
+// sync, entries are durable before the controller is told that they are written, since other nodes rely on them.
+// Without it they are durable when the operating system has written them, and a restart continues from whatever is on
+// disk.
 type MetadataLog struct {
 	fs  vfs.FS
 	dir string
@@ -62,8 +63,8 @@ type MetadataLog struct {
 	now  func() int64
 	out  *slog.Logger
 
-	self uint64 // this node's Raft id
-	// checkpoint is the index of the newest snapshot that is known to be intact; 0: there is none.
+	self uint64 // this node's Raft ID
+	// checkpoint is the index of the latest snapshot that is known to be intact, or 0.
 	checkpoint uint64
 	// fresh is set if this process created the log, for a standalone node.
 	fresh bool
@@ -72,7 +73,7 @@ type MetadataLog struct {
 	stored quorumState // the contents of QuorumStateFile
 	// voters are the log's initial voters, as Raft IDs.
 	voters []uint64
-	// newcomer is controller.newcomer.
+	// newcomer mirrors the controller's field of the same name.
 	newcomer bool
 	builder  *batch.Builder
 	value    []byte
@@ -83,15 +84,15 @@ type quorumState struct {
 	Term    uint64   `json:"term"`
 	Vote    uint64   `json:"vote"`
 	Voters  []uint64 `json:"voters"`
-	// Committed is the Raft index of the newest change of the voters that is known to be committed.
+	// Committed is the Raft index of the latest voter change that is known to be committed.
 	Committed uint64 `json:"committed,omitempty"`
 	// Newcomer is set while a node that joined an existing cluster catches up.
 	Newcomer bool `json:"newcomer,omitempty"`
 }
 
 // openMetadataLog opens the directory, creating it if necessary, and returns the state that the controller starts from.
-// self is this node's Raft ID. voters and newcomer matter only for a new log: voters are its initial voters, none
-// meaning self alone, and newcomer is set if the node joins an existing cluster.
+// self is this node's Raft ID. voters and newcomer matter only for a new log: voters are its initial voters, where an
+// empty list means only self, and newcomer is set if the node joins an existing cluster.
 func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newcomer, sync bool, now func() int64,
 	out *slog.Logger) (*MetadataLog, controllerState, error) {
 	cfg := storage.DefaultLogConfig()
@@ -136,8 +137,8 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	return m, state, nil
 }
 
-// createDir creates the directory if necessary, and keeps other users out of it: the metadata contain keys and
-// secrets.
+// createDir creates the directory if necessary, and makes it inaccessible to other users, because the metadata contains
+// keys and secrets.
 func (m *MetadataLog) createDir() error {
 	err := errors.Join(vfs.MakeDurableDir(m.fs, path.Dir(m.dir)), m.fs.MkdirAll(m.dir))
 	if err == nil && m.sync { // votes survive a crash only if the directory does; the log syncs it for its entries
@@ -152,7 +153,7 @@ func (m *MetadataLog) createDir() error {
 	return nil
 }
 
-// load adds the entries and the quorum's state to the snapshot.
+// load reads the entries and the quorum state into s, which already holds the snapshot.
 func (m *MetadataLog) load(s *controllerState, voters []uint64) (err error) {
 	if s.Entries, err = m.entries(m.checkpoint); err != nil {
 		return err
@@ -164,7 +165,7 @@ func (m *MetadataLog) load(s *controllerState, voters []uint64) (err error) {
 	return nil
 }
 
-// settled stores that the node isn't a newcomer any more.
+// settled persists that the node has caught up after joining.
 func (m *MetadataLog) settled() error {
 	if !m.newcomer {
 		return nil
@@ -173,8 +174,7 @@ func (m *MetadataLog) settled() error {
 	return m.writeQuorumState(m.stored.Term, m.stored.Vote, m.stored.Committed)
 }
 
-// readQuorumState reads term, vote and voters. A sole voter can do without the file: its term is that of
-// its last entry.
+// readQuorumState reads term, vote and voters. A sole voter doesn't need the file: its term is that of its last entry.
 func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []uint64) error {
 	lastTerm := s.Snapshot.GetMetadata().GetTerm()
 	if n := len(s.Entries); n > 0 {
@@ -218,9 +218,10 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	return nil
 }
 
-// leavesState reports whether QuorumStateFile can stay as it is, or missing, although the term has changed. That holds
-// for a standalone node that does not fsync: no other node has ever voted, so its own votes do not matter, and a start
-// takes the term from the last entry. The first process creates the file when it exits, a later one at its start.
+// leavesState reports whether QuorumStateFile may stay unchanged or missing although the term has changed. That is true
+// for a standalone node that does not fsync: no other node has ever voted, so its own votes do not matter, and startup
+// takes the term from the last entry. The first process creates the file when it exits. If it is still missing, a later
+// process creates it at startup.
 func (m *MetadataLog) leavesState() bool {
 	return !m.sync && (m.fresh || m.stored.Version != 0 && slices.Equal(m.stored.Voters, []uint64{m.self}) &&
 		m.stored.Committed == 0 && !m.stored.Newcomer)
@@ -228,7 +229,7 @@ func (m *MetadataLog) leavesState() bool {
 
 func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
 	q := quorumState{Version: 1, Term: term, Vote: vote, Voters: m.voters, Committed: committed, Newcomer: m.newcomer}
-	// Voters isn't compared: the voters that the log begins with never change.
+	// Voters isn't compared: the initial voters never change.
 	if m.stored.Version == q.Version && m.stored.Term == term && m.stored.Vote == vote &&
 		m.stored.Committed == committed && m.stored.Newcomer == m.newcomer {
 		return nil
@@ -247,7 +248,7 @@ func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
 // Voters returns the log's initial voters.
 func (m *MetadataLog) Voters() []int32 { return nodesOfRaftIDs(m.voters) }
 
-// Admit returns an error if the disk has no space for a change with so many bytes of records and new partitions.
+// Admit returns an error if the disk has no space for a change with the given record size and number of new partitions.
 func (m *MetadataLog) Admit(bytes, newPartitions int) error {
 	return m.space.admit(bytes, newPartitions)
 }
@@ -289,7 +290,8 @@ func (m *MetadataLog) write(w *logWrite) error {
 	}
 	for len(w.entries) > 0 {
 		b := m.encode(w.entries[0])
-		if m.log.ActiveBytes()+int64(len(b)) > metadataSegmentBytes { // findCorruption relies on whole earlier segments
+		// findCorruption relies on earlier segments being synced
+		if m.log.ActiveBytes()+int64(len(b)) > metadataSegmentBytes {
 			if err := m.log.Sync(); err != nil {
 				return err
 			}
@@ -311,7 +313,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 	return nil
 }
 
-// logWrite is what has to be stored, in the order of its fields.
+// logWrite is the data to persist, in field order.
 type logWrite struct {
 	// snapshot replaces the whole log; nil if there is none.
 	snapshot *raftpb.Snapshot
@@ -320,7 +322,7 @@ type logWrite struct {
 	term, vote uint64
 	// entries replace any stored ones from the first one's index on.
 	entries []*raftpb.Entry
-	// changed is the index of the latest committed change of the quorum's members; 0 if there is none.
+	// changed is the index of the latest committed membership change; 0 if there is none.
 	changed uint64
 
 	// durable forces an fsync of the entries on a standalone node that otherwise does not fsync.
@@ -350,8 +352,8 @@ func (m *MetadataLog) entries(after uint64) ([]*raftpb.Entry, error) {
 			m.log.LogStartOffset()+1, after)
 	}
 	if end < next {
-		// A power cut took entries that the snapshot includes, which happens if they weren't fsynced. Continue after
-		// the snapshot.
+		// A power loss removed entries that the snapshot includes, which happens if they weren't fsynced. Continue after the
+		// snapshot.
 		return nil, m.log.Reset(next)
 	}
 	var entries []*raftpb.Entry
@@ -419,7 +421,7 @@ func (m *MetadataLog) trim(index, snapshot uint64) error {
 	}
 	older := m.checkpoint
 	m.checkpoint = snapshot
-	if err := m.log.Sync(); err != nil { // the entries stand in for the snapshot only if they are as durable
+	if err := m.log.Sync(); err != nil { // the entries can replace the snapshot only if they are equally durable
 		return ignoreOutOfSpace(err)
 	}
 	if start := int64(min(index, older)); start > m.log.LogStartOffset() && start <= m.log.LogEndOffset() {
@@ -444,7 +446,7 @@ func (m *MetadataLog) trim(index, snapshot uint64) error {
 	return nil
 }
 
-// ignoreOutOfSpace is for work that is repeated after the next snapshot.
+// ignoreOutOfSpace drops out-of-space errors. It is used for work that is retried after the next snapshot.
 func ignoreOutOfSpace(err error) error {
 	if isOutOfSpace(err) {
 		return nil

@@ -52,7 +52,7 @@ func (s *storedLog) vote(term, vote uint64) {
 	testkit.Check(s.t, s.Write(&logWrite{newState: true, term: term, vote: vote}))
 }
 
-// registration is the data of the entry that registers a broker.
+// registration returns the data of the entry that registers a broker.
 func registration(id int32) []byte {
 	return metadata.EncodeRecords(nil, []metadata.Record{metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id}}})
 }
@@ -66,7 +66,7 @@ func TestMetadataLog_a_start_after_a_loss_of_power(t *testing.T) {
 			s := openStored(t, fs, sync)
 			s.vote(1, 1)
 			rack := strings.Repeat("r", metadataSegmentBytes/8)
-			big := metadata.EncodeRecords(nil, []metadata.Record{ // node 0 has openStored's Raft id, 1
+			big := metadata.EncodeRecords(nil, []metadata.Record{ // node 0 has openStored's Raft ID, 1
 				metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 0, Rack: &rack}}})
 			for s.last < entries { // several segments, of which snapshots free the first ones
 				s.append(big)
@@ -82,7 +82,7 @@ func TestMetadataLog_a_start_after_a_loss_of_power(t *testing.T) {
 				for seed := range uint64(seeds) {
 					left := fs.Clone().Crash(vfs.CrashOptions{Unsynced: vfs.KeepSubset, Tear: seed%2 == 1, Seed: seed})
 					found := openStored(t, left, sync)
-					nothing := !sync && found.last == 0 && found.state.term == 0 // even the folder is gone
+					nothing := !sync && found.last == 0 && found.state.term == 0 // even the directory is gone
 					if found.last < snapshot || sync && (found.last != s.last || found.state.vote != 1) ||
 						!nothing && found.state.term != 1 {
 						t.Fatalf("seed %d: after entry %d, a snapshot at %d: it ends with entry %d, term %d, vote %d", seed, s.last,

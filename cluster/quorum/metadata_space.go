@@ -19,15 +19,15 @@ const (
 	// metadataReserve is the size of MetadataReserveFile in bytes. It is for the changes that free a full disk: deleting
 	// topics and lowering their retention takes a few hundred bytes each.
 	metadataReserve = 256 << 10
-	// metadataSlack is how many bytes a change takes in addition to its records.
+	// metadataSlack is the estimated overhead of a change in bytes, in addition to its records.
 	metadataSlack = 16 << 10
-	// partitionFiles is how many bytes the files of a new partition take.
+	// partitionFiles is the estimated size in bytes of a new partition's files.
 	partitionFiles = 16 << 10
 )
 
-// metadataSpace ensures that there is space for whatever is proposed, since Raft cannot take a proposal back. It tests
-// for space by writing a file, because what a quota leaves cannot be queried. Changes that create no partitions may use
-// a reserve. Only jobs of the diskQueue use it.
+// metadataSpace ensures that there is space for whatever is proposed, since Raft cannot roll back a proposal. It tests
+// for space by writing a file, because the remaining file system quota cannot be queried. Changes that create no
+// partitions may use a reserve. Only jobs of the diskQueue use it.
 type metadataSpace struct {
 	fs  vfs.FS
 	dir string

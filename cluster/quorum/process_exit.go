@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// ProcessExit reports that one process of a node has exited. The report may be late: a node that had no connection to
-// a restarted broker learns of the exit only when it meets the next process, which may have been serving for hours.
+// ProcessExit reports that one process of a node has exited. The report may be late: a node that had no connection to a
+// restarted broker learns of the exit only when it connects to the next process, which may have been serving for hours.
 type ProcessExit struct {
 	Node int32
 	// Instance identifies the process that exited, as the inter-broker port knows it; 0 if unknown.
@@ -17,8 +17,8 @@ type ProcessExit struct {
 	Replaced bool
 }
 
-// instanceMarker ends every incarnation ID that starts with the instance ID of its process. Older versions register
-// with IDs that are entirely random.
+// instanceMarker is the suffix of every incarnation ID that starts with the instance ID of its process. Older versions
+// register with IDs that are entirely random.
 const instanceMarker = "instance"
 
 // IncarnationOf returns the incarnation ID with which the process with this instance ID registers.

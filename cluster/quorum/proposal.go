@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Proposal is an operation, or a change of the quorum, on its way through a Member.
+// Proposal is an operation or voter change that has been submitted to a Member.
 type Proposal struct {
 	ctx    context.Context
 	op     metadata.Operation
@@ -18,25 +18,25 @@ type Proposal struct {
 	then   func()
 }
 
-// NewProposal proposes an operation. If ctx has ended when the Member takes it, it isn't decided.
+// NewProposal creates a proposal for an operation. If ctx is done when the Member receives it, it is skipped.
 func NewProposal(ctx context.Context, op metadata.Operation) *Proposal {
 	return &Proposal{ctx: ctx, op: op, done: make(chan struct{})}
 }
 
-// NewChange proposes a change of the quorum.
+// NewChange creates a proposal for a voter change.
 func NewChange(ctx context.Context, change *VoterChange) *Proposal {
 	p := NewProposal(ctx, nil)
 	p.change = change
 	return p
 }
 
-// Then makes Finish call f at its end. It must be called before the proposal is passed to a Member.
+// Then registers f to be called at the end of Finish. It must be called before the proposal is passed to a Member.
 func (p *Proposal) Then(f func()) *Proposal {
 	p.then = f
 	return p
 }
 
-// Finish ends the proposal with its outcome. It is called once.
+// Finish completes the proposal with its outcome. It is called once.
 func (p *Proposal) Finish(result any, err error) {
 	p.result, p.err = result, err
 	close(p.done)
@@ -51,5 +51,5 @@ func (p *Proposal) Context() context.Context { return p.ctx }
 // Done is closed when the proposal is finished.
 func (p *Proposal) Done() <-chan struct{} { return p.done }
 
-// Outcome returns the outcome of a finished proposal. index is the metadata's index that includes the effect.
+// Outcome returns the outcome of a finished proposal. index is a metadata index that includes its effect.
 func (p *Proposal) Outcome() (result any, index uint64, err error) { return p.result, p.index, p.err }

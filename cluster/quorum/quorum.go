@@ -15,15 +15,15 @@ type Quorum struct {
 	HighWatermark int64
 	LogEndOffset  int64
 	Voters        []int32
-	// Learners follow the log without a vote.
+	// Learners replicate the log but don't vote. Kafka calls them observers.
 	Learners []int32
-	// Progress is how much of the log the other nodes have, by node id. Only the leader knows it.
+	// Progress is the replication progress of the other nodes, by node ID. Only the leader knows it.
 	Progress map[int32]ReplicaProgress
 	// StalledDisks are the brokers that report a stalled disk. Only the leader knows them.
 	StalledDisks []int32 `json:",omitempty"`
 }
 
-// ReplicaProgress is how much of the metadata log a node has, as the leader knows it.
+// ReplicaProgress is a node's progress in the metadata log, as known to the leader.
 type ReplicaProgress struct {
 	// Match is the index of the last entry that the node is known to have.
 	Match uint64
@@ -38,14 +38,14 @@ func (c *controller) quorum() Quorum {
 	if s.Lead != 0 {
 		q.LeaderID = nodeOfRaftID(s.Lead)
 	}
-	if last, err := c.storage.LastIndex(); err == nil { // there are no errors: the storage is in memory
+	if last, err := c.storage.LastIndex(); err == nil { // the in-memory storage returns no errors
 		q.LogEndOffset = int64(last)
 	}
 	q.Voters, q.Learners = nodesOfRaftIDs(c.conf.GetVoters()), nodesOfRaftIDs(c.conf.GetLearners())
 	return q
 }
 
-// progress returns how much of the log the other nodes have, if this node leads. lastContact has the time of each
+// progress returns the replication progress of the other nodes, if this node leads. lastContact has the time of each
 // node's last message.
 func (c *controller) progress(lastContact map[int32]int64) map[int32]ReplicaProgress {
 	all := map[int32]ReplicaProgress{}
@@ -62,7 +62,7 @@ func (c *controller) Member(node int32) bool {
 	return slices.Contains(c.conf.GetVoters(), id) || slices.Contains(c.conf.GetLearners(), id)
 }
 
-// nodeOfRaftID is raftID's inverse.
+// nodeOfRaftID is the inverse of raftID.
 func nodeOfRaftID(id uint64) int32 { return int32(id - 1) }
 
 func nodesOfRaftIDs(ids []uint64) (nodes []int32) {

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 )
 
-// raftLogger logs Raft's own messages: those at info level as debug, since the shell itself tells operators what
-// matters.
+// raftLogger forwards the Raft library's log messages. Info messages are logged at debug level, because Member itself
+// logs the events that matter to operators.
 type raftLogger struct{ log *slog.Logger }
 
 func (l raftLogger) print(level slog.Level, v ...any) {

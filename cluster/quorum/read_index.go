@@ -10,37 +10,37 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// readIndexTimeoutMillis is how long AwaitNewest waits for the controller: about as long as a lease lasts without one.
+// readIndexTimeoutMillis is how long AwaitNewest waits for the controller. It is about the duration of a lease.
 const readIndexTimeoutMillis = 2_000
 
-// NewestReads has the callers of AwaitNewest for which no ReadIndex request has been sent yet. It is safe for
+// NewestReads queues the callers of AwaitNewest for which no ReadIndex request has been sent yet. It is safe for
 // concurrent use.
 type NewestReads struct {
 	mu      sync.Mutex
 	waiting []func(error)
-	ended   error // what later callers get; nil: the Member is open
+	ended   error // error for later callers; nil while the Member is open
 	came    chan struct{}
 }
 
 // NewNewestReads returns a NewestReads for a Member.
 func NewNewestReads() *NewestReads { return &NewestReads{came: make(chan struct{}, 1)} }
 
-// Came is signalled when there are new callers. The Member's owner then calls Drive and Poll.
+// Came returns a channel that is signaled when there are new callers. The Member's owner then calls Drive and Poll.
 func (r *NewestReads) Came() <-chan struct{} { return r.came }
 
 // readIndexRequest is the ReadIndex request in flight. The Member owns it.
 type readIndexRequest struct {
 	waiters []func(error) // empty if there is no request
-	name    []byte        // unique among all requests, also those of other processes
+	name    []byte        // unique among all requests, including those of other processes
 	serial  uint64
 	// since is when the request was first sent, askedAt when it was last repeated.
 	since, askedAt int64
-	leader         int32 // the leader that was asked last
+	leader         int32 // the leader that the request was last sent to
 }
 
-// AwaitNewest calls done(nil) once this node has applied everything that was committed at the time of the call. A
-// broker that still leads according to that had not been replaced by then. done gets ErrNoController if no controller
-// responds in time.
+// AwaitNewest calls done(nil) once this node has applied everything that was committed at the time of the call. If the
+// broker is still the leader according to that metadata, it had not been replaced at that time. done gets
+// ErrNoController if no controller responds in time.
 func (r *NewestReads) AwaitNewest(done func(error)) {
 	r.mu.Lock()
 	ended := r.ended
@@ -64,7 +64,7 @@ func (r *NewestReads) take() []func(error) {
 	return taken
 }
 
-// endReads fails all waiting and all later callers with ended.
+// endReads fails all waiting and all later callers with the given error.
 func (m *Member) endReads(ended error) {
 	r := m.cfg.Reads
 	r.mu.Lock()
@@ -119,7 +119,7 @@ func (m *Member) read(ctx context.Context, now int64) error {
 	}
 }
 
-// rename gives the next request a new name: a random part for this process, then a serial number.
+// rename assigns a new unique name to the next request: a random prefix for this process, then a serial number.
 func (q *readIndexRequest) rename(random io.Reader) error {
 	const life = 16
 	if q.name == nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// SeedImage makes a metadata log in metadataDir that begins with an image, for nodes that are its voters. There must be
-// none yet. A crash leaves the whole log or none.
+// SeedImage creates a metadata log in metadataDir that starts with an image and has the given voters. The log must not
+// exist yet. After a crash, it is either complete or absent.
 func SeedImage(fsys vfs.FS, metadataDir string, img *metadata.Image, voters ...int32) error {
 	folder := path.Join(metadataDir, MetadataTopic+"-0")
 	m := &MetadataLog{fs: fsys, dir: folder + ".new"}

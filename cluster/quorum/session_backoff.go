@@ -8,29 +8,32 @@ import (
 )
 
 const (
-	// maxSessionMillis is the longest session that the backoff grants.
+	// maxSessionMillis is the maximum extended session timeout.
 	maxSessionMillis = 16_000
-	// quickReturnSessions is within how many sessions a fenced broker must be back for its fencing to count as premature.
+	// quickReturnSessions is the number of session timeouts within which a fenced broker must return for its fencing to
+	// count as premature.
 	quickReturnSessions = 2
 )
 
-// sessionBackoff extends the session of all brokers when running brokers are fenced repeatedly. Fencing an overloaded
-// broker moves its partitions and so adds to the load, which gets the next one fenced.
+// sessionBackoff extends the session timeout of all brokers when running brokers are fenced repeatedly. Fencing an
+// overloaded broker moves its partitions and so adds to the load, which gets the next one fenced.
 //
 // A fencing was premature if the same process came back soon, or came back after others were fenced at the same time.
-// From the second one within recentWindowMillis, each doubles the session. Every node derives this from the metadata
-// log, so a new controller continues with the same session. A session that the operator has set is never extended.
+// Starting with the second premature fencing within recentWindowMillis, each one doubles the timeout. Every node
+// derives this from the metadata log, so a new controller continues with the same timeout. A timeout that the operator
+// has configured is never extended.
 type sessionBackoff struct {
 	baseMillis, maxMillis int64
 	brokers               map[int32]fencingState
 	premature             recentTimes
 }
 
-// fencingState is what the metadata log has shown of one registration.
+// fencingState is the fencing history of one broker registration, derived from the metadata log.
 type fencingState struct {
 	epoch  int64
 	fenced bool
-	// suspended is set if the broker was fenced while active, at fencedAt. overlaps is set if another one was, too.
+	// suspended is set if the broker was fenced while active, at fencedAt. overlaps is set if another broker was fenced at
+	// the same time.
 	suspended, overlaps bool
 	fencedAt            int64
 }
@@ -49,7 +52,7 @@ func (b *sessionBackoff) sessionMillis(now int64) int64 {
 	return doubled(b.baseMillis, b.premature.recent(now), b.maxMillis)
 }
 
-// observe takes an image in which brokers have changed.
+// observe processes an image in which brokers have changed.
 func (b *sessionBackoff) observe(now int64, img *metadata.Image) {
 	maps.DeleteFunc(b.brokers, func(id int32, _ fencingState) bool { return img.Broker(id) == nil })
 	quick := quickReturnSessions * b.sessionMillis(now)

@@ -10,13 +10,13 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Bounds of the snapshots.
+// Thresholds for taking snapshots.
 const (
-	// minSnapshotBytes must be logged before the next snapshot is taken. If the last snapshot was larger, as many bytes
-	// as it had must be logged, so that the cost of snapshots stays in proportion.
+	// minSnapshotBytes is the minimum number of bytes appended between snapshots. If the last snapshot was larger, its
+	// size is the minimum, so that the cost of snapshots stays proportional to the writes.
 	minSnapshotBytes = 1 << 20
-	// MaxSnapshotEntries is how many entries are logged at most before a snapshot is due. A start replays about as
-	// many.
+	// MaxSnapshotEntries is the maximum number of entries between snapshots. Startup replays about that many entries at
+	// most.
 	MaxSnapshotEntries = 10_000
 	// KeptEntries is how many entries before a snapshot's end stay in the log, for followers that are slightly behind.
 	KeptEntries = 1_000
@@ -28,8 +28,8 @@ func (c *controller) snapshotDue() bool {
 		c.sinceSnapshotBytes >= max(minSnapshotBytes, c.lastSnapshotBytes)
 }
 
-// snapshotPoint is the state that a snapshot is to hold. data is encoded from image later, concurrently with
-// the controller.
+// snapshotPoint is the state to be stored in a snapshot. data is encoded from image later, concurrently with the
+// controller.
 type snapshotPoint struct {
 	image       *metadata.Image
 	Index, term uint64

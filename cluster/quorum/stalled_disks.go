@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// stallSessions is for how many sessions one disk operation must hang before the disk counts as stalled.
+	// stallSessions is the number of session timeouts for which one disk operation must hang before the disk counts as
+	// stalled.
 	stallSessions = 3
 	// stallSettleMillis is how long a disk must have worked again before its broker is unfenced. It doubles with each
 	// further stall within recentWindowMillis, up to maxStallSettleMillis.
@@ -46,8 +47,8 @@ func (s *supervisor) diskRecovered(img *metadata.Image, id int32) bool {
 // SetDiskStalled reports whether one of this node's disks is stalled.
 func (m *Member) SetDiskStalled(stalled bool) { m.diskStalled = stalled }
 
-// resignIfStalled hands the leadership of the quorum to a voter whose disk works. A leader with a stalled disk would
-// keep sending heartbeats without being able to apply any change, not even its own fencing.
+// resignIfStalled transfers quorum leadership to a voter whose disk works. A leader with a stalled disk would keep
+// sending heartbeats without being able to apply any change, not even its own fencing.
 func (m *Member) resignIfStalled(now int64) bool {
 	stalled := m.diskStalled || m.DiskBusyMillis() >= m.stallMillis
 	if !stalled || m.leader != m.cfg.NodeID || now < m.resignAgainAt {

@@ -9,11 +9,11 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// StoredQuorum is what the metadata directory of a stopped node says about its quorum.
+// StoredQuorum is the quorum state in the metadata directory of a stopped node.
 type StoredQuorum struct {
-	// Exists says that there is a metadata log: the node has run before, in a cluster or alone.
+	// Exists is set if there is a metadata log, so the node has run before, in a cluster or standalone.
 	Exists bool
-	// Voters are the voters that the log begins with; nil: they can't be read.
+	// Voters are the initial voters of the log, or nil if they can't be read.
 	Voters []int32
 }
 

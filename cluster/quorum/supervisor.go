@@ -9,15 +9,15 @@ import (
 
 // Timeouts and intervals of the active controller, in milliseconds.
 const (
-	// minSessionMillis is the shortest session that applies, whatever broker.session.timeout.ms says.
+	// minSessionMillis is the lower bound for broker.session.timeout.ms.
 	minSessionMillis = 500
-	// maxClockStepMillis is the most that the time between two checks counts. If more has passed, this controller was
-	// paused and could not receive heartbeats.
+	// maxClockStepMillis caps the time that is counted between two checks. If more has passed, this controller was paused
+	// and could not receive heartbeats.
 	maxClockStepMillis = 500
 	// checkIntervalMillis is the longest time between two checks of the brokers.
 	checkIntervalMillis = 250
-	// takeoverGraceMillis is the least that a new controller waits for a broker whose heartbeats were already overdue: it
-	// may only have lost its connection to the previous controller.
+	// takeoverGraceMillis is the minimum time that a new controller waits for a broker whose heartbeats were already
+	// overdue: it may only have lost its connection to the previous controller.
 	takeoverGraceMillis = 500
 	// lostGuardMillis is how long after the report of an exit a heartbeat that the process sent earlier may still arrive.
 	lostGuardMillis = 100
@@ -28,12 +28,12 @@ const (
 	suspectSessionMillis = 700
 	// proposalRetryMillis is how long the supervisor waits for a change to take effect before it proposes it again.
 	proposalRetryMillis = 250
-	// drainTimeoutMillis is the longest that a draining broker waits until it leads nothing and all other brokers know
-	// that.
+	// drainTimeoutMillis is the maximum time that a broker in controlled shutdown waits until it leads no partition and
+	// all other brokers have applied that change.
 	drainTimeoutMillis = 5_000
-	// growSettleMillis is how long after the last broker became active internal topics get more replicas.
+	// growSettleMillis is the delay between the last broker becoming active and adding replicas to internal topics.
 	growSettleMillis = 2_000
-	// growAgainMillis is how often the supervisor checks whether they can grow.
+	// growAgainMillis is the interval at which the supervisor checks whether internal topics can get more replicas.
 	growAgainMillis = 5_000
 	// freeSpaceSettleMillis is how long a broker whose disk was full must have free space before it leads again. It
 	// doubles each further time that the disk fills up within recentWindowMillis.
@@ -49,7 +49,7 @@ type supervisorConfig struct {
 	// AutoBalance enables automatic preferred leader election, at least every BalanceMillis.
 	AutoBalance   bool
 	BalanceMillis int64
-	// Format formats a new cluster, whose image is empty; nil if this supervisor does not.
+	// Format is the operation that formats a new cluster with an empty image. If it is nil, the supervisor doesn't format.
 	Format metadata.Operation
 	// Silent are the brokers whose heartbeats were overdue at the previous controller.
 	Silent []Silence
@@ -72,32 +72,33 @@ func SessionMillis(static *config.Static) int64 {
 	return max(int64(static.Int("broker.session.timeout.ms")), minSessionMillis)
 }
 
-// HeartbeatMillis returns how often a broker sends the controller a heartbeat: often enough that a few may be lost
-// within a session.
+// HeartbeatMillis returns the broker heartbeat interval. It is short enough that a few heartbeats may be lost within a
+// session.
 func HeartbeatMillis(static *config.Static) int64 {
 	return min(max(int64(static.Int("broker.heartbeat.interval.ms")), 10), SessionMillis(static)/4)
 }
 
-// supervisor is the core with which the active controller decides which brokers are alive, which may lead and which
-// vote. A node creates a new one each time it becomes the controller. It has no goroutine, clock or I/O: it takes
-// heartbeats, process exits and the time, and returns the next operation or voter change to commit. It sees in the
+// supervisor is the state machine with which the active controller decides which brokers are alive, which may lead and
+// which vote. A node creates a new one each time it becomes the controller. It has no goroutine, clock or I/O: it takes
+// heartbeats, process exits and the time, and returns the next operation or voter change to commit. It learns from the
 // image what was committed.
 //
 // Rules:
 //
-//   - A broker whose process has exited is fenced immediately, an unresponsive one after a session. Time in which this
-//     controller was paused does not count.
+//   - A broker whose process has exited is fenced immediately, and an unresponsive one after a session timeout. Time in
+//     which this controller was paused does not count.
 //   - A heartbeat does not extend the session of a broker that receives no responses: its lease has expired.
 //   - A broker with a stalled disk is fenced until the disk has worked for a while.
 //   - A broker is unfenced once it is ready and has applied its own registration.
-//   - A broker that wants to stop is drained. It may stop once it leads nothing and all other brokers know that.
-//   - A broker whose disk is full hands over the partitions for which other in-sync replicas have space. It leads
-//     again once it has had free space for a while.
+//   - A broker in controlled shutdown loses its leaderships. It may stop once it leads nothing and all other brokers
+//     have applied that change.
+//   - A broker whose disk is full hands over the partitions for which other in-sync replicas have space. It leads again
+//     once it has had free space for a while.
 //   - A false report of an exit costs a broker its leaderships until its next heartbeat, and nothing more.
 type supervisor struct {
 	cfg supervisorConfig
 	// lastNow is the latest time on the caller's clock. at is the same without the time in which this controller was
-	// paused; sessions are measured by it. Both are in milliseconds.
+	// paused; sessions are measured on this clock. Both are in milliseconds.
 	at, lastNow int64
 	// startedAt is when this supervisor was created, on the clock of at.
 	startedAt int64
@@ -120,7 +121,7 @@ type brokerSession struct {
 	// fenced and full are the image's values at the last check.
 	fenced bool
 	full   bool
-	since  int64 // since when fenced has its value
+	since  int64 // when fenced last changed
 	// contact is the time of the broker's last valid heartbeat.
 	contact int64
 	// grantedMillis is the length of the session that began at contact.
@@ -133,23 +134,23 @@ type brokerSession struct {
 
 	lost   bool // its process is reported to have exited
 	lostAt int64
-	alarms []int64 // when a reported exit proved false; the last falseAlarms times
+	alarms []int64 // times of the last falseAlarms false exit reports
 
 	wantDrain bool
-	drainedAt uint64 // the image's index when it was first seen to lead nothing; 0: it still leads
+	drainedAt uint64 // image index at which it was first seen to lead nothing, or 0
 	drainFrom int64  // when its drain started; 0 if it is not draining
 
 	// stalled is set while it reports a stalled disk. stalledAt is when it last did; 0 if never.
 	stalled   bool
 	stalledAt int64
-	stalls    recentTimes // when its disk stalled
+	stalls    recentTimes // times of recent disk stalls
 
 	reportsFull bool
 	// fullAt is when it last reported a full disk, or when this controller first saw it.
 	fullAt int64
 
-	fencings recentTimes // when it was fenced outside of a controlled shutdown
-	fillings recentTimes // when its disk became full
+	fencings recentTimes // times of recent fencings, except for controlled shutdowns
+	fillings recentTimes // times at which its disk recently became full
 	askedAt  int64       // when the last operation for it was proposed
 	asked    metadata.Operation
 }
@@ -179,7 +180,7 @@ func (s *supervisor) advance(now int64) {
 	s.lastNow = now
 }
 
-// syncBrokers updates the sessions to the brokers of img.
+// syncBrokers reconciles the sessions with the brokers in img.
 func (s *supervisor) syncBrokers(img *metadata.Image) {
 	for _, info := range img.Brokers() {
 		b := s.brokers[info.ID]
@@ -250,7 +251,7 @@ func (r *recentTimes) note(at int64) {
 	}
 }
 
-// recent returns how many of the times lie within recentWindowMillis.
+// recent returns how many of the times are within recentWindowMillis.
 func (r recentTimes) recent(at int64) (n int) {
 	for _, t := range r {
 		if at-t < recentWindowMillis {
@@ -331,7 +332,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 	return a
 }
 
-// overdueBrokers lists the brokers other than asker whose heartbeats are overdue.
+// overdueBrokers lists the brokers other than the requester whose heartbeats are overdue.
 func (s *supervisor) overdueBrokers(asker int32) (list []Silence) {
 	for id, b := range s.brokers {
 		if age := s.at - b.contact; id != asker && !b.fenced && (b.lost || age > s.cfg.SessionMillis/4) {
@@ -382,10 +383,10 @@ func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *
 	if !s.drained(img, info.ID, b) {
 		return false
 	}
-	return info.ID != s.cfg.NodeID || !s.voters.canHandOver // else the next controller lets it stop
+	return info.ID != s.cfg.NodeID || !s.voters.canHandOver // otherwise the next controller approves the shutdown
 }
 
-// drained reports whether a draining broker leads nothing any more and all brokers that may lead know that.
+// drained reports whether a draining broker leads nothing any more and all active brokers have applied that change.
 func (s *supervisor) drained(img *metadata.Image, id int32, b *brokerSession) bool {
 	if b.drainedAt == 0 {
 		if leadsAnything(img, id) {

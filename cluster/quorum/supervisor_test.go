@@ -30,7 +30,7 @@ type supervised struct {
 	lost []int32
 
 	brokers map[int32]*supervisedBroker
-	deaf    map[int32]bool   // brokers whose heartbeats arrive, but not the answers
+	deaf    map[int32]bool   // brokers whose heartbeats arrive, but not the responses
 	lags    map[int32]uint64 // up to which index brokers have carried out the metadata, if not all of it
 	stuck   map[int32]bool   // nodes that don't catch up with the metadata log
 	racks   map[int32]*string
@@ -426,7 +426,7 @@ func TestSupervisor_a_lease_is_no_longer_than_the_majority_s(t *testing.T) {
 				c.lease)
 		}
 	}
-	// next isn't called while an operation is under way. The majority's last sign ages all the same.
+	// next isn't called while an operation is in progress. The majority's last sign ages all the same.
 	if a := s.heartbeat(4300, img, Heartbeat{BrokerID: 1, BrokerEpoch: 1}); a.LeaseMillis != 0 {
 		t.Error(a)
 	}

@@ -18,19 +18,20 @@ type voterChoice struct {
 
 // choose returns the next change of the quorum, by these rules:
 //
-//   - The number of voters is odd, at most maxVoters, and otherwise as large as the registered nodes allow. Of two
-//     nodes only one votes: with two voters, losing either would stop the quorum.
+//   - The number of voters is odd, at most maxVoters, and otherwise as large as the registered nodes allow. In a
+//     two-node cluster only one node votes, because with two voters the loss of either would stop the quorum.
 //   - No rack holds a majority of the voters, if the racks allow it. That takes precedence over having five voters.
-//   - Dedicated controllers vote first. Brokers join them only up to votersBesideControllers, and give up their votes
-//     to controllers that register later.
+//   - Dedicated controllers are preferred. Brokers are added only up to a total of votersBesideControllers, and are
+//     replaced by controllers that register later.
 //   - An operator's decision to add or remove a voter (metadata.VoterPin) overrides the three rules above.
-//   - A learner is promoted once it is caught up and steady. If that makes the number of voters even, another learner
+//   - A learner is promoted once it is caught up and stable. If that makes the number of voters even, another learner
 //     must be ready to follow.
 //   - A voter that is down for deadVoterMillis is replaced by a learner. Two of five voters that are down for
-//     deadVotersMillis lose their votes even without a replacement.
+//     deadVotersMillis are demoted even without a replacement.
 //   - A voter that was unregistered is removed.
 //   - No change leaves fewer live voters than a majority.
-//   - An active controller that is drained, unregistered or about to lose its vote hands over to another voter.
+//   - An active controller that is shutting down, unregistered or about to be demoted transfers leadership to another
+//     voter.
 func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (VoterChange, bool) {
 	c := w.newChoice(s, img, q)
 	if change, ok := w.removeUnregistered(s, q, c); ok {
@@ -50,7 +51,8 @@ func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (Voter
 	if change, ok := c.improve(); ok {
 		return change, true
 	}
-	// Only this node's own vote could go to a dedicated controller that is waiting, so another voter has to lead.
+	// This node is the only voter that a waiting dedicated controller could replace, so another voter must become the
+	// leader first.
 	if next, ok := c.bestLearner(); ok && !next.standIn && w.member(s, img, q, s.cfg.NodeID).standIn {
 		if successor := w.successor(s, img, q); successor >= 0 && img.Broker(successor) == nil {
 			return VoterChange{Kind: handOver, Node: successor}, true
@@ -77,7 +79,7 @@ func (w *voterWatch) newChoice(s *supervisor, img *metadata.Image, q Quorum) vot
 	return c
 }
 
-// mustResign reports whether this controller should hand over to another voter.
+// mustResign reports whether this controller should transfer leadership to another voter.
 func (w *voterWatch) mustResign(s *supervisor, img *metadata.Image) bool {
 	id := s.cfg.NodeID
 	if self := img.Broker(id); self != nil && self.Draining && !self.Fenced {
@@ -98,7 +100,8 @@ func (c voterChoice) applyPins() (VoterChange, bool) {
 	return c.demote(func(m quorumMember) bool { return m.pin == metadata.VoterRemoved })
 }
 
-// makeOdd returns the next change for an even number of voters. overdue is set if it has been even for too long.
+// makeOdd returns the next change for an even number of voters. overdue is set if the number has been even for too
+// long.
 func (c voterChoice) makeOdd(overdue bool) (VoterChange, bool) {
 	next, ok := c.bestLearner()
 	switch {
@@ -149,7 +152,7 @@ func (c voterChoice) canGrow(next quorumMember) bool {
 	return len(c.voters) < c.wanted && ok && (c.exposure() > 0 || grown.with(second).exposure() == 0)
 }
 
-// replacesStandIn reports whether next is a dedicated controller that can take a broker's vote.
+// replacesStandIn reports whether next is a dedicated controller that can replace a broker as a voter.
 func (c voterChoice) replacesStandIn(next quorumMember) bool {
 	return !next.standIn &&
 		slices.ContainsFunc(c.voters, func(m quorumMember) bool { return m.standIn && !m.self && isUnpinned(m) })
@@ -171,7 +174,7 @@ func (c voterChoice) worseWith(next quorumMember) bool {
 	return ok && c.with(next).exposure() > 0 && c.without(change.Node).exposure() == 0 && len(c.voters) > 2
 }
 
-// exposure is the number of voters in the rack that the quorum cannot lose; 0 if there is no such rack.
+// exposure returns the number of voters in the rack whose loss would stop the quorum, or 0 if there is no such rack.
 func (c voterChoice) exposure() int {
 	_, count := criticalRack(c.img, c.voterIDs())
 	return count
@@ -203,7 +206,7 @@ func (c voterChoice) hasLiveMajority() bool {
 }
 
 // bestLearner returns the learner to promote first: a dedicated controller, then one in the rack with the fewest
-// voters, then the one with the most of the log.
+// voters, then the one that is furthest ahead.
 func (c voterChoice) bestLearner() (quorumMember, bool) {
 	if len(c.ready) == 0 {
 		return quorumMember{}, false
@@ -225,9 +228,9 @@ func (c voterChoice) promote(learner quorumMember) (VoterChange, bool) {
 	return VoterChange{Kind: promoteVoter, Node: learner.id}, c.with(learner).hasLiveMajority()
 }
 
-// demote returns the demotion of the most dispensable voter that is allowed, other than the active controller: the one
-// unresponsive for longest, then a draining broker, a fenced one, a broker that stands in for a dedicated controller,
-// one in the rack with the most voters, and the one furthest behind.
+// demote returns the demotion of the most dispensable allowed voter other than the active controller. The order of
+// preference is: unresponsive for the longest time, in controlled shutdown, fenced, a broker that substitutes for a
+// dedicated controller, in the rack with the most voters, furthest behind.
 func (c voterChoice) demote(allowed func(quorumMember) bool) (VoterChange, bool) {
 	candidates := slices.DeleteFunc(slices.Clone(c.voters), func(m quorumMember) bool {
 		return m.self || !allowed(m) || !c.without(m.id).hasLiveMajority()

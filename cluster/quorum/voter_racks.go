@@ -49,7 +49,8 @@ func canSpread(img *metadata.Image, nodes []int32, size int) bool {
 	return usable >= size
 }
 
-// eligibleVoters returns those of nodes that compete for votes: if there are enough dedicated controllers, only these.
+// eligibleVoters returns the nodes that are candidates for voters. If there are enough dedicated controllers, only
+// those are eligible.
 func eligibleVoters(img *metadata.Image, nodes []int32) (eligible, dedicated []int32) {
 	for _, id := range nodes {
 		if img.VoterPin(id) == metadata.VoterRemoved {

@@ -8,24 +8,24 @@ import (
 
 // Limits and timeouts for the choice of voters; times are in milliseconds.
 const (
-	// maxVoters is how many nodes vote at most. All others follow the metadata log as learners.
+	// maxVoters is the maximum number of voters. All other nodes replicate the metadata log as learners.
 	maxVoters = 5
-	// votersBesideControllers is the number of voters up to which brokers complement the dedicated controllers: one of
-	// three may fail, while the loss of a single controller would stop the cluster.
+	// votersBesideControllers is the number of voters up to which brokers are added to the dedicated controllers. Three
+	// voters tolerate one failure, while the loss of a single controller would stop the cluster.
 	votersBesideControllers = 3
-	// voterLiveMillis is how old the last message of a voter or learner may be for it to count as live. Raft requests one
-	// every 100 ms.
+	// voterLiveMillis is the maximum age of a member's last message for it to count as live. Raft's heartbeats trigger a
+	// message every 100 ms.
 	voterLiveMillis = 1_500
-	// caughtUpEntries is how far a learner may be behind to be promoted.
+	// caughtUpEntries is the maximum lag of a learner that can be promoted.
 	caughtUpEntries = 64
 	// steadyMillis is how long a learner must have been live and caught up before it is promoted.
 	steadyMillis = 2_000
 	// deadVoterMillis is how long a voter must be unresponsive before a learner replaces it.
 	deadVoterMillis = 30_000
-	// deadVotersMillis is how long two of five voters must be unresponsive before they lose their votes even without a
+	// deadVotersMillis is how long two of five voters must be unresponsive before they are demoted even without a
 	// replacement.
 	deadVotersMillis = 120_000
-	// evenVotersMillis is how long an even number of voters waits for one more before it loses one.
+	// evenVotersMillis is how long an even number of voters waits for an additional voter before one is demoted.
 	evenVotersMillis = 10_000
 	// unregisteredMillis is how long a voter or learner stays in the quorum after its broker was unregistered.
 	unregisteredMillis = 10_000
@@ -35,22 +35,22 @@ const (
 	changeAgainMillis = 2_000
 )
 
-// voterWatch is what the controller observes of the quorum's members. Times are on the clock of supervisor.at.
+// voterWatch tracks the quorum's members for the controller. Times are on the clock of supervisor.at.
 type voterWatch struct {
 	members   map[int32]*memberWatch
-	evenSince int64       // since when the number of voters is even; 0: it is odd
-	asked     VoterChange // the last change that was proposed, at askedAt
+	evenSince int64       // when the number of voters became even, or 0 while it is odd
+	asked     VoterChange // the last change that was proposed, at proposedAt
 	askedAt   int64
 	// canHandOver is set if another voter could become the controller.
 	canHandOver bool
 }
 
-// memberWatch is what was observed of a voter or learner.
+// memberWatch is the observed state of a voter or learner.
 type memberWatch struct {
 	contact      int64  // time of the member's last message while it was keeping up
 	match        uint64 // its progress at the last update
-	steadySince  int64  // since when the member has been live and caught up; 0: it isn't
-	missingSince int64  // since when its broker hasn't been registered; 0: it is
+	steadySince  int64  // when the member became live and caught up, or 0 while it isn't
+	missingSince int64  // when its broker became unregistered, or 0 while it is registered
 	seen         bool   // this controller has seen its broker registered
 }
 
@@ -183,8 +183,8 @@ func (w *voterWatch) member(s *supervisor, img *metadata.Image, q Quorum, id int
 	return r
 }
 
-// successor returns the voter that takes over from this controller, or -1 if there is none. Of the live voters that
-// stay, it prefers a dedicated controller, then the one with the most of the log.
+// successor returns the voter that takes over from this controller, or -1 if there is none. Among the live voters that
+// will remain voters, it prefers a dedicated controller, then the one that is furthest ahead.
 func (w *voterWatch) successor(s *supervisor, img *metadata.Image, q Quorum) int32 {
 	best := quorumMember{id: -1}
 	for _, id := range q.Voters {
@@ -204,9 +204,9 @@ func (w *voterWatch) successor(s *supervisor, img *metadata.Image, q Quorum) int
 }
 
 const (
-	// addLearner adds a node that follows the metadata log without a vote.
+	// addLearner adds a node that replicates the metadata log without voting.
 	addLearner voterChangeKind = iota
-	// promoteVoter gives a learner its vote.
+	// promoteVoter makes a learner a voter.
 	promoteVoter
 	// demoteVoter makes a voter a learner.
 	demoteVoter
@@ -216,7 +216,7 @@ const (
 	handOver
 )
 
-// voterChangeKind is what a VoterChange does.
+// voterChangeKind is the type of a VoterChange.
 type voterChangeKind int8
 
 func (k voterChangeKind) String() string {
@@ -236,7 +236,7 @@ func (k voterChangeKind) String() string {
 	}
 }
 
-// VoterChange is a change of the quorum's members, or of its leader. They are made one at a time.
+// VoterChange is a membership change or leadership transfer in the quorum. Changes are made one at a time.
 type VoterChange struct {
 	Kind voterChangeKind
 	Node int32

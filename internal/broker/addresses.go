@@ -41,7 +41,7 @@ func (d *gossipDiscovery) findAddresses(ctx context.Context) error {
 	return nil
 }
 
-// reachableHost returns the host of a listen address as others can use it; empty for all interfaces.
+// reachableHost returns the host of a listen address if other machines can use it, or "" for a wildcard address.
 func reachableHost(host string) string {
 	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
 		return ""
@@ -94,8 +94,8 @@ func shortIP(ip net.IP) net.IP {
 	return ip
 }
 
-// ownAddress returns the address from which this machine reaches the brokers to join. If there is none, it returns the
-// first address of an interface that isn't loopback, or else loopback.
+// ownAddress returns the local address that routes to the --join addresses. If there is none, it returns the first
+// address of an interface that isn't loopback, or else loopback.
 func ownAddress(ctx context.Context, join []string) netip.Addr {
 	ctx, cancel := context.WithTimeout(ctx, routeLookupTimeout)
 	defer cancel()
@@ -139,8 +139,8 @@ func dialFrom(internal string) func(ctx context.Context, network, address string
 	return (&net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0))}).DialContext
 }
 
-// registeredEndpoints returns the addresses at which clients of other brokers can reach this one. For each listener
-// that is the advertised address, or else the host that it listens on, or else the host for other brokers.
+// registeredEndpoints returns the addresses at which clients of other brokers can reach this one. For each listener, it
+// uses the advertised address, or else the listen host, or else the inter-broker host.
 func (b *state) registeredEndpoints() []metadata.Endpoint {
 	var list []metadata.Endpoint
 	for _, l := range b.cfg.Listeners {
@@ -177,8 +177,8 @@ func (b *Broker) boundPort(l config.Listener) int {
 	return 0
 }
 
-// localListeners names the listeners that only local clients can reach, although brokers on other machines, which reach
-// this one at host, advertise them to their clients.
+// localListeners returns the names of the listeners that are bound to loopback although this broker's inter-broker host
+// isn't. Other brokers would advertise them to clients that can't reach them.
 func localListeners(listeners []config.Listener, host string) (names []string) {
 	if config.IsLoopback(host) {
 		return nil

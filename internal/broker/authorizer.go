@@ -14,7 +14,7 @@ func (b *state) newAuthorizer() handlers.Authorizer {
 	}
 	cfg := acl.Config{OpenWithoutACL: set.OpenWithoutACL}
 	for _, name := range set.SuperUsers {
-		if p, err := auth.ParsePrincipal(name); err == nil { // config has checked it
+		if p, err := auth.ParsePrincipal(name); err == nil { // already validated by package config
 			cfg.SuperUsers = append(cfg.SuperUsers, p)
 		}
 	}

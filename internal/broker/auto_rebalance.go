@@ -16,14 +16,15 @@ import (
 
 const (
 	// rebalanceCheckInterval is how often a broker checks for new brokers. A rebalance starts when two checks find the
-	// same ones, so that brokers that are added together are filled together.
+	// same ones, so that brokers that are added together are rebalanced together.
 	rebalanceCheckInterval = 5 * time.Second
-	// rebalanceBackoff is the wait after a rebalance that failed.
+	// rebalanceBackoff is the backoff after a rebalance that failed.
 	rebalanceBackoff = 30 * time.Second
 )
 
 // startAutoRebalance rebalances the cluster whenever a broker has joined, if --auto-rebalance is set. The broker with
-// the lowest ID does it. The metadata records which brokers are done, so a restart of that broker resumes the work.
+// the lowest ID runs the rebalance. The metadata records which brokers are done, so a restart of that broker resumes
+// the work.
 func (b *state) startAutoRebalance() {
 	if b.cfg.Cluster == nil || !b.cfg.Cluster.AutoRebalance || b.cfg.Static.ControllerOnly() {
 		return

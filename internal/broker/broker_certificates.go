@@ -43,7 +43,7 @@ func joinHosts(c *config.Cluster) (hosts []string) {
 	for _, address := range c.Join {
 		host, _, _ := net.SplitHostPort(address)
 		hosts = append(hosts, host)
-		if host == "127.0.0.1" { // which is what localhost becomes
+		if host == "127.0.0.1" { // localhost resolves to this
 			hosts = append(hosts, "localhost")
 		}
 	}

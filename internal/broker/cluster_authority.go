@@ -10,21 +10,21 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
 )
 
-// Each broker with --tls makes a certificate authority before it knows its cluster. The first one that reaches the
-// metadata becomes the cluster's, and the others take it over before clients can connect.
+// Each broker with --tls generates a CA before it joins its cluster. The first CA that is stored in the metadata
+// becomes the cluster's CA, and the other brokers adopt it before clients can connect.
 
 const (
-	// controllerFirst is how long a broker waits for the controller's authority before it offers its own. When one
-	// broker becomes three, the first is the controller, and its clients know its authority.
+	// controllerFirst is how long a broker waits for the controller's CA before it offers its own. When a single broker
+	// grows into a cluster, it is the controller, and existing clients already trust its CA.
 	controllerFirst = 3 * time.Second
-	// shareTime bounds the wait for the controller's answer.
+	// shareTime is the timeout for the controller's response.
 	shareTime = 10 * time.Second
 )
 
-// sharesAuthority reports whether the broker's certificate is one of the cluster's authority.
+// sharesAuthority reports whether the broker's certificate is issued by the cluster's shared CA.
 func (e *encryption) sharesAuthority() bool { return e.made != nil && e.cfg.Cluster != nil }
 
-// awaitAuthority gives the controller time to share its authority.
+// awaitAuthority gives the controller time to store its CA.
 func awaitAuthority(ctx context.Context, node *cluster.Node) {
 	ctx, cancel := context.WithTimeout(ctx, controllerFirst)
 	defer cancel()
@@ -38,9 +38,8 @@ func awaitAuthority(ctx context.Context, node *cluster.Node) {
 	}
 }
 
-// shareAuthority takes over the cluster's authority, or gives the cluster this broker's. If that fails, as with a
-// controller of an older version, the broker goes on with its own and tries again later. One goroutine calls it at a
-// time.
+// shareAuthority adopts the cluster's CA, or stores this broker's CA as the cluster's. If that fails, for example
+// because the controller runs an older version, the broker keeps its own CA and retries later. Calls must not overlap.
 func (e *encryption) shareAuthority(ctx context.Context, node *cluster.Node) {
 	ctx, cancel := context.WithTimeout(ctx, shareTime)
 	defer cancel()
@@ -58,7 +57,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 		return s
 	}
 	clusterKey := string(e.cfg.Cluster.Key)
-	// offer shares this broker's key, with the certificate that is stored if there is one.
+	// offer stores this broker's CA key, with the cluster's stored certificate if there is one.
 	offer := func(certificate string) error {
 		own, err := e.made.Share(clusterKey)
 		if err != nil {
@@ -111,7 +110,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 	return nil
 }
 
-// useAdoptedAuthority replaces the broker's certificate with one of the CA that it has just adopted.
+// useAdoptedAuthority replaces the broker's certificate with one issued by the CA that it has just adopted.
 func (e *encryption) useAdoptedAuthority() {
 	e.log.Info("adopted the cluster's CA", "file", e.made.Authority)
 	e.renewed = time.Time{}

@@ -18,7 +18,7 @@ import (
 // maxUnresponsive is how long a node of the metadata quorum may be unresponsive before it is reported as a problem.
 const maxUnresponsive = 5 * time.Second
 
-// statusMaker describes a cluster from its metadata.
+// statusMaker builds the cluster status from the metadata.
 type statusMaker struct {
 	img    *metadata.Image
 	quorum quorum.Quorum
@@ -27,15 +27,15 @@ type statusMaker struct {
 	// full is true if this broker's disk is full. The metadata records that only for brokers that can hand over their
 	// partitions.
 	full bool
-	// memorySpent is the same for its memory budget, if it keeps records in memory.
+	// memorySpent is like full, for the memory budget of an in-memory broker.
 	memorySpent bool
 	nowMillis   int64
-	// most is how many unhealthy partitions are listed.
+	// most is the maximum number of unhealthy partitions to list.
 	most     int
-	versions map[int32]string // of the other nodes that are up; nil if unknown
+	versions map[int32]string // versions of the other running nodes; nil if unknown
 }
 
-// partitionState is what is wrong with a partition.
+// partitionState holds the health problems of a partition.
 type partitionState struct{ underReplicated, underMinISR, offline bool }
 
 // each calls fn for every partition, sorted by topic and number.
@@ -122,7 +122,7 @@ func (m statusMaker) status() httpapi.ClusterStatus {
 	}
 	s.Problems = append(s.Problems, m.problems(&s)...)
 	for _, id := range m.nonMembers() {
-		// Beside a single node, it was most likely meant to be in one cluster with it.
+		// If this cluster has a single node, the two were most likely meant to form one cluster.
 		finding := fmt.Sprintf("node %d is running with this cluster's ID, but is not a member", id)
 		if len(s.Nodes) == 1 {
 			s.Problems = append(s.Problems, finding+" and has separate data")
@@ -141,7 +141,7 @@ func (m statusMaker) status() httpapi.ClusterStatus {
 	return s
 }
 
-// problems lists what is wrong, the most serious problem last.
+// problems lists the cluster's problems, with the most serious one last.
 func (m statusMaker) problems(s *httpapi.ClusterStatus) (all []string) {
 	for _, n := range s.Nodes {
 		switch n.State {
@@ -244,7 +244,7 @@ func kindOf(n httpapi.NodeStatus) string {
 }
 
 // wantedVoters returns how many voters the nodes that are up should have. A node that came back without its data
-// becomes a voter again only after a while. Until then, the loss of one more may cost the quorum its majority.
+// becomes a voter again only after a while. Until then, the quorum may lose its majority if one more node fails.
 func (m statusMaker) wantedVoters(nodes []httpapi.NodeStatus) int {
 	var up []int32
 	for _, n := range nodes {

@@ -13,11 +13,11 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// quorumTime bounds how long to wait for the controller's view of the quorum. Without it, the broker shows what it
-// knows itself.
+// quorumTime is the timeout for fetching the controller's view of the quorum. After it, the broker reports its own
+// view.
 const quorumTime = time.Second
 
-// clusterView is what HTTP shows of the cluster, from the latest metadata and from the controller.
+// clusterView provides the cluster state for the HTTP API, from the latest metadata and from the controller.
 type clusterView struct {
 	cfg  *config.Config
 	node atomic.Pointer[cluster.Node] // nil until the node is created
@@ -26,11 +26,12 @@ type clusterView struct {
 	versions atomic.Pointer[func() map[int32]string]
 	// memorySpent is Broker.memorySpent.
 	memorySpent func() bool
-	// formation finds out which node this broker is. It is nil if there is no cluster, or formation hasn't started yet.
+	// formation determines this broker's node identity. It is nil if there is no cluster, or formation hasn't started yet.
 	formation atomic.Pointer[formation.Formation]
 }
 
-// Waiting returns what a broker that is not ready is waiting for in the cluster, or "" if it is not the cluster.
+// Waiting returns what a broker that is not ready is waiting for in the cluster, or "" if it isn't waiting for the
+// cluster.
 func (v *clusterView) Waiting() string {
 	if f := v.formation.Load(); f != nil {
 		if what := f.Waiting(); what != "" {
@@ -61,7 +62,7 @@ func (b *Broker) serving() bool { return b.ready.Load() && b.view.diskStall() ==
 
 const noController = "there is no controller"
 
-// known returns the node; false until it knows its cluster.
+// known returns the node. The second result is false until the node knows its cluster.
 func (v *clusterView) known() (*cluster.Node, bool) {
 	n := v.node.Load()
 	return n, n != nil && n.Image().ClusterID != ""
@@ -82,7 +83,7 @@ func (v *clusterView) hasPeers() bool {
 	return ok && n.Image().NumBrokers() > 1
 }
 
-// Status returns what GET /cluster shows.
+// Status returns the response of GET /cluster.
 func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStatus, bool) {
 	n, ok := v.known()
 	if !ok {
@@ -113,7 +114,7 @@ func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStat
 	return status, true
 }
 
-// Stats returns what the metrics show.
+// Stats returns the values of the cluster metrics.
 func (v *clusterView) Stats(ctx context.Context) (httpapi.ClusterStats, bool) {
 	n, ok := v.known()
 	if !ok {

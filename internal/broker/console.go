@@ -32,7 +32,7 @@ func (b *Broker) consoleHandler() http.Handler {
 			return nil
 		},
 		Addresses: func() []string {
-			if !b.ready.Load() { // they are being bound
+			if !b.ready.Load() { // the listeners are still being bound
 				return nil
 			}
 			return b.Addrs()
@@ -45,7 +45,7 @@ func (b *Broker) consoleHandler() http.Handler {
 	return console.New(cfg)
 }
 
-// consoleCluster is a state as the console sees it.
+// consoleCluster adapts a state to the console's interface.
 type consoleCluster struct{ s *state }
 
 func (c consoleCluster) Image() *metadata.Image   { return c.s.node.Image() }

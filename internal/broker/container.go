@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// containerNetwork is what this process knows about its network. It needs that to advertise the right address to
-// clients that come through a container's published port: they can't reach the container's own address, but localhost
-// works on the machine that published the port. Their source address depends on the environment:
+// containerNetwork describes this process's network environment. It is needed to advertise the right address to clients
+// that connect through a container's published port. They can't reach the container's own address, but localhost works
+// on the machine that published the port. Their source address depends on the environment:
 //
 //	client                                            seen as                                needs
 //	on the host, Docker Engine on Linux               the gateway                            localhost
@@ -28,7 +28,7 @@ import (
 //	kubectl port-forward                              loopback                               loopback
 //	in another pod of Kubernetes, or a task of ECS    an address of any network              the pod's address
 //	anywhere, with the host's network                 its own address                        the address it used
-//	on another machine, through DNAT                  its own address                        what --advertise says
+//	on another machine, through DNAT                  its own address                        the --advertise address
 //
 // So in a container, a client from outside the container's network came through a published port, unless an
 // orchestrator routes between networks.

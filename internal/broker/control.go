@@ -22,7 +22,7 @@ func (b *Broker) controlledBrokers() []control.Broker {
 	return nil
 }
 
-// steeredState is a state as package control sees it.
+// steeredState adapts a state to package control's interface.
 type steeredState struct{ *state }
 
 func (s steeredState) Node() *cluster.Node              { return s.node }

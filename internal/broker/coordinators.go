@@ -22,17 +22,17 @@ import (
 type coordinators struct {
 	groups       *groupcoord.Service
 	transactions *txncoord.Service
-	// markers writes transaction markers, whichever broker leads the partition.
+	// markers writes transaction markers, on whichever broker leads the partition.
 	markers txncoord.MarkersWriter
 	// local writes markers only into partitions that this broker leads.
 	local *txncoord.LocalMarkers
 	// admission contacts a transaction's coordinator, on whichever broker it is.
 	admission *txncoord.Admission
-	// questions sends requests that other brokers respond to immediately.
+	// questions sends the requests that other brokers respond to immediately, without waiting for a commit.
 	questions interbroker.Requester
-	// dial connects to another broker in Kafka's protocol; nil if there are no others.
+	// dial opens a Kafka protocol connection to another broker. It is nil for a standalone broker.
 	dial func(ctx context.Context, node int32) (net.Conn, error)
-	// clients has the clients that peers has created.
+	// clients holds the clients that newPeerClient has created.
 	clients []*interbroker.Client
 	// tokenRounds schedules the removal of expired delegation tokens.
 	tokenRounds *clock.Rounds
@@ -99,7 +99,7 @@ func (b *state) peers(cfg interbroker.Config) interbroker.Requester {
 }
 
 // leaderOf returns the broker that leads a partition, or -1 if it has no leader. ok is false if the partition doesn't
-// exist. A partition that the node knows but the image doesn't have yet has no leader so far.
+// exist. A partition that the node knows but the image doesn't have yet is reported as leaderless.
 func (b *state) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
 	p := b.node.Image().Partition(tp.Topic, tp.Partition)
 	if p == nil {
@@ -117,13 +117,13 @@ func (b *state) numPartitions(topic string) int32 {
 	return 0
 }
 
-// startCoordinators loads the coordinators' partitions that this broker leads, and follows later changes of leaders. It
+// startCoordinators loads the coordinators' partitions that this broker leads, and tracks later leadership changes. It
 // also deletes the committed offsets of deleted topics.
 func (b *state) startCoordinators() {
 	c := &b.coordinators
 	c.maxBatchBytes = metadata.NewTopicSetting(b.node.Settings(), "max.message.bytes", config.Layers.Int)
 	offsets, transactions := b.coordinatorTopic(groupcoord.OffsetsTopic), b.coordinatorTopic(txncoord.StateTopic)
-	fresh := false // the first change holds all existing partitions
+	fresh := false // the first delta contains all existing partitions
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.Follow(c.groups.Runtime(), offsets, d, fresh)
 		coord.Follow(c.transactions.Runtime(), transactions, d, fresh)
@@ -135,7 +135,7 @@ func (b *state) startCoordinators() {
 	c.transactions.Runtime().AwaitLoads()
 }
 
-// coordinatorTopic describes a coordinator's topic as this broker sees it.
+// coordinatorTopic returns this broker's view of a coordinator's internal topic.
 func (b *state) coordinatorTopic(name string) *coord.Topic {
 	return &coord.Topic{
 		Name: name, NodeID: b.cfg.NodeID, MaxBatchBytes: func() int { return b.maxBatchBytes.Of(name) },
@@ -164,7 +164,7 @@ func (c *coordinators) forgetOffsets(d metadata.Delta) {
 }
 
 // close unloads all shards. Transactions go first, because their markers are written through the group coordinator.
-// Requests that wait for other brokers are answered.
+// Requests that are waiting for other brokers are completed.
 func (c *coordinators) close() {
 	if c.groups == nil {
 		return

@@ -19,18 +19,17 @@ import (
 const (
 	// idleFileShare limits segment files that stay open without being used to 1/idleFileShare of the file descriptors.
 	idleFileShare = 8
-	// freeFileShare is the part of the file descriptors, 1/freeFileShare, that segment files never take. They take all
-	// others that connections leave, because a write to a file that isn't open costs twice as much.
+	// freeFileShare reserves 1/freeFileShare of the file descriptors, which segment files never use. Segment files may use
+	// all other descriptors that connections leave, because a write to a file that isn't open costs twice as much.
 	freeFileShare = 4
-	// maxIdleFiles is the most segment files that stay open without being used, however many file descriptors there
-	// are.
+	// maxIdleFiles is the absolute limit on unused segment files that stay open.
 	maxIdleFiles = 1024
 )
 
 // memoryDir is the data directory in the in-memory file system.
 const memoryDir = "/data"
 
-// placeData decides where the data are kept.
+// placeData determines where the data is stored.
 func (b *state) placeData() error {
 	b.fs = vfs.OS()
 	for _, d := range b.cfg.DataDirs {
@@ -49,7 +48,7 @@ func (b *state) placeData() error {
 	return b.placeMetadata()
 }
 
-// placeMetadata decides where the metadata log is kept.
+// placeMetadata determines where the metadata log is stored.
 func (b *state) placeMetadata() error {
 	if b.cfg.InMemory() {
 		if b.metadataFS == nil {
@@ -67,17 +66,18 @@ func (b *state) placeMetadata() error {
 	return nil
 }
 
-// layout returns the directories as the settings name them.
+// layout returns the configured directories.
 func (b *state) layout() dirs.Layout {
 	return dirs.Layout{FS: b.fs, Data: b.dirs, Metadata: b.metadataDir}
 }
 
-// checkDirs refuses directories that don't fit the metadata, before anything is written.
+// checkDirs rejects directories that don't match the metadata, before anything is written.
 func (b *state) checkDirs() error {
 	if b.cfg.InMemory() || b.replaces { // the same directories, which a reset may have emptied
 		return nil
 	}
-	if begun, _ := adopt.Unfinished(b.fs, b.layout().All()); begun { // takeOverKafkas goes on, and reports errors
+	// adoptKafkaDirs resumes the adoption, and reports errors
+	if begun, _ := adopt.Unfinished(b.fs, b.layout().All()); begun {
 		return nil
 	}
 	role := dirs.Alone
@@ -90,7 +90,7 @@ func (b *state) checkDirs() error {
 	return nil
 }
 
-// countStart notes in the directories that they were used together.
+// countStart records in the directories that they were used together.
 func (b *state) countStart() {
 	if b.replaces {
 		return
@@ -100,7 +100,7 @@ func (b *state) countStart() {
 	}
 }
 
-// dataName says where the data are, with absolute paths.
+// dataName describes the location of the data, with absolute paths.
 func (b *state) dataName() string {
 	if b.cfg.InMemory() {
 		return config.MemoryDataDir
@@ -162,7 +162,7 @@ func (b *state) lockMetadata() (io.Closer, error) {
 	return lock, nil
 }
 
-// dataDirProblem adds to an error of the data directories which setting it is about, and which values are allowed.
+// dataDirProblem adds the relevant flag and a remedy to an error from the data directories.
 func dataDirProblem(err error) error {
 	switch {
 	case errors.Is(err, dirs.ErrDirLocked):

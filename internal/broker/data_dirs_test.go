@@ -165,7 +165,7 @@ func TestDataDirs_what_a_killed_reset_has_left_is_removed(t *testing.T) {
 	}
 }
 
-// Released versions left that folder, and couldn't start after the next reset was killed, too.
+// Released versions left that directory, and couldn't start after the next reset was killed, too.
 func TestDataDirs_two_killed_resets(t *testing.T) {
 	d := newDisks(t)
 	d.must(os.MkdirAll(d.path("b/kbroker-replaced/old-0"), 0o755))

@@ -22,7 +22,7 @@ import (
 // deadLetterTopics finds the dead-letter topics of share groups and appends to them (deadletter.Cluster).
 type deadLetterTopics struct {
 	b *state
-	// peers sends nothing else, because its responses wait until the records are committed.
+	// peers is used only for dead letters, because its responses wait until the records are committed.
 	peers interbroker.Requester
 }
 
@@ -31,7 +31,7 @@ func deadLetterTopic(group config.Layers) string {
 	return group.Effective(config.Group, "errors.deadletterqueue.topic.name")
 }
 
-// Topic is part of deadletter.Cluster.
+// Topic implements deadletter.Cluster.
 func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.Topic, error) {
 	img := t.b.node.Image()
 	l := img.GroupLayers(t.b.cfg.Static, t.b.cfg.NodeID, group)
@@ -81,7 +81,7 @@ func (t deadLetterTopics) create(ctx context.Context, name string) error {
 	return nil
 }
 
-// TopicName is part of deadletter.Cluster.
+// TopicName implements deadletter.Cluster.
 func (t deadLetterTopics) TopicName(id [16]byte) string {
 	if topic := t.b.node.Image().TopicByID(id); topic != nil {
 		return topic.Name
@@ -89,7 +89,7 @@ func (t deadLetterTopics) TopicName(id [16]byte) string {
 	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
-// Append is part of deadletter.Cluster.
+// Append implements deadletter.Cluster.
 func (t deadLetterTopics) Append(ctx context.Context, topic string, partition int32, raw []byte) error {
 	leader, ok := t.b.leaderOf(storage.TopicPartition{Topic: topic, Partition: partition})
 	appended := make(chan error, 1)

@@ -6,13 +6,12 @@ import (
 	"syscall"
 )
 
-// scarceFileShare sets when segment files must release descriptors for connections: when only 1/scarceFileShare are
-// free.
+// Segment files must release descriptors for connections when only 1/scarceFileShare of them are free.
 const scarceFileShare = 8
 
 // shareDescriptors makes segment files release descriptors for client connections.
 func (b *state) shareDescriptors() {
-	for i := range b.reserved { // none after a reset, since the listeners stay open
+	for i := range b.reserved { // empty after a reset, since the listeners stay open
 		b.reserved[i].shared = func() {
 			if s := b.current.Load(); s.manager != nil {
 				s.manager.GiveWay()
@@ -24,7 +23,7 @@ func (b *state) shareDescriptors() {
 // sharingListener calls releaseFiles when a new connection leaves few descriptors free.
 type sharingListener struct {
 	net.Listener
-	scarce       int // few are free from this descriptor number on, since a new one gets the lowest free number
+	scarce       int // descriptor number at which few are free; a new one always gets the lowest free number
 	releaseFiles func()
 }
 

@@ -17,17 +17,17 @@ import (
 // loadInterval is how often a broker reports how many partitions it leads.
 const loadInterval = 10 * time.Second
 
-// discovery is how the brokers of a cluster find each other: gossipDiscovery or givenFounders.
+// discovery is how the brokers of a cluster find each other: gossipDiscovery or staticDiscovery.
 type discovery interface {
-	// locate adds to c this broker's internal address, and what is known about the others in advance.
+	// locate adds to c this broker's internal address, and any preconfigured information about the other brokers.
 	locate(ctx context.Context, c *formation.Config) error
-	// start announces this broker to the others until ctx ends.
+	// start announces this broker to the others until ctx is done.
 	start(ctx context.Context, b *state)
 	// form determines this broker's cluster and node ID.
 	form(ctx context.Context, b *state) (*formation.Formed, error)
 	// members returns what the other live brokers report about themselves.
 	members() []gossip.Member
-	// reportLoad reports how many partitions this broker leads until ctx ends.
+	// reportLoad reports how many partitions this broker leads until ctx is done.
 	reportLoad(ctx context.Context, n *cluster.Node) error
 	// leaveUntold makes this broker leave without notifying the others.
 	leaveUntold()

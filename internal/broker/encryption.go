@@ -25,21 +25,21 @@ import (
 const (
 	principalRules   = "ssl.principal.mapping.rules"
 	principalBuilder = "principal.builder.class"
-	// defaultPrincipalBuilder is what internal/auth/subject does.
+	// defaultPrincipalBuilder is the Kafka class whose behaviour internal/auth/subject implements.
 	defaultPrincipalBuilder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"
 )
 
-// encryption has the TLS keys of the listeners, and keeps them up to date.
+// encryption holds the TLS keys of the listeners, and keeps them up to date.
 type encryption struct {
 	cfg     *config.Config
 	own     config.TLS // includes the files that the broker generated
 	temp    string     // their directory, if the data is in memory
 	log     *slog.Logger
-	keepers map[string]*tlskeys.Keeper // by listener; none for those without TLS
+	keepers map[string]*tlskeys.Keeper // by listener name; only for TLS listeners
 	rules   map[string]subject.Rules   // by listener
 	http    *tlskeys.Keeper            // nil if HTTP isn't encrypted
 
-	// The start uses these fields, and afterwards only run.
+	// These fields are used by startup, and afterwards only by the run method.
 	made          *tlskeys.Made  // nil unless the broker generated its certificate
 	renewed       time.Time      // when it was last checked for renewal
 	shared        tlskeys.Shared // the cluster's CA, once it is adopted
@@ -47,12 +47,12 @@ type encryption struct {
 	node          func() *cluster.Node
 
 	mu     sync.Mutex
-	layers config.Layers        // what the keepers' settings were last read from
+	layers config.Layers        // the configs that the keys were last read from
 	warned map[string]time.Time // when each listener's expiry warning was last logged
 }
 
 // startEncryption reads the keys before anything is written. If they are unusable but this broker has run before, they
-// are tried again later, since dynamic configs may name others.
+// are tried again later, since dynamic configs may specify other keys.
 func (b *Broker) startEncryption() (err error) {
 	b.encryption, err = newEncryption(b.cfg, b.log, config.Layers{Static: b.cfg.Static})
 	first := b.cfg.InMemory()
@@ -73,7 +73,7 @@ func (b *Broker) startEncryption() (err error) {
 // metadataLog is the directory that exists once a broker has run.
 const metadataLog = "__cluster_metadata-0"
 
-// finishEncryption does what startEncryption has left for later.
+// finishEncryption loads the keys that startEncryption has deferred.
 func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
 	layers := img.Layers(b.cfg.Static, b.cfg.NodeID, "")
 	if b.encryption == nil {
@@ -139,7 +139,7 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 	return e, e.encryptHTTP()
 }
 
-// settings returns what one listener's keys are read from.
+// settings returns the TLS settings of one listener.
 func (e *encryption) settings(listener string, layers config.Layers) tlskeys.Settings {
 	return func(name string) string {
 		switch {
@@ -156,12 +156,12 @@ func (e *encryption) settings(listener string, layers config.Layers) tlskeys.Set
 	}
 }
 
-// listener returns a listener that exists.
+// listener returns a listener by name. It must exist.
 func (e *encryption) listener(name string) config.Listener {
 	return e.cfg.Listeners[slices.IndexFunc(e.cfg.Listeners, func(l config.Listener) bool { return l.Name == name })]
 }
 
-// problem adds the source of the setting that an error is about.
+// problem adds the source of the offending setting to an error.
 func (e *encryption) problem(listener string, err error) error {
 	if at := (*tlskeys.SettingError)(nil); errors.As(err, &at) {
 		return e.cfg.Static.ListenerProblem(listener, at.Setting, at.Err)

@@ -18,16 +18,16 @@ type hostPort struct {
 	port int32
 }
 
-// endpoints decides which address is advertised to a client. For this broker, the first of these that exists counts:
+// endpoints decides which address is advertised to a client. For this broker, the first of these that exists applies:
 // the address set at run time for the listener, the configured one, and the automatic one ("auto"). The automatic
 // address is the one that the client connected to, or localhost with the listener's port if it came through a
 // container's published port. For other brokers, it is the address that they registered.
 //
 // A broker that has peers advertises its registered address in place of the automatic one. Otherwise a client would get
-// different addresses for it from different brokers, which KafkaJS takes for a replaced broker.
+// different addresses for it from different brokers, which KafkaJS interprets as a replaced broker.
 type endpoints struct {
 	nodeID int32
-	// container is asked when the first client comes from another machine or container.
+	// container is called when the first client comes from another machine or container.
 	container func() containerNetwork
 	// hasPeers reports whether other brokers are registered. It may be nil.
 	hasPeers  func() bool
@@ -53,7 +53,7 @@ func newEndpoints(cfg *config.Config) *endpoints {
 // Endpoint returns the address at which the client of c can reach broker b.
 func (e *endpoints) Endpoint(c *wire.Conn, b *metadata.BrokerInfo) (host string, port int32, ok bool) {
 	if b.ID != e.nodeID && c.Listener() == internalListener && !slices.Contains(e.listeners, internalListener) {
-		// The request comes from a broker, and the port between brokers is not among the registered endpoints.
+		// The request comes from a broker, and the internal port is not among the registered endpoints.
 		address, port, err := net.SplitHostPort(b.Internal)
 		number, _ := strconv.Atoi(port)
 		return address, int32(number), err == nil
@@ -101,7 +101,7 @@ func (e *endpoints) auto(localAddr, remoteAddr net.Addr) (string, int32, bool) {
 	return address.String(), int32(local.Port()), true
 }
 
-// plain returns an address as clients know it: IPv4 in its own form, and without a zone.
+// plain normalizes an address: it unmaps IPv4-mapped addresses and removes the zone.
 func plain(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
 
 // SetAdvertised overrides, at run time, the address that a listener advertises. An empty host removes the override.
@@ -115,7 +115,7 @@ func (e *endpoints) SetAdvertised(listener, host string, port int32) {
 	e.override[listener] = hostPort{host, port}
 }
 
-// Listeners names the listeners.
+// Listeners returns the listener names.
 func (e *endpoints) Listeners() []string { return e.listeners }
 
 // Advertised returns the address that a listener advertises; "auto" if it depends on the connection.

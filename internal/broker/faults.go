@@ -8,14 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// injectFaults injects the control API's faults into client requests until ctx ends.
+// injectFaults injects the control API's faults into client requests until ctx is done.
 func (b *Broker) injectFaults(ctx context.Context) {
 	context.AfterFunc(ctx, b.control.Faults().Attach(b.server, b.cfg.NodeID, func() faults.Broker {
 		return faultTarget{b.current.Load()}
 	}))
 }
 
-// faultTarget is a state as package faults sees it.
+// faultTarget adapts a state to package faults' interface.
 type faultTarget struct{ *state }
 
 func (f faultTarget) TopicName(id [16]byte) string {

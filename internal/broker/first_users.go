@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// addFirstUsers creates the users that were defined before the first start, and those from a container image's
-// variables. Existing users are left unchanged, since another broker of the cluster may have created them.
+// addFirstUsers creates the users that were defined by kafka-storage format, and those from a container image's
+// environment variables. Existing users are left unchanged, since another broker of the cluster may have created them.
 func (b *state) addFirstUsers(ctx context.Context) error {
 	if err := b.addImageUsers(ctx); err != nil || b.cfg.InMemory() {
 		return err
@@ -36,7 +36,8 @@ func (b *state) addFirstUsers(ctx context.Context) error {
 	return firstusers.Remove(b.metadataDir)
 }
 
-// addImageUsers creates SCRAM credentials for the users from an image's variables, as Bitnami's image does.
+// addImageUsers creates SCRAM credentials for the users from a container image's environment variables, as Bitnami's
+// image does.
 func (b *state) addImageUsers(ctx context.Context) error {
 	for user, password := range b.cfg.ImageUsers() {
 		for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {

@@ -28,7 +28,7 @@ func (e *encryption) generateCertificate() error {
 		}
 		e.temp = dir
 	}
-	dir, err := filepath.Abs(dir) // clients' configurations will name it
+	dir, err := filepath.Abs(dir) // client configurations will refer to this path
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func ownNames(cfg *config.Config) []string {
 			}
 		}
 	}
-	if cfg.Cluster != nil { // a name of --join may stand for all brokers, for clients, too
+	if cfg.Cluster != nil { // clients may also use a --join name that resolves to all brokers
 		names = append(append(names, cfg.Cluster.Advertise), joinHosts(cfg.Cluster)...)
 	}
 	if host, _, err := net.SplitHostPort(cfg.HTTP); err == nil {

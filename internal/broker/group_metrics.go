@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// maxUnreadRows bounds how many partitions without a committed offset the metrics of all groups have together.
+// maxUnreadRows limits the total number of partitions without a committed offset in the metrics of all groups.
 const maxUnreadRows = 100_000
 
 type groupMetrics struct{ b *Broker }
@@ -59,7 +59,7 @@ func (m groupMetrics) EachGroup(fn func(httpapi.Group)) {
 	}
 }
 
-// assignedTopics returns the topics that members read, by group. Share groups commit no offsets, and are left out.
+// assignedTopics returns the topics that members read, by group. Share groups commit no offsets, and are omitted.
 func assignedTopics(groups []control.Group) map[string][]string {
 	topics := map[string][]string{}
 	for _, g := range groups {
@@ -72,7 +72,7 @@ func assignedTopics(groups []control.Group) map[string][]string {
 	return topics
 }
 
-// logStarts returns the first offsets of partitions, as far as they can be had.
+// logStarts returns the log start offsets of the partitions for which they are available.
 func (b *state) logStarts(partitions map[httpapi.PartitionID]bool) map[httpapi.PartitionID]int64 {
 	starts := map[httpapi.PartitionID]int64{}
 	var elsewhere []httpapi.PartitionID

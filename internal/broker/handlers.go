@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/handlers"
 )
 
-// newHandlers makes the coordinators, and the handlers that ask them.
+// newHandlers creates the coordinators and the request handlers.
 func (b *state) newHandlers() {
 	reqCtx, stop := context.WithCancel(context.Background())
 	b.stopReqs = stop

@@ -7,7 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// startHTTP opens the HTTP port and the schema registry's, unless they are off. Requests are counted even then.
+// startHTTP opens the HTTP port and the schema registry's port, unless they are disabled. Request metrics are collected
+// in either case.
 func (b *Broker) startHTTP(ctx context.Context) error {
 	budgets := []httpapi.Budget{{Name: "requests", State: func() (used, limit int64) {
 		if !b.up.Load() {

@@ -8,7 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
 )
 
-// encryptHTTP chooses the keys for HTTP: those of --tls-cert or --tls, else those of the first listener that has some.
+// encryptHTTP chooses the keys for HTTP: those of --tls-cert or --tls, or else those of the first listener that has
+// keys.
 func (e *encryption) encryptHTTP() (err error) {
 	if !e.own.HTTP {
 		return nil

@@ -17,8 +17,8 @@ const jaasSection = "KafkaServer"
 var loginModules = map[string]string{sasl.PLAIN: sasl.PlainModule, sasl.ScramSHA256: sasl.ScramModule,
 	sasl.ScramSHA512: sasl.ScramModule, oauth.Name: sasl.OAuthModule}
 
-// jaas returns the login module of one mechanism: that of the listener's setting, or else of the JAAS file that
-// Java's options name. found is false if neither has one. Errors name the place, but no secrets.
+// jaas returns the login module of one mechanism: from the listener's config, or else from the JAAS file in the Java
+// options. found is false if neither has one. Errors include the location, but no secrets.
 func (l saslSettings) jaas(mechanism string) (entry sasl.JAAS, found bool, err error) {
 	module := loginModules[mechanism]
 	if value, set := l.own(mechanism, jaasSetting); set {

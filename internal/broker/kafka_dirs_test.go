@@ -37,7 +37,7 @@ func namesIn(t *testing.T, dir string) string {
 	return strings.Join(names, " ")
 }
 
-// TestStart_on_Kafkas_own_directory checks that such a directory is refused before anything is written, with a command
+// TestStart_on_Kafkas_own_directory checks that such a directory is rejected before anything is written, with a command
 // that helps, and that --adopt takes it over.
 func TestStart_on_Kafkas_own_directory(t *testing.T) {
 	dir := kafkasDir(t)

@@ -17,7 +17,7 @@ const (
 	expiryWarningInterval = 24 * time.Hour
 )
 
-// applyConfigs applies dynamic configs. Unusable ones change nothing.
+// applyConfigs applies dynamic configs. Invalid ones are ignored.
 func (e *encryption) applyConfigs(layers config.Layers) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -47,7 +47,7 @@ func sameKeys(a, b config.Layers, listener string) bool {
 
 func isTLSSetting(name string) bool { return len(name) > 4 && name[:4] == "ssl." }
 
-// run renews the generated certificate, reloads changed files, and warns about expiring certificates until ctx ends.
+// run renews the generated certificate, reloads changed files, and warns about expiring certificates until ctx is done.
 func (e *encryption) run(ctx context.Context) error {
 	if len(e.keepers) == 0 && e.http == nil {
 		return nil

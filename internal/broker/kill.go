@@ -2,9 +2,9 @@ package broker
 
 import "context"
 
-// Kill stops the broker as kill -9 does: its connections break, and it hands over no leadership, sends no more
-// responses and flushes nothing. All acknowledged records are there when it starts again. Kill returns when all parts
-// have stopped. Its error names a part that had failed earlier, if any. Only the first call of Kill or Stop has an
+// Kill stops the broker as kill -9 does: its connections break, and it transfers no leadership, sends no more responses
+// and flushes nothing. All acknowledged records are still present after a restart. Kill returns when all components
+// have stopped, with the error of any component that had failed earlier. Only the first call of Kill or Stop has an
 // effect.
 func (b *Broker) Kill() error {
 	b.stopOnce.Do(func() {
@@ -28,7 +28,7 @@ func (b *Broker) kill() {
 	b.stopHTTP()
 	s.completeParked() // these responses reach no client
 	s.end()
-	_ = b.parts.Wait() // whatever failed, the broker is gone
+	_ = b.parts.Wait() // errors don't matter for a killed broker
 	b.encryption.close()
 	s.abandon()
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// memberlist's probe of another member that has just stopped waits a second for an answer, even if the prober has
+// memberlist's probe of another member that has just stopped waits a second for a response, even if the prober has
 // stopped, too.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))

@@ -113,14 +113,14 @@ func TestLimits_none_but_the_named_addresses_get_in(t *testing.T) {
 	}
 }
 
-// refused says whether the broker closes a new connection at once.
+// refused reports whether the broker closes a new connection at once.
 func refused(t *testing.T, addr string) bool {
 	t.Helper()
 	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
 	testkit.Check(t, err)
 	defer c.Close()
 	testkit.Check(t, c.SetDeadline(time.Now().Add(20*time.Second)))
-	// ApiVersions, version 0, correlation 0, no client id: 10 bytes.
+	// ApiVersions, version 0, correlation 0, no client ID: 10 bytes.
 	if _, err := c.Write([]byte{0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 0, 0xff, 0xff}); err != nil {
 		return true
 	}

@@ -16,7 +16,7 @@ import (
 // listenerSpec is a named listener and the addresses that it binds.
 type listenerSpec struct {
 	name      string
-	addresses []string // HOST:PORT; a name stands for all its addresses on this machine, "" for all interfaces
+	addresses []string // HOST:PORT; a name means all its local addresses, and "" all interfaces
 	setting   string   // the setting that the addresses come from
 }
 
@@ -32,7 +32,7 @@ func listenerSpecs(cfg *config.Config) []listenerSpec {
 	return specs
 }
 
-// cantListen explains why the broker can't listen on an address, which setting has it, and what to do.
+// cantListen returns a bind error that includes the address, the setting that it came from, and a remedy.
 func cantListen(setting, address string, err error, allowed string) error {
 	if addressInUse(err) {
 		return fmt.Errorf("%s: the address %s is in use by another program; %s", setting, address, allowed)
@@ -46,14 +46,14 @@ func cantListen(setting, address string, err error, allowed string) error {
 // freeAddressRemedy is the remedy for an address that is in use.
 const freeAddressRemedy = "choose a free HOST:PORT"
 
-// reservation is an address that is bound but doesn't accept connections yet. Clients that come now are refused.
+// reservation is an address that is bound but doesn't accept connections yet. Connection attempts are refused.
 type reservation struct {
 	listenerSpec
 	address string
 	socket  boundSocket
 	// given is the listener that Surroundings.Listen opened instead of a socket. Clients that connect early wait.
 	given net.Listener
-	// shared, unless nil, is called when segment files must release descriptors for connections.
+	// shared, if set, is called when segment files must release descriptors for connections.
 	shared func()
 }
 
@@ -68,7 +68,8 @@ func (r reservation) port() int {
 	return 0
 }
 
-// reserve binds every address of every listener, or none. So a port in use is reported before anything else starts.
+// reserve binds every address of every listener, or none, so that a port in use is reported before anything else
+// starts.
 func reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
 	defer func() {
 		if err != nil {
@@ -90,7 +91,7 @@ func reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation,
 	return reserved, nil
 }
 
-// sharesPort reports whether another address has the same port, as one for each family may.
+// sharesPort reports whether another address has the same port, which is allowed for different address families.
 func sharesPort(specs []listenerSpec, address string) bool {
 	_, port, _ := net.SplitHostPort(address)
 	return port != "0" && slices.ContainsFunc(specs, func(s listenerSpec) bool {
@@ -99,9 +100,9 @@ func sharesPort(specs []listenerSpec, address string) bool {
 }
 
 const (
-	// portTries is how often a free port is chosen, until one is also free at the name's other addresses.
+	// portTries is the number of attempts to find a port that is free on all addresses of a host name.
 	portTries = 20
-	// maxNameAddresses is the most addresses of one host name that the broker listens on.
+	// maxNameAddresses is the maximum number of addresses of one host name that the broker listens on.
 	maxNameAddresses = 16
 )
 
@@ -146,12 +147,12 @@ func bindWildcards(port int) ([]boundSocket, error) {
 	}
 }
 
-// addressesOf returns the addresses to listen on for a host, IPv4 first. The zero address stands for all interfaces.
+// addressesOf returns the addresses to listen on for a host, IPv4 first. The zero address means all interfaces.
 func addressesOf(ctx context.Context, host string) ([]netip.Addr, error) {
 	switch host {
 	case "":
 		return []netip.Addr{{}}, nil
-	case "localhost": // both addresses, whatever the machine's hosts file says
+	case "localhost": // both addresses, regardless of the hosts file
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
 	}
 	if a, err := netip.ParseAddr(host); err == nil {
@@ -169,7 +170,7 @@ func addressesOf(ctx context.Context, host string) ([]netip.Addr, error) {
 	return found[:min(len(found), maxNameAddresses)], nil
 }
 
-// bindEach binds one port at all addresses that belong to this machine. At least one of them must.
+// bindEach binds one port at all addresses that belong to this machine. It fails if none does.
 func bindEach(addrs []netip.Addr, port int) (sockets []boundSocket, err error) {
 	for range portTries {
 		if sockets, err = bindOnce(addrs, port); port != 0 || !addressInUse(err) {

@@ -22,8 +22,8 @@ func addressInUse(err error) bool {
 	return errors.Is(err, winsockInUse) || errors.Is(err, syscall.EADDRINUSE)
 }
 
-// bind checks that an address is free. If port is 0, it chooses a free port. The zero address stands for all
-// interfaces, IPv4 and IPv6.
+// bind checks that an address is free. If port is 0, it chooses a free port. The zero address means all interfaces,
+// IPv4 and IPv6.
 func bind(a netip.Addr, port int) (boundSocket, error) {
 	if !a.IsValid() {
 		a = netip.IPv6Unspecified()

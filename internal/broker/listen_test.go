@@ -9,7 +9,7 @@ import (
 )
 
 // A name with addresses of both families is bound at all of them, with the same port. Addresses of other machines are
-// left out.
+// omitted.
 func TestBindEach_all_addresses_of_this_machine(t *testing.T) {
 	v4, v6 := netip.MustParseAddr("127.0.0.1"), netip.IPv6Loopback()
 	elsewhere := netip.MustParseAddr("192.0.2.1") // belongs to no machine (RFC 5737)

@@ -23,7 +23,7 @@ type boundSocket struct {
 // addressInUse reports whether the error means that another socket has the address.
 func addressInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 
-// bind binds a new socket to an address. The zero address stands for all interfaces, IPv4 and IPv6 where available.
+// bind binds a new socket to an address. The zero address means all interfaces, IPv4 and IPv6 where available.
 func bind(a netip.Addr, port int) (boundSocket, error) {
 	if a.IsValid() {
 		return bindFamily(a, port, a.Is6() && a.IsUnspecified())
@@ -34,7 +34,7 @@ func bind(a netip.Addr, port int) (boundSocket, error) {
 	return bindFamily(netip.IPv4Unspecified(), port, false)
 }
 
-// bindOnlyIPv6 binds a new socket to all IPv6 addresses, beside one for all IPv4 addresses.
+// bindOnlyIPv6 binds a new socket to all IPv6 addresses, in addition to one for all IPv4 addresses.
 func bindOnlyIPv6(port int) (boundSocket, error) {
 	return bindFamily(netip.IPv6Unspecified(), port, false)
 }

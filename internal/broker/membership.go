@@ -27,12 +27,12 @@ const (
 	nodeWait = time.Second
 )
 
-// membership is this broker's part in a cluster: finding the others, the port between brokers, and its identity. It
-// starts before the data directories are opened, because they record which node of which cluster they belong to. It
-// stops after the node: discovery first, then the connections.
+// membership manages this broker's cluster membership: discovery, the internal port, and its identity. It starts before
+// the data directories are opened, because they record the node ID and cluster ID. It stops after the node: discovery
+// first, then the connections.
 //
-// membership receives other brokers' requests and passes them to formation or to the node. Until the node exists,
-// requests for it get no answer, and Raft's messages wait for a moment.
+// membership receives requests from other brokers and passes them to formation or to the node. Until the node exists,
+// requests for it get an empty response, and Raft messages wait briefly.
 type membership struct {
 	cfg       *config.Cluster
 	log       *slog.Logger
@@ -75,7 +75,7 @@ func (b *state) bindMembership(ctx context.Context) error {
 	return nil
 }
 
-// startMembership finds out which node of which cluster this broker is. That may take any length of time.
+// startMembership determines this broker's node ID and cluster ID. It may block indefinitely.
 func (b *state) startMembership(ctx context.Context) error {
 	m := b.membership
 	if m == nil {
@@ -105,7 +105,7 @@ func (b *state) startMembership(ctx context.Context) error {
 	}
 	unlock := func() {
 		if lock != nil {
-			_ = lock.Close() // the process's end releases the lock anyway
+			_ = lock.Close() // process exit releases the lock anyway
 			lock = nil
 		}
 	}
@@ -138,7 +138,7 @@ func (b *state) startMembership(ctx context.Context) error {
 		return err
 	}
 	unlock()
-	if b.replaces { // the broker knows who it is
+	if b.replaces { // the broker already knows its identity
 		return nil
 	}
 	if b.cfg, err = b.cfg.WithNodeID(m.formed.NodeID); err != nil {
@@ -150,8 +150,8 @@ func (b *state) startMembership(ctx context.Context) error {
 	return nil
 }
 
-// serveMembership starts discovery and peers. They must outlive the parts that use them, so they have contexts of
-// their own.
+// serveMembership starts discovery and peers. They must outlive the components that use them, so they have their own
+// contexts.
 func (b *state) serveMembership(ctx context.Context) {
 	m := b.membership
 	discoveryCtx, stopDiscovery := context.WithCancel(context.WithoutCancel(ctx))
@@ -179,7 +179,7 @@ func (b *state) serveMembership(ctx context.Context) {
 	})
 }
 
-// configure sets what a node needs to know about its cluster. Without a cluster it does nothing.
+// configure fills in the cluster-related fields of a node's configuration. It does nothing for a standalone broker.
 func (m *membership) configure(b *state, c *cluster.Config) {
 	if m == nil {
 		return
@@ -204,7 +204,7 @@ func (m *membership) setNode(n *cluster.Node) {
 	m.formation.SetJoiner(n.Join)
 }
 
-// listener returns the listener for other brokers' connections in Kafka's protocol; none without a cluster.
+// listener returns the listener for Kafka protocol connections from other brokers. A standalone broker has none.
 func (m *membership) listener() []wire.Listener {
 	if m == nil {
 		return nil
@@ -212,7 +212,7 @@ func (m *membership) listener() []wire.Listener {
 	return []wire.Listener{{Name: internalListener, Net: m.peers.Listener(), Internal: true}}
 }
 
-// dialer returns a function that connects to another broker in Kafka's protocol; nil without a cluster.
+// dialer returns a function that opens a Kafka protocol connection to another broker, or nil for a standalone broker.
 func (m *membership) dialer() func(ctx context.Context, node int32) (net.Conn, error) {
 	if m == nil {
 		return nil
@@ -220,7 +220,7 @@ func (m *membership) dialer() func(ctx context.Context, node int32) (net.Conn, e
 	return m.peers.Dial
 }
 
-// leave tells the other brokers that this one leaves, if any of them stays.
+// leave notifies the other brokers that this one is leaving, unless all of them are stopping too.
 func (m *membership) leave() {
 	if m != nil {
 		if n := m.node.Load(); n != nil && n.StopsAlone() {
@@ -230,7 +230,7 @@ func (m *membership) leave() {
 	}
 }
 
-// stop closes what is still open. All other parts of the broker must have ended.
+// stop closes what is still open. All other components must have stopped.
 func (m *membership) stop() {
 	if m == nil {
 		return
@@ -246,8 +246,9 @@ func (m *membership) stop() {
 	}
 }
 
-// Raft passes another broker's Raft message to the node. Of brokers that start at the same time, the first to be up
-// stands for election at once. If the others dropped its question, they would wait for an election timeout.
+// Raft passes another broker's Raft message to the node, waiting briefly for the node to start. When brokers start at
+// the same time, the first one that is up campaigns immediately. If the others dropped its vote request, the election
+// would have to wait for an election timeout.
 func (m *membership) Raft(from int32, message []byte) {
 	select {
 	case <-m.started:
@@ -264,7 +265,7 @@ func (m *membership) Raft(from int32, message []byte) {
 	}
 }
 
-// Call answers another broker's request.
+// Call handles another broker's request.
 func (m *membership) Call(ctx context.Context, from int32, request []byte) []byte {
 	if len(request) > 0 && formation.Kind(request[0]) >= formation.FirstKind &&
 		formation.Kind(request[0]) <= formation.LastKind {
@@ -276,15 +277,15 @@ func (m *membership) Call(ctx context.Context, from int32, request []byte) []byt
 	return nil
 }
 
-// Lost tells the node that another broker's process has ended.
+// Lost notifies the node that another broker's process has exited.
 func (m *membership) Lost(exit peers.Exit) {
 	if n := m.node.Load(); n != nil {
 		n.Lost(quorum.ProcessExit(exit))
 	}
 }
 
-// addressOf returns the address of another broker's internal port. It prefers gossip, which is newest, then the
-// cluster's metadata, then the address that the cluster was formed with.
+// addressOf returns the address of another broker's internal port. It prefers gossip, which is the most recent source,
+// then the cluster's metadata, then the address that the cluster was formed with.
 func (m *membership) addressOf(node int32) string {
 	info, controller := m.registered(node)
 	if member := memberOf(m.discovery.members(), node, info); member.Internal != "" {
@@ -304,8 +305,8 @@ func (m *membership) addressOf(node int32) string {
 	return ""
 }
 
-// registered returns the metadata of a node: of a broker, or of a controller that is none. Both are nil if the node
-// isn't registered.
+// registered returns a node's registration as a broker or as a dedicated controller. Both are nil if the node isn't
+// registered.
 func (m *membership) registered(node int32) (*metadata.BrokerInfo, *metadata.ControllerInfo) {
 	if n := m.node.Load(); n != nil {
 		img := n.Image()
@@ -314,7 +315,8 @@ func (m *membership) registered(node int32) (*metadata.BrokerInfo, *metadata.Con
 	return nil, nil
 }
 
-// replaced says whether the node id now belongs to an active broker with another directory, or to such a controller.
+// replaced reports whether the node ID now belongs to an active broker or a dedicated controller with a different
+// directory ID.
 func (m *membership) replaced(node int32, directory [16]byte) bool {
 	info, controller := m.registered(node)
 	if controller != nil {
@@ -323,9 +325,9 @@ func (m *membership) replaced(node int32, directory [16]byte) bool {
 	return info != nil && !info.Fenced && info.Directory != (metadata.TopicID{}) && info.Directory != directory
 }
 
-// memberOf returns the gossip member with a node id. There may be two: a process that was replaced may still run, for
-// example after a pause. Then the registered one counts. If no active broker is registered, the newest process counts,
-// because it is about to be registered.
+// memberOf returns the gossip member with a node ID. There may be two: a process that was replaced may still run, for
+// example after a pause. In that case it returns the registered one. If no active broker is registered, it returns the
+// most recently started process, which is about to register.
 func memberOf(members []gossip.Member, node int32, registered *metadata.BrokerInfo) (found gossip.Member) {
 	for _, m := range members {
 		switch {

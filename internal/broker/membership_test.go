@@ -53,7 +53,7 @@ func newTestCluster(t *testing.T, n int, key string) *testCluster {
 	return c
 }
 
-// start starts brokers at the same time and waits until they are ready or ctx ends.
+// start starts brokers at the same time and waits until they are ready or ctx is done.
 func (c *testCluster) start(ctx context.Context, settings map[string]string, which ...int) error {
 	var starting sync.WaitGroup
 	errs := make([]error, len(c.gossip))
@@ -95,7 +95,7 @@ func (c *testCluster) stop(i int) {
 	testkit.Check(c.t, c.brokers[i].Stop())
 }
 
-// nodes returns the ids of the brokers that broker i names to clients.
+// nodes returns the IDs of the brokers that broker i names to clients.
 func (c *testCluster) nodes(i int) []int32 {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)

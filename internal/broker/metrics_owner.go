@@ -4,8 +4,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// metricsOwner decides which broker shows a partition in its metrics, so that sums over all brokers count it once. That
-// is its leader or, if it has none, the first active broker. Brokers agree on it if they have the same metadata.
+// metricsOwner decides which broker exports a partition's metrics, so that sums over all brokers count it once. That is
+// its leader or, if it has none, the first active broker. Brokers agree on it if they have the same metadata.
 type metricsOwner struct {
 	img         *metadata.Image
 	self, first int32

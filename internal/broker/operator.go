@@ -10,18 +10,18 @@ import (
 	"github.com/kbroker/kbroker/internal/reset"
 )
 
-// operator stops, kills, pauses and cuts off a standalone broker. The process and HTTP keep running, so that
-// a test can start it again. Its ports stay bound: clients that connect are reset.
+// operator stops, kills, pauses and isolates a standalone broker. The process and HTTP keep running, so that a test can
+// start it again. Its ports stay bound, and new client connections are reset.
 type operator struct {
 	b *Broker
 
-	mu          sync.Mutex // held while the broker changes
+	mu          sync.Mutex // held while the broker's run state changes
 	paused, cut bool
-	down        *outage // nil: the broker runs
+	down        *outage // nil while the broker is running
 	ends        bool    // the process is exiting
 }
 
-// outage is the time between the end of a state and the next one. The replacement waits for wake.
+// outage is the period between stopping one state and starting the next. The replacement waits for wake.
 type outage struct {
 	wake  chan struct{}
 	begun chan error
@@ -36,7 +36,8 @@ func (b *Broker) ownOperator() control.Operator {
 	return b.operator
 }
 
-// Disturb stops a ready broker from responding to clients, or closes their connections. false undoes each.
+// Disturb makes a ready broker stop responding to clients (paused), or reset their connections (cut). Passing false
+// undoes each.
 func (b *Broker) Disturb(paused, cut bool) {
 	if b.server != nil { // a dedicated controller has none
 		b.server.SetCutOff(cut)
@@ -44,7 +45,7 @@ func (b *Broker) Disturb(paused, cut bool) {
 	}
 }
 
-// States is part of control.Operator.
+// States implements control.Operator.
 func (o *operator) States() []control.BrokerState {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -76,15 +77,15 @@ func (o *operator) change(do func() error) error {
 	return err
 }
 
-// Pause is part of control.Operator.
+// Pause implements control.Operator.
 func (o *operator) Pause(int) error {
 	return o.change(func() error { o.paused = o.down == nil; return nil })
 }
 
-// Resume is part of control.Operator.
+// Resume implements control.Operator.
 func (o *operator) Resume(int) error { return o.change(func() error { o.paused = false; return nil }) }
 
-// CutOff is part of control.Operator.
+// CutOff implements control.Operator.
 func (o *operator) CutOff(_ int, from control.Side) error {
 	return o.change(func() error {
 		if from != control.FromBrokers {
@@ -95,20 +96,20 @@ func (o *operator) CutOff(_ int, from control.Side) error {
 	})
 }
 
-// Connect is part of control.Operator.
+// Connect implements control.Operator.
 func (o *operator) Connect(int) error { return o.change(func() error { o.cut = false; return nil }) }
 
-// Stop is part of control.Operator.
+// Stop implements control.Operator.
 func (o *operator) Stop(int) error {
 	return o.change(func() error { return o.end(&reset.Cluster{}) })
 }
 
-// Kill is part of control.Operator.
+// Kill implements control.Operator.
 func (o *operator) Kill(int) error {
 	return o.change(func() error { return o.end(&reset.Cluster{SkipCommitWait: true, Crash: true}) })
 }
 
-// end stops the broker's state, and holds the next one back until start.
+// end stops the broker's state, and delays the next one until start is called.
 func (o *operator) end(c *reset.Cluster) error {
 	if o.down != nil {
 		return nil
@@ -136,7 +137,7 @@ func (o *operator) end(c *reset.Cluster) error {
 	}
 }
 
-// Start is part of control.Operator.
+// Start implements control.Operator.
 func (o *operator) Start(context.Context, int) error { return o.change(o.start) }
 
 func (o *operator) start() error {
@@ -154,7 +155,8 @@ func (o *operator) start() error {
 	return nil
 }
 
-// restore makes the broker run and serve clients, whatever was done to it. A nil operator has done nothing.
+// restore undoes any stop, pause or isolation, so that the broker serves clients. It does nothing if the receiver is
+// nil.
 func (o *operator) restore() error {
 	if o == nil {
 		return nil
@@ -165,11 +167,11 @@ func (o *operator) restore() error {
 	})
 }
 
-// errDisturbed rejects a snapshot.
+// errDisturbed is the error for a snapshot of a broker that isn't running normally.
 var errDisturbed = &rest.Problem{Status: http.StatusConflict,
 	Text: "can't take a snapshot while the broker is stopped, paused or cut off. Start, resume or connect it first"}
 
-// disturbed reports whether the broker is stopped, paused or cut off.
+// disturbed reports whether the broker is stopped, paused or isolated.
 func (o *operator) disturbed() bool {
 	if o == nil {
 		return false

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// saltKey returns the key for the salts of unknown users and those of --user. It is derived from a directory ID of the
-// broker with the lowest node ID. All brokers know it, clients can't read it, and it is stable while that broker keeps
-// its data.
+// saltKey returns the key from which the SCRAM salts of unknown users and of the --user users are derived. It is
+// derived from a directory ID of the broker with the lowest node ID. All brokers know it, clients can't read it, and it
+// is stable while that broker keeps its data.
 func saltKey(img *metadata.Image) []byte {
 	var id metadata.TopicID
 	if brokers := img.Brokers(); len(brokers) > 0 {
@@ -23,12 +23,12 @@ func saltKey(img *metadata.Image) []byte {
 	return sasl.NewSaltKey(img.ClusterID + string(id[:]))
 }
 
-// ownUsers are the users of --user, who can also authenticate with SCRAM.
+// ownUsers are the users defined by --user, who can also authenticate with SCRAM.
 type ownUsers struct {
 	passwords map[string]config.Secret
 	// run runs a function in the background.
 	run func(func() error)
-	// hashed has the credentials, derived from the current salt key or the previous one.
+	// hashed holds the credentials, derived from the current salt key or the previous one.
 	hashed  atomic.Pointer[hashedUsers]
 	hashing atomic.Bool
 }
@@ -38,7 +38,7 @@ type hashedUsers struct {
 	credentials map[string]map[string]sasl.Credential // by mechanism and user
 }
 
-// newOwnUsers returns nil if there are no such users.
+// newOwnUsers returns nil if --user defines no users.
 func newOwnUsers(passwords map[string]config.Secret, img *metadata.Image, run func(func() error)) (*ownUsers, error) {
 	if len(passwords) == 0 {
 		return nil, nil

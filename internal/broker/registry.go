@@ -27,7 +27,7 @@ type schemaRegistry struct {
 	cors    httpapi.CORS
 	routes  *rest.Handler // nil if disabled
 	handler http.Handler  // routes with authentication; nil if disabled
-	addr    net.Addr      // of its first dedicated port; nil if it has none
+	addr    net.Addr      // address of its first dedicated port, or nil
 }
 
 // newRegistry creates the schema registry without reading or starting anything.
@@ -57,8 +57,8 @@ func (b *Broker) forRegistry() registry.Broker {
 	return found
 }
 
-// ingest returns the path for clients' records. It validates against the schemas topic even if the registry's HTTP API
-// is off, since another registry may write that topic.
+// ingest returns the validation gate for client records. It validates against the schemas topic even if the registry's
+// HTTP API is off, since another registry may write that topic.
 func (b *Broker) ingest() ingest.Gate { return ingest.Gate{Schemas: b.registry.service} }
 
 func (s steeredState) Ingest() ingest.Gate { return s.ingest() }
@@ -94,7 +94,7 @@ func (b *Broker) serveRegistry(start, serving context.Context) error {
 	return nil
 }
 
-// forHTTP returns the registry as package httpapi sees it.
+// forHTTP adapts the registry to package httpapi.
 func (r *schemaRegistry) forHTTP() *httpapi.Registry {
 	if r.routes == nil {
 		return &httpapi.Registry{Stats: r.stats}

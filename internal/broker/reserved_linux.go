@@ -11,12 +11,12 @@ import (
 // most servers do, can bind an address that is already bound, as long as no socket listens there. Whichever listens
 // first gets it. That is no longer possible once a socket has listened and doesn't have the option any more.
 //
-// So each reserved socket listens for a moment. Meanwhile a filter drops all packets: a client's system repeats them by
-// itself, and then finds a port that refuses the connection.
+// So each reserved socket listens for a moment. Meanwhile a filter drops all packets: a client's TCP stack retransmits
+// them, and its connection is then refused.
 func keepAddresses(reserved []reservation) error {
 	for _, r := range reserved {
 		if _, port, err := net.SplitHostPort(r.address); err != nil || port == "0" || r.given != nil {
-			// A port that the kernel chose would be lost once the socket has listened. No other program looks for it
+			// A port that the kernel chose would be lost once the socket has listened. No other program expects that port
 			// anyway.
 			continue
 		}
@@ -31,7 +31,7 @@ func keepAddress(fd int) error {
 	drop := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
 	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
 		&unix.SockFprog{Len: 1, Filter: &drop}); err != nil {
-		return nil // not really Linux; the address stays unprotected
+		return nil // an emulated Linux; the address stays unprotected
 	}
 	return errors.Join(
 		unix.Listen(fd, 0),

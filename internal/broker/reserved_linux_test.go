@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// While a broker waits for its cluster, no other program can take its port, although it refuses clients until it is
+// While a broker waits for its cluster, no other program can take its port, although it rejects clients until it is
 // ready.
 func TestReserve_nobody_else_gets_the_port(t *testing.T) {
 	free := testkit.FreeAddr(t)

@@ -11,8 +11,8 @@ import (
 const (
 	// bytesToStart is the free space that a state needs in each directory for metadata and checkpoints.
 	bytesToStart = 256 << 10
-	// bytesPerLog is what closing a log and opening it again may write: a block each for its indexes, its epochs and its
-	// producers, and for a temporary file.
+	// bytesPerLog is the number of bytes that closing and reopening a log may write: one block each for its indexes,
+	// leader epochs, producer snapshot, and a temporary file.
 	bytesPerLog = 24 << 10
 )
 

@@ -30,7 +30,7 @@ var knownMechanisms = []string{sasl.PLAIN, sasl.ScramSHA256, sasl.ScramSHA512, o
 type saslSettings struct {
 	cfg      *config.Config
 	listener config.Listener
-	// credentials are those of SCRAM.
+	// credentials provides the SCRAM credentials.
 	credentials sasl.Credentials
 	log         *slog.Logger
 }
@@ -44,7 +44,7 @@ func (b *Broker) newSASLServers() (map[string]*sasl.Server, error) {
 	return saslServersOf(b.cfg, scramUsers{own, b.current.Load}, b.log)
 }
 
-// runSASL runs the mechanisms' background tasks until ctx ends.
+// runSASL runs the mechanisms' background tasks until ctx is done.
 func (b *Broker) runSASL(ctx context.Context) {
 	for _, s := range b.logins {
 		for _, m := range s.Mechanisms {
@@ -120,7 +120,7 @@ func (l saslSettings) server() (*sasl.Server, error) {
 }
 
 // mechanisms lists the listener's SASL mechanisms. Kafka's default is GSSAPI only, which isn't supported. So by
-// default, the listener has the mechanisms that it has users or keys for.
+// default, the listener has the mechanisms for which users or keys are configured.
 func (l saslSettings) mechanisms() ([]string, error) {
 	layers := config.Layers{Static: l.cfg.Static}
 	setting := config.ListenerName(l.listener.Name, mechanismsSetting)
@@ -151,7 +151,7 @@ func (l saslSettings) mechanisms() ([]string, error) {
 	return names, nil
 }
 
-// own returns the value that a setting has for one mechanism of the listener.
+// own returns the mechanism-specific value of a listener setting.
 func (l saslSettings) own(mechanism, setting string) (value string, set bool) {
 	return l.cfg.Static.Get(l.ownName(mechanism, setting))
 }
@@ -235,7 +235,7 @@ func onlyEntry(value, module string) (sasl.JAAS, error) {
 	return entries[0], nil
 }
 
-// milliseconds returns the duration that a checked setting has; 0 if it is null.
+// milliseconds parses a validated millisecond setting. It returns 0 for null.
 func milliseconds(value string) time.Duration {
 	n, _ := strconv.ParseInt(value, 10, 64)
 	return time.Duration(min(n, int64(math.MaxInt64/time.Millisecond))) * time.Millisecond

@@ -22,8 +22,8 @@ const (
 	issuerSetting   = "sasl.oauthbearer.expected.issuer"
 )
 
-// Kafka's classes for the server's side of OAUTHBEARER: one checks signatures, also under its older name, the other
-// doesn't.
+// Kafka's server callback handlers for OAUTHBEARER. One validates signatures and also has an older name. The other
+// accepts unsigned tokens.
 var (
 	signedHandlers = []string{"org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
 		"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler"}
@@ -108,7 +108,7 @@ func (l saslSettings) providerTLS(url string, entry sasl.JAAS) (*tls.Config, err
 	}
 	ownStore := entry.Options[tlskeys.TruststoreLocation]+entry.Options[tlskeys.TruststoreCerts] != ""
 	return tlskeys.Client(func(name string) string {
-		if name == tlskeys.EndpointIdentification { // Java's HTTPS checks the name in any case
+		if name == tlskeys.EndpointIdentification { // Java's HTTPS client always verifies the host name
 			return "https"
 		}
 		if property, ok := javaTrustStore[name]; ok && !ownStore {

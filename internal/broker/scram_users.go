@@ -48,7 +48,7 @@ func (u scramUsers) Token(mechanism, id string) (c sasl.Credential, l sasl.Login
 	return c, l, err == nil
 }
 
-// SaltKey returns the key for the salts of unknown users, which are like those of --user.
+// SaltKey returns the key from which the salts of unknown users are derived. It is the same as for the --user users.
 func (u scramUsers) SaltKey() []byte {
 	if u.own != nil {
 		return u.own.current(u.image()).key

@@ -26,7 +26,7 @@ func (b *state) awaitSeedBrokers(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, seedBrokersTimeout)
 	defer cancel()
-	_ = b.node.AwaitImage(ctx, b.enoughSeedBrokers) // too few after that time: the topics get fewer replicas
+	_ = b.node.AwaitImage(ctx, b.enoughSeedBrokers) // on timeout, the topics get fewer replicas
 }
 
 func (b *state) enoughSeedBrokers(img *metadata.Image) bool {
@@ -48,7 +48,7 @@ func (b *state) enoughSeedBrokers(img *metadata.Image) bool {
 // seedTopics creates the topics of --topic that don't exist yet.
 func seedTopics(ctx context.Context, h *handlers.Handlers, topics []config.SeedTopic) error {
 	for _, t := range topics {
-		// Brokers that start together may create the same topic. The later ones find it there.
+		// Brokers that start together may create the same topic. The later ones find that it already exists.
 		if err := h.SeedTopic(ctx, t); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			return fmt.Errorf("topic: can't create %q: %w", t.Name, err)
 		}

@@ -2,8 +2,8 @@ package broker
 
 import "strings"
 
-// logSettings warns about settings that don't do what they seem to. It runs first, since one of them may make the start
-// fail.
+// logSettings warns about settings that may not have the intended effect. It runs first, since such a setting may make
+// startup fail.
 func (b *Broker) logSettings() {
 	for _, w := range b.cfg.Warnings {
 		b.log.Warn("setting may not have the intended effect", "setting", w.Place, "reason", w.Text)

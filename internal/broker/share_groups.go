@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// serveShareGroups gives the group coordinator what share groups need.
+// serveShareGroups connects the group coordinator to the dependencies of share groups.
 func (b *state) serveShareGroups() {
 	b.groups.ServeShareGroups(groupcoord.ShareDeps{States: &b.shareStates, Ends: b.endOffsets})
 }

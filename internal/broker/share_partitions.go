@@ -21,8 +21,8 @@ type sharePartitions struct {
 	stop context.CancelFunc
 }
 
-// deadLetterConnections is the number of connections to another broker for dead letters. While its commits are slow,
-// that many groups don't block each other.
+// deadLetterConnections is the number of connections to another broker for dead letters. Up to that many groups can
+// wait for slow commits without blocking each other.
 const deadLetterConnections = 16
 
 func (b *state) newSharePartitions() {

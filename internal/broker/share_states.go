@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// shareStates has the share coordinator, and routes requests to those of other brokers.
+// shareStates holds the share coordinator, and routes requests to the share coordinators on other brokers.
 type shareStates struct {
 	// Requests serves every share partition, whichever broker coordinates it.
 	sharecoord.Requests
@@ -54,17 +54,17 @@ func (s *shareStates) served() sharecoord.Requests {
 	return sharecoord.Requests{Do: sharecoord.Within(sharecoord.RemotePatience, coord.Host{}, s.coordinator.Do)}
 }
 
-// shareCluster is the cluster as the router for share partitions sees it.
+// shareCluster adapts the cluster to the share state router's interface.
 type shareCluster struct {
 	b *state
-	// ctx ends when the broker stops.
+	// ctx is canceled when the broker stops.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// creation is the goroutine that creates the state topic. None starts after ctx has ended.
+	// creation is the goroutine that creates the state topic. None starts after ctx is done.
 	creation sync.WaitGroup
 
 	mu sync.Mutex
-	// waiting is called when the state topic exists. It isn't empty while the topic is created.
+	// waiting holds the callbacks to call once the state topic exists. It is non-empty while the topic is being created.
 	waiting []func()
 }
 
@@ -140,11 +140,12 @@ func (b *state) pruneShareStates(partition int32, before int64) {
 	}
 }
 
-// startShareStates loads the partitions of __share_group_state that this broker leads, and follows later changes.
+// startShareStates loads the partitions of __share_group_state that this broker leads, and tracks later leadership
+// changes.
 func (b *state) startShareStates() {
 	s := &b.shareStates
 	topic := b.coordinatorTopic(sharecoord.StateTopic)
-	fresh := false // the first change holds all existing partitions
+	fresh := false // the first delta contains all existing partitions
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.Follow(s.coordinator.Runtime(), topic, d, fresh)
 		if len(d.DeletedTopics) > 0 {

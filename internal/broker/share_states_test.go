@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
 )
 
-// asks carries out operations on a broker, one for each of many groups, and returns their answers.
+// asks carries out operations on a broker, one for each of many groups, and returns their responses.
 func asks(t *testing.T, b *Broker, op sharecoord.Operation) []sharecoord.Answer {
 	t.Helper()
 	const groups = 40

@@ -52,7 +52,7 @@ func TestStart_that_fails_leaves_nothing_behind(t *testing.T) {
 			}
 		})
 	}
-	// The refused directory is unchanged: unlocked and marked as cleanly closed.
+	// The rejected directory is unchanged: unlocked and marked as cleanly closed.
 	if _, err := os.Stat(filepath.Join(other, ".kafka_cleanshutdown")); err != nil {
 		t.Error(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// keyedNode is the node as handlers see it. Before it forwards a change of this broker's configs, it validates the
+// keyedNode wraps the node for the handlers. Before it forwards a change of this broker's configs, it validates the
 // resulting TLS keys, because the controller can't read this broker's files.
 type keyedNode struct {
 	*cluster.Node
@@ -30,7 +30,7 @@ func (n keyedNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	if !ok || len(n.keys.keepers) == 0 {
 		return n.Node.Do(ctx, op)
 	}
-	var named []string // listeners whose keys the request names
+	var named []string // listeners whose key configs the request changes
 	for i, r := range alter.Resources {
 		if r.Resource.Type != metadata.ResourceBroker || r.Resource.Name != strconv.Itoa(int(n.nodeID)) ||
 			i < len(alter.Refused) && alter.Refused[i] != nil {

@@ -28,7 +28,7 @@ func (b *state) newTokens() *tokens.Book {
 // maxTokenInterval is the longest interval between checks for expired tokens, in milliseconds.
 const maxTokenInterval = 7 * 24 * 3600 * 1000
 
-// removeExpiredTokens periodically removes expired tokens until ctx ends. Every broker does this; removing a token
+// removeExpiredTokens periodically removes expired tokens until ctx is done. Every broker does this; removing a token
 // twice is harmless.
 func (b *state) removeExpiredTokens(ctx context.Context) error {
 	rounds := b.tokenRounds
@@ -44,7 +44,7 @@ func (b *state) removeExpiredTokens(ctx context.Context) error {
 					b.log.Warn("failed to remove expired delegation tokens", "error", err)
 				}
 			}
-			if b.node.Quorum().LeaderID == b.cfg.NodeID { // one of the brokers counts them
+			if b.node.Quorum().LeaderID == b.cfg.NodeID { // only the controller counts them, to avoid duplicates
 				b.options.Clock.Note(clock.Due{TokensExpired: expired})
 			}
 			rounds.Over(expired > 0)

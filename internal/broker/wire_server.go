@@ -44,7 +44,7 @@ func (b *Broker) startWire(ctx context.Context) error {
 	b.parts.Go(func() error { return b.encryption.run(wireCtx) })
 	b.parts.Go(func() error {
 		err := b.server.Serve(wireCtx, bound)
-		if errors.Is(err, wire.ErrServed) { // Stop was faster than Serve
+		if errors.Is(err, wire.ErrServed) { // Stop was called before Serve
 			return nil
 		}
 		return err

@@ -27,7 +27,7 @@ const (
 	dataDir = "/data"
 )
 
-// topic is what the simulated cluster's metadata say about a topic.
+// topic is the metadata of a simulated topic.
 type topic struct {
 	name       string
 	id         storage.TopicID
@@ -35,16 +35,16 @@ type topic struct {
 	config     storage.LogConfig
 }
 
-// disk is what outlives a broker.
+// disk is the state that survives a broker restart.
 type disk struct {
 	fs *vfs.Mem
-	// known says that the partitions were created. If one is missing from then on, its data are lost.
+	// known is set once the partitions were created. From then on, a missing partition means data loss.
 	known bool
-	// power says that the dead broker lost its power, not only its process.
+	// power is set if the broker died from a power loss rather than a process kill.
 	power bool
 }
 
-// broker is one life of a broker.
+// broker is one incarnation of a broker, from startup to exit.
 type broker struct {
 	*process.Process
 	w         *world
@@ -63,7 +63,7 @@ type broker struct {
 	conns     []*clients.Conn
 }
 
-// start starts the broker with what the disk has.
+// start starts the broker from the current disk contents.
 func (w *world) start() {
 	w.lives++
 	b := &broker{
@@ -82,7 +82,7 @@ func (w *world) start() {
 		err = b.open(logger)
 	}
 	switch {
-	case b.Dead: // in the middle of its start
+	case b.Dead: // it was killed during startup
 		return
 	case err != nil:
 		w.Broken("Recovery", "the broker can't start: %v", err)
@@ -134,7 +134,7 @@ func (b *broker) open(logger *slog.Logger) error {
 	return nil
 }
 
-// coordinators makes both coordinators, which load a little later.
+// coordinators creates both coordinators, which load after a short delay.
 func (b *broker) coordinators(logger *slog.Logger) {
 	w := b.w
 	host := b.CoordinatorHost(w.WallMillis)
@@ -174,13 +174,13 @@ func (b *broker) coordinators(logger *slog.Logger) {
 	})
 }
 
-// NextProducerID is part of txncoord.ProducerIDs. The ids come from the controller, which remembers them after a crash.
+// NextProducerID implements txncoord.ProducerIDs. The IDs come from the controller, which remembers them after a crash.
 func (b *broker) NextProducerID(context.Context) (int64, error) {
 	b.w.nextProducerID++
 	return b.w.nextProducerID, nil
 }
 
-// WriteMarkers is part of txncoord.MarkersWriter.
+// WriteMarkers implements txncoord.MarkersWriter.
 func (b *broker) WriteMarkers(tps []storage.TopicPartition, m coord.Marker,
 	done func(tp storage.TopicPartition, err error)) {
 	for _, tp := range tps {
@@ -188,9 +188,9 @@ func (b *broker) WriteMarkers(tps []storage.TopicPartition, m coord.Marker,
 	}
 }
 
-// WriteMarker is part of txncoord.MarkerWriter. Markers travel like requests between brokers: one by one and late,
-// sometimes twice, and sometimes the answer is lost. Only in the second protocol may a marker arrive again after the
-// coordinator was told that it is written.
+// WriteMarker implements txncoord.MarkerWriter. Markers behave like inter-broker requests: they are sent individually
+// and with a delay, are sometimes duplicated, and sometimes their response is lost. Only with transaction version 2 may
+// a duplicate arrive after the marker was acknowledged to the coordinator.
 func (b *broker) WriteMarker(tp storage.TopicPartition, m coord.Marker, done func(error)) {
 	w := b.w
 	if w.Chance(0.3) {
@@ -237,13 +237,13 @@ func (b *broker) writeMarker(tp storage.TopicPartition, m coord.Marker, done fun
 	}
 }
 
-// ownMarkers are the broker's markers, as its coordinator knows them.
+// ownMarkers gives the coordinator the state of the markers on its own broker.
 type ownMarkers struct {
 	*txncoord.LocalMarkers
 	b *broker
 }
 
-// Committed is part of txncoord.OwnMarkers.
+// Committed implements txncoord.OwnMarkers.
 func (m ownMarkers) Committed(tp storage.TopicPartition, producerID int64) bool {
 	return m.b.w.cfg.Faulty.OweNothing || m.LocalMarkers.Committed(tp, producerID)
 }
@@ -256,8 +256,8 @@ func (l hastyLog) HighWatermark() int64 {
 	return end
 }
 
-// buried carries out the consequences of the broker's death: its connections break, the disk loses what a crash may
-// lose, and the broker restarts later.
+// buried applies the effects of a broker crash: its connections break, the disk loses what a crash may lose, and the
+// broker restarts later.
 func (w *world) buried(b *broker) {
 	w.broker = nil
 	w.lastMarks = map[storage.TopicPartition]int64{}
@@ -283,7 +283,7 @@ func (w *world) buried(b *broker) {
 	w.After(w.Between(20*millisecond, 2*second), "start", w.start)
 }
 
-// stop ends the broker as SIGTERM does.
+// stop shuts the broker down gracefully, as SIGTERM does.
 func (b *broker) stop() {
 	w := b.w
 	w.Note("broker %d stops", b.life)
@@ -293,7 +293,7 @@ func (b *broker) stop() {
 	for _, tp := range b.names {
 		b.parts[tp].Stop(replica.ErrShuttingDown)
 	}
-	for _, tp := range b.names { // one after the other: the Manager would close them side by side
+	for _, tp := range b.names { // close them sequentially; the Manager would close them concurrently
 		_ = b.logs[tp].Close(w.WallMillis())
 	}
 	err := b.manager.Close()
@@ -303,8 +303,8 @@ func (b *broker) stop() {
 	b.Die(false)
 }
 
-// checkRecovered reads everything that a start has recovered. These must be whole batches with valid checksums and
-// without gaps, at least up to the high watermark that the last broker had.
+// checkRecovered reads all recovered logs. They must consist of whole batches with valid checksums and without gaps, at
+// least up to the high watermark of the previous incarnation.
 func (b *broker) checkRecovered() {
 	w := b.w
 	for _, tp := range b.names {

@@ -11,10 +11,10 @@ import (
 // readGroup is the group whose members only read. For Config.Streams it is the application.
 const readGroup = "readers"
 
-// reads says whether the run has a group that only reads.
+// reads reports whether the run has a group that only reads.
 func (w *world) reads() bool { return w.cfg.Groups || w.cfg.Streams }
 
-// group is the group that must have done all that is in the topics that it reads when the run ends.
+// group returns the group that must have consumed all of its topics by the end of the run.
 func (w *world) group() string {
 	if w.reads() {
 		return readGroup
@@ -46,7 +46,8 @@ func (w *world) readers() {
 	clients.Readers(&w.World, readGroup, topic)
 }
 
-// Decide is part of server.Broker. Only topics of streams applications are asked for; their logs are there already.
+// Decide implements server.Broker. The only operations create the topics of streams applications, whose logs already
+// exist.
 func (b *broker) Decide(op metadata.Operation, then func(result any, err error)) {
 	w := b.w
 	b.Later(w.Between(0, second), "create topics", func() {

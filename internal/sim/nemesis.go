@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// nemesis makes faults happen, one after the other, at random moments until the run heals.
+// nemesis injects one fault at a time, at random moments, until the healing phase starts.
 func (w *world) nemesis() {
 	faults := []struct {
 		weight int
@@ -77,8 +77,8 @@ func (w *world) nemesis() {
 	w.After(w.Between(0, w.calm), "nemesis", next)
 }
 
-// diskError makes one of the next writes or syncs fail, or all from then on. The broker is killed a little later: a
-// node without a working directory ends.
+// diskError makes one of the next writes or syncs fail, or all subsequent ones. The broker is killed shortly
+// afterwards, because a node without a working directory exits.
 func (w *world) diskError(b *broker) {
 	w.stats.DiskErrors++
 	left := 1 + w.Rand.IntN(10)
@@ -99,7 +99,7 @@ func (w *world) diskError(b *broker) {
 	})
 }
 
-// fullDisk fills the disk for a while. Some writes still find a little room.
+// fullDisk fills the disk for a while. Some small writes still succeed.
 func (w *world) fullDisk(b *broker) {
 	w.stats.FullDisks++
 	b.fs.SetFault(func(op vfs.Op) error {

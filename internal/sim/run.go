@@ -17,54 +17,55 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Config is one run.
+// Config configures one run.
 type Config struct {
 	Seed uint64
-	// Lossy cuts the broker's power although acknowledged records aren't synced (durability os). Only the coordinators'
-	// topics are synced, as if other brokers led them. So the run shows what happens to transactions in partitions that
-	// have lost their end.
+	// Lossy causes power losses although acknowledged records aren't synced (--durability os). Only the coordinators'
+	// topics are synced, as if other brokers led them. So the run tests transactions in partitions that have lost their
+	// tail.
 	Lossy bool
-	// Groups has no transactions. Members of a group read a topic instead, with the classic and the consumer protocol.
+	// Groups replaces transactions with a group whose members read a topic, using the classic and the consumer protocol.
 	Groups bool
-	// Streams has no transactions either. The group's members are instances of a Kafka Streams application.
+	// Streams replaces transactions with a group whose members are instances of a Kafka Streams application.
 	Streams bool
-	// Faulty are the rules to break on purpose.
+	// Faulty selects the bugs to inject.
 	Faulty Faulty
-	// Trace gets a line for each thing that happens; nil for no trace.
+	// Trace, if set, receives a line for each event.
 	Trace io.Writer
 }
 
-// Faulty are mistakes that the simulation makes on purpose, to prove that it finds them.
+// Faulty lists bugs that the simulation can inject, to prove that it detects them.
 type Faulty struct {
 	server.Mistakes
-	// SkipVerified forgets where a producer stood when the coordinator was asked about its transaction. So a late record
-	// opens the transaction again (TXN-20).
+	// SkipVerified ignores the producer's state at the time of transaction verification, so a late record reopens the
+	// transaction (TXN-20).
 	SkipVerified bool
 	// EarlyLastStable moves the last stable offset when a marker is written, before it is committed.
 	EarlyLastStable bool
 	// LastStableAtHighWatermark sometimes lets read_committed readers read up to the high watermark.
 	LastStableAtHighWatermark bool
-	// AckBeforeSync acknowledges records before they are synced, although acknowledged means synced.
+	// AckBeforeSync acknowledges records before they are synced, despite fsync durability.
 	AckBeforeSync bool
-	// ForgetProducers forgets producers without an open transaction at each start.
+	// ForgetProducers drops the state of producers without an open transaction at each startup.
 	ForgetProducers bool
 	// DecideBeforeCommit writes a transaction's markers before the decision is committed.
 	DecideBeforeCommit bool
 	// ReportUnwrittenMarkers tells the coordinator that some markers are written although they aren't.
 	ReportUnwrittenMarkers bool
-	// OverlookBegun tells the coordinator that a marker is written where the next transaction has begun, and not that.
+	// OverlookBegun tells the coordinator that a marker was written when it was in fact rejected because the next
+	// transaction has begun.
 	OverlookBegun bool
-	// OweNothing makes the coordinator think that lazily written markers are committed at once.
+	// OweNothing makes the coordinator treat lazily written markers as committed immediately.
 	OweNothing bool
-	// EndAnyEpoch lets an earlier producer with the same transactional id end the transaction.
+	// EndAnyEpoch lets an earlier producer with the same transactional ID end the transaction.
 	EndAnyEpoch bool
-	// GroupsBeforeCommit answers members of groups before what they changed is committed.
+	// GroupsBeforeCommit responds to group members before their changes are committed.
 	GroupsBeforeCommit bool
-	// AnyMemberCommits lets members commit offsets of partitions that others have.
+	// AnyMemberCommits lets members commit offsets for partitions that other members own.
 	AnyMemberCommits bool
-	// GivenUpAtOnce makes coordinators think that members of a streams group have given up tasks that they still have.
+	// GivenUpAtOnce makes coordinators treat tasks as revoked while members of a streams group still own them.
 	GivenUpAtOnce bool
-	// OffsetsBeforeMarker makes a transaction's offsets count before it is committed.
+	// OffsetsBeforeMarker makes a transaction's offsets visible before it is committed.
 	OffsetsBeforeMarker bool
 	// AnyFirstSequence lets a transaction begin at any sequence number if the log doesn't know the producer, although
 	// each transaction has its own epoch.
@@ -77,7 +78,7 @@ type Result = history.Result[Stats]
 const (
 	producerExpiryMillis = 120_000
 	copyGroup            = "copiers"
-	// healPatience is how long after the last fault everything must be done.
+	// healPatience is how long after the last fault all work must be complete.
 	healPatience = 120 * second
 )
 
@@ -114,7 +115,7 @@ func Run(cfg Config) Result {
 	return Result{Hash: w.Hash, Violations: violations, Stats: w.counted()}
 }
 
-// choose draws the parameters of the run.
+// choose randomly chooses the parameters of the run.
 func (w *world) choose() {
 	w.fsync = w.Chance(0.5) && !w.cfg.Lossy
 	w.length = 8*second + w.Rand.Int64N(12*second)
@@ -158,7 +159,7 @@ func (w *world) choose() {
 	for _, t := range w.topics {
 		w.create(t)
 	}
-	if w.cfg.Streams { // the metadata get these when the application asks for them
+	if w.cfg.Streams { // these are added to the metadata when the application requests them
 		add(clients.Repartition(readGroup), w.topic("in").partitions, nil)
 		add(clients.Changelog(readGroup), w.topic("in").partitions, compact)
 	}
@@ -179,12 +180,12 @@ func (w *world) topic(name string) *topic {
 	return nil
 }
 
-// Recorded is part of clients.Cluster.
+// Recorded implements clients.Cluster.
 func (w *world) Recorded(topic string) bool {
 	return topic != groupcoord.OffsetsTopic && topic != txncoord.StateTopic
 }
 
-// Compacted is part of clients.Cluster.
+// Compacted implements clients.Cluster.
 func (w *world) Compacted(topic string) bool { return w.topic(topic).config.Compact }
 
 func (t *topic) all() []storage.TopicPartition {
@@ -206,7 +207,7 @@ func names(of []storage.TopicPartition) []string {
 // synced reports whether acknowledged records of a topic are synced.
 func (w *world) synced(topic string) bool { return w.fsync || w.cfg.Lossy && !w.Recorded(topic) }
 
-// cutsPower draws whether a broker that dies loses power.
+// cutsPower randomly decides whether a crash is a power loss.
 func (w *world) cutsPower(chance float64) bool { return (w.fsync || w.cfg.Lossy) && w.Chance(chance) }
 
 // clients starts all clients.
@@ -254,7 +255,7 @@ func (w *world) clients() {
 	w.Spawn("copy watcher", func(t *clients.Task) { clients.Committer(t, copyGroup, in[0], false) })
 }
 
-// heal ends all faults, waits until all is done, and records what the partitions contain.
+// heal ends all faults, waits until all work is complete, and records what the partitions contain.
 func (w *world) heal() {
 	w.Note("-- the faults end")
 	w.Healing = true
@@ -299,7 +300,7 @@ func (w *world) heal() {
 	}
 }
 
-// settled returns what isn't done yet, or "" if all is done.
+// settled describes the work that is still incomplete, or returns "" if there is none.
 func (w *world) settled() string {
 	b := w.broker
 	if b == nil || b.Dead || b.txns == nil {
@@ -336,7 +337,7 @@ func (w *world) settled() string {
 	return left
 }
 
-// counted returns the simulation's counts and those of its clients together.
+// counted returns the combined counters of the simulation and its clients.
 func (w *world) counted() Stats {
 	s := w.stats
 	s.Writes, s.Commits, s.Aborts, s.Fenced, s.Resends = w.Count.Writes, w.Count.Commits, w.Count.Aborts, w.Count.Fenced,

@@ -20,15 +20,15 @@ func (b *broker) serve() {
 	b.server.Mistakes, b.server.Sees, b.server.Fetched = b.w.cfg.Faulty.Mistakes, b.tamper, b.w.Marks
 }
 
-// Image is part of server.Broker.
+// Image implements server.Broker.
 func (b *broker) Image() *metadata.Image { return b.w.img }
 
-// Partition is part of server.Broker.
+// Partition implements server.Broker.
 func (b *broker) Partition(tp storage.TopicPartition) (handlers.Partition, error) {
 	return checkedPartition{b.parts[tp], b}, nil
 }
 
-// checkedPartition is a partition as the handlers get it.
+// checkedPartition wraps a partition for the handlers, and checks its results.
 type checkedPartition struct {
 	*replica.Partition
 	b *broker
@@ -60,13 +60,13 @@ func (p checkedPartition) Read(r replica.ReadRequest) (replica.ReadResult, error
 	}
 	r.Isolation = replica.ReadUncommitted
 	result, err := p.Partition.Read(r)
-	if err == nil { // what is missing among the aborted is what this mistake is about
+	if err == nil { // this bug concerns the list of aborted transactions
 		result.Aborted, _ = p.b.logs[p.Name()].AbortedTxns(r.Offset, result.Records.Next)
 	}
 	return result, err
 }
 
-// tamper makes the mistakes that come to a broker's misreading a request.
+// tamper injects the bugs that are equivalent to a broker misreading a request.
 func (b *broker) tamper(r *wire.Request) {
 	faulty := &b.w.cfg.Faulty
 	switch req := r.Body.(type) {
@@ -91,7 +91,7 @@ func (b *broker) tamper(r *wire.Request) {
 	}
 }
 
-// commitAtOnce commits the only offset of a request without its transaction.
+// commitAtOnce commits the only offset of a request outside of its transaction.
 func (b *broker) commitAtOnce(req *kmsg.TxnOffsetCommitRequest) {
 	t, p := req.Topics[0], kmsg.NewOffsetCommitRequestTopicPartition()
 	p.Partition, p.Offset = t.Partitions[0].Partition, t.Partitions[0].Offset
@@ -101,7 +101,7 @@ func (b *broker) commitAtOnce(req *kmsg.TxnOffsetCommitRequest) {
 	}, func(*kmsg.OffsetCommitResponse) {})
 }
 
-// lend makes a commit one of a member that the consumer group has.
+// lend rewrites a commit so that it appears to come from a current member of the consumer group.
 func (b *broker) lend(req *kmsg.OffsetCommitRequest) {
 	describe := &kmsg.ConsumerGroupDescribeRequest{Groups: []string{req.Group}}
 	b.groups.ConsumerGroupDescribe(groupcoord.Caller{}, describe, func(resp *kmsg.ConsumerGroupDescribeResponse) {

@@ -20,40 +20,40 @@ type world struct {
 	clients.World
 	cfg Config
 
-	// What choose drew.
+	// The parameters that choose selected.
 	fsync                                                    bool
 	length, syncTime, calm, txnTimeoutMillis, idExpiryMillis int64
 	topics                                                   []*topic
 	trimmed, keyed                                           storage.TopicPartition
 
-	// wallBase is the time of day at time 0, in ms; jumps move it.
+	// wallBase is the wall-clock time at time 0, in ms; jumps move it.
 	wallBase int64
 
 	broker *broker // nil while it is down
 	disk   disk
-	cuts   map[string]int64 // clients that the network keeps away, and until when
+	cuts   map[string]int64 // clients that are partitioned from the broker, and until when
 
 	lives       int
 	leaderEpoch int32
 	static      *config.Static
 	img         *metadata.Image
-	// lastMarks are the high watermarks that the last broker had.
+	// lastMarks are the high watermarks of the previous incarnation.
 	lastMarks map[storage.TopicPartition]int64
 	stats     Stats
 
 	nextProducerID int64
 }
 
-// Stats counts what happened, so that a run that does nothing is seen.
+// Stats counts events, so that a run that does nothing is noticed.
 type Stats struct {
 	Events, Kills, PowerCuts, DiskErrors                             int
 	Writes, Commits, Aborts, Fenced, Copied, Rebalances, OffsetReads int
 	Cleanings, Deletions, Jumps, Resends, FullDisks                  int
-	// Begun counts markers that a partition refused because the next transaction has begun there.
+	// Begun counts markers that a partition rejected because the next transaction has begun there.
 	Begun int
 }
 
-// step runs the next event; false: there is none before the time.
+// step runs the next event. It returns false if there is none before the given time.
 func (w *world) step(before int64) bool {
 	if !w.Step(before) {
 		return false
@@ -65,10 +65,10 @@ func (w *world) step(before int64) bool {
 	return true
 }
 
-// Find is part of clients.Cluster.
+// Find implements clients.Cluster.
 func (w *world) Find(*clients.Client, clients.To) (id int32, ok bool) { return nodeID, true }
 
-// Dial is part of clients.Cluster.
+// Dial implements clients.Cluster.
 func (w *world) Dial(cn *clients.Conn, _ int32) bool {
 	b := w.broker
 	if b == nil || b.Dead || w.cuts[cn.Client] > w.Now {
@@ -78,7 +78,7 @@ func (w *world) Dial(cn *clients.Conn, _ int32) bool {
 	return true
 }
 
-// WallMillis is part of clients.Cluster.
+// WallMillis implements clients.Cluster.
 func (w *world) WallMillis() int64 { return w.wallBase + w.Now/1000 }
 
 // create adds a topic to the metadata.

@@ -70,7 +70,7 @@ func kmsgBatch(t testing.TB, h Header, codec Codec, rs []Record) []byte {
 	return b.AppendTo(nil)
 }
 
-// plainHeader returns the header of a client's batch without a producer id.
+// plainHeader returns the header of a client's batch without a producer ID.
 func plainHeader(base, maxTimestamp int64) Header {
 	return Header{BaseTimestamp: base, MaxTimestamp: maxTimestamp, LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1,
 		BaseSequence: -1}

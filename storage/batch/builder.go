@@ -22,7 +22,7 @@ func NewBuilder() *Builder {
 	return b
 }
 
-// Reset brings the builder back to the state of a new one, but keeps its memory. Batches built before stay valid.
+// Reset returns the builder to its initial state, but keeps its memory. Batches built before stay valid.
 func (b *Builder) Reset() {
 	b.h = Header{
 		LeaderEpoch:   NoLeaderEpoch,
@@ -43,7 +43,7 @@ func (b *Builder) SetBaseOffset(offset int64) *Builder { b.h.BaseOffset = offset
 // SetLeaderEpoch sets the partition leader epoch.
 func (b *Builder) SetLeaderEpoch(epoch int32) *Builder { b.h.LeaderEpoch = epoch; return b }
 
-// SetProducer makes the batch one of an idempotent producer.
+// SetProducer sets the producer ID, epoch and base sequence of an idempotent producer.
 func (b *Builder) SetProducer(id int64, epoch int16, baseSequence int32) *Builder {
 	b.h.ProducerID, b.h.ProducerEpoch, b.h.BaseSequence = id, epoch, baseSequence
 	return b
@@ -95,7 +95,7 @@ func (b *Builder) Len() int { return int(b.h.NumRecords) }
 func (b *Builder) Size() int { return HeaderSize + len(b.records) }
 
 // Build returns the batch, with its checksum, in new memory. Afterwards records can be added and Build called again. It
-// panics if SetCodec was given an invalid codec, or if the batch exceeds 2 GiB: both are the caller's mistakes.
+// panics if SetCodec was given an invalid codec, or if the batch exceeds 2 GiB: both are programming errors.
 func (b *Builder) Build() []byte {
 	h := b.h
 	h.Attributes |= int16(b.codec)

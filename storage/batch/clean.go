@@ -4,7 +4,8 @@ import (
 	"encoding/binary"
 )
 
-// KeyedRecord is what a log cleaner needs to know of a record. Key points into the bytes that the record was read from.
+// KeyedRecord holds the record fields that the log cleaner needs. Key points into the bytes that the record was read
+// from.
 type KeyedRecord struct {
 	// Start and End are the record's position in the bytes that it was read from.
 	Start, End     int
@@ -74,7 +75,8 @@ func (r *KeyedRecord) Next(records []byte, pos int) error {
 	return nil
 }
 
-// AppendMoved appends the record to dst with other deltas. records are the bytes that it was read from.
+// AppendMoved appends the record to dst with new timestamp and offset deltas. records are the bytes that it was read
+// from.
 func (r *KeyedRecord) AppendMoved(dst, records []byte, timestampDelta int64, offsetDelta int32) []byte {
 	rest := records[r.key:r.End]
 	dst = appendVarint32(dst, int32(1+sizeVarint64(timestampDelta)+sizeVarint32(offsetDelta)+len(rest)))
@@ -100,7 +102,7 @@ type Rewritten struct {
 }
 
 // AppendRewritten appends a batch with header h and the records in r to dst. Offsets, epoch, producer, sequences,
-// attributes and codec stay those of h (Kafka's MemoryRecords.filterTo).
+// attributes and codec are taken from h (Kafka's MemoryRecords.filterTo).
 func AppendRewritten(dst []byte, h Header, r Rewritten) ([]byte, error) {
 	at := len(dst)
 	h.NumRecords = r.NumRecords

@@ -10,7 +10,8 @@ import (
 type Codec int8
 
 const (
-	// Producer is a setting of topics: batches stay as their producer compressed them. No batch has this codec.
+	// Producer is the topic config compression.type=producer, which retains the producer's compression. No batch has this
+	// codec.
 	Producer Codec = -1
 	// None to Zstd are the codecs that a batch can have.
 	None   Codec = 0
@@ -20,7 +21,7 @@ const (
 	Zstd   Codec = 4
 )
 
-// DefaultLevel stands for the default level of each codec.
+// DefaultLevel selects the default level of each codec.
 const DefaultLevel = -1 << 31
 
 // Valid reports whether a batch can have the codec.
@@ -66,7 +67,7 @@ func CodecByName(name string) (Codec, bool) {
 }
 
 var (
-	// ErrCorrupt marks corrupt bytes, for example a wrong checksum or data that can't be decompressed (Kafka's
+	// ErrCorrupt marks corrupt bytes, for example a invalid checksum or data that can't be decompressed (Kafka's
 	// CORRUPT_MESSAGE).
 	ErrCorrupt = errors.New("corrupt batch")
 	// ErrUnsupportedCodec marks a codec that doesn't exist or isn't allowed in this place (UNSUPPORTED_COMPRESSION_TYPE).
@@ -86,9 +87,9 @@ const (
 
 // decompressedLimit returns how large the records of a batch may be after decompression when a leader checks it. That
 // is maxDecompressedRatio times the batch's size, but at least minDecompressedBytes and twice the topic's
-// max.message.bytes. So batches of honest clients are accepted however well they compress, and the work for a batch is
-// still bounded. If max.decompressed.message.bytes was set to a higher value, that is the limit. (Kafka has no such
-// limit: there the setting applies to single records, and the default means none.)
+// max.message.bytes. So legitimate batches are accepted regardless of their compression ratio, and the work for a batch
+// is still bounded. If max.decompressed.message.bytes was set to a higher value, that is the limit. (Kafka has no such
+// limit: there the setting applies to individual records, and is unlimited by default.)
 func decompressedLimit(batchBytes, maxMessageBytes, maxDecompressedBytes int) int {
 	limit := max(maxDecompressedRatio*batchBytes, minDecompressedBytes, 2*maxMessageBytes)
 	if maxDecompressedBytes < DefaultMaxDecompressedBytes {
@@ -139,7 +140,7 @@ func Decompress(dst, src []byte, codec Codec, maxBytes int) ([]byte, error) {
 	}
 }
 
-// minGrow is the least by which a buffer for decompressed bytes grows.
+// minGrow is the minimum growth of a buffer for decompressed bytes.
 const minGrow = 512
 
 func tooManyBytes(limit int) error {

@@ -88,9 +88,9 @@ type lz4Writer struct {
 	pool *sync.Pool
 }
 
-// newLZ4Writer writes frames as Java's clients do: independent blocks of 64 KiB, without checksums except the
-// descriptor's. In Java, Kafka's default level, 9, is the fast compressor, so it is here too. Levels above 9 use the
-// library's highest.
+// newLZ4Writer writes frames as the Java client does: independent blocks of 64 KiB, without checksums except the
+// descriptor's. In Java, Kafka's default level, 9, is the fast compressor, so kbroker does the same. Levels above 9 use
+// the library's highest.
 func newLZ4Writer(level int, out io.Writer) (compressor, error) {
 	n := min(max(level, 1), len(lz4Levels)-1)
 	if level == DefaultLevel || level == defaultLZ4Level {

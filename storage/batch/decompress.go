@@ -96,7 +96,7 @@ func (r *gzipReader) release() {
 	gzipReaders.Put(r)
 }
 
-// Java's snappy streams begin with a magic of 8 bytes, the version, and the oldest version that can read the stream. We
+// Java's snappy streams start with an 8-byte magic, the version, and the oldest version that can read the stream. We
 // ignore both versions.
 const (
 	xerialMagic      = "\x82SNAPPY\x00"

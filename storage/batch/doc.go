@@ -1,5 +1,5 @@
 // Package batch reads, checks and writes Kafka's record batches of magic 2: header, checksum, records and compression.
-// It also has the rules by which a leader accepts a batch (Kafka's DefaultRecordBatch, DefaultRecord and LogValidator).
+// It also implements a leader's batch validation (Kafka's DefaultRecordBatch, DefaultRecord and LogValidator).
 //
 // # Format
 //

@@ -2,7 +2,8 @@ package batch
 
 import "iter"
 
-// EachHeader ranges over the headers of the whole batches in records, up to the first one that is incomplete or broken.
+// EachHeader ranges over the headers of the whole batches in records, up to the first one that is incomplete or
+// malformed.
 func EachHeader(records []byte) iter.Seq[Header] {
 	return func(yield func(Header) bool) {
 		for len(records) > 0 {

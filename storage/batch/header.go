@@ -157,17 +157,17 @@ func (h Header) DeleteHorizonMillis() (int64, bool) {
 	return h.BaseTimestamp, h.Attributes&attrDeleteHorizon != 0
 }
 
-// LastOffset is the offset of the batch's last record.
+// LastOffset returns the offset of the batch's last record.
 func (h Header) LastOffset() int64 { return h.BaseOffset + int64(h.LastOffsetDelta) }
 
-// NextOffset is the offset after the batch's last record.
+// NextOffset returns the offset after the batch's last record.
 func (h Header) NextOffset() int64 { return h.LastOffset() + 1 }
 
 // HasProducerID reports whether an idempotent producer sent the batch.
 func (h Header) HasProducerID() bool { return h.ProducerID > NoProducerID }
 
-// LastSequence is the sequence number of the last record, or NoSequence. Sequence numbers wrap to 0 after the largest
-// int32.
+// LastSequence returns the sequence number of the last record, or NoSequence. Sequence numbers wrap to 0 after the
+// largest int32.
 func (h Header) LastSequence() int32 {
 	if h.BaseSequence == NoSequence {
 		return NoSequence
@@ -175,7 +175,7 @@ func (h Header) LastSequence() int32 {
 	return AddSequence(h.BaseSequence, h.LastOffsetDelta)
 }
 
-// AddSequence adds n, which must not be negative, to a sequence number; after the largest int32 comes 0.
+// AddSequence adds n, which must not be negative, to a sequence number. It wraps to 0 after the largest int32.
 func AddSequence(seq, n int32) int32 {
 	if seq > math.MaxInt32-n {
 		return n - (math.MaxInt32 - seq) - 1
@@ -214,7 +214,7 @@ func ValidCRC(b []byte) bool {
 func SetCRC(b []byte) { binary.BigEndian.PutUint32(b[offCRC:], checksum(b)) }
 
 // setTimestamps sets the timestamp type and the max timestamp in place and updates the checksum. It does nothing if
-// both are right already.
+// both already have these values.
 func setTimestamps(b []byte, h *Header, t TimestampType, maxTimestamp int64) {
 	if h.TimestampType() == t && h.MaxTimestamp == maxTimestamp {
 		return

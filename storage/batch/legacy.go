@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Clients from before Kafka 0.11 send and expect message sets of magic 0 or 1. These are converted at the edge and
-// never stored. A message set is a sequence of messages:
+// Clients from before Kafka 0.11 send and expect message sets of magic 0 or 1. These are converted by the request
+// handlers and never stored. A message set is a sequence of messages:
 //
 //	 0  offset      int64
 //	 8  length      int32   bytes that follow this field
@@ -25,8 +25,8 @@ const (
 	offLegacyCRC        = 12
 	offLegacyAttributes = 17
 
-	// maxLegacyBytes is how large the contents of a compressed message or batch may be for a conversion, which holds
-	// them in memory.
+	// maxLegacyBytes limits the decompressed size of a message or batch that is converted, because the conversion holds it
+	// in memory.
 	maxLegacyBytes = 32 << 20
 )
 
@@ -144,11 +144,11 @@ func appendWrapped(builder *Builder, wrapper legacyMessage) error {
 	})
 }
 
-// lz4DescriptorStart is where the bytes start that the header checksum of an lz4 frame covers. With magic 0, clients
-// start at the frame's first byte instead (KIP-57).
+// lz4DescriptorStart is the position of the first byte that the header checksum of an lz4 frame covers. With magic 0,
+// clients start at the frame's first byte instead (KIP-57).
 const lz4DescriptorStart = 4
 
-// setLZ4Checksum sets the header checksum of a frame to that of its header's bytes from start on.
+// setLZ4Checksum recomputes the header checksum of a frame over its header bytes from start on.
 func setLZ4Checksum(frame []byte, start int) {
 	end := lz4DescriptorStart + 2
 	if len(frame) > end && frame[lz4DescriptorStart]&lz4FlagContentSize != 0 {
@@ -192,7 +192,7 @@ func AppendLegacy(set, batch []byte, magic int8, firstOffset int64) ([]byte, err
 	if codec > LZ4 {
 		return set, fmt.Errorf("%w: %s is not supported in message format %d", ErrUnsupportedCodec, codec, magic)
 	}
-	if !ValidCRC(batch) { // the messages get new checksums, which would hide it
+	if !ValidCRC(batch) { // the conversion computes new checksums, which would hide corruption
 		return set, fmt.Errorf("%w: checksum mismatch in the batch at offset %d", ErrCorrupt, h.BaseOffset)
 	}
 	m := legacyMessage{magic: magic}

@@ -33,7 +33,7 @@ const (
 	lz4Version           = 0x40
 	lz4BlockReserved     = 0x8f
 
-	// lz4MaxRatio is the highest compression ratio that lz4 can reach: each byte of a match's length stands for 255.
+	// lz4MaxRatio is the highest compression ratio that lz4 can reach: each byte of a match's length adds up to 255.
 	lz4MaxRatio = 255
 	lz4Slack    = 64
 )
@@ -151,7 +151,7 @@ const (
 	xxhPrime5 uint32 = 374761393
 )
 
-// xxh32 is the 32-bit xxHash of b with seed 0, which lz4 frames use.
+// xxh32 returns the 32-bit xxHash of b with seed 0, which lz4 frames use.
 func xxh32(b []byte) uint32 {
 	le := binary.LittleEndian
 	n := uint32(len(b))

@@ -6,10 +6,10 @@ import "fmt"
 // look for its end or for a second batch. Validate checks the header and the records.
 type Batch struct {
 	Header
-	bytes []byte // of which Header is the beginning
+	bytes []byte // the encoded batch, starting with the header
 }
 
-// Bytes is the whole batch. It is part of the slice that was parsed.
+// Bytes returns the whole batch. It is part of the slice that was parsed.
 func (b Batch) Bytes() []byte { return b.bytes }
 
 // Parse returns the batch in records. There must be exactly one (Kafka's ProduceRequest.validateRecords). If another

@@ -7,7 +7,8 @@ const PrefixSize = 5
 
 // CommonPrefix returns the first PrefixSize bytes of the values of an uncompressed batch (of its keys, if ofKeys is
 // set), provided that they are the same in all records. Nulls are skipped; if all are null, so is the prefix. ok is
-// false if the records differ, one is too short or has a header named header, or the batch is compressed or malformed.
+// false if the records differ, one is too short or has a header with the given name, or the batch is compressed or
+// malformed.
 func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) {
 	if b.Codec() != None {
 		return nil, false
@@ -47,8 +48,8 @@ func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) 
 	return prefix, pos == len(records)
 }
 
-// countWithPrefix returns how many of the records that follow the one at pos, at most n, have its layout and its bytes
-// at prefixAt.
+// countWithPrefix returns how many of the records that follow the one at pos, up to n, have the same layout and the
+// same prefix at prefixAt.
 func countWithPrefix(b []byte, pos, prefixAt int, n int32) (found int32) {
 	a, ok := alikeTo(b, pos)
 	if !ok {

@@ -49,7 +49,7 @@ func TestValidate_PROD_32_recompression(t *testing.T) {
 					t.Errorf("%+v", v)
 				}
 
-				// Recompression refuses invalid records too, but corrects offset deltas.
+				// Recompression rejects invalid records too, but corrects offset deltas.
 				r = defaultRules()
 				r.TargetCodec = target
 				r.CompactedTopic = true

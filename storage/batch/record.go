@@ -22,7 +22,7 @@ type RecordHeader struct {
 	Value []byte
 }
 
-// ErrInvalidRecord marks a batch or record whose contents break the format or a rule of the topic (Kafka's
+// ErrInvalidRecord marks a batch or record whose contents violate the format or a rule of the topic (Kafka's
 // INVALID_RECORD).
 var ErrInvalidRecord = errors.New("invalid record")
 
@@ -224,8 +224,8 @@ func EachRecord(batch []byte, maxDecompressed int, fn func(i int, r Record) erro
 	})
 }
 
-// ScanRecords is EachRecord for untrusted bytes. Headers are only decoded during iteration, so a record with millions
-// of them takes no memory beyond its own bytes. Record.Headers is empty.
+// ScanRecords is like EachRecord, for untrusted bytes. Headers are only decoded during iteration, so a record with
+// millions of them takes no memory beyond its own bytes. Record.Headers is empty.
 func ScanRecords(batch []byte, maxDecompressed int, fn func(i int, r Record, headers Headers) error) error {
 	h, err := ParseHeader(batch)
 	if err != nil {

@@ -5,15 +5,15 @@ import "encoding/binary"
 const (
 	// skimHead is how many bytes of a record skimRecord reads at a time.
 	skimHead = 8
-	// skimLeft is how many bytes must be left for skimRecord.
+	// skimLeft is the minimum number of remaining bytes that skimRecord needs.
 	skimLeft = skimHead + 1
-	// farTime is a bound for times whose sums and differences are sure not to overflow an int64.
+	// farTime bounds timestamps so that their sums and differences can't overflow an int64.
 	farTime = 1 << 61
 )
 
-// skim accepts the records of an uncompressed batch if there is nothing unusual about them, as in nearly all batches.
-// It applies the same rules as each, in a third of the time. It rejects nothing: if it returns false, each has to check
-// the records again and report what is wrong.
+// skim returns the fast path for validating the records of an uncompressed batch, and covers nearly all batches. It
+// applies the same rules as checkEach in a third of the time. It never rejects a batch: if it returns false, checkEach
+// must check the records again and report the error.
 func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 	r, base := &c.rules, c.h.BaseTimestamp
 	if c.h.NumRecords <= 0 || c.h.Attributes&attrLogAppendTime != 0 || base < 0 || base > farTime || r.NowMillis < 0 ||
@@ -45,7 +45,7 @@ func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 				tries--
 			}
 			i, next = i+found, next+int(found)*size
-			pos = next - size // of the last one
+			pos = next - size // position of the last record
 		}
 		size, pos = next-pos, next
 	}
@@ -59,8 +59,9 @@ func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 	return max(NoTimestamp, base+highest), true
 }
 
-// skimRecord is scan for a record whose lengths and deltas take few bytes, as is usual. next is where the following
-// record begins. It is -1 if this record is malformed or unusual. b must have at least skimLeft bytes from pos on.
+// skimRecord is a fast version of scan for the usual record, whose lengths and deltas are short varints. next is where
+// the following record begins. It is -1 if this record is malformed or unusual. b must have at least skimLeft bytes
+// from pos on.
 func skimRecord(b []byte, pos int) (timestampDelta int64, next int, keyed bool) {
 	x := binary.LittleEndian.Uint64(b[pos:]) // from here on, x begins with the byte at p
 	p := pos

@@ -2,17 +2,17 @@ package batch
 
 import "encoding/binary"
 
-// Records of one kind often have keys and values of the same size. After two records of the same size, skim therefore
-// looks for more that have the same lengths in the same places, which takes a fifth of the time.
+// Records of the same type often have keys and values of the same size. After two records of the same size, skim
+// therefore looks for further records with the same layout, which can be checked in a fifth of the time.
 
 const (
-	// fruitless is how often skim looks for records that are alike without finding any, before it gives up.
+	// fruitless is the number of unsuccessful searches for records with the same layout after which skim stops trying.
 	fruitless = 3
-	// worthwhile is how many records have to be left.
+	// worthwhile is the minimum number of remaining records for such a search.
 	worthwhile = 16
 )
 
-// alike is what a record has in common with others that have the same lengths, and no headers.
+// alike is the byte layout that is shared by records with the same lengths and no headers.
 type alike struct {
 	size                 int
 	headBits, head       uint64 // bits of the first 8 bytes: lengths, and how many bytes each delta takes
@@ -21,7 +21,7 @@ type alike struct {
 	timeShift, timeBytes int    // where the timestamp delta is in the first 8 bytes, in bits, and its size
 }
 
-// alikeTo describes the record at pos. It returns false if that is malformed or unusual.
+// alikeTo returns the layout of the record at pos. It returns false if the record is malformed or unusual.
 func alikeTo(b []byte, pos int) (a alike, ok bool) {
 	var s span
 	if scan(b, pos, &s) != nil || s.numHeaders > 0 || s.end-pos < skimHead {
@@ -30,7 +30,7 @@ func alikeTo(b []byte, pos int) (a alike, ok bool) {
 	a.size = s.end - pos
 	b = b[pos:s.end]
 	at := 0
-	// number passes a number, of which these bits of each byte have to be the same.
+	// number skips a varint. bits selects the bits of each byte that must match.
 	number := func(bits uint64) (size int) {
 		for more := true; more && at < skimHead; at++ {
 			a.headBits |= bits << (8 * at)
@@ -63,7 +63,8 @@ func alikeTo(b []byte, pos int) (a alike, ok bool) {
 	return a, true
 }
 
-// alike returns how many of the records after the one at pos are like it. index is that of the first of them.
+// alike returns how many of the records after the one at pos have the same layout. index is the index of the first of
+// them.
 func (c *checker) alike(b []byte, pos int, index int32, lowest, highest *int64) int32 {
 	a, ok := alikeTo(b, pos)
 	if !ok {
@@ -72,7 +73,8 @@ func (c *checker) alike(b []byte, pos int, index int32, lowest, highest *int64) 
 	return a.count(b[pos+a.size:], c.h.NumRecords-index, lowest, highest)
 }
 
-// count returns how many of the next records, at most n, are alike. It widens the range of timestamp deltas by theirs.
+// count returns how many of the next records, up to n, have this layout. It extends the range of timestamp deltas to
+// include theirs.
 func (a *alike) count(b []byte, n int32, lowest, highest *int64) (found int32) {
 	low, high := *lowest, *highest
 	secondByte := uint64(0)

@@ -9,8 +9,8 @@ import (
 // streamWindow is how much of a batch's decompressed records is in memory at a time while they are checked.
 const streamWindow = 64 << 10
 
-// recordStream reads records one after the other from a decompressor, through a window of fixed size, however large the
-// records are. For each record, call head, then body.
+// recordStream reads records sequentially from a decompressor, through a fixed-size window, regardless of the size of
+// the records. For each record, call head, then body.
 type recordStream struct {
 	src   io.Reader
 	limit int // how many bytes src may return in total
@@ -23,7 +23,7 @@ type recordStream struct {
 	prefix []byte // memory in which rewriter.begin builds a record's head
 }
 
-// streams only saves allocations.
+// streams is a pool that only serves to save allocations.
 var streams = sync.Pool{New: func() any {
 	return &recordStream{buf: make([]byte, streamWindow), prefix: make([]byte, 0, maxHeadSize)}
 }}
@@ -60,7 +60,7 @@ func (s *recordStream) ensure(n int) {
 	}
 }
 
-// window returns the next n bytes, or fewer if the stream ends before.
+// window returns the next n bytes, or fewer if the stream ends first.
 func (s *recordStream) window(n int) []byte {
 	s.ensure(n)
 	return s.buf[s.start:min(s.end, s.start+n)]
@@ -101,8 +101,8 @@ func (s *recordStream) head(maxRecord int, sp *span) (left int, err error) {
 	return n + int(size) - pos, nil
 }
 
-// body reads the remaining bytes of a record, left in number, and writes them to w unless w is nil. In sp it stores the
-// lengths of key and value, as the difference of end and start; a start of -1 means null.
+// body reads the remaining left bytes of a record, and writes them to w unless w is nil. In sp it stores the lengths of
+// key and value, as the difference of end and start; a start of -1 means null.
 func (s *recordStream) body(left int, sp *span, w io.Writer) error {
 	if left <= streamWindow {
 		b := s.window(left)

@@ -11,7 +11,7 @@ import (
 
 // Rules are the requirements for batches that a leader appends to a topic.
 type Rules struct {
-	// Partition is the partition's name, such as "topic-0", for messages.
+	// Partition is the partition's name, such as "topic-0", for error messages.
 	Partition string
 	// CompactedTopic means that records without a key are rejected.
 	CompactedTopic bool
@@ -23,10 +23,11 @@ type Rules struct {
 	// TargetCodec is the topic's compression.type: Producer, or the codec that every batch is converted to.
 	TargetCodec                    Codec
 	GzipLevel, LZ4Level, ZstdLevel int
-	// MaxMessageBytes is the topic's max.message.bytes. It applies to the batch as sent and as recompressed. 0: no limit.
+	// MaxMessageBytes is the topic's max.message.bytes. It applies to the batch as sent and as recompressed. 0 means no
+	// limit.
 	MaxMessageBytes int
-	// MaxDecompressedBytes is the topic's max.decompressed.message.bytes. As in Kafka it limits each single record of a
-	// compressed batch; it can also raise decompressedLimit. 0 means DefaultMaxDecompressedBytes.
+	// MaxDecompressedBytes is the topic's max.decompressed.message.bytes. As in Kafka it limits each individual record of
+	// a compressed batch; it can also raise decompressedLimit. 0 means DefaultMaxDecompressedBytes.
 	MaxDecompressedBytes int
 	// AllowControl is set for coordinators. It skips the client-only checks: base offset 0, record count, no control
 	// batches and a valid base sequence.
@@ -77,7 +78,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // ErrInvalidTimestamp marks a batch with a timestamp that the topic doesn't accept (INVALID_TIMESTAMP).
 var ErrInvalidTimestamp = errors.New("invalid timestamp")
 
-// maxRecordErrors limits how many rejected records of a batch are described. Message has the count of all.
+// maxRecordErrors limits how many rejected records of a batch are described. Message includes the total count.
 const maxRecordErrors = 1000
 
 func refuse(err error, format string, args ...any) error {
@@ -171,7 +172,7 @@ func asError(err error) error {
 	return &Error{Err: ErrCorrupt, Message: err.Error(), InRecords: true}
 }
 
-// checkHeader makes all checks that don't need the records, in Kafka's order.
+// checkHeader performs all checks that don't need the records, in Kafka's order.
 func checkHeader(b []byte, h *Header, r *Rules) error {
 	client := !r.AllowControl
 	if client && h.BaseOffset != 0 {
@@ -218,7 +219,7 @@ func checkHeader(b []byte, h *Header, r *Rules) error {
 	return nil
 }
 
-// checker checks the records of a batch one after the other.
+// checker checks the records of a batch in order.
 type checker struct {
 	rules        Rules
 	h            Header
@@ -243,7 +244,7 @@ func (c *checker) plain(records []byte) error {
 	return c.each(records)
 }
 
-// each checks the records of an uncompressed batch one after the other.
+// each checks the records of an uncompressed batch one by one.
 func (c *checker) each(records []byte) error {
 	var s span
 	pos := 0
@@ -395,7 +396,7 @@ func (c *checker) rejectRecord(index int32, message string) {
 	}
 }
 
-// result returns the error for the whole batch: one invalid record rejects all.
+// result returns the error for the whole batch: one invalid record rejects the batch.
 func (c *checker) result() error {
 	switch {
 	case c.refused == 0:

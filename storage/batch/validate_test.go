@@ -146,7 +146,7 @@ func TestValidate_PROD_07_PROD_08_PROD_09_PROD_10_headers_of_clients(t *testing.
 		for _, c := range []struct {
 			name string
 			edit func(h *Header)
-			// coordinators says that a coordinator may write such a batch.
+			// coordinators means that a coordinator may write such a batch.
 			coordinators bool
 		}{
 			{"PROD-07 no records", func(h *Header) { h.NumRecords, h.LastOffsetDelta = 0, -1 }, false},
@@ -259,7 +259,7 @@ func TestValidate_PROD_17_timestamp_type_bit(t *testing.T) {
 		if v.Header.TimestampType() != CreateTime || v.MaxTimestamp != now+7 {
 			t.Errorf("%v", v.Header)
 		}
-		// If the batch has no timestamp, it is refused.
+		// If the batch has no timestamp, it is rejected.
 		e := refused(t, lat(-1, codec), defaultRules(), ErrInvalidTimestamp)
 		kind := "PartialDefaultRecord(offset=2, timestamp=-1, key=1 bytes, value=-1 bytes)"
 		if codec == None {

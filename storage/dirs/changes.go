@@ -9,13 +9,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// What may change between two starts. A has the metadata log, B is another data directory. docs/running/storage.md has
-// the same table for operators.
+// This file handles directory changes between two startups. A has the metadata log, B is another data directory.
+// docs/running/storage.md has the same table for operators.
 //
-//	change                                        the start                                       rule
+//	change                                        startup                                         rule
 //	--------------------------------------------  ----------------------------------------------  ------------------
 //	a directory has another path                  continues
-//	the order changes, A stays the metadata's     continues
+//	the order changes, A keeps the metadata       continues
 //	an empty directory is added after A           continues
 //	partitions were moved by hand                 continues
 //	a partition's directory was removed           continues, with a warning                       warnAboutMissingLogs
@@ -28,25 +28,25 @@ import (
 //	B is another broker's, with the same IDs      is rejected                                     checkForeignDir
 //	B can't be read                               B's partitions are offline                      Findings.Unreadable
 //	B is omitted, not mounted, or replaced        B's partitions aren't led, and not re-created   Findings.Missing
-//	B is back                                     they are led again                              Findings.Returned
-//	B is back in the place of its successor       what only B has is out of date, and isn't led   Findings.Missing
+//	B is back                                     its partitions are led again                    Findings.Returned
+//	B is back, and its replacement is missing     partitions only in B are stale, and aren't led  Findings.Missing
 //
-// A start that is rejected has changed no partition and no metadata.
+// A rejected startup changes no partition and no metadata.
 
-// ErrMismatch means that the directories and the metadata don't belong together. The message explains what to do.
+// ErrMismatch means that the directories and the metadata is inconsistent. The message explains what to do.
 var ErrMismatch = errors.New("the data directories don't match the metadata")
 
-// Role determines whether a node can get its metadata from others.
+// Role determines whether a node can get its metadata from other nodes.
 type Role int8
 
 const (
-	// Alone is a broker without a cluster: its metadata log is the only one.
+	// Alone is a standalone broker, whose metadata log is the only copy.
 	Alone Role = iota
-	// InCluster is a node that others can give the metadata again.
+	// InCluster is a node that can replicate the metadata from other nodes.
 	InCluster
 )
 
-// Check returns ErrMismatch if a start would treat the directories' data as orphaned. It changes nothing and takes no
+// Check returns ErrMismatch if startup would treat the directories' data as orphaned. It changes nothing and takes no
 // lock. It ignores the directories of Apache Kafka.
 func Check(l Layout, role Role) error {
 	own, err := readMetadataLog(l.FS, l.Metadata)
@@ -69,8 +69,9 @@ func Check(l Layout, role Role) error {
 	return metadataOlder(all)
 }
 
-// metadataElsewhere rejects a start that would overlook the metadata log. If there are two, the one that was written
-// last counts: the other is a copy, or an earlier version began it after the same mistake.
+// metadataElsewhere rejects a startup that would ignore an existing metadata log. If there are two logs, the one that
+// was written last is authoritative. The other is a copy, or was created by an earlier version after the same
+// misconfiguration.
 func metadataElsewhere(all []contents) error {
 	own := all[0]
 	for _, c := range all[1:] {
@@ -92,7 +93,7 @@ func metadataElsewhere(all []contents) error {
 // metadataMissing rejects forming a new cluster on directories that a broker has used.
 func metadataMissing(all []contents) error {
 	own := all[0]
-	// A loss of power during the very first run may leave partitions and an empty log, if nothing was synced.
+	// A power loss during the very first run may leave partitions and an empty log, if nothing was synced.
 	firstRun := len(all) == 1 && own.log.folder && !own.log.state && !own.stopped && own.starts == 0
 	used := slices.IndexFunc(all, contents.used)
 	if own.log.entries || used < 0 || firstRun {
@@ -113,8 +114,8 @@ func metadataMissing(all []contents) error {
 		"metadata.log.dir. If it is permanently lost, %s", ErrMismatch, all[used].path, own.path, metadataFolder, ifLost)
 }
 
-// metadataDirMissing keeps a node of a cluster from taking its own place with a new metadata directory, since the
-// cluster would reject the former one from then on. A node that has only lost the log joins again by itself.
+// metadataDirMissing prevents a cluster node from rejoining with a new metadata directory, because the cluster would
+// reject the original directory from then on. A node that has only lost the log rejoins automatically.
 func metadataDirMissing(all []contents) error {
 	own := all[0]
 	used := slices.IndexFunc(all, contents.used)
@@ -143,7 +144,7 @@ func metadataOlder(all []contents) error {
 
 // Expected is what the metadata records about a broker.
 type Expected struct {
-	// MetadataDir is where they were read.
+	// MetadataDir is the directory that the metadata was read from.
 	MetadataDir string
 	// Dirs are the IDs of the data directories that it was last registered with; it is empty if they aren't known.
 	Dirs []storage.TopicID
@@ -153,22 +154,22 @@ type Expected struct {
 	HasTopic func(storage.TopicID) bool
 }
 
-// Findings is what became of a broker's directories and replicas since it was last registered.
+// Findings describes how a broker's directories and replicas have changed since its last registration.
 type Findings struct {
 	// Dirs are the IDs of the directories that can be read.
 	Dirs []storage.TopicID
-	// Changed means that these aren't the expected ones. Gone means that an expected one isn't among them.
+	// Changed is set if Dirs differs from the expected directories. Gone is set if an expected directory is missing.
 	Changed, Gone bool
 	// Unreadable are the replicas that may be in a directory that can't be read.
 	Unreadable []storage.TopicPartition
-	// Missing are the replicas of which no directory has a current log. If Gone is set, their records are gone, too.
-	// Otherwise they have had none yet.
+	// Missing are the replicas that have no current log in any directory. If Gone is set, their records are lost.
+	// Otherwise they never had any.
 	Missing []storage.TopicPartition
-	// Returned are the replicas in directories that weren't there at the last start.
+	// Returned are the replicas in directories that weren't there at the previous startup.
 	Returned []storage.TopicPartition
 }
 
-// Compare holds the data directories and the logs in them against the metadata. Its only error is ErrMismatch.
+// Compare compares the data directories and their logs with the metadata. Its only error is ErrMismatch.
 func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error) {
 	var f Findings
 	unexpected, unreadable, explained := map[string]DirState{}, false, 0
@@ -182,7 +183,7 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 			unexpected[d.Path] = d
 		}
 		if d.New && d.Path == want.MetadataDir {
-			explained = 1 // it has the metadata, so it has only lost its meta.properties, or hadn't got one yet
+			explained = 1 // it has the metadata, so only its meta.properties was lost or never written
 		}
 	}
 	gone := len(want.Dirs) - (len(f.Dirs) - len(unexpected))
@@ -203,7 +204,8 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 		if returned {
 			f.Returned = append(f.Returned, l.TP)
 		}
-		// The replica may have gone on in the directory that is gone. A new directory has what was copied from that one.
+		// The replica may have received more records in the missing directory. A new directory holds data that was copied
+		// from the missing one.
 		if outdated := returned && f.Gone && !d.New; !outdated {
 			current[l.TP] = true
 		}
@@ -220,8 +222,8 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 	return f, nil
 }
 
-// checkForeignDir rejects a directory that wasn't there at the last start, and has only topics that the metadata don't
-// know. Brokers that were given the same cluster ID and node ID can't be told apart otherwise.
+// checkForeignDir rejects a directory that wasn't there at the previous startup, and has only topics that aren't in the
+// metadata. This is the only way to distinguish brokers that have the same cluster ID and node ID.
 func checkForeignDir(dirs []DirState, unexpected map[string]DirState, logs []StoredLog,
 	want Expected) error {
 	for _, d := range dirs {
@@ -238,9 +240,9 @@ func checkForeignDir(dirs []DirState, unexpected map[string]DirState, logs []Sto
 	return nil
 }
 
-// findKnownTopics reports whether the metadata know a topic in a directory, and names a partition there that they don't
-// know. A loss of power can take a partition directory's topic ID: it is unknown then if the broker has no use for the
-// directory.
+// findKnownTopics reports whether a directory has a topic that is in the metadata, and returns the name of a partition
+// there that isn't. A power loss can erase a partition directory's topic ID. Such a partition counts as unknown if the
+// broker has no replica of it.
 func findKnownTopics(dir string, logs []StoredLog, want Expected) (unknown string, known bool) {
 	elsewhere := map[storage.TopicPartition]bool{}
 	for _, l := range logs {

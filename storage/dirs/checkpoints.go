@@ -11,7 +11,7 @@ import (
 )
 
 // Checkpoint makes closed segments durable, and writes producer snapshots and all checkpoint files that have changed.
-// It is to be called periodically; Close does the same.
+// It must be called periodically; Close does the same.
 func (m *Manager) Checkpoint() error {
 	var errs []error
 	for _, l := range m.Logs() {
@@ -36,8 +36,8 @@ func (m *Manager) writeCheckpoints() error {
 	})
 }
 
-// CheckpointHighWatermarks writes the high watermarks that have changed. After a start, a log may be read up to this
-// offset before its leader or its followers have been heard from.
+// CheckpointHighWatermarks writes the high watermarks that have changed. After a restart, a log can be read up to this
+// offset before any other replica has made contact.
 func (m *Manager) CheckpointHighWatermarks() error {
 	return m.eachDir(func(d *dataDir) error { return m.writeInOrder(d, m.current(d), highWatermarks) })
 }
@@ -89,7 +89,7 @@ func (all checkpoints) clone() checkpoints {
 	return all
 }
 
-// set enters a partition's offsets. A log start or a first dirty offset of 0 needs no entry.
+// set stores a partition's offsets. A log start or a first dirty offset of 0 needs no entry.
 func (all checkpoints) set(tp storage.TopicPartition, o storage.Offsets) {
 	all[recoveryPoints][tp], all[highWatermarks][tp] = o.RecoveryPoint, o.HighWatermark
 	setUnlessZero(all[logStarts], tp, o.LogStart)
@@ -137,7 +137,8 @@ func (m *Manager) put(d *dataDir, c checkpoint, tp storage.TopicPartition, offse
 	return m.write(d, c, next)
 }
 
-// lockDir takes checkpointMu, and returns the directory that the log is in. It stays there until the caller unlocks.
+// lockDir takes checkpointMu, and returns the directory that the log is in. The log can't move until the caller
+// unlocks.
 func (ml *managedLog) lockDir() *dataDir {
 	ml.m.checkpointMu.Lock()
 	ml.m.mu.Lock()
@@ -145,7 +146,7 @@ func (ml *managedLog) lockDir() *dataDir {
 	return ml.dir
 }
 
-// SaveLogStart and the next three methods make a managedLog the storage.Checkpointer of its log.
+// SaveLogStart and the next three methods implement storage.Checkpointer.
 func (ml *managedLog) SaveLogStart(offset int64) error {
 	d := ml.lockDir()
 	defer ml.m.checkpointMu.Unlock()
@@ -173,8 +174,8 @@ func (ml *managedLog) lower(c checkpoint, offset int64) error {
 	return ml.m.put(d, c, ml.tp, offset)
 }
 
-// lowerToEnd lowers a log's recovery point and high watermark to its end if a crash took records away, because other
-// records will get their offsets.
+// lowerToEnd lowers a log's recovery point and high watermark to its end if records were lost in a crash, because their
+// offsets will be reused.
 func (m *Manager) lowerToEnd(ml *managedLog, l *storage.Log) error {
 	for _, c := range []checkpoint{recoveryPoints, highWatermarks} {
 		m.mu.Lock()

@@ -10,18 +10,17 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// StoredFile is a file of a data directory, for a copy of all that it holds. Name is FILE, or FOLDER/FILE for a file of
-// a partition.
+// StoredFile is one file in a copy of a data directory. Name is FILE, or DIR/FILE for a file of a partition.
 type StoredFile struct {
 	Name  string
 	Bytes []byte
 }
 
 // ReadContents returns the partitions and checkpoints in data directories that were closed cleanly, as if all were in
-// one directory. The files' sizes may be limit bytes in all.
+// one directory. The total size of the files is limited to limit bytes.
 //
 // Idle producers are omitted from the partitions' snapshots. A producer that outlives the restore has sent more batches
-// since, and the log would reject its next one as out of order. An unknown producer may begin anywhere.
+// since, and the log would reject its next one as out of order. An unknown producer may start with any sequence number.
 func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error) {
 	var files []StoredFile
 	merged := map[string]offsets{}
@@ -62,7 +61,7 @@ func readPartitionDir(fsys vfs.FS, dir, folder string, limit *int64, files []Sto
 	if err != nil {
 		return nil, err
 	}
-	newest := "" // of the producer snapshots; their names have the same length
+	newest := "" // latest producer snapshot; the names have the same length
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), "."+string(storage.FileSnapshot)) {
 			newest = max(newest, e.Name())
@@ -86,8 +85,8 @@ func readPartitionDir(fsys vfs.FS, dir, folder string, limit *int64, files []Sto
 	return files, nil
 }
 
-// WriteContents puts what ReadContents has returned into data directories that are empty, and marks them as cleanly
-// closed. Partitions are spread evenly. What was written is durable when the directories are opened next and synced.
+// WriteContents writes the result of ReadContents into empty data directories, and marks them as cleanly closed.
+// Partitions are spread evenly. The files become durable when the directories are next opened and synced.
 func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 	places := map[string]string{} // by partition directory
 	for _, dir := range dirs {
@@ -98,7 +97,7 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 	for _, f := range files {
 		folder, _, inFolder := strings.Cut(f.Name, "/")
 		if !inFolder {
-			for _, dir := range dirs { // entries of partitions elsewhere do no harm
+			for _, dir := range dirs { // entries for partitions in other directories are harmless
 				if err := vfs.WriteFile(fsys, dir+"/"+f.Name, f.Bytes, true); err != nil {
 					return err
 				}
@@ -136,8 +135,8 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 	return nil
 }
 
-// IsContent reports whether an entry of a data directory belongs to what clients have stored: partitions and
-// checkpoints, but not the directory's identity or its lock.
+// IsContent reports whether an entry of a data directory holds client data: partitions and checkpoints, but not the
+// directory's identity or its lock.
 func IsContent(e fs.DirEntry) bool {
 	name := e.Name()
 	if e.IsDir() {

@@ -17,25 +17,25 @@ type dataDir struct {
 	lock  io.Closer
 	meta  Identity
 	clean bool
-	// isNew means that the directory had no ID before this start.
+	// isNew means that the directory had no ID before this startup.
 	isNew bool
-	// err is why the directory is offline, or nil if it is online. A directory stays offline until the next start. The
+	// err is why the directory is offline, or nil if it is online. A directory stays offline until the next startup. The
 	// Manager's mu guards err and the fields below, up to futures.
 	err error
 	// saved is the contents of the checkpoint files. Its maps are never changed, but replaced with both checkpointMu and
 	// mu held, so either is enough to read it.
 	saved checkpoints
-	// stored are the partitions in the directory and their topics' ids.
+	// stored are the partitions in the directory and their topics' IDs.
 	stored map[storage.TopicPartition]storage.TopicID
-	// logs is the number of partitions by which new ones are spread over the directories.
+	// logs is the partition count that is used to balance new partitions across directories.
 	logs int
 	// futures are the partition directories of unfinished moves that the previous process left, by partition.
 	futures map[storage.TopicPartition]futureDir
 
-	// settled is closed once the work is done that runInBackground began last, or nil if there is none. The Manager's mu
+	// settled is closed when the latest runInBackground task has finished. It is nil if there was none. The Manager's mu
 	// guards it.
 	settled chan struct{}
-	// home is what the logs in the directory know of it.
+	// home is the state that the logs in the directory share.
 	home *storage.Home
 }
 
@@ -43,7 +43,7 @@ type dataDir struct {
 type DirState struct {
 	Path string
 	ID   storage.TopicID
-	// New means that the directory got its ID at this start.
+	// New means that the directory got its ID at this startup.
 	New bool
 	// Err is why the directory is offline, or nil if it is online.
 	Err error
@@ -160,7 +160,7 @@ func (m *Manager) readDir(d *dataDir) error {
 	}
 	if present[cleanShutdownFile] {
 		d.clean = true
-		// Without the file, a crash from now on is recognized by the next start.
+		// Removing the file lets the next startup detect a crash.
 		if err := fsys.Remove(d.path + "/" + cleanShutdownFile); err != nil {
 			return err
 		}

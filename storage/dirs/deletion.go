@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// deleteSuffix ends the name of a deleted partition's directory.
+	// deleteSuffix is the suffix of a deleted partition's directory.
 	deleteSuffix            = "-delete"
 	defaultFileDeleteMillis = 60_000
 )
@@ -23,7 +23,7 @@ type deletedDir struct {
 }
 
 // Delete closes a partition's log, if it is open, and renames its directory, so that the partition is gone. The files
-// are removed by RemoveDeleted after file.delete.delay.ms, or by the next start. It is not an error if the partition
+// are removed by RemoveDeleted after file.delete.delay.ms, or at the next startup. It is not an error if the partition
 // doesn't exist.
 func (m *Manager) Delete(tp storage.TopicPartition) error {
 	m.cancelMove(tp)
@@ -72,7 +72,7 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 		}
 	}
 	if offline {
-		return nil // the next start that can read the directory finds a partition that the metadata don't know
+		return nil // a later startup that can read the directory treats the partition as a stray
 	}
 	from := d.path + "/" + tp.String()
 	to := d.path + "/" + asideName(tp, deleteSuffix)
@@ -99,14 +99,15 @@ func (m *Manager) DeletedDue(now int64) bool {
 	return due || slices.ContainsFunc(m.Logs(), func(l *storage.Log) bool { return l.DeletedDue(now) })
 }
 
-// RemoveDeleted removes the directories of deleted partitions and the files of deleted segments whose delay is over.
+// RemoveDeleted removes the directories of deleted partitions and the files of deleted segments whose
+// file.delete.delay.ms has elapsed.
 func (m *Manager) RemoveDeleted(now int64) error {
 	m.mu.Lock()
 	var due []deletedDir
 	kept := m.deleted[:0]
 	for _, d := range m.deleted {
 		if d.in.err != nil {
-			continue // the next start that can read the directory removes it
+			continue // the next startup that can read the directory removes it
 		}
 		if now >= d.dueMillis {
 			due = append(due, d)

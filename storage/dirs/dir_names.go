@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// renameAside gives a partition's directory a name that no partition has. Readers may still have its files open, for as
-// long as a slow client takes to fetch them, and some systems don't rename such a directory. Then the files are moved
-// to a new directory one by one, which these systems allow. A crash in between leaves either an empty directory or a
-// log that ends early, as after a truncation, and that still has its partition.metadata.
+// renameAside renames a partition's directory to a name that isn't a valid partition name. Readers may still have its
+// files open, for as long as a slow client takes to fetch them, and some systems can't rename such a directory. In that
+// case the files are moved to a new directory one by one, which these systems allow. A crash in between leaves either
+// an empty directory or a log that ends early, as after a truncation, and that still has its partition.metadata.
 func renameAside(fsys vfs.FS, from, to string) error {
 	err := fsys.Rename(from, to)
 	if !vfs.InUse(err) {
@@ -60,8 +60,8 @@ func removalOrder(name string) string {
 	return "1" + name
 }
 
-// asideName returns a directory name that no partition has: the partition's name, a random ID and the suffix. The
-// topic's name is shortened to keep it within 255 characters, as in Kafka's LocalLog.logDeleteDirName.
+// asideName returns a directory name that isn't a valid partition name: the partition's name, a random ID and the
+// suffix. The topic's name is shortened to keep it within 255 characters, as in Kafka's LocalLog.logDeleteDirName.
 func asideName(tp storage.TopicPartition, suffix string) string {
 	id := NewDirectoryID()
 	end := fmt.Sprintf("-%d.%s%s", tp.Partition, hex.EncodeToString(id[:]), suffix)
@@ -79,7 +79,7 @@ func futureName(tp storage.TopicPartition) (string, error) {
 	return name, nil
 }
 
-// parseFutureDir parses <topic>-<partition>.<id>-future.
+// parseFutureDir parses <topic>-<partition>.<ID>-future.
 func parseFutureDir(name string) (storage.TopicPartition, bool) {
 	rest, ok := strings.CutSuffix(name, futureSuffix)
 	if !ok {

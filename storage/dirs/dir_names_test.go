@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Like Windows, the in-memory file system doesn't rename a folder while a file in it is open. Even so, a partition
+// Like Windows, the in-memory file system doesn't rename a directory while a file in it is open. Even so, a partition
 // can be deleted or moved while a slow client is still fetching its records, and the client gets them.
 func TestFolders_are_put_aside_while_they_are_read(t *testing.T) {
 	for _, c := range []struct {
@@ -124,7 +124,7 @@ func TestFolders_a_crash_while_one_is_put_aside_leaves_the_beginning_of_the_log(
 	}
 }
 
-// If a file system can't sync folders, the start succeeds and logs a warning that says what that means.
+// If a file system can't sync directories, the start succeeds and logs a warning that says what that means.
 func TestManager_a_file_system_that_refuses_to_sync_folders(t *testing.T) {
 	for _, code := range []error{syscall.EINVAL, syscall.ENOTSUP} {
 		fsys := vfs.NewMem(vfs.MemOptions{Fault: vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSyncDir },

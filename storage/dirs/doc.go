@@ -1,20 +1,20 @@
 // Package dirs owns a node's directories: the data directories, and the one with the metadata log. A Manager locks
-// them, knows which partition lies where, opens, moves and deletes the logs, and keeps their checkpoints. It uses a log
-// only through the exported methods of storage.Log.
+// them, tracks which partition is in which directory, opens, moves and deletes the logs, and keeps their checkpoints.
+// It uses a log only through the exported methods of storage.Log.
 //
 // # Files
 //
-// A data directory has a subdirectory <topic>-<partition> for each partition (see package storage), and these files of
-// Kafka's:
+// A data directory has a subdirectory <topic>-<partition> for each partition (see package storage), and these files in
+// Kafka's formats:
 //
 //	meta.properties       the IDs of the cluster, the node and the directory
 //	.lock                 locked while a process uses the directory
-//	.kafka_cleanshutdown  all logs were closed cleanly; a start removes it, durably, before it opens one
+//	.kafka_cleanshutdown  all logs were closed cleanly; startup removes it, durably, before opening a log
 //	*-offset-checkpoint   recovery-point-, log-start-, replication- and cleaner-: a line with the version, 0, one with
 //	                      the number of entries, then topic, partition and offset of each
 //
-// Directories whose names end with -delete wait for their removal, those with -stray are quarantined for the operator,
-// and those with -future are being filled by a Move.
+// Directories whose names end with -delete are scheduled for removal, those with -stray are quarantined for the
+// operator, and those with -future are being filled by a Move.
 //
 // # Locks
 //
@@ -25,24 +25,24 @@
 // # Several directories
 //
 // A partition is in one data directory. The first I/O error of a log or of a directory's checkpoint files takes the
-// whole directory, with all its logs, offline until the next start (Manager.failDir). A lack of space, a lack of file
+// whole directory, with all its logs, offline until the next startup (Manager.failDir). A lack of space, a lack of file
 // descriptors, and corrupt data that the disk returned without an error don't (storage.DiskFailed).
 //
-// A Move takes a partition to another directory while appends and reads continue. If a crash leaves both partition
+// A Move transfers a partition to another directory while appends and reads continue. If a crash leaves both partition
 // directories, the one that is marked as a complete copy is kept.
 //
-// # What may change between two starts
+// # Changes between startups
 //
-// The rules for directories that aren't those of the last start, and their table, are in changes.go. They are applied
-// in two steps:
+// changes.go has the rules for directories that differ from those of the previous startup. They are applied in two
+// steps:
 //
 //  1. Check looks at the directories before anything is locked or written.
-//  2. Compare checks them against the metadata, once these are read and before the broker registers.
+//  2. Compare checks them against the metadata, after it is read and before the broker registers.
 //
-// A directory is known by the directory.id in its meta.properties, not by its path. The broker's registration in the
-// metadata has the IDs of its last start.
+// A directory is identified by the directory.id in its meta.properties, not by its path. The broker's registration in
+// the metadata has the directory IDs of its previous startup.
 //
-// A node with more than one directory also counts its starts, in the file kbroker-starts of each: a decimal number and
-// a newline. The metadata's directory gets a new number first, so no other has a larger one unless the metadata were
-// replaced by older ones. Versions that don't know the file leave it alone.
+// A node with more than one directory also counts its startups, in the file kbroker-starts of each directory: a decimal
+// number and a newline. The metadata directory is updated first, so no other directory has a larger count unless the
+// metadata was replaced with an older copy. Versions that don't know the file ignore it.
 package dirs

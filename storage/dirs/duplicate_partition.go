@@ -20,11 +20,11 @@ func (m *Manager) otherDirsWith(tp storage.TopicPartition, d *dataDir) []*dataDi
 }
 
 // resolveDuplicate chooses between two directories of the same partition. A crash at the end of a move leaves two with
-// the same records: the new one, which has the mark, is used and the old one removed. If the old one has more records,
-// it was used while the new one couldn't be read. A partition that was re-created while its data directory was missing
-// has a later leader epoch than the directory that has returned, and is kept. A partition directory that may have
-// records of its own is renamed to -stray, never removed. decide returns the chosen log and its data directory, or an
-// error and the data directory that it came from.
+// the same records: the new one, which has the move marker, is used and the old one removed. If the old one has more
+// records, it was used while the new one couldn't be read. A partition that was re-created while its data directory was
+// missing has a later leader epoch than the directory that has returned, and is kept. A partition directory that may
+// have records of its own is renamed to -stray, never removed. It returns the chosen log and its data directory, or an
+// error and the data directory in which it occurred.
 func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir, id storage.TopicID,
 	cfg storage.LogConfig) (openedLog, *dataDir, error) {
 	tp := ml.tp
@@ -58,7 +58,7 @@ func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir
 	return winner, ml.dir, nil
 }
 
-// compareProgress orders two logs of a partition by how far they have come. One that never had a record is the first.
+// compareProgress orders two logs of a partition by their progress. A log that never had a record sorts first.
 func compareProgress(a, b openedLog) int {
 	ends := cmp.Compare(a.LogEndOffset(), b.LogEndOffset())
 	if a.LogEndOffset() == 0 || b.LogEndOffset() == 0 {
@@ -67,8 +67,8 @@ func compareProgress(a, b openedLog) int {
 	return cmp.Or(cmp.Compare(a.LatestEpoch(), b.LatestEpoch()), ends)
 }
 
-// unmark removes the mark of a completed move, unless a data directory is offline: it could have the partition's old
-// directory.
+// unmark removes the marker file of a completed move, unless a data directory is offline, since that one could still
+// hold the partition's old directory.
 func (m *Manager) unmark(l openedLog) error {
 	m.mu.Lock()
 	offline := m.anyOffline() != nil

@@ -8,18 +8,18 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// ErrDirOffline means that a data directory is offline until the next start. It is always wrapped together with
+// ErrDirOffline means that a data directory is offline until the next startup. It is always wrapped together with
 // ErrStorage.
 var ErrDirOffline = errors.New("the data directory is offline")
 
-// fatalAtStart reports whether a start must fail instead of going on without the directory: it is locked, belongs to
-// another cluster or node, or its meta.properties can't be understood.
+// fatalAtStart reports whether startup must fail instead of continuing without the directory: it is locked, belongs to
+// another cluster or node, or its meta.properties can't be parsed.
 func fatalAtStart(err error) bool {
 	return errors.Is(err, ErrDirLocked) || errors.Is(err, ErrForeignCluster) || errors.Is(err, ErrForeignNode) ||
 		errors.Is(err, errBadMeta)
 }
 
-// failDir takes a directory, with all its logs, offline until the next start (LOG-16, Kafka's
+// failDir takes a directory, with all its logs, offline until the next startup (LOG-16, Kafka's
 // LogManager.handleLogDirFailure). The caller may hold any lock except the Manager's mu.
 func (m *Manager) failDir(d *dataDir, cause error) {
 	m.mu.Lock()
@@ -122,7 +122,7 @@ func (m *Manager) AbandonDir(dir string) {
 	}
 }
 
-// failedDir is a directory that is to be taken offline once mu is released.
+// failedDir is a directory that will be taken offline once mu is released.
 type failedDir struct {
 	dir   *dataDir
 	cause error

@@ -24,8 +24,8 @@ const (
 // cluster (see package cluster/formation).
 const FormationFile = "cluster-formation"
 
-// UnsyncedFile is the name of the file, in the metadata directory, in which a node of a cluster notes what a loss of
-// power may take (see package cluster). The node writes it once it has a metadata log.
+// UnsyncedFile is the name of the file, in the metadata directory, in which a cluster node records whether a power loss
+// may have lost acknowledged records (see package cluster). The node writes it once it has a metadata log.
 const UnsyncedFile = "unsynced"
 
 // The kinds of files in a data directory itself.
@@ -37,7 +37,7 @@ const (
 	FileOffsetCheckpoint storage.FileKind = "offset-checkpoint"
 )
 
-// ParseFileName is storage.ParseFileName, but also knows the files of a data directory itself.
+// ParseFileName is like storage.ParseFileName, but also recognizes the files of a data directory itself.
 func ParseFileName(name string) (storage.FileName, bool) {
 	n, ok := storage.ParseFileName(name)
 	switch name = strings.TrimSuffix(name, n.Leftover); name {

@@ -16,12 +16,12 @@ import (
 
 var errBadMeta = errors.New("malformed meta.properties")
 
-// Identity has the contents of a data directory's meta.properties (Kafka's version 1): which cluster and node it
-// belongs to.
+// Identity is the contents of a data directory's meta.properties (Kafka's version 1): which cluster and node it belongs
+// to.
 type Identity struct {
-	ClusterID   string          // empty: none yet
-	NodeID      int32           // -1: none
-	DirectoryID storage.TopicID // zero: none
+	ClusterID   string          // empty if not set yet
+	NodeID      int32           // -1 if not set
+	DirectoryID storage.TopicID // zero if not set
 }
 
 // ReadIdentity reads a directory's meta.properties. If there is none, the result is empty and NodeID -1.
@@ -78,7 +78,7 @@ func ParseIdentity(b []byte) (Identity, error) {
 	return meta, nil
 }
 
-// metaHeader is how a meta.properties that we wrote begins. In Kafka's, the second line has the date.
+// metaHeader is the start of a meta.properties written by kbroker. In Kafka's, the second line has the date.
 const metaHeader = "#\n#\n"
 
 // HasOwnIdentity reports whether the directory has a meta.properties that kbroker wrote, not Kafka.
@@ -139,7 +139,8 @@ func (m *Manager) settleIdentity() (failed []failedDir, err error) {
 	return failed, nil
 }
 
-// writeIdentity writes meta.properties if it isn't as it should be. The caller holds mu or has the Manager for itself.
+// writeIdentity writes meta.properties if it is missing or outdated. The caller holds mu or has exclusive access to the
+// Manager.
 func (m *Manager) writeIdentity(d *dataDir) error {
 	want := Identity{ClusterID: m.clusterID, NodeID: m.cfg.NodeID, DirectoryID: d.meta.DirectoryID}
 	if want.DirectoryID == (storage.TopicID{}) {

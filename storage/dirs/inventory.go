@@ -18,8 +18,7 @@ type Inventory struct {
 	NodeID    int32
 	// Clean is true if the last broker closed all its logs.
 	Clean bool
-	// Partitions are sorted by topic and number. Directories that wait for their removal, or that are stray, aren't among
-	// them.
+	// Partitions are sorted by topic and number. Deleted and stray directories are excluded.
 	Partitions []StoredLog
 	// The contents of the checkpoint files, by partition.
 	RecoveryPoints, LogStarts, HighWatermarks map[storage.TopicPartition]int64
@@ -68,7 +67,7 @@ func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 	return inv, nil
 }
 
-// readOffsetsOrNone is readOffsets, but accepts an empty file, which Kafka may leave. It has no entries.
+// readOffsetsOrNone is like readOffsets, but accepts an empty file, which Kafka may leave. It has no entries.
 func readOffsetsOrNone(fsys vfs.FS, path string) (offsets, error) {
 	b, err := vfs.ReadFile(fsys, path, maxCheckpointFile)
 	if err == nil && len(bytes.TrimSpace(b)) == 0 {

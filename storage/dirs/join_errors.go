@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// toldErrors is how many errors the text of fewErrors contains.
+// toldErrors is the number of errors that the message of a multiError includes.
 const toldErrors = 3
 
 // fewErrors are the errors of one operation on many logs. errors.Is and errors.As find all of them, but the text
 // contains only the first few.
 type fewErrors []error
 
-// joinFirstErrors is errors.Join, but the text contains only the first few errors and the number of the others.
+// joinFirstErrors is like errors.Join, but the text contains only the first few errors and the number of the others.
 func joinFirstErrors(errs ...error) error {
 	var kept fewErrors
 	for _, err := range errs {

@@ -163,7 +163,7 @@ func state(t testing.TB, l *storage.Log) string {
 	return fmt.Sprint(l.LogStartOffset(), l.LogEndOffset(), l.LatestEpoch(), l.Producers(), aborted, readAll(t, l))
 }
 
-// folders lists the folders in a data directory.
+// directories lists the directories in a data directory.
 func folders(t testing.TB, fsys vfs.FS, dir string) []string {
 	t.Helper()
 	entries, err := fsys.ReadDir(dir)

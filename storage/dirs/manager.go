@@ -29,8 +29,8 @@ const (
 	metadataTopic = "__cluster_metadata"
 
 	defaultRecoveryThreads = 2
-	// minCloseWorkers is how many logs Close closes concurrently, at least. Each waits for its own syncs, and file systems
-	// commit concurrent syncs together.
+	// minCloseWorkers is the minimum number of logs that Close closes concurrently. Each waits for its own syncs, and file
+	// systems commit concurrent syncs together.
 	minCloseWorkers = 16
 
 	defaultMaxOpenFiles     = 1024
@@ -57,9 +57,9 @@ type ManagerConfig struct {
 	// also closed while the process has more files and connections open than this. The bound may be exceeded while all of
 	// them are in use.
 	MaxUnsyncedFiles int
-	// LateFolders means that a new partition's directory is created by its first write. A node of a cluster can't use it:
-	// there the directories show whether a replica lost its data. It has no effect with several data directories, where
-	// they show which one a partition is in.
+	// LateFolders defers creating a new partition's directory until its first write. A cluster node can't use it, because
+	// its directories show whether a replica has lost its data. It has no effect with several data directories, where a
+	// partition's directory records its placement.
 	LateFolders bool
 	// ProducerExpiryMillis is producer.id.expiration.ms; 0 is the default.
 	ProducerExpiryMillis int64
@@ -86,24 +86,24 @@ type Manager struct {
 	preferred map[storage.TopicPartition]*dataDir
 	// cordoned directories get no new partitions.
 	cordoned map[*dataDir]bool
-	// sparesEmpty: see SpareEmptyDirs.
+	// sparesEmpty is set by SpareEmptyDirs.
 	sparesEmpty bool
 	// dirFailed is called when a directory fails.
 	dirFailed func(path string, cause error)
-	// moved gets a value when moves begin or end.
+	// moved is signaled when moves begin or end.
 	moved   chan struct{}
 	deleted []deletedDir
 	closed  bool
-	// opened is closed from the beginning: managedLog.up of all logs that are open.
+	// opened is a closed channel that all open logs share as their managedLog.up.
 	opened chan struct{}
-	// manyLogs is from how many logs with unsynced records on Close syncs their file system as a whole.
+	// manyLogs is the number of logs with unsynced records at or above which Close syncs the whole file system.
 	manyLogs int
 }
 
 // StoredLog is a partition that a data directory holds.
 type StoredLog struct {
 	TP      storage.TopicPartition
-	TopicID storage.TopicID // zero where the partition directory has none
+	TopicID storage.TopicID // zero if the partition directory has none
 	Dir     string          // the data directory
 }
 
@@ -174,7 +174,7 @@ func (m *Manager) unlock() {
 	for _, d := range m.dirs {
 		m.settle(d)
 		if d.lock != nil {
-			_ = d.lock.Close() // the lock ends with the process at the latest
+			_ = d.lock.Close() // the lock is released at process exit at the latest
 			d.lock = nil
 		}
 	}
@@ -254,8 +254,8 @@ func (m *Manager) openLogs(d *dataDir) []*storage.Log {
 }
 
 // Close closes all logs, writes the checkpoints and unlocks the directories. Each directory whose logs all closed
-// cleanly gets the clean-shutdown file. Close returns the first error of each kind, also of logs that had stopped
-// before.
+// cleanly gets the clean-shutdown file. Close returns the first error of each kind, including those of logs that had
+// failed earlier.
 func (m *Manager) Close() error {
 	logs, first := m.end()
 	if !first {
@@ -282,8 +282,8 @@ func (m *Manager) Close() error {
 	return err
 }
 
-// Abandon closes all logs and unlocks the directories without writing anything, as the end of a killed process does.
-// The next start finds all that was appended, and recovers the logs.
+// Abandon closes all logs and unlocks the directories without writing anything, as if the process was killed. The next
+// startup finds everything that was appended, and recovers the logs.
 func (m *Manager) Abandon() {
 	logs, first := m.end()
 	if !first {
@@ -295,7 +295,8 @@ func (m *Manager) Abandon() {
 	m.unlock()
 }
 
-// end makes the Manager open no further logs, and returns the open ones. first is false if it was called before.
+// end prevents the Manager from opening further logs, and returns the open ones. first is false if it was called
+// before.
 func (m *Manager) end() (logs []*storage.Log, first bool) {
 	m.mu.Lock()
 	if m.closed {

@@ -343,7 +343,7 @@ func TestManager_fresh_directory_costs_few_operations(t *testing.T) {
 	}
 }
 
-// Partitions that nobody wrote to cause no disk operations after a clean stop, and few after a crash, although each
+// Partitions that nobody wrote to cause no disk operations after a clean shutdown, and few after a crash, although each
 // start begins a new leader epoch.
 func TestManager_idle_partitions_cost_little(t *testing.T) {
 	const partitions, written = 50, 10
@@ -387,7 +387,7 @@ func TestManager_idle_partitions_cost_little(t *testing.T) {
 }
 
 // BenchmarkManager measures a thousand partitions, empty ones and ones with a batch each: creating them with their
-// leader epoch, stopping, and starting after a clean stop and after a crash.
+// leader epoch, stopping, and starting after a clean shutdown and after a crash.
 func BenchmarkManager(b *testing.B) {
 	const partitions = 1000
 	for _, written := range []bool{false, true} {

@@ -6,12 +6,12 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// toldPartitions is how many partitions a warning names.
+// toldPartitions is the maximum number of partitions that a warning lists.
 const toldPartitions = 10
 
-// warnAboutMissingLogs names the partitions that had records at the last clean stop, and have no directory now. As in
-// Kafka they start empty, unless other brokers have them. After a crash the checkpoints may still list what was deleted
-// on purpose.
+// warnAboutMissingLogs logs the partitions that had records at the last clean shutdown, and have no directory now. As
+// in Kafka they start empty, unless other brokers have them. After a crash the checkpoints may still list partitions
+// that were deleted deliberately.
 func (m *Manager) warnAboutMissingLogs() {
 	var names []string
 	for _, d := range m.dirs {

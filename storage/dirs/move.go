@@ -8,13 +8,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Move takes a partition from one data directory to another (KIP-113). A storage.Copy, the future log, grows in the
-// directory <topic>-<partition>.<id>-future of the other data directory. Once nothing is missing, that directory gets
-// the partition's name, under the log's locks, and the log continues in it.
+// Move transfers a partition from one data directory to another (KIP-113). A storage.Copy, the future log, is built in
+// the directory <topic>-<partition>.<ID>-future of the other data directory. Once it has caught up, that directory is
+// renamed to the partition's name under the log's locks, and the log switches to it.
 //
 // A crash leaves the old directory, the new one, or for a moment both, with the same records. If there are both, the
-// new one has the file storage.FileMoveMark, and the next start uses it (Manager.resolveDuplicate). A restarted broker
-// continues an unfinished copy with the part that still equals the source.
+// new one has the file storage.FileMoveMark, and the next startup uses it (Manager.resolveDuplicate). A restarted
+// broker continues an unfinished copy from the prefix that still matches the source.
 type Move struct {
 	m        *Manager
 	ml       *managedLog
@@ -23,12 +23,12 @@ type Move struct {
 
 	// state is guarded by the Manager's mu.
 	state moveState
-	// givenUp ends the move if the swap of the partition directories that is under way fails. Guarded by the Manager's mu.
+	// givenUp cancels the move if the swap that is in progress fails. Guarded by the Manager's mu.
 	givenUp bool
 	// swapped is closed when the swap of the partition directories has succeeded or failed.
 	swapped chan struct{}
 
-	// step is held while a step runs. It guards folder and the work on copy.
+	// step is held while a step runs. It guards futurePath and the work on copy.
 	step   sync.Mutex
 	folder string // path of the future log's directory
 }
@@ -58,9 +58,9 @@ func (mv *Move) Made() bool {
 	return mv.state == moveDone
 }
 
-// Step copies about maxBytes at most and, once nothing is missing, swaps the partition directories. It returns the
-// bytes copied, whether the move has ended, and whether there is nothing to do right now. After an error the next step
-// tries again, unless ended is true: the log is corrupt or a directory has failed.
+// Step copies up to about maxBytes and, once the future log has caught up, swaps the partition directories. It returns
+// the bytes copied, whether the move has ended, and whether there is nothing to do right now. After an error the next
+// step tries again, unless ended is true: the log is corrupt or a directory has failed.
 func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error) {
 	mv.step.Lock()
 	defer mv.step.Unlock()
@@ -114,8 +114,8 @@ func (mv *Move) cancel() {
 	mv.giveUp()
 }
 
-// giveUp is cancel without waiting: if a swap is under way, the move ends only if the swap fails. The caller holds the
-// Manager's mu.
+// giveUp is like cancel, but doesn't wait. If a swap is in progress, the move ends only if the swap fails. The caller
+// holds the Manager's mu.
 func (mv *Move) giveUp() {
 	switch mv.state {
 	case moveSwapping:
@@ -138,7 +138,7 @@ func (mv *Move) abandon() {
 	failed := mv.to.err != nil
 	m.mu.Unlock()
 	if done || failed {
-		return // after a failure the next start removes or resumes the copy
+		return // after a failure the next startup removes or resumes the copy
 	}
 	m.discardDir(mv.to, mv.folder, mv.ml.tp)
 	mv.folder = ""

@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// futureSuffix ends the name of the directory of a future log.
+// futureSuffix is the suffix of a future log's directory.
 const futureSuffix = "-future"
 
 // ErrFolderNameTooLong means that the topic's name is too long for a future log's directory name, so it can't be moved.
@@ -43,7 +43,7 @@ func (m *Manager) CheckMove(tp storage.TopicPartition, dir string) error {
 }
 
 // Move starts to move an open partition to dir, in the background: the caller of Moves does the work. If the partition
-// is already on its way to another directory, that move is cancelled; if dir is the partition's current directory,
+// is already being moved to another directory, that move is cancelled; if dir is the partition's current directory,
 // nothing else happens (Kafka's ReplicaManager.alterReplicaLogDirs). Move returns CheckMove's errors, ErrStorage if any
 // directory is offline, and ErrClosed if the partition isn't open.
 func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
@@ -101,7 +101,7 @@ func (m *Manager) cancelMove(tp storage.TopicPartition) {
 		return
 	}
 	mv.cancel()
-	if mv.step.TryLock() { // no step runs that would clean up
+	if mv.step.TryLock() { // no running step will clean up
 		defer mv.step.Unlock()
 		mv.abandon()
 	}
@@ -117,7 +117,7 @@ func (m *Manager) drop(mv *Move) {
 	m.mu.Unlock()
 }
 
-// MovesChanged returns a channel that gets a value when moves begin or end.
+// MovesChanged returns a channel that is signaled when moves begin or end.
 func (m *Manager) MovesChanged() <-chan struct{} { return m.moved }
 
 // Moves lists the current moves, sorted by partition.
@@ -127,7 +127,7 @@ func (m *Manager) Moves() []*Move {
 	return slices.SortedFunc(maps.Values(m.moves), func(a, b *Move) int { return a.ml.tp.Compare(b.ml.tp) })
 }
 
-// closeMoves closes the future logs. The next start resumes the moves.
+// closeMoves closes the future logs. The next startup resumes the moves.
 func (m *Manager) closeMoves() {
 	for _, mv := range m.Moves() {
 		mv.step.Lock()
@@ -136,7 +136,7 @@ func (m *Manager) closeMoves() {
 	}
 }
 
-// discardDir renames a partition directory, durably, so that it counts as deleted. RemoveDeleted or the next start
+// discardDir renames a partition directory, durably, so that it counts as deleted. RemoveDeleted or the next startup
 // removes it.
 func (m *Manager) discardDir(d *dataDir, folder string, tp storage.TopicPartition) {
 	to := d.path + "/" + asideName(tp, deleteSuffix)
@@ -178,8 +178,8 @@ func (m *Manager) discardExtraFutures() {
 	}
 }
 
-// SetFuturesAside renames future directories of partitions that the metadata don't know, and, unless a data directory
-// is offline, those whose partition is in none.
+// SetFuturesAside renames future directories to -stray if their partition isn't in the metadata. Unless a data
+// directory is offline, it also renames those whose partition has no current log.
 func (m *Manager) SetFuturesAside(known func(tp storage.TopicPartition, id storage.TopicID) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

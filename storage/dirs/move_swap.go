@@ -2,13 +2,13 @@ package dirs
 
 import "github.com/kbroker/kbroker/storage"
 
-// swap replaces the partition's directory by that of the future log, unless the move was cancelled. The source is
+// swap replaces the partition's directory with that of the future log, unless the move was cancelled. The source is
 // locked during the swap. A crash at any point leaves at least one complete log, because of the order:
 //
-//  1. The future directory becomes durable, with everything that the source knows, and gets its mark.
-//  2. The checkpoints of the new directory get the partition's offsets.
-//  3. The future directory gets the partition's name.
-//  4. The old directory loses it.
+//  1. The future directory is synced, with all of the source's state and the move marker.
+//  2. The partition's offsets are written to the new data directory's checkpoints.
+//  3. The future directory is renamed to the partition's name.
+//  4. The old directory is renamed for deletion.
 func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	if !mv.begin() {
 		return false, nil
@@ -17,7 +17,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	oldFolder, name := l.Dir(), mv.to.path+"/"+l.Partition().String()
 	old := deletedDir{in: mv.from, path: mv.from.path + "/" + asideName(l.Partition(), deleteSuffix),
 		bytes: l.DiskBytes(), dueMillis: m.cfg.NowMillis() + l.Config().FileDeleteDelayMillis}
-	// The log leaves the old directory before that is renamed, because readers open files by its name.
+	// The log must leave the old directory before it is renamed, because readers open files by path.
 	if err := s.ContinueIn(name, func(o storage.Offsets) error { return mv.take(name, o) }); err != nil {
 		mv.end(moveCopying)
 		return false, err
@@ -34,12 +34,12 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	case err == nil:
 		s.Unmark()
 	case storage.DiskFailed(err):
-		m.failDir(mv.from, err) // keep the mark: the next start may see both partition directories
+		m.failDir(mv.from, err) // keep the mark: the next startup may see both partition directories
 	}
 	return true, nil
 }
 
-// begin marks the swap as under way. It returns false if the move was cancelled.
+// begin marks the swap as in progress. It returns false if the move was cancelled.
 func (mv *Move) begin() bool {
 	mv.m.mu.Lock()
 	defer mv.m.mu.Unlock()
@@ -64,7 +64,7 @@ func (mv *Move) end(s moveState) {
 	close(mv.swapped)
 }
 
-// take writes the partition's offsets to the new data directory's checkpoints, then gives the future directory the
+// take writes the partition's offsets to the new data directory's checkpoints, then renames the future directory to the
 // partition's name.
 func (mv *Move) take(name string, o storage.Offsets) error {
 	m, l, d := mv.m, mv.ml.log, mv.to

@@ -128,7 +128,7 @@ func TestMove_ADM_01_refusals(t *testing.T) {
 	}
 }
 
-// leaveFolder leaves a folder of testTP in dir, with the mark of a complete copy or without.
+// leaveFolder leaves a directory of testTP in dir, with the mark of a complete copy or without.
 func leaveFolder(t *testing.T, fsys vfs.FS, dir string, batches int, marked bool) {
 	t.Helper()
 	m := openTestManager(t, managerConfig(fsys, dir))
@@ -142,7 +142,7 @@ func leaveFolder(t *testing.T, fsys vfs.FS, dir string, batches int, marked bool
 	}
 }
 
-// Two data directories have a folder of the same partition. The right one is used.
+// Two data directories have a directory of the same partition. The right one is used.
 func TestMove_two_folders_of_a_partition(t *testing.T) {
 	for _, c := range []struct {
 		name             string

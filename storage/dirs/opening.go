@@ -6,14 +6,15 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// managedLog is a partition's log in a Manager. There can be hundreds of thousands, so logs share what is equal in all.
+// managedLog is a partition's log in a Manager. There can be hundreds of thousands, so common state is shared between
+// them.
 type managedLog struct {
 	m   *Manager
 	tp  storage.TopicPartition
 	dir *dataDir
 	log *storage.Log // nil while it is being opened
-	// up is closed once the log is open or opening it has failed. Then the Manager's own closed channel takes its place.
-	// Guarded by the Manager's mu.
+	// up is closed once the log is open or opening it has failed. It is then replaced by the Manager's shared closed
+	// channel. Guarded by the Manager's mu.
 	up  chan struct{}
 	err error
 	// givenUp is Opening.GivenUp while the log is being opened.
@@ -26,8 +27,8 @@ func (m *Manager) Open(tp storage.TopicPartition, id storage.TopicID, cfg storag
 	return m.OpenAs(tp, id, cfg, Opening{New: true})
 }
 
-// OpenKnown is Open for a partition that isn't new. While a directory is offline it creates no log, because the offline
-// directory may hold the partition.
+// OpenKnown is like Open, for a partition that isn't new. While a directory is offline it creates no log, because the
+// offline directory may hold the partition.
 func (m *Manager) OpenKnown(tp storage.TopicPartition, id storage.TopicID,
 	cfg storage.LogConfig) (*storage.Log, error) {
 	return m.OpenAs(tp, id, cfg, Opening{})
@@ -38,7 +39,7 @@ type Opening struct {
 	// New means that the partition is new: OpenAs works like Open. Otherwise it works like OpenKnown.
 	New bool
 	// GivenUp is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
-	// OpenAs returns storage.ErrClosed and leaves the files as a crash at that moment would. nil means never.
+	// OpenAs returns storage.ErrClosed and leaves the files as a crash at that moment would. It may be nil.
 	GivenUp func() bool
 }
 
@@ -89,8 +90,9 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 	}
 }
 
-// openIn opens the log in d and stores it in ml. had means that d has the partition's directory already. also are other
-// data directories that have the same partition. With an error, where is the directory that it came from.
+// openIn opens the log in d and stores it in ml. had means that d has the partition's directory already. The also
+// argument lists the other data directories that have the same partition. On error, where is the directory in which it
+// occurred.
 func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg storage.LogConfig, had bool,
 	also []*dataDir) (_ *storage.Log, where *dataDir, err error) {
 	tp, where := ml.tp, d
@@ -145,7 +147,7 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 // openedLog is the log in one directory of a partition that is being opened.
 type openedLog struct {
 	*storage.Log
-	// marked means that the partition directory has the mark of a complete copy.
+	// marked means that the partition directory has the marker file of a completed move.
 	marked bool
 }
 

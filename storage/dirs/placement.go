@@ -16,15 +16,15 @@ var ErrDirNotFound = errors.New("no such data directory")
 // ErrDirCordoned means that a data directory doesn't accept new partitions (KIP-1066).
 var ErrDirCordoned = errors.New("the data directory is cordoned")
 
-// AllDirs stands for all data directories in the argument of Cordon.
+// AllDirs selects all data directories in the argument of Cordon.
 const AllDirs = "*"
 
 // maxPreferred limits the partitions that don't exist yet and for which a preferred directory is remembered.
 const maxPreferred = 10_000
 
-// Cordon replaces the set of directories that get no new partitions (KIP-1066); AllDirs stands for all of them. Other
-// paths that aren't data directories are ignored. If all usable directories are cordoned, a new partition goes to one
-// of them nevertheless.
+// Cordon replaces the set of directories that get no new partitions (KIP-1066); AllDirs selects all of them. Other
+// paths that aren't data directories are ignored. If all usable directories are cordoned, a new partition is placed in
+// one of them anyway.
 func (m *Manager) Cordon(dirs []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -34,7 +34,7 @@ func (m *Manager) Cordon(dirs []string) {
 	}
 }
 
-// SpareEmptyDirs sets whether new partitions keep out of directories that have none, as long as there is another.
+// SpareEmptyDirs sets whether new partitions avoid empty directories, as long as a non-empty one is available.
 func (m *Manager) SpareEmptyDirs(spare bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,8 +65,7 @@ func (m *Manager) HoldsIn(tp storage.TopicPartition, dir string) bool {
 	return false
 }
 
-// Prefer makes Open create the partition, which doesn't exist on this broker yet, in dir. It returns CheckMove's
-// errors.
+// Prefer makes Open create the partition in dir, if it doesn't exist on this broker yet. It returns CheckMove's errors.
 func (m *Manager) Prefer(tp storage.TopicPartition, dir string) error {
 	if err := m.CheckMove(tp, dir); err != nil {
 		return err
@@ -110,8 +109,8 @@ func (m *Manager) place(tp storage.TopicPartition, isNew bool) (*dataDir, error)
 	return best, nil
 }
 
-// fewer reports whether a new partition should go to a rather than b: to one that isn't cordoned, then to one that
-// isn't spared, then to the one with fewer partitions. The caller holds mu.
+// fewer reports whether a is a better directory than b for a new partition. It prefers a directory that isn't cordoned,
+// then one that isn't avoided for being empty, then the one with fewer partitions. The caller holds mu.
 func (m *Manager) fewer(a, b *dataDir) bool {
 	if m.cordoned[a] != m.cordoned[b] {
 		return m.cordoned[b]

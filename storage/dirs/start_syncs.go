@@ -2,11 +2,12 @@ package dirs
 
 import "github.com/kbroker/kbroker/storage/vfs"
 
-// What a start changes in a data directory itself has to be durable before any log in it is opened, because the next
-// start judges the logs by it. On a disk that takes several syncs, so it is done beside the rest of the start.
+// The changes that startup makes to a data directory itself must be durable before any log in it is opened, because the
+// next startup relies on them to decide whether the logs need recovery. On a disk that takes several syncs, so it runs
+// concurrently with the rest of startup.
 
-// runInBackground does some work on a directory, after all earlier work of that kind. On a disk it returns immediately,
-// and an error takes the directory offline. Otherwise it returns the error. The caller has d for itself or holds mu.
+// runInBackground runs a task on a directory, after all earlier tasks. On a disk it returns immediately, and an error
+// takes the directory offline. Otherwise it returns the error. The caller has exclusive access to d or holds mu.
 func (m *Manager) runInBackground(d *dataDir, work func() error) error {
 	if !vfs.OnDisk(m.cfg.FS) {
 		return work()
@@ -25,7 +26,7 @@ func (m *Manager) runInBackground(d *dataDir, work func() error) error {
 	return nil
 }
 
-// settle waits until all work that runInBackground began on a directory is done. The caller doesn't hold mu.
+// settle waits for all runInBackground tasks of a directory. The caller must not hold mu.
 func (m *Manager) settle(d *dataDir) {
 	m.mu.Lock()
 	done := d.settled
@@ -35,7 +36,7 @@ func (m *Manager) settle(d *dataDir) {
 	}
 }
 
-// Settle waits until what the start has changed in the data directories themselves is durable.
+// Settle waits until the changes that startup made to the data directories are durable.
 func (m *Manager) Settle() {
 	for _, d := range m.dirs {
 		m.settle(d)

@@ -7,16 +7,16 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// straySuffix ends the name of a stray directory.
+// straySuffix is the suffix of a stray directory.
 const straySuffix = "-stray"
 
-// CleanStart reports whether the last process closed all logs cleanly, or there were none. Then no acknowledged record
-// can be missing.
+// CleanStart reports whether the previous process closed all logs cleanly, or there were none. Then no acknowledged
+// record can be missing.
 func (m *Manager) CleanStart() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.dirs {
-		if d.err == nil && !d.clean && len(d.stored) > 0 { // the metadata log is one of the stored
+		if d.err == nil && !d.clean && len(d.stored) > 0 { // d.stored includes the metadata log
 			return false
 		}
 	}
@@ -24,7 +24,7 @@ func (m *Manager) CleanStart() bool {
 }
 
 // SetAside renames a partition's directory in dir, so that it is neither opened nor deleted, and the name is free
-// again. Kafka does the same with logs that the metadata don't know. The partition must not be open.
+// again. Kafka does the same with logs that aren't in the metadata. The partition must not be open.
 func (m *Manager) SetAside(tp storage.TopicPartition, dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -39,15 +39,14 @@ func (m *Manager) SetAside(tp storage.TopicPartition, dir string) error {
 	return nil
 }
 
-// renameDuplicateToStray is SetAside for one of two directories of a partition that is being opened.
+// renameDuplicateToStray is like SetAside, for one of two directories of a partition that is being opened.
 func (m *Manager) renameDuplicateToStray(tp storage.TopicPartition, d *dataDir) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.rename(tp, d)
 }
 
-// rename renames a partition's directory and logs both names, so that an operator who misses the partition can find it.
-// The caller holds mu.
+// rename renames a partition's directory and logs both names, so that an operator can find it. The caller holds mu.
 func (m *Manager) rename(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
 	was, is := d.path+"/"+tp.String(), d.path+"/"+asideName(tp, straySuffix)
@@ -55,8 +54,8 @@ func (m *Manager) rename(tp storage.TopicPartition, d *dataDir) error {
 		return fmt.Errorf("%w: renaming %v to -stray: %w", storage.ErrStorage, tp, err)
 	}
 	m.cfg.Logger.Warn("renamed a stray partition directory", "was", was, "is", is)
-	// The checkpoint files lose the partition's offsets when they are written next, at the latest before a partition with
-	// the same name is created.
+	// The partition's offsets are removed from the checkpoint files at the next write, at the latest before a partition
+	// with the same name is created.
 	delete(d.stored, tp)
 	d.logs--
 	return m.cfg.FS.SyncDir(d.path)

@@ -15,17 +15,18 @@ import (
 )
 
 const (
-	// StartsFile counts the starts that have used a directory.
+	// StartsFile counts the startups that have used a directory.
 	StartsFile = "kbroker-starts"
-	// metadataFolder has the metadata log; package quorum knows its formats.
+	// metadataFolder is the directory of the metadata log. Package quorum defines its formats.
 	metadataFolder = metadataTopic + "-0"
-	// formattedCheckpoint is what Kafka's kafka-storage may put into that directory. It has no metadata of ours.
+	// formattedCheckpoint is a file that Kafka's kafka-storage tool may write into that directory. It contains no kbroker
+	// metadata.
 	formattedCheckpoint = "00000000000000000000-0000000000.checkpoint"
 	// maxSmallFile limits the files that are read here.
 	maxSmallFile = 1 << 16
 )
 
-// Layout is a node's directories as its settings name them, with clean paths.
+// Layout lists a node's configured directories, with clean paths.
 type Layout struct {
 	FS   vfs.FS
 	Data []string
@@ -33,7 +34,7 @@ type Layout struct {
 	Metadata string
 }
 
-// All returns each directory once, that of the metadata first.
+// All returns each directory once, starting with the metadata directory.
 func (l Layout) All() []string {
 	others := slices.DeleteFunc(slices.Clone(l.Data), func(dir string) bool { return dir == l.Metadata })
 	return append([]string{l.Metadata}, others...)
@@ -42,13 +43,13 @@ func (l Layout) All() []string {
 // Single reports whether everything is in one directory, so that no part can be missing without the metadata.
 func (l Layout) Single() bool { return len(l.All()) == 1 }
 
-// metadataLog is what a directory has of a metadata log.
+// metadataLog describes the metadata log in a directory.
 type metadataLog struct {
 	folder  bool // its directory exists
 	entries bool // it has entries or a checkpoint
 	state   bool // it has the quorum's state
 	kafkas  bool // Apache Kafka wrote it
-	// written is when it got its last entry.
+	// written is the time of its last entry.
 	written time.Time
 }
 
@@ -81,8 +82,8 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 	return m, err
 }
 
-// contents is what a directory holds. One that doesn't exist or can't be read holds nothing: the Manager makes the
-// first, and takes the second offline.
+// contents describes what a directory holds. A directory that doesn't exist or can't be read counts as empty: the
+// Manager creates it or takes it offline.
 type contents struct {
 	path string
 	log  metadataLog
@@ -90,7 +91,7 @@ type contents struct {
 	partitions int
 	// starts is the number in StartsFile, or 0 if there is none.
 	starts int64
-	// stopped means that the last broker has stopped cleanly.
+	// stopped means that the last broker to use it shut down cleanly.
 	stopped bool
 	// ofCluster means that it has been the metadata directory of a node in a cluster.
 	ofCluster bool
@@ -126,7 +127,8 @@ func (l Layout) survey() (all []contents) {
 // Used reports whether a broker has kept data in any of the directories.
 func (l Layout) Used() bool { return slices.ContainsFunc(l.survey(), contents.used) }
 
-// readStarts returns 0 for a file that is missing or corrupt: it only serves to notice mistakes.
+// readStarts returns the startup count. It returns 0 if the file is missing or corrupt, since the count is only a
+// safety check.
 func readStarts(fsys vfs.FS, dir string) int64 {
 	b, _ := vfs.ReadFile(fsys, path.Join(dir, StartsFile), maxSmallFile)
 	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 62)
@@ -136,8 +138,8 @@ func readStarts(fsys vfs.FS, dir string) int64 {
 	return int64(n)
 }
 
-// CountStart notes in each directory that a start has used it. Call it once the metadata log is durable. After an error
-// the broker can continue: the next Check only knows less.
+// CountStart increments the startup count in each directory. Call it once the metadata log is durable. The broker can
+// continue after an error, which only makes the next Check less precise.
 func (l Layout) CountStart() error {
 	if l.Single() {
 		return nil
@@ -149,7 +151,7 @@ func (l Layout) CountStart() error {
 	line := append(strconv.AppendInt(nil, last+1, 10), '\n')
 	err := vfs.ReplaceFile(l.FS, all[0], StartsFile, line)
 	if err != nil {
-		return err // no other directory may get ahead of the metadata's
+		return err // no other directory may get ahead of the metadata directory
 	}
 	for _, dir := range all[1:] {
 		err = errors.Join(err, vfs.ReplaceFile(l.FS, dir, StartsFile, line))

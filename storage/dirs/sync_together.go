@@ -5,12 +5,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// defaultManyLogs is Manager.manyLogs. Syncing fewer logs one by one takes about a second at most; syncing the whole
-// file system can take that long if other programs have just written much there.
+// defaultManyLogs is the default of Manager.syncFSThreshold. Syncing fewer logs one by one takes about a second at
+// most; syncing the whole file system can take that long if other programs have a lot of unsynced data on it.
 const defaultManyLogs = 1000
 
-// syncTogether syncs the logs of each directory that has many unsynced ones with a single call, where the system can do
-// that. Close finds nothing left to sync then, and otherwise syncs log by log.
+// syncTogether syncs the logs of each directory that has many unsynced ones with a single call, if the operating system
+// supports that. Otherwise Close syncs each log separately.
 func (m *Manager) syncTogether() {
 	for _, d := range m.dirs {
 		m.mu.Lock()

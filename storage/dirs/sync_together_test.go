@@ -67,7 +67,7 @@ func TestManager_Close_syncs_many_logs_together(t *testing.T) {
 	}
 }
 
-// The mark of a clean stop is never on a disk that lacks records.
+// The mark of a clean shutdown is never on a disk that lacks records.
 func TestManager_Close_of_many_logs_is_cut_off_by_a_loss_of_power(t *testing.T) {
 	clean := 0
 	for moment := int64(1); ; moment += 41 {

@@ -11,19 +11,19 @@ import (
 type Newcomer struct {
 	TP      storage.TopicPartition
 	TopicID storage.TopicID
-	// Dir is the data directory, Folder the current path of the log's directory in it. The log must be complete, closed
+	// Dir is the data directory. Path is the current path of the log's directory in it. The log must be complete, closed
 	// and durable.
 	Dir, Folder string
-	// RecoveryPoint is the log's end offset, LogStart its first.
+	// RecoveryPoint is the log end offset, and LogStart the log start offset.
 	RecoveryPoint, LogStart int64
 }
 
 // errPartitionExists means that a data directory already has a partition with that name.
 var errPartitionExists = errors.New("the partition already exists")
 
-// TakeIn turns log directories into partitions, durably: it writes their offsets to the checkpoint files, then gives
-// each the partition's name. A crash may leave only some renamed; calling TakeIn for the rest completes it. After
-// TakeIn the partitions may be opened.
+// TakeIn turns log directories into partitions, durably: it writes their offsets to the checkpoint files, then renames
+// each directory to its partition's name. After a crash, only some may be renamed, and calling TakeIn for the rest
+// completes it. After TakeIn the partitions may be opened.
 func (m *Manager) TakeIn(list []Newcomer) error {
 	byDir := map[*dataDir][]Newcomer{}
 	m.mu.Lock()

@@ -9,15 +9,14 @@ import (
 // Usage counts the bytes that all logs of a Manager have on disk. Appends add to it; Manager.DiskBytes corrects it.
 type Usage struct{ bytes atomic.Int64 }
 
-// Bytes returns the current count, without looking at files.
+// Bytes returns the current count, without accessing files.
 func (u *Usage) Bytes() int64 { return u.bytes.Load() }
 
 // Usage returns the Manager's count.
 func (m *Manager) Usage() *Usage { return &m.usage }
 
 // DiskBytes returns how many bytes the open logs have on disk: batches, indexes, and deleted files that aren't removed
-// yet. It also corrects Usage. It takes some nanoseconds for each segment, as closed segments' files are looked at only
-// once.
+// yet. It also corrects Usage. It takes a few nanoseconds per segment, because the sizes of closed segments are cached.
 func (m *Manager) DiskBytes() int64 {
 	before := m.usage.bytes.Load()
 	total := int64(0)

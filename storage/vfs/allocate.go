@@ -4,7 +4,7 @@ package vfs
 // is false if only a write can tell whether there is space.
 func Allocate(f File, n int64) (ok bool, err error) {
 	m, inMemory := f.(*memFile)
-	if !inMemory || m.fs.opts.TrackSync { // which stands for a disk
+	if !inMemory || m.fs.opts.TrackSync { // with TrackSync, Mem simulates a disk
 		return false, nil
 	}
 	return true, m.allocate(n)

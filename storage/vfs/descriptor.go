@@ -2,7 +2,8 @@ package vfs
 
 import "runtime"
 
-// Descriptor returns the number that the system knows an open file by, or -1 if it has none or systems don't count up.
+// Descriptor returns the file descriptor number of an open file. It returns -1 if the file has none, or if the
+// operating system doesn't assign them in ascending order.
 func Descriptor(f File) int {
 	o, ok := f.(osFile)
 	if !ok || runtime.GOOS == "windows" {

@@ -3,11 +3,10 @@ package vfs
 import "errors"
 
 // Some network and FUSE file systems can't sync a directory. SyncDir reports success there, because nothing can be done
-// about it; SyncsDir reports the difference. After a crash of the machine, creations, renames and removals on such a
+// about it; SyncsDir detects such file systems. After a crash of the machine, creations, renames and removals on such a
 // file system may be undone, and a new file may be lost with everything that was written to it.
 
-// SyncsDir reports whether the directory's file system can make changes of directories durable. It returns SyncDir's
-// errors.
+// SyncsDir reports whether the directory's file system can make directory changes durable. It returns SyncDir's errors.
 func SyncsDir(fsys FS, name string) (bool, error) {
 	s, ok := fsys.(interface{ trySyncDir(name string) error })
 	if !ok {

@@ -141,7 +141,7 @@ func TestFS_files_and_folders(t *testing.T) {
 		if got := contents(t, fsys, dir+"/a"); got != "hello" {
 			t.Errorf("renamed file has %q", got)
 		}
-		testkit.Check(t, fsys.Rename(dir+"/c", dir+"/c2")) // a folder with its contents
+		testkit.Check(t, fsys.Rename(dir+"/c", dir+"/c2")) // a directory with its contents
 		if _, err := fsys.Stat(dir + "/c2/d/e"); err != nil {
 			t.Error(err)
 		}

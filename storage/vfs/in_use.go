@@ -3,8 +3,8 @@ package vfs
 import "errors"
 
 // errInUse means that a directory can't be renamed because a file in it is open. That is a rule of Windows (NTFS),
-// however the file was opened. The open file itself can be renamed, replaced and removed, as on other systems. The
-// in-memory file system has the same rule on every system, so that tests with it also hold for Windows.
+// regardless of how the file was opened. The open file itself can be renamed, replaced and removed, as on other
+// systems. The in-memory file system has the same rule on every system, so that tests with it also hold for Windows.
 var errInUse = errors.New("a file in the directory is open")
 
 // InUse reports whether a rename failed, or may have failed, because of open files. Windows returns the same error if

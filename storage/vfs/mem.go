@@ -23,7 +23,7 @@ var ErrBudget = errors.New("in-memory storage is full")
 
 // MemOptions are the settings of an in-memory file system. The zero value has no limit and doesn't track syncs.
 type MemOptions struct {
-	// Budget is how many bytes all files together may take; 0 means no limit. Holes take none.
+	// Budget limits the total size of all files in bytes; 0 means no limit. Holes don't count.
 	Budget int64
 	// Refused is called after a write that exceeded the budget. Locks are held, so it must return immediately and not use
 	// the file system.
@@ -40,7 +40,7 @@ type MemOptions struct {
 // and readers take no lock that the file's writer holds. Mem is safe for concurrent use, as FS requires.
 //
 // With TrackSync it behaves like a disk that can lose power, and Crash returns what would be found afterwards. A file's
-// contents are durable as of its last Sync, its name as of the last SyncDir of its directory; POSIX promises no more.
+// contents are durable as of its last Sync, its name as of the last SyncDir of its directory; POSIX guarantees no more.
 // Renames are atomic.
 type Mem struct {
 	opts   MemOptions
@@ -52,7 +52,7 @@ type Mem struct {
 	mu    sync.RWMutex // guards the tree and the fields below
 	root  *memNode
 	locks map[string]bool
-	meta  []memMeta // changes of directories that no SyncDir has covered, in order
+	meta  []memMeta // unsynced directory changes, in order
 }
 
 // memNode is a file or a directory.
@@ -80,7 +80,7 @@ type memWrite struct {
 	data      []byte
 }
 
-// memMeta is an unsynced change of one or more directory entries, which takes effect as a whole or not at all.
+// memMeta is an unsynced change of one or more directory entries, which takes effect atomically.
 type memMeta []memEntry
 
 // memEntry sets an entry of a directory; a nil node removes it.
@@ -488,7 +488,7 @@ func (l *memLock) Close() error {
 	return nil
 }
 
-// syncAll is SyncAll.
+// syncAll implements SyncAll.
 func (l *memLock) syncAll() bool {
 	if l.m.before(Op{Kind: OpSync, Name: l.file.name}) != nil {
 		return false

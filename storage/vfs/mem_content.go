@@ -172,7 +172,7 @@ func (c *memContent) writeAt(p []byte, off int64, budget *memBudget) error {
 	}
 	end, size := off+int64(len(p)), c.size.Load()
 	c.each(off, int64(len(p)), func(b []byte, n int64) {
-		// After a failed sync, bytes that others may be reading are written again as they are.
+		// After a failed sync, bytes that others may be reading are rewritten with the same values.
 		if off >= size || !bytes.Equal(b, p[:n]) {
 			copy(b, p[:n])
 		}
@@ -185,7 +185,7 @@ func (c *memContent) writeAt(p []byte, off int64, budget *memBudget) error {
 }
 
 // truncate sets the size. Growing leaves a hole. Shrinking drops blocks, and replaces the last one, if it is truncated,
-// by a copy: users of its old chunks then still see the old bytes, whatever is written there later.
+// with a copy, so that readers of its old chunks still see the old bytes after later writes.
 func (c *memContent) truncate(size int64, budget *memBudget) {
 	old := c.size.Load()
 	if size >= old {
@@ -257,7 +257,7 @@ func (c *memContent) clone() *memContent {
 
 // memBudget counts the bytes that all files of a file system take.
 type memBudget struct {
-	limit   int64 // 0: no limit
+	limit   int64 // 0 means no limit
 	used    atomic.Int64
 	refused func() // called after a take that failed; may be nil
 }

@@ -18,7 +18,7 @@ var ErrCrashed = errors.New("file system has crashed")
 type OpKind int8
 
 const (
-	// OpWrite to OpSyncDir change something, so Ops counts them.
+	// OpWrite through OpSyncDir modify the file system, so Ops counts them.
 	OpWrite OpKind = iota + 1
 	OpTruncate
 	OpSync
@@ -57,7 +57,7 @@ func (k OpKind) String() string {
 
 // Op is an operation that is about to run.
 type Op struct {
-	// N is the operation's number among those that change something, from 1 on; 0 for reads.
+	// N is the sequence number among modifying operations, starting at 1. It is 0 for reads.
 	N    int64
 	Kind OpKind
 	// Name is the name by which the file was opened, or else the clean absolute name. To is the target of a rename.
@@ -70,7 +70,7 @@ func (o Op) String() string {
 	return fmt.Sprintf("%d: %v %s%s %d+%d", o.N, o.Kind, o.Name, o.To, o.Off, o.Len)
 }
 
-// Fault returns an error if an operation is to fail. The operation is then not done, except for the first part of a
+// Fault returns an error if an operation should fail. The operation is then skipped, except for the first part of a
 // write that fails with a *PartialWrite. After an error that wraps ErrCrashed, all further operations fail with
 // ErrCrashed. A Fault may be called by many goroutines concurrently, and must not use the file system.
 type Fault func(Op) error
@@ -133,7 +133,7 @@ func (m *Mem) SetFault(f Fault) {
 	m.fault.Store(&f)
 }
 
-// Ops returns how many operations were tried that change something.
+// Ops returns the number of modifying operations that were attempted.
 func (m *Mem) Ops() int64 { return m.ops.Load() }
 
 func (m *Mem) before(op Op) error {
@@ -169,10 +169,10 @@ type Survival int8
 const (
 	// LoseUnsynced keeps none.
 	LoseUnsynced Survival = iota
-	// KeepPrefix keeps the first few writes of each file, and the first few changes of directories, a random number each.
+	// KeepPrefix keeps a random-length prefix of each file's writes, and of the directory changes.
 	KeepPrefix
-	// KeepSubset keeps random writes of each file, in order. Of the changes of directories it keeps the first few, as a
-	// journal does.
+	// KeepSubset keeps a random subset of each file's writes, in order. It keeps a prefix of the directory changes, as a
+	// journaling file system does.
 	KeepSubset
 	// KeepAll keeps everything, as if only the process died.
 	KeepAll
@@ -187,8 +187,8 @@ type CrashOptions struct {
 	Seed uint64
 }
 
-// Crash ends the file system, as a loss of power would, and returns what is found afterwards. The result has the same
-// options, but no Fault. Crash panics without TrackSync.
+// Crash simulates a power loss, and returns a file system with the surviving data. The result has the same options, but
+// no Fault. Crash panics without TrackSync.
 func (m *Mem) Crash(opts CrashOptions) *Mem {
 	if !m.opts.TrackSync {
 		panic("vfs: Crash without TrackSync")
@@ -278,7 +278,7 @@ func survivors(pending []memWrite, opts CrashOptions, rng *rand.Rand) []memWrite
 	return kept
 }
 
-// apply repeats the write on durable content, which no budget counts.
+// apply replays the write on the durable content, which doesn't count towards the budget.
 func (w memWrite) apply(c *memContent) {
 	var none memBudget
 	if w.data == nil {

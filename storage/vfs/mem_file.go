@@ -138,8 +138,8 @@ func (f *memFile) Truncate(size int64) error {
 	return nil
 }
 
-// Sync makes the file's bytes durable. After a Sync that a Fault let fail, the unsynced changes never become durable,
-// even if a later Sync succeeds: kernels do the same.
+// Sync makes the file's bytes durable. After a Sync that a Fault made fail, the unsynced changes never become durable,
+// even if a later Sync succeeds. Real kernels behave the same way.
 func (f *memFile) Sync() error {
 	if err := f.check(); err != nil {
 		return failed("sync", f.name, err)

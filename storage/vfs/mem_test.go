@@ -283,7 +283,7 @@ func TestMem_crash_with_renames_between_folders(t *testing.T) {
 	testkit.Check(t, m.SyncDir("/a"))
 	create(t, m, "/b/x")
 	testkit.Check(t, m.Rename("/a/y", "/b/x"))
-	testkit.Check(t, m.SyncDir("/a")) // the file must not vanish from both folders
+	testkit.Check(t, m.SyncDir("/a")) // the file must not vanish from both directories
 	clone := m.Clone()
 	testkit.Check(t, m.SyncDir("/b"))
 	for i, after := range []*Mem{clone.Crash(CrashOptions{}), m.Crash(CrashOptions{})} {

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openFile opens a file with two system calls. os.OpenFile makes six, because it first tries whether the runtime can
-// poll the file, which is never so for files on a disk.
+// openFile opens a file with two system calls. os.OpenFile makes six, because it first checks whether the runtime can
+// poll the file, which is never the case for regular files.
 func openFile(name string, flag int) (*os.File, error) {
 	for {
 		fd, err := unix.Open(name, flag|unix.O_CLOEXEC|unix.O_LARGEFILE, filePerm)

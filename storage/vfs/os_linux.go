@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncData calls fdatasync, and repeats it if a signal interrupts it.
+// syncData calls fdatasync, and retries it if a signal interrupts it.
 func syncData(f *os.File) error {
 	conn, err := f.SyscallConn()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile takes an exclusive lock with flock. The lock belongs to the open file, so it also keeps out other users in
-// this process. It ends with the process, even after a crash.
+// lockFile takes an exclusive lock with flock. The lock belongs to the open file, so it also excludes other callers in
+// this process. It is released when the process exits, even after a crash.
 func lockFile(f *os.File) error { return flock(f, unix.LOCK_EX) }
 
 // flock takes a shared or exclusive lock with flock(2), or returns ErrLocked if another user's lock prevents it.

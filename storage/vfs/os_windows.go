@@ -53,7 +53,7 @@ func openFile(name string, flag int) (*os.File, error) {
 // last.
 const maxInUseBackoff = 512 * time.Millisecond
 
-// retryWhileInUse repeats do for about a second while another program, for example a virus scanner, has the file open
+// retryWhileInUse retries do for about a second while another program, for example a virus scanner, has the file open
 // without sharing it.
 func retryWhileInUse(do func() error) error {
 	for wait := time.Millisecond; ; wait *= 2 {
@@ -108,7 +108,7 @@ func systemPath(name string) string {
 }
 
 // verbatimPath returns a path that Windows takes literally. It may have up to 32,767 characters, and names that would
-// otherwise stand for devices, like the directory con.orders-0.
+// otherwise refer to devices, like the directory con.orders-0.
 func verbatimPath(name string) (string, error) {
 	p := filepath.FromSlash(name)
 	if strings.HasPrefix(p, `\\?\`) || strings.HasPrefix(p, `\\.\`) {

@@ -19,9 +19,9 @@ import (
 // overlayPage is the unit in bytes in which changed parts of files are stored.
 const overlayPage = 4096
 
-// Overlay shows another file system, the base, but keeps all changes in memory. So one can try out what a program would
-// do to files that must not be changed. It only calls Open for reading, Stat, ReadDir and Usage of the base. Syncs and
-// locks have no effect. Directories can be created and removed but not renamed. Changes that exceed the budget fail
+// Overlay is a copy-on-write view of another file system, the base, that keeps all changes in memory. It allows dry
+// runs on files that must not be modified. It only calls Open for reading, Stat, ReadDir and Usage of the base. Syncs
+// and locks have no effect. Directories can be created and removed but not renamed. Changes that exceed the budget fail
 // with ErrBudget.
 type Overlay struct {
 	base FS
@@ -37,7 +37,8 @@ type Overlay struct {
 // overlayNode is a file or directory as the overlay shows it.
 type overlayNode struct {
 	gone, dir bool
-	// from is the path of the file in the base whose first shows bytes are visible where there is no page; "" for none.
+	// from is the path of the backing file in the base, or "" if there is none. Its first baseBytes bytes are visible
+	// wherever there is no page.
 	from  string
 	shows int64
 	size  int64
@@ -67,7 +68,7 @@ const (
 	Created ChangeKind = iota + 1
 	// Removed files exist only in the base.
 	Removed
-	// Truncated files are the beginning of the file in the base.
+	// Truncated files are a prefix of the file in the base.
 	Truncated
 	// Rewritten files differ in any other way.
 	Rewritten
@@ -231,8 +232,7 @@ func (o *Overlay) sameAsBase(key string, n *overlayNode) (bool, error) {
 	return end == n.size, err
 }
 
-// common returns how many bytes are equal at the beginning of the node and of the base's file at that path. The caller
-// holds mu.
+// common returns the length of the common prefix of the node and the base's file at that path. The caller holds mu.
 func (o *Overlay) common(key string, n *overlayNode) (int64, error) {
 	held.Check(&o.mu)
 	base, err := o.base.Open(key, os.O_RDONLY)
@@ -381,7 +381,7 @@ func (o *Overlay) SyncDir(string) error { return nil }
 // Lock always succeeds and locks nothing.
 func (o *Overlay) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// Usage returns the base's.
+// Usage returns the usage of the base.
 func (o *Overlay) Usage(name string) (total, free int64) { return o.base.Usage(name) }
 
 // Changes lists the files that now differ from the base, by path.

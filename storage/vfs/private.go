@@ -9,9 +9,9 @@ import (
 )
 
 // MakePrivate removes other users' permissions from a directory and its files. The group keeps its permissions if it
-// can write, because that was set up on purpose, as Kubernetes does for a volume's fsGroup. The result is fsys, except
-// that files which it creates are private, too. It is usable even after an error. Only the operating system's file
-// system has permissions, and on Windows they come from the parent directory.
+// can write, because that was configured deliberately, as Kubernetes does for a volume's fsGroup. The result is fsys,
+// except that files which it creates are private, too. It is usable even after an error. Only the operating system's
+// file system has permissions, and on Windows they come from the parent directory.
 func MakePrivate(fsys FS, folder string) (FS, error) {
 	if fsys != OS() && fsys != (privateFS{}) || runtime.GOOS == "windows" {
 		return fsys, nil
@@ -19,7 +19,7 @@ func MakePrivate(fsys FS, folder string) (FS, error) {
 	files, err := os.ReadDir(folder)
 	err = errors.Join(err, restrict(folder))
 	for _, f := range files {
-		_ = restrict(path.Join(folder, f.Name())) // the directory protects it
+		_ = restrict(path.Join(folder, f.Name())) // on failure, the directory's permissions still protect it
 	}
 	return privateFS{}, err
 }
@@ -30,7 +30,7 @@ type privateFS struct{ osFS }
 func (p privateFS) Open(name string, flag int) (File, error) {
 	f, err := p.osFS.Open(name, flag)
 	if err == nil && flag&os.O_CREATE != 0 {
-		_ = restrict(name) // its directory protects it until then, and if this fails
+		_ = restrict(name) // until then, or on failure, the directory's permissions protect it
 	}
 	return f, err
 }

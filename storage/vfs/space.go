@@ -5,7 +5,7 @@ import (
 	"io/fs"
 )
 
-// syncError is the error of a Sync or SyncDir. It is more serious than the same error of a write: data that the sync
+// syncError is the error of a Sync or SyncDir. It is more serious than the same error from a write: data that the sync
 // couldn't write may be lost even if a later sync succeeds.
 type syncError struct{ Err error }
 
@@ -29,7 +29,7 @@ func NoSpace(err error) bool {
 
 // NoSpaceToSync reports whether a sync failed for lack of space. Network file systems such as NFS report that only when
 // syncing. The file system hasn't failed, but it may have dropped the data that it couldn't write. That data has to be
-// read, checked and written again before the success of another sync means anything.
+// read, checked and written again before another sync can be trusted.
 func NoSpaceToSync(err error) bool {
 	sync := (*syncError)(nil)
 	return errors.As(err, &sync) && noSpace(err)

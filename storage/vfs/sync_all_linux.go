@@ -10,7 +10,7 @@ import (
 )
 
 // syncFileSystem calls syncfs. Since Linux 5.8 it reports all failed writes since the file was opened. Stacked and
-// network file systems don't know about each of them.
+// network file systems don't report all of them.
 func syncFileSystem(file io.Closer) bool {
 	f, ok := file.(*os.File)
 	if !ok || !reportsFailedWrites() {

@@ -1,9 +1,10 @@
-// Package vfs is the small file-system interface that storage uses. OS is the operating system's file system. Mem is
-// one in memory that can also lose unsynced changes, tear a write and fail on demand. Overlay keeps changes to another
-// file system in memory. Paths are slash-separated, and absolute or relative to the process's working directory.
+// Package vfs is the small file-system interface that storage uses. OS is the operating system's file system. Mem is an
+// in-memory file system that can also lose unsynced changes, tear a write and fail on demand. Overlay keeps changes to
+// another file system in memory. Paths are slash-separated, and absolute or relative to the process's working
+// directory.
 //
-// Writes name their position in the file, so a caller that appends has to order its appends itself. Any number of
-// goroutines may read a File while one writes to it after the part that they read.
+// Writes are positional, so callers must serialize their own appends. Any number of goroutines may read a File while
+// one writes to it after the part that they read.
 package vfs
 
 import (
@@ -19,8 +20,8 @@ type FS interface {
 	Open(name string, flag int) (File, error)
 	Remove(name string) error
 	RemoveAll(name string) error
-	// Rename gives a file another name, replacing a file that has it, or gives a directory a free name. errInUse: some
-	// systems can't rename a directory while a file in it is open.
+	// Rename renames a file, replacing any existing target, or renames a directory to an unused name. It returns errInUse
+	// on systems that can't rename a directory while a file in it is open.
 	Rename(from, to string) error
 	MkdirAll(name string) error
 	// ReadDir lists a directory in lexical order.
@@ -29,8 +30,8 @@ type FS interface {
 	// SyncDir makes creations, renames and removals in the directory durable. Some file systems can't do that: see
 	// SyncsDir.
 	SyncDir(name string) error
-	// Lock takes an exclusive lock on the file name, and creates the file if necessary. The lock ends with the process at
-	// the latest. ErrLocked means that another owner holds it.
+	// Lock takes an exclusive lock on the file name, and creates the file if necessary. The lock is released when the
+	// process exits, at the latest. ErrLocked means that another owner holds it.
 	Lock(name string) (io.Closer, error)
 	// Usage returns the size and the free space, in bytes, of the file system that contains name; -1 if unknown.
 	Usage(name string) (total, free int64)
@@ -51,8 +52,7 @@ type File interface {
 	Chunks(dst []Chunk, off, n int64) ([]Chunk, error)
 }
 
-// Chunk is a run of bytes to be sent. Either they are in Bytes, or Bytes is nil and they are N bytes of File from Off
-// on.
+// Chunk is a range of bytes to be sent. They are either in Bytes or, if Bytes is nil, the N bytes of File at Off.
 type Chunk struct {
 	Bytes []byte
 	File  *os.File
@@ -68,8 +68,7 @@ func (c Chunk) Len() int64 {
 	return c.N
 }
 
-// OnDisk reports whether syncs have to wait for a disk, so that there is something to gain from doing other work
-// concurrently.
+// OnDisk reports whether syncs have to wait for a disk, so that it is worth doing other work concurrently.
 func OnDisk(fsys FS) bool {
 	d, ok := fsys.(interface{ OnDisk() bool })
 	return ok && d.OnDisk()

@@ -49,11 +49,11 @@ func ReadFull(f File, b []byte, off int64) error {
 	}
 }
 
-// TempSuffix ends the name of a file that WriteFile hasn't renamed yet.
+// TempSuffix is the suffix of a file that WriteFile hasn't renamed yet.
 const TempSuffix = ".tmp"
 
 // WriteFile replaces a file by renaming a new one over it, so that readers and crashes see either the old or the new
-// contents. With sync, the contents are durable before the renaming. The caller has to sync the directory.
+// contents. With sync, the contents are durable before the rename. The caller has to sync the directory.
 func WriteFile(fsys FS, name string, b []byte, sync bool) error {
 	temp := name + TempSuffix
 	f, err := fsys.Open(temp, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
@@ -78,8 +78,8 @@ func WriteFile(fsys FS, name string, b []byte, sync bool) error {
 	return err
 }
 
-// PlainNoSpace turns the error of a sync that found no space into that of a write. It is for files that are rewritten
-// before the next sync, so nothing depends on what the system dropped.
+// PlainNoSpace converts an out-of-space error from a sync to the equivalent write error. It is for files that are
+// rewritten before the next sync, so nothing depends on what the system dropped.
 func PlainNoSpace(err error) error {
 	if failed := (*syncError)(nil); NoSpaceToSync(err) && errors.As(err, &failed) {
 		return failed.Err

@@ -1,14 +1,14 @@
 package vfs
 
-// WriteParts writes slices consecutively from off on, with one system call where the system has one for that. It
-// returns how many bytes were written.
+// WriteParts writes slices consecutively from off on, with one system call if the operating system supports vectored
+// writes. It returns how many bytes were written.
 func WriteParts(f File, parts [][]byte, off int64) (n int, err error) {
 	if file, ok := f.(osFile); ok && len(parts) > 1 {
 		if n, err = file.writeParts(parts, off); err != nil {
 			return n, err
 		}
 	}
-	skip := n // what the system took; the rest, if any, follows part by part
+	skip := n // bytes already written; the rest is written part by part
 	for _, p := range parts {
 		if skip >= len(p) {
 			skip -= len(p)

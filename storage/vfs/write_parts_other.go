@@ -2,5 +2,5 @@
 
 package vfs
 
-// writeParts leaves all to WriteAt.
+// writeParts writes nothing, so that WriteParts falls back to WriteAt.
 func (osFile) writeParts([][]byte, int64) (int, error) { return 0, nil }

@@ -1,11 +1,11 @@
 // Package guard checks an encoded request body before it is decoded. kmsg trusts the counts in a body: seven bytes that
 // declare 2^32-1 tags cost a minute of CPU time, and arrays of small structs take sixty times their size in memory. The
-// guard walks through the body along kmsg's own schema (schema_gen.go, which gen writes from kmsg's decoders) and
+// guard walks through the body using kmsg's own schema (schema_gen.go, which gen writes from kmsg's decoders) and
 // rejects
 //
 //   - a body that ends too early, and null where the protocol doesn't allow it (Kafka rejects both);
 //   - an array of more than maxElements elements, a tag section of more than maxTags tags, a string of more than
-//     maxTextBytes (Kafka rejects it, and its records couldn't hold it);
+//     maxTextBytes (Kafka rejects it, and the internal topics' record formats can't store it);
 //   - a body that would take more memory, once decoded, than Factor times its size plus FreeBytes.
 //
 // Its time is linear in the size of the body. It keeps no state, and allocates only if the body has unknown tags. Those
@@ -24,20 +24,20 @@ import (
 //go:generate go run ./gen -o schema_gen.go
 
 const (
-	// maxElements is the most elements that an array may have, as in Kafka 4.4.
+	// maxElements is the maximum length of an array, as in Kafka 4.4.
 	maxElements = 1_000_000
-	// maxTags is the most tags that a tag section may have, as in Kafka 4.4.
+	// maxTags is the maximum number of tagged fields in a section, as in Kafka 4.4.
 	maxTags = 10_000
-	// maxTextBytes is how long a string may be. Only flexible versions could have longer ones.
+	// maxTextBytes is the maximum length of a string. Only flexible versions can encode longer ones.
 	maxTextBytes = 1<<15 - 1
-	// Factor is how many times its own size a body may take in memory.
+	// Factor limits the memory of a decoded body, as a multiple of its encoded size.
 	Factor = 8
-	// FreeBytes is what any body may take in memory in addition to that. It lets a client name some ten thousand groups
-	// or topics with short names, which take more than Factor times their size.
+	// FreeBytes is the additional memory that any decoded body may use. It lets a client list about ten thousand groups or
+	// topics with short names, which take more than Factor times their encoded size.
 	FreeBytes = 512 << 10
 
-	// The memory in bytes that kmsg takes for unknown tags: for a map with its first group of slots, and for each
-	// further tag, including the map's growth.
+	// The memory in bytes that kmsg allocates for unknown tagged fields. The first one costs a map with one group of
+	// slots. The cost of each further one includes the map's growth.
 	firstTagCost, nextTagCost = 400, 80
 )
 
@@ -55,11 +55,11 @@ var (
 type kind uint8
 
 const (
-	fixed    kind = iota // size bytes
+	fixed    kind = iota // a fixed-size value of field.size bytes
 	text                 // a string
 	data                 // bytes
-	array                // of object
-	inline               // an object
+	array                // an array of objects
+	inline               // a nested object
 	optional             // a byte, then an object unless the byte is -1
 )
 
@@ -70,14 +70,14 @@ type field struct {
 	kind     kind
 	size     uint8
 	pointer  bool  // decoded as a pointer
-	min, max int16 // the versions that have it
+	min, max int16 // the range of versions that have the field
 	nullFrom int16 // the first version in which it may be null
 	object   *object
 }
 
-// object is a struct, or, if bare is set, the element of an array of something else.
+// object describes a struct or, if bare is set, an array element that isn't a struct.
 type object struct {
-	size   uint32 // of the Go value, in bytes
+	size   uint32 // size of the Go value in bytes
 	bare   bool
 	tags   bool // has a tag section in flexible versions
 	fields []field
@@ -95,10 +95,10 @@ type walker struct {
 	at       int
 	version  int16
 	flexible bool
-	nested   int // how many tags the walk is inside of; their sizes can't change
+	nested   int // depth of enclosing tagged fields, whose sizes must not change
 	cost     int // bytes of memory that the decoded body takes, so far
 	elements int
-	limit    int // of cost
+	limit    int // maximum cost
 
 	out    []byte // src[:copied] without unknown tags
 	copied int
@@ -106,8 +106,8 @@ type walker struct {
 
 // Size is how large a body is once decoded.
 type Size struct {
-	Bytes    int // of memory, at most
-	Elements int // of all arrays
+	Bytes    int // upper bound of the memory used
+	Elements int // total number of array elements
 }
 
 // Check checks the body of a request, and returns the body to decode: body itself, or a new one without unknown tags.
@@ -234,7 +234,7 @@ func (w *walker) array(f *field) error {
 	if n > maxElements {
 		return errTooMany
 	}
-	if n > len(w.src)-w.at { // kmsg needs a byte for each; without this check, the walk wouldn't be linear
+	if n > len(w.src)-w.at { // kmsg needs a byte per element; this check keeps the walk linear
 		return errShort
 	}
 	w.elements += n

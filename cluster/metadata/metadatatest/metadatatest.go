@@ -1,4 +1,4 @@
-// Package metadatatest has what tests of the packages above metadata need to make images, records and operations.
+// Package metadatatest provides test helpers that build images, records and operations.
 package metadatatest
 
 import (
@@ -16,14 +16,14 @@ func (f Operation) Decide(img *metadata.Image, env metadata.Env) (metadata.Decis
 	return f(img, env)
 }
 
-// Records returns an operation that decides on these records, whatever the image.
+// Records returns an operation that always produces these records.
 func Records(rs ...metadata.Record) metadata.Operation {
 	return Operation(func(*metadata.Image, metadata.Env) (metadata.Decision, error) {
 		return metadata.Decision{Records: rs}, nil
 	})
 }
 
-// Env returns an Env whose ids count up.
+// Env returns an Env that generates sequential IDs.
 func Env() metadata.Env {
 	n := 0
 	return metadata.Env{NodeID: 1,
@@ -42,7 +42,7 @@ func Image(t testing.TB, brokers int, more ...metadata.Record) *metadata.Image {
 	return img
 }
 
-// Apply returns the image that records make of another one.
+// Apply applies records to an image and returns the new image.
 func Apply(t testing.TB, img *metadata.Image, records ...metadata.Record) (*metadata.Image, metadata.Delta) {
 	t.Helper()
 	next, d, err := img.Apply(img.Index+1, records)
@@ -52,7 +52,7 @@ func Apply(t testing.TB, img *metadata.Image, records ...metadata.Record) (*meta
 	return next, d
 }
 
-// Static returns the settings that a broker is started with, given as names and values in turn.
+// Static returns a static broker configuration from alternating names and values.
 func Static(t testing.TB, settings ...string) *config.Static {
 	t.Helper()
 	var list []config.Setting
@@ -66,12 +66,12 @@ func Static(t testing.TB, settings ...string) *config.Static {
 	return s
 }
 
-// ID returns a different topic id for each n.
+// ID returns a different topic ID for each n.
 func ID(n int) metadata.TopicID {
 	return metadata.TopicID{0: 1, 7: byte(n * 31), 14: byte(n >> 8), 15: byte(n)}
 }
 
-// TopicRecords returns the records of a topic with id ID(n), whose partitions broker 1 has alone.
+// TopicRecords returns the records of a topic with ID ID(n), whose only replica is broker 1.
 func TopicRecords(name string, n, partitions int) []metadata.Record {
 	records := []metadata.Record{metadata.TopicRecord{Name: name, ID: ID(n)}}
 	for p := range partitions {

@@ -14,20 +14,20 @@ import (
 // Client sends requests.
 type Client struct {
 	*Task
-	// Timeout is how long it waits for an answer, in µs.
+	// Timeout is how long it waits for a response, in µs.
 	Timeout int64
-	// Epochs are the newest leader epochs that it has heard of. Like real clients, it ignores older ones.
+	// Epochs are the latest leader epochs that it has heard of. Like real clients, it ignores older ones.
 	Epochs map[storage.TopicPartition]int32
 	conns  map[int32]*Conn
 }
 
-// newClient makes a client without connections.
+// newClient creates a client without connections.
 func newClient(t *Task, timeout int64) *Client {
 	return &Client{Task: t, Timeout: timeout, Epochs: map[storage.TopicPartition]int32{}, conns: map[int32]*Conn{}}
 }
 
-// connection returns a connection to the broker that the client would ask. As far as the client knows, it works. The
-// result is nil if there is none.
+// connection returns a connection to the target broker, which the client believes to be healthy. The result is nil if
+// there is none.
 func (c *Client) connection(to To) *Conn {
 	id, ok := to.broker, to.broker > 0
 	if !ok {
@@ -53,7 +53,8 @@ func (c *Client) disconnect() {
 	}
 }
 
-// call sends a request and waits for its answer. The broker has to be there; who gets ErrDisconnected tries again.
+// call sends a request and waits for its response. It returns ErrDisconnected if the broker is unreachable, and the
+// caller retries.
 func call[R kmsg.Response](c *Client, to To, req kmsg.Request) (reply R, err error) {
 	cn := c.connection(to)
 	if cn == nil {
@@ -69,7 +70,7 @@ func call[R kmsg.Response](c *Client, to To, req kmsg.Request) (reply R, err err
 	return reply, err
 }
 
-// retriable reports whether to send a batch again after an error.
+// retriable reports whether to retry a batch after an error.
 func retriable(err error) bool {
 	return slices.ContainsFunc([]error{
 		ErrDisconnected, kerr.NotLeaderForPartition, kerr.UnknownTopicOrPartition, kerr.NotEnoughReplicas,
@@ -77,7 +78,7 @@ func retriable(err error) bool {
 	}, func(again error) bool { return errors.Is(err, again) })
 }
 
-// retriableCode reports whether to repeat a request after a coordinator's answer.
+// retriableCode reports whether to retry a request after a coordinator's response.
 func retriableCode(code int16) bool {
 	switch code {
 	case kerr.ConcurrentTransactions.Code, kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code,

@@ -1,6 +1,6 @@
-// Package clients are the simulated clients of a broker, or of a cluster: programs that run while an event lets them,
-// their connections, which break, and what they do over them as Kafka's clients do it. What they see goes into a
-// history. They send Kafka's requests; a simulation tells them where its brokers are (Cluster).
+// Package clients simulates the Kafka clients of a broker or cluster. Each client is a coroutine that is driven by
+// events, uses connections that can break, and behaves like a real Kafka client. Its observations are recorded in a
+// history. The simulation tells the clients where its brokers are (Cluster).
 package clients
 
 import (
@@ -19,7 +19,7 @@ const (
 	second      = events.Second
 )
 
-// World is the run that clients live in.
+// World is the simulation run that the clients belong to.
 type World struct {
 	*events.Queue
 	Cluster Cluster
@@ -30,19 +30,19 @@ type World struct {
 	// Loss is the probability that a request breaks its connection. Slow is the longest delay of a message in µs.
 	Loss float64
 	Slow int64
-	// Healing says that the faults have ended, Over that all clients must end.
+	// Healing is set once fault injection has ended. Over is set when all clients must stop.
 	Healing, Over bool
 	// OneAtFirst makes a producer wait for its first acknowledgement before it sends more to a partition. A log accepts
 	// any first batch from an unknown producer. That may be the second batch, if the first went to another leader.
 	OneAtFirst bool
-	// Timeout is how long clients wait for an answer, in µs.
+	// Timeout is how long clients wait for a response, in µs.
 	Timeout int64
 	Tasks   []*Task
 
 	cleanups  []func()
 	consumers []*consumer
 	nextValue int
-	// readers has the members of modern groups, by id.
+	// readers has the members of modern groups, by ID.
 	readers map[string]*reader
 }
 
@@ -53,28 +53,28 @@ type Counts struct {
 
 // Cluster tells clients what they need to know about the brokers.
 type Cluster interface {
-	// Find returns the broker that a client would ask; ok is false if it knows of none.
+	// Find returns the broker that a client would send the request to; ok is false if it knows of none.
 	Find(c *Client, to To) (id int32, ok bool)
 	// Dial connects a client to a broker. It returns false if the broker can't be reached.
 	Dial(cn *Conn, id int32) bool
-	// WallMillis returns the time of day.
+	// WallMillis returns the wall-clock time.
 	WallMillis() int64
 	// Recorded reports whether a topic holds clients' values, Compacted whether compaction may remove them.
 	Recorded(topic string) bool
 	Compacted(topic string) bool
 }
 
-// To says which broker a request is for: the leader of a partition or, if ID is set, the coordinator of a transactional
-// id.
+// To identifies the broker that a request is for: the leader of a partition or, if ID is set, the coordinator of a
+// transactional ID.
 type To struct {
 	Partition storage.TopicPartition
 	ID        string
 	// Group, if set, means the coordinator of this group.
 	Group string
-	// Follower says that any replica of the partition will do.
+	// Follower means that any replica of the partition may be used.
 	Follower bool
 
-	broker   int32 // this one, unless it is 0
+	broker   int32 // a specific broker, unless it is 0
 	promptly bool  // the request never arrives after its connection has broken
 }
 
@@ -87,10 +87,10 @@ func (w *World) Broken(invariant, format string, args ...any) {
 	}
 }
 
-// Delay draws how long a message takes.
+// Delay returns a random message delay.
 func (w *World) Delay() int64 { return w.Between(50, w.Slow) }
 
-// values makes n new values, with keys from a small set.
+// values generates n new values, with keys from a small set.
 func (w *World) values(who string, n int) (keys, values []string) {
 	for range n {
 		w.nextValue++
@@ -100,7 +100,7 @@ func (w *World) values(who string, n int) (keys, values []string) {
 	return keys, values
 }
 
-// Cleanup has Stop call f.
+// Cleanup registers f to be called by Stop.
 func (w *World) Cleanup(f func()) { w.cleanups = append(w.cleanups, f) }
 
 // Stop ends all clients and goroutines of brokers, whatever they are doing.
@@ -128,6 +128,6 @@ func (w *World) Sum() {
 
 func hashString(s string) uint64 {
 	h := fnv.New64a()
-	_, _ = io.WriteString(h, s) // a hash takes all
+	_, _ = io.WriteString(h, s) // writing to a hash never fails
 	return h.Sum64()
 }

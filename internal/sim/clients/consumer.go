@@ -20,22 +20,22 @@ type consumer struct {
 	sessions  map[int32]*fetchSession
 }
 
-// cursor is where a consumer stands in a partition. It has read from start up to next.
+// cursor is a consumer's position in a partition. It has read from start up to next.
 type cursor struct {
 	tp          storage.TopicPartition
 	start, next int64
-	// broker is where it reads, 0 if it doesn't know. follower says that this needn't be the leader.
+	// broker is where it reads, 0 if it doesn't know. follower means that this needn't be the leader.
 	broker   int32
 	follower bool
 }
 
-// fetchSession is what a broker remembers of a consumer's fetches (KIP-227).
+// fetchSession is the client's view of its fetch session (KIP-227).
 type fetchSession struct {
 	id, epoch int32
 	offsets   map[*cursor]int64
 }
 
-// Consumer reads all partitions for as long as the run lasts. followers is how likely it reads from a follower.
+// Consumer reads all partitions for as long as the run lasts. followers is the probability of fetching from a follower.
 func Consumer(t *Task, of []storage.TopicPartition, isolation replica.Isolation, followers float64) {
 	w := t.w
 	c := &consumer{Client: newClient(t, w.Timeout), isolation: isolation, sessions: map[int32]*fetchSession{}}
@@ -66,13 +66,13 @@ func Consumer(t *Task, of []storage.TopicPartition, isolation replica.Isolation,
 	}
 }
 
-// note adds to the history what the consumer has read of a partition.
+// note records in the history what the consumer has read from a partition.
 func (c *consumer) note(k *cursor) {
 	c.w.History.Positions = append(c.w.History.Positions, history.Position{Consumer: c.Name, Partition: k.tp.String(),
 		Committed: c.isolation == replica.ReadCommitted, From: k.start, Next: k.next})
 }
 
-// request makes the next fetch of a session. It names only what has changed.
+// request builds the next fetch of a session. It lists only the partitions that changed.
 func (c *consumer) request(broker int32, s *fetchSession) *kmsg.FetchRequest {
 	req := newFetch(leaderFetch, c.isolation)
 	req.SessionID, req.SessionEpoch, req.MaxWaitMillis = s.id, s.epoch, c.w.Rand.Int32N(400)
@@ -119,7 +119,8 @@ func (c *consumer) fetch(broker int32) {
 				c.w.History.Reads = append(c.w.History.Reads, reads...)
 				continue
 			}
-			if row.ErrorCode == kerr.OffsetOutOfRange.Code && req.Version == leaderFetch { // a follower may only lag
+			// On a follower, this may just be replication lag.
+			if row.ErrorCode == kerr.OffsetOutOfRange.Code && req.Version == leaderFetch {
 				c.reset(k)
 			}
 			k.broker = 0
@@ -127,7 +128,7 @@ func (c *consumer) fetch(broker int32) {
 	}
 }
 
-// reset goes on at the log's start, after the leader has said that the consumer's offset is out of range.
+// reset moves the consumer to the log start offset after OFFSET_OUT_OF_RANGE from the leader.
 func (c *consumer) reset(k *cursor) {
 	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
 	req.Version, p.Partition, p.Timestamp = 7, k.tp.Partition, -2

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// copyOf is a copy of a value; each attempt to copy it makes another one.
+// copyOf returns the copied form of a value. Each attempt produces a different one.
 func copyOf(value, attempt string) string { return value + " by " + attempt }
 
-// Original is what a copy was made of.
+// Original returns the value that a copy was made from.
 func Original(copied string) string {
 	value, _, _ := strings.Cut(copied, " by ")
 	return value
@@ -26,7 +26,7 @@ type copier struct {
 	producer *transactional
 	to       []storage.TopicPartition
 	assigned []storage.TopicPartition
-	// suspended says that its process stands still.
+	// suspended is set while its process is paused.
 	suspended bool
 	positions map[storage.TopicPartition]int64
 }
@@ -96,7 +96,7 @@ func (x *copier) run() bool {
 	return false
 }
 
-// enter joins the group, again and again until the instance has an assignment. It returns false if the run is over.
+// enter joins the group, repeatedly until the instance has an assignment. It returns false if the run is over.
 func (x *copier) enter() bool {
 	w := x.w
 	for !w.Over {
@@ -121,7 +121,7 @@ func (x *copier) enter() bool {
 	return false
 }
 
-// beat sends heartbeats in the background until stop is called, as real consumers do. Their answers are ignored: the
+// beat sends heartbeats in the background until stop is called, as real consumers do. Their responses are ignored: the
 // next request that the instance waits for gets the same error.
 func (x *copier) beat() (stop func()) {
 	w, stopped := x.w, false
@@ -139,7 +139,7 @@ func (x *copier) beat() (stop func()) {
 	return func() { stopped = true }
 }
 
-// suspend makes the process stand still for d µs.
+// suspend pauses the process for d µs.
 func (x *copier) suspend(d int64) {
 	x.suspended = true
 	x.sleep(d)
@@ -172,7 +172,7 @@ func (x *copier) copy(tp storage.TopicPartition, reads []history.Read, next int6
 		t.Outcome, t.End = history.Refused, w.Now
 		p.ready = false
 		return false
-	case w.Chance(0.03) && !w.Healing: // what came of a suspended instance's transaction is decided by others
+	case w.Chance(0.03) && !w.Healing: // the new instance decides the outcome of a suspended instance's transaction
 		x.suspend(w.Between(0, 2*second))
 	}
 	p.end(t, ok && w.Chance(0.93))

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Versions of Fetch: the last that only leaders answer, and the last with the names of topics.
+// Fetch versions: the last one that only leaders serve, and the last one with topic names.
 const leaderFetch, anyReplicaFetch = 10, 12
 
 func newFetch(version int16, isolation replica.Isolation) *kmsg.FetchRequest {
@@ -42,7 +42,7 @@ func poll(c *Client, tp storage.TopicPartition, offset int64) (reads []history.R
 	return reads, next, nil
 }
 
-// values returns the values that a partition of an answer has from an offset on, and the next offset.
+// values returns the values that a partition of a response has from an offset on, and the next offset.
 func (c *Client) values(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPartition, offset int64,
 	isolation replica.Isolation) (reads []history.Read, next int64) {
 	var aborted []storage.AbortedTxn
@@ -67,7 +67,7 @@ func (c *Client) values(tp storage.TopicPartition, row *kmsg.FetchResponseTopicP
 	return reads, next
 }
 
-// Marks notes the offsets that an answer tells a consumer now.
+// Marks records the offsets that a response tells a consumer now.
 func (w *World) Marks(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPartition) {
 	w.History.Marks = append(w.History.Marks, history.Marks{Partition: tp.String(), LogStart: row.LogStartOffset,
 		LastStable: row.LastStableOffset, HighWatermark: row.HighWatermark, Begin: w.Now, At: w.Now})

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Committer commits rising offsets of a partition without a group's generation, and reads them back; a watcher only
-// reads.
+// Committer commits increasing offsets of a partition without a generation, and reads them back. If commits is false,
+// it only reads.
 func Committer(t *Task, group string, tp storage.TopicPartition, commits bool) {
 	w := t.w
 	c := newClient(t, w.Timeout)
@@ -55,7 +55,7 @@ func (c *Client) commitOffset(req *kmsg.OffsetCommitRequest) (code int16, err er
 	return resp.Topics[0].Partitions[0].ErrorCode, nil
 }
 
-// readOffset asks for a group's offset, and notes what it was told; not ok where it was told nothing.
+// readOffset fetches a group's offset and records the result. ok is false if there was no result.
 func readOffset(c *Client, group string, tp storage.TopicPartition, stable bool) (offset int64, ok bool) {
 	w := c.w
 	begin := w.Now
@@ -79,7 +79,7 @@ func offsetRequest(group string, tp storage.TopicPartition, stable bool) *kmsg.O
 	return &kmsg.OffsetFetchRequest{Version: 8, RequireStable: stable, Groups: []kmsg.OffsetFetchRequestGroup{g}}
 }
 
-// offsetIn returns what the answer to an offsetRequest says.
+// offsetIn extracts the offset and error code from the response to an offsetRequest.
 func offsetIn(resp *kmsg.OffsetFetchResponse) (offset int64, code int16) {
 	g := resp.Groups[0]
 	if g.ErrorCode != 0 {
@@ -88,7 +88,8 @@ func offsetIn(resp *kmsg.OffsetFetchResponse) (offset int64, code int16) {
 	return g.Topics[0].Partitions[0].Offset, g.Topics[0].Partitions[0].ErrorCode
 }
 
-// Undone says how far a group is if it hasn't committed a partition's high watermark, or returns "".
+// Undone describes a group's progress if it hasn't committed up to a partition's high watermark, and otherwise returns
+// "".
 func Undone(groups *groupcoord.Service, group string, p *replica.Partition) (left string) {
 	_, highWatermark, _ := p.Offsets()
 	groups.OffsetFetch(groupcoord.Caller{}, offsetRequest(group, p.Name(), true), func(resp *kmsg.OffsetFetchResponse) {

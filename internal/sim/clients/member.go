@@ -12,21 +12,21 @@ const (
 	rebalanceMillis = 1500
 )
 
-// member is what every member of a group has, and the requests of the classic protocol.
+// member holds the state that all group members have, and implements the classic protocol's requests.
 type member struct {
 	*Client
 	group string
 	topic Topic
 	id    string
-	// instance is set for a static member. Its next life takes the place of the last one.
+	// instance is set for a static member. Its next incarnation replaces the previous one.
 	instance *string
 	// epoch is the member's epoch, or the classic group's generation.
 	epoch int32
 }
 
-// rejoin joins a classic group with the partitions that the member still has, and returns those that it is to have. The
-// code is 0, REBALANCE_IN_PROGRESS if the member should join once more, or why it is out. begin is when the request
-// for the assignment was sent.
+// rejoin joins a classic group with the partitions that the member still owns, and returns its new assignment. The code
+// is 0, REBALANCE_IN_PROGRESS if the member should join once more, or the reason why it was removed. begin is when the
+// request for the assignment was sent.
 func (m *member) rejoin(owned []int32) (partitions []int32, begin int64, code int16) {
 	joined, err := m.join(owned)
 	if err == nil && joined.ErrorCode == kerr.MemberIDRequired.Code {
@@ -59,7 +59,7 @@ func (m *member) join(owned []int32) (resp *kmsg.JoinGroupResponse, err error) {
 	return resp, err
 }
 
-// patiently runs a request that waits for other members.
+// patiently runs a request that waits for other members, with a longer timeout.
 func (c *Client) patiently(f func()) {
 	timeout := c.Timeout
 	c.Timeout = 3 * rebalanceMillis * millisecond
@@ -93,7 +93,7 @@ func (m *member) sync(joined *kmsg.JoinGroupResponse) (partitions []int32, code 
 	return partitions, 0
 }
 
-// assign shares out the partitions. What must move from one member to another is given to nobody in this generation.
+// assign assigns the partitions. A partition that must move to another member is left unassigned in this generation.
 func (m *member) assign(members []kmsg.JoinGroupResponseMember) (all []kmsg.SyncGroupRequestGroupAssignment) {
 	owner := map[int32]int{}
 	for i, other := range members {
@@ -123,7 +123,7 @@ func (m *member) assign(members []kmsg.JoinGroupResponseMember) (all []kmsg.Sync
 	return all
 }
 
-// heartbeat sends a Heartbeat. The code is 0 if there is no answer, or if the coordinator isn't ready.
+// heartbeat sends a Heartbeat. The code is 0 if there is no response, or if the coordinator isn't ready.
 func (m *member) heartbeat() (code int16, answered bool) {
 	resp, err := call[*kmsg.HeartbeatResponse](m.Client, To{Group: m.group}, m.newHeartbeat())
 	if err != nil || retriableCode(resp.ErrorCode) {
@@ -132,12 +132,12 @@ func (m *member) heartbeat() (code int16, answered bool) {
 	return resp.ErrorCode, true
 }
 
-// newHeartbeat makes a heartbeat for the member's current generation.
+// newHeartbeat creates a heartbeat for the member's current generation.
 func (m *member) newHeartbeat() *kmsg.HeartbeatRequest {
 	return &kmsg.HeartbeatRequest{Version: 3, Group: m.group, Generation: m.epoch, MemberID: m.id, InstanceID: m.instance}
 }
 
-// mayKeepID says whether a member that gets this code may join again under its id.
+// mayKeepID reports whether a member that gets this code may join again under its ID.
 func mayKeepID(code int16) bool {
 	return slices.Contains([]int16{kerr.IllegalGeneration.Code, kerr.RebalanceInProgress.Code}, code)
 }

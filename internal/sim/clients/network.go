@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ErrDisconnected is the error of a client that gets no answer.
+// ErrDisconnected is the error of a client that gets no response.
 var ErrDisconnected = errors.New("disconnected")
 
 // Socket is a broker's end of a connection. Nothing arrives after HangUp.
@@ -17,52 +17,52 @@ type Socket interface {
 	HangUp()
 }
 
-// Route is what lies between a client and a broker. The zero value is that of a client that is always there.
+// Route describes the network between a client and a broker. The zero value is for a client that is always reachable.
 type Route struct {
 	// Loss is the probability that a request breaks its connection, beside World.Loss.
 	Loss float64
-	// Prompt says that no request arrives after the connection has broken.
+	// Prompt means that no request arrives after the connection has broken.
 	Prompt bool
-	// Do, unless nil, runs what happens in the client.
+	// Do, if set, runs the client's callbacks.
 	Do func(f func())
-	// ThereUntil and BackUntil, unless nil, return until when nothing gets to the broker, or back from it.
+	// ThereUntil and BackUntil, if set, return the time until which messages to and from the broker are blocked.
 	ThereUntil, BackUntil func() int64
 }
 
-// Conn is a connection to one life of a broker. It carries Kafka's frames, in order.
+// Conn is a connection to one incarnation of a broker. It carries Kafka's frames, in order.
 type Conn struct {
 	w *World
-	// Client is the client id of its owner.
+	// Client is the client ID of its owner.
 	Client string
-	// Socket is set by whoever accepts the connection.
+	// Socket is set by the broker that accepts the connection.
 	Socket Socket
 	route  Route
-	// broken says that the connection is broken, noticed that the client knows it.
+	// broken is set if the connection is broken, and noticed once the client knows that.
 	broken, noticed   bool
 	requests, answers stream
-	partial           []byte      // the beginning of an answer
-	open              []*exchange // without an answer, as the client sees it
+	partial           []byte      // an incomplete response
+	open              []*exchange // requests that the client is still waiting for
 }
 
-// exchange is a request that waits for its answer.
+// exchange is a request that waits for its response.
 type exchange struct {
-	headerBytes int // of the answer
+	headerBytes int // of the response
 	done        func(body []byte, err error)
 }
 
-// NewConn makes a connection that nobody has accepted yet.
+// NewConn creates a connection that isn't accepted yet.
 func (w *World) NewConn(client string, route Route) *Conn {
 	return &Conn{w: w, Client: client, route: route, requests: stream{w: w, heldUntil: route.ThereUntil},
 		answers: stream{w: w, heldUntil: route.BackUntil}}
 }
 
-// Send sends a request. done is called once, with the answer's body or ErrDisconnected. If there is no answer after
-// patience µs, the connection is given up.
+// Send sends a request. done is called once, with the response's body or ErrDisconnected. If there is no response
+// within timeout µs, the connection is closed.
 func (c *Conn) Send(req kmsg.Request, patience int64, done func(body []byte, err error)) {
 	c.send(req, patience, c.route.Prompt, done)
 }
 
-// send is Send. promptly says that the request never arrives after its connection has broken.
+// send is like Send. If promptly is set, the request never arrives after its connection has broken.
 func (c *Conn) send(req kmsg.Request, patience int64, promptly bool, done func(body []byte, err error)) {
 	w, name := c.w, kmsg.NameForKey(req.Key())
 	if c.noticed {
@@ -88,7 +88,7 @@ func (c *Conn) send(req kmsg.Request, patience int64, promptly bool, done func(b
 	}
 }
 
-// Ask is Send for who wants the answer decoded.
+// Ask is like Send, but decodes the response.
 func (c *Conn) Ask(req kmsg.Request, patience int64, done func(kmsg.Response, error)) {
 	c.Send(req, patience, c.decoding(req, done))
 }
@@ -113,7 +113,7 @@ func (c *Conn) inClient(f func()) {
 	f()
 }
 
-// Answer carries bytes that the broker has written.
+// Answer delivers bytes that the broker has written.
 func (c *Conn) Answer(bytes []byte) {
 	if c.broken {
 		return
@@ -137,7 +137,7 @@ func (c *Conn) Answer(bytes []byte) {
 // Broken reports whether the connection is broken.
 func (c *Conn) Broken() bool { return c.broken }
 
-// Cut breaks the connection. Some requests under way may still arrive, late.
+// Cut breaks the connection. Some in-flight requests may still arrive with a delay.
 func (c *Conn) Cut() {
 	if c.broken {
 		return
@@ -197,7 +197,7 @@ func (s *stream) plan() {
 
 func (s *stream) deliver() {
 	w := s.w
-	if s.heldUntil != nil && s.heldUntil() > w.Now { // it is sent again and again, after pauses
+	if s.heldUntil != nil && s.heldUntil() > w.Now { // TCP retransmits it with backoff
 		s.notBefore = max(s.notBefore, min(s.heldUntil(), w.Now+second)+w.Between(0, second))
 	}
 	for len(s.queue) > 0 && max(s.queue[0].due, s.notBefore) <= w.Now {

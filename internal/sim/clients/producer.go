@@ -11,8 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxInFlight is how many requests a producer may have under way to a partition
-// (max.in.flight.requests.per.connection).
+// maxInFlight is the maximum number of in-flight requests per partition (max.in.flight.requests.per.connection).
 const maxInFlight = 5
 
 // outgoing is a batch that isn't acknowledged yet.
@@ -23,12 +22,12 @@ type outgoing struct {
 	writes   []*history.Write
 	attempts int
 	inFlight bool
-	via      *Conn // what it is under way on, or was
+	via      *Conn // the connection on which it was last sent
 	notUntil int64
 }
 
-// sender sends a producer's batches. The batches of a partition are sent in order, with more than one under way at a
-// time, and repeated until they are acknowledged or can't be.
+// sender sends a producer's batches. The batches of a partition are sent in order, with several in flight at a time,
+// and are retried until they are acknowledged or fail.
 type sender struct {
 	c        *Client
 	txnID    string
@@ -36,9 +35,9 @@ type sender struct {
 	producer txncoord.Producer
 	sequence map[storage.TopicPartition]int32
 	written  map[storage.TopicPartition]int // numbers the writes of the history
-	queue    []*outgoing                    // not acknowledged, in the order in which they were wanted
+	queue    []*outgoing                    // unacknowledged batches, in order
 	batches  map[storage.TopicPartition]int
-	known    map[storage.TopicPartition]bool // something of this producer was acknowledged there
+	known    map[storage.TopicPartition]bool // partitions that have acknowledged a batch of this producer
 	// last is the batch that was acknowledged last, while its sequence is the partition's newest.
 	last   *outgoing
 	failed error // why nothing more can be sent
@@ -50,7 +49,7 @@ func newSender(c *Client, txnID string, v2 bool) *sender {
 		batches: map[storage.TopicPartition]int{}}
 }
 
-// become sets a new producer id and epoch. Sequences start at 0 again.
+// become sets a new producer ID and epoch. Sequences start at 0 again.
 func (s *sender) become(p txncoord.Producer) {
 	s.producer, s.failed, s.queue, s.last = p, nil, nil, nil
 	clear(s.sequence)
@@ -93,7 +92,7 @@ func (s *sender) pump() {
 	if s.failed != nil {
 		return
 	}
-	// The oldest unacknowledged batch of each partition. A log only remembers the few batches after it.
+	// The oldest unacknowledged batch of each partition. A log can only deduplicate the last few batches.
 	first := map[storage.TopicPartition]int{}
 	waits := map[storage.TopicPartition]bool{}
 	for _, o := range s.queue {
@@ -111,7 +110,7 @@ func (s *sender) pump() {
 	}
 }
 
-// limit is how many batches may be under way to a partition.
+// limit returns how many batches may be in flight to a partition.
 func (s *sender) limit(tp storage.TopicPartition) int {
 	if s.c.w.OneAtFirst && !s.known[tp] {
 		return 1
@@ -127,7 +126,8 @@ func (s *sender) send(o *outgoing) {
 		return
 	}
 	for _, x := range s.queue {
-		if x.inFlight && x.tp == o.tp && x.via != cn { // what is under way to the leader before must not be overtaken
+		// Don't overtake batches that are still in flight to the previous leader.
+		if x.inFlight && x.tp == o.tp && x.via != cn {
 			s.later(o)
 			return
 		}
@@ -150,7 +150,7 @@ func (s *sender) send(o *outgoing) {
 	})
 }
 
-// request makes the Produce for a batch. The broker gives up before the client does.
+// request builds the Produce request for a batch. Its timeout is shorter than the client's.
 func (s *sender) request(o *outgoing) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = 11, -1, int32(s.c.Timeout/millisecond/2)
@@ -171,7 +171,7 @@ func (s *sender) acked(o *outgoing, offset int64) {
 	}
 }
 
-// answered handles an answer.
+// answered handles a response.
 func (s *sender) answered(o *outgoing, offset int64, err error) {
 	at := -1
 	head := true
@@ -190,7 +190,7 @@ func (s *sender) answered(o *outgoing, offset int64, err error) {
 			s.queue = append(s.queue[:at:at], s.queue[at+1:]...)
 		}
 		s.last = o
-	case at < 0: // sent once more for the test's sake
+	case at < 0: // a deliberate duplicate from resend
 		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && s.last == o && s.failed == nil && !s.c.w.History.Lossy {
 			s.c.w.Broken("Dedup survives", "%s sends its last batch to %v again, and is told: %v", s.c.Name, o.tp, err)
 		}
@@ -198,8 +198,8 @@ func (s *sender) answered(o *outgoing, offset int64, err error) {
 	case retriable(err), errors.Is(err, kerr.OutOfOrderSequenceNumber) && !head:
 		s.later(o)
 	default:
-		// Compaction takes a producer's batches but for the last one, and with them, after a crash, what is remembered
-		// of them.
+		// Compaction removes all but a producer's last batch, so after a crash the log can no longer deduplicate the earlier
+		// ones.
 		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && !s.c.w.Cluster.Compacted(o.tp.Topic) && !s.c.w.History.Lossy {
 			s.c.w.Broken("Dedup survives", "%s sends its oldest batch without an answer to %v, producer %v, and is told: %v",
 				s.c.Name, o.tp, s.producer, err)
@@ -215,7 +215,7 @@ func (s *sender) answered(o *outgoing, offset int64, err error) {
 	s.pump()
 }
 
-// later sends a batch again after a while.
+// later retries a batch after a backoff.
 func (s *sender) later(o *outgoing) {
 	w := s.c.w
 	o.inFlight = false
@@ -223,7 +223,7 @@ func (s *sender) later(o *outgoing) {
 	w.At(o.notUntil, "again", s.pump)
 }
 
-// resend repeats the last acknowledged batch. The answer must be the same.
+// resend repeats the last acknowledged batch. The response must be the same.
 func (s *sender) resend() {
 	if s.last != nil && len(s.queue) == 0 && s.failed == nil {
 		s.c.w.Count.Resends++

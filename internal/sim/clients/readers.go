@@ -11,27 +11,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// reader is an instance of an application that reads topics in a group, and commits how far it got. It uses one of the
-// protocols of groups, and may use another one in its next life.
+// reader is an instance of an application that reads topics in a group, and commits its position. It uses one of the
+// group protocols, and may use another one after a restart.
 type reader struct {
 	member
 	protocol protocol
-	// has are the partitions that the group gave to the member and didn't get back yet, as the member sees it.
+	// has are the partitions that the member believes it owns.
 	has map[storage.TopicPartition]*held
 }
 
-// protocol is how a reader takes part in its group.
+// protocol is the group protocol that a reader uses.
 type protocol interface {
-	// step tells the coordinator that the reader lives, and does what it is told. It returns false if the reader isn't in
-	// the group now.
+	// step sends a heartbeat and acts on the response. It returns false if the reader is no longer in the group.
 	step(r *reader) bool
-	// leave tells the coordinator that the reader goes.
+	// leave leaves the group.
 	leave(r *reader)
 	// commitVersion is the version of OffsetCommit.
 	commitVersion() int16
 }
 
-// held is a partition that a reader has.
+// held is a partition that a reader owns.
 type held struct {
 	*history.Holding
 	// next is the offset to read next; -1 if the reader must ask for the committed one.
@@ -39,8 +38,8 @@ type held struct {
 	committed int64
 }
 
-// Readers starts members of a group that read a topic for as long as the run lasts, and a client that watches an offset
-// of theirs. In some runs they use one protocol, in others both.
+// Readers starts members of a group that read a topic for as long as the run lasts, and a client that watches one of
+// their committed offsets. In some runs they use one protocol, in others both.
 func Readers(w *World, group string, topic Topic) {
 	protocols := [][]string{{"consumer"}, {"classic"}, {"classic", "consumer"}, {"classic", "consumer"}}[w.Rand.IntN(4)]
 	w.Note("members use %v", protocols)
@@ -57,7 +56,7 @@ func Readers(w *World, group string, topic Topic) {
 	w.Spawn("watcher", func(t *Task) { Committer(t, group, storage.TopicPartition{Topic: topic.Name}, false) })
 }
 
-// read lives one life after the other. Each one begins with a protocol from next.
+// read runs one reader incarnation after another. Each uses a protocol from next.
 func read(t *Task, group string, topic Topic, next func() protocol) {
 	w := t.w
 	c := newClient(t, w.Timeout)
@@ -71,7 +70,7 @@ func read(t *Task, group string, topic Topic, next func() protocol) {
 	for life := 0; !w.Over; life++ {
 		r := &reader{member: member{Client: c, group: group, topic: topic, instance: instance}, protocol: next(),
 			has: map[storage.TopicPartition]*held{}}
-		if r.protocol != (classicProtocol{}) { // whose members get their id from the coordinator
+		if r.protocol != (classicProtocol{}) { // whose members get their ID from the coordinator
 			r.id = fmt.Sprintf("%s-%d", t.Name, life)
 			w.readers[r.id] = r
 		}
@@ -83,7 +82,7 @@ func read(t *Task, group string, topic Topic, next func() protocol) {
 	}
 }
 
-// live takes part in the group until the reader ends, or the run.
+// live participates in the group until the reader stops or the run ends.
 func (r *reader) live() {
 	w := r.w
 	for !w.Over {
@@ -154,7 +153,7 @@ func (r *reader) read(tp storage.TopicPartition) {
 	}
 }
 
-// commit commits how far the reader got in a partition.
+// commit commits the reader's position in a partition.
 func (r *reader) commit(tp storage.TopicPartition) {
 	w, h := r.w, r.has[tp]
 	k := &history.Commit{Group: r.group, Partition: tp.String(), Offset: h.next, Generation: -1, Begin: w.Now,
@@ -179,7 +178,7 @@ func (r *reader) commit(tp storage.TopicPartition) {
 	}
 }
 
-// take notes what the member is to have from now on, and gives up the rest. It returns whether it had to.
+// take applies the member's new assignment, and revokes all other partitions. It reports whether it revoked any.
 func (r *reader) take(partitions []storage.TopicPartition) (gaveUp bool) {
 	w := r.w
 	for _, tp := range r.held() {
@@ -204,7 +203,7 @@ func (r *reader) take(partitions []storage.TopicPartition) (gaveUp bool) {
 	return gaveUp
 }
 
-// takeNumbers is take for partitions of the reader's only topic.
+// takeNumbers is like take, for partitions of the reader's only topic.
 func (r *reader) takeNumbers(numbers []int32) (gaveUp bool) {
 	var partitions []storage.TopicPartition
 	for _, n := range numbers {
@@ -225,14 +224,15 @@ func (r *reader) drop() {
 	}
 }
 
-// confirmed notes that the coordinator answered a request from then as one of a member that has its partitions.
+// confirmed records that the coordinator treated a request sent at begin as coming from the owner of the member's
+// partitions.
 func (r *reader) confirmed(begin int64) {
 	for _, h := range r.has {
 		h.Confirmed = max(h.Confirmed, begin)
 	}
 }
 
-// leave leaves the group in good order.
+// leave leaves the group gracefully.
 func (r *reader) leave() {
 	for _, tp := range r.held() {
 		if r.has[tp].next >= 0 {
@@ -244,7 +244,7 @@ func (r *reader) leave() {
 	r.protocol.leave(r)
 }
 
-// out says that the member isn't in the group any more. It joins again after a while.
+// out records that the member is no longer in the group. It rejoins after a delay.
 func (r *reader) out(code int16) {
 	r.w.Note("%s: %v", r.Name, kerr.ErrorForCode(code))
 	r.drop()
@@ -252,7 +252,7 @@ func (r *reader) out(code int16) {
 	r.sleep(r.w.Between(10*millisecond, 200*millisecond))
 }
 
-// leavingEpoch is the epoch with which a member of a modern group leaves. A static one may be back soon.
+// leavingEpoch returns the epoch with which a member of a modern group leaves. A static one may be back soon.
 func (r *reader) leavingEpoch() int32 {
 	if r.instance != nil && r.w.Chance(0.7) {
 		return -2

@@ -5,12 +5,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// classicProtocol has members that join, and assign by themselves.
+// classicProtocol is the classic group protocol, in which the group leader computes the assignment.
 type classicProtocol struct{}
 
 func (classicProtocol) commitVersion() int16 { return 8 }
 
-// step joins the group if need be, else it sends a Heartbeat.
+// step joins the group if necessary, and otherwise sends a Heartbeat.
 func (c classicProtocol) step(r *reader) bool {
 	if r.epoch == 0 {
 		return c.join(r)
@@ -37,8 +37,8 @@ func (classicProtocol) out(r *reader, code int16) {
 	}
 }
 
-// join joins with what the member has, and takes what it is assigned. If it had to give something up, it joins once
-// more, so that others can have it (KIP-429).
+// join joins with the member's owned partitions, and applies the assignment. If it had to revoke any, it joins again,
+// so that they can be reassigned (KIP-429).
 func (c classicProtocol) join(r *reader) bool {
 	w := r.w
 	for !w.Over {

@@ -2,7 +2,8 @@ package clients
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// consumerProtocol has members that only send heartbeats: the coordinator assigns (KIP-848).
+// consumerProtocol is the consumer group protocol, in which members only send heartbeats and the coordinator computes
+// the assignment (KIP-848).
 type consumerProtocol struct {
 	// topicID is known once the member has been assigned a partition.
 	topicID [16]byte

@@ -24,7 +24,7 @@ func Repartition(application string) string { return application + "-all-reparti
 func Changelog(application string) string { return application + "-sums-changelog" }
 
 // Streams starts instances of a Kafka Streams application that reads a topic for as long as the run lasts, and a client
-// that watches an offset of theirs.
+// that watches one of their committed offsets.
 func Streams(w *World, application string, topic Topic) {
 	for i := range 2 + w.Rand.IntN(4) {
 		process := fmt.Sprintf("process-%d", i-i%(1+w.Rand.IntN(2))) // sometimes two members share one
@@ -39,15 +39,15 @@ func Streams(w *World, application string, topic Topic) {
 	})
 }
 
-// streamsProtocol has members that are given tasks (KIP-1071).
+// streamsProtocol is the streams group protocol, in which members are assigned tasks (KIP-1071).
 type streamsProtocol struct {
 	process string
 	// active, standby and warmup are the member's tasks.
 	active, standby, warmup []kmsg.TaskIDs
-	// told says that the coordinator knows that the member has them.
+	// told is set once the member has reported these tasks to the coordinator.
 	told bool
-	// reached is how far the member is with the state of the second subtopology's tasks. It keeps the state of tasks that
-	// it doesn't have any more.
+	// reached is the member's changelog offset for each task of the second subtopology. It keeps the state of tasks that
+	// it no longer owns.
 	reached map[int32]int64
 	// endpoints is the epoch of what the member knows about endpoints.
 	endpoints int32
@@ -55,7 +55,7 @@ type streamsProtocol struct {
 
 func (*streamsProtocol) commitVersion() int16 { return 9 }
 
-// step sends a StreamsGroupHeartbeat. What the coordinator knows already isn't in it.
+// step sends a StreamsGroupHeartbeat. Unchanged fields are omitted.
 func (s *streamsProtocol) step(r *reader) bool {
 	w, begin := r.w, r.w.Now
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
@@ -105,7 +105,7 @@ func (s *streamsProtocol) heartbeat(r *reader, req *kmsg.StreamsGroupHeartbeatRe
 	return call[*kmsg.StreamsGroupHeartbeatResponse](r.Client, To{Group: r.group}, req)
 }
 
-// progress restores some more of the states that the member keeps, and returns how far they are.
+// progress advances the restoration of the member's state stores, and returns their offsets.
 func (s *streamsProtocol) progress(w *World) []kmsg.TaskOffset {
 	offsets := []kmsg.TaskOffset{}
 	for _, list := range [][]kmsg.TaskIDs{s.active, s.standby, s.warmup} {
@@ -152,8 +152,8 @@ func partitionsOf(r *reader, tasks []kmsg.TaskIDs) (partitions []storage.TopicPa
 	return partitions
 }
 
-// Unsettled returns what a streams group hasn't done yet now that all its members are well, or "" if it has settled:
-// the coordinator has nothing left to change, and each member has the tasks that the coordinator thinks it has.
+// Unsettled returns what a streams group with healthy members hasn't completed yet, or "" if it has settled: the
+// coordinator has nothing left to change, and each member has the tasks that the coordinator thinks it has.
 func (w *World) Unsettled(groups *groupcoord.Service, application string) (left string) {
 	req := kmsg.NewPtrStreamsGroupDescribeRequest()
 	req.Groups = []string{application}

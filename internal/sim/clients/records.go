@@ -36,8 +36,8 @@ func EachBatch(b []byte, fn func(raw []byte, h batch.Header) error) error {
 	return nil
 }
 
-// filter returns the records that a consumer would return to its program, from an offset on. It leaves out markers and,
-// if aborted isn't nil, records of aborted transactions. next is the offset to continue at.
+// filter returns the records that a consumer would return to its program, from an offset on. It omits markers and, if
+// aborted isn't nil, records of aborted transactions. next is the offset to continue at.
 func filter(raw []byte, aborted []storage.AbortedTxn, from int64, emit func(offset int64, r batch.Record)) (next int64,
 	err error) {
 	open := slices.Clone(aborted)

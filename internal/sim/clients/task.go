@@ -5,13 +5,13 @@ import (
 	"iter"
 )
 
-// Task is a client's program: a coroutine that runs while an event lets it.
+// Task is a client's program: a coroutine that runs when an event resumes it.
 type Task struct {
 	w       *World
 	Name    string
 	next    func() (struct{}, bool)
 	yield   func(struct{}) bool
-	waits   int // numbers the waits, so that a wake-up that comes too late is none
+	waits   int // numbers the waits, so that a stale wake-up is ignored
 	waiting bool
 	Done    bool
 }
@@ -57,7 +57,7 @@ func (t *Task) wake(wait int) {
 	}
 }
 
-// kick makes the program check again what it waits for, in an event of its own.
+// kick makes the program check again what it waits for, in a separate event.
 func (t *Task) kick() {
 	wait := t.waits
 	t.w.After(0, t.Name, func() { t.wake(wait) })

@@ -10,41 +10,42 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// nobody stands for no producer id.
+// nobody represents the absence of a producer ID.
 var nobody = txncoord.Producer{ID: -1, Epoch: -1}
 
-// transactional is a producer with a transactional id.
+// transactional is a producer with a transactional ID.
 type transactional struct {
 	*Client
 	*sender
-	// id is the transactional id. v2 says that it uses the second protocol.
+	// ID is the transactional ID. v2 means that it uses transaction version 2.
 	id            string
 	v2            bool
 	timeoutMillis int32
-	// ready says that it has a producer id that isn't fenced, as far as it knows.
+	// ready means that it has a producer ID that isn't fenced, as far as it knows.
 	ready bool
-	added map[storage.TopicPartition]bool // of the first protocol: what is part of the transaction
+	added map[storage.TopicPartition]bool // with transaction version 1, the partitions that were added
 	// number counts the transactions.
 	number int
-	// doubted says that an InitProducerId was given up. It may still arrive, and fence this producer.
+	// doubted is set if an InitProducerId timed out. It may still arrive, and fence this producer.
 	doubted bool
 }
 
-// newTransactional makes a producer that has no producer id yet.
+// newTransactional creates a producer that has no producer ID yet.
 func newTransactional(c *Client, id string, v2 bool, timeoutMillis int32) *transactional {
 	return &transactional{Client: c, sender: newSender(c, id, v2), id: id, v2: v2, timeoutMillis: timeoutMillis,
 		added: map[storage.TopicPartition]bool{}}
 }
 
-// coordinator says where requests about the transaction go. The first protocol can't tell them from those of the next
-// transaction if they arrive late. In that protocol, they arrive while the client waits, or never.
+// coordinator returns the target of the transaction's requests. With transaction version 1, a delayed request is
+// indistinguishable from one of the next transaction. So in that version, requests arrive while the client is waiting,
+// or never.
 func (p *transactional) coordinator() To { return To{ID: p.id, promptly: !p.v2} }
 
 func initRequest(expected txncoord.Producer) *kmsg.InitProducerIDRequest {
 	return &kmsg.InitProducerIDRequest{Version: 5, ProducerID: expected.ID, ProducerEpoch: expected.Epoch}
 }
 
-// initialize gets a producer id, or raises the epoch of the expected one (KIP-360). It gives up after a while, or when
+// initialize gets a producer ID, or bumps the epoch of the expected one (KIP-360). It gives up after a while, or when
 // it is fenced.
 func (p *transactional) initialize(expected txncoord.Producer) bool {
 	req := initRequest(expected)
@@ -160,7 +161,7 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 		switch {
 		case p.v2:
 			p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
-		case unresolved: // what is under way must not be taken for the next transaction's
+		case unresolved: // in-flight batches must not become part of the next transaction
 			p.ready = p.initialize(p.producer)
 		}
 	default:
@@ -173,7 +174,7 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 	}
 }
 
-// askEnd requests the end of the transaction until it gets a final answer, or gives up.
+// askEnd requests the end of the transaction until it gets a final response, or gives up.
 func (p *transactional) askEnd(commit bool) (r *kmsg.EndTxnResponse, attempts int, answered bool) {
 	req := &kmsg.EndTxnRequest{Version: 4, TransactionalID: p.id, ProducerID: p.producer.ID,
 		ProducerEpoch: p.producer.Epoch, Commit: commit}
@@ -198,7 +199,7 @@ func (p *transactional) abortNothing() {
 		p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 		return
 	}
-	if answered && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted { // another error: the id has expired meanwhile
+	if answered && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted { // another error: the ID has expired meanwhile
 		p.Client.w.Broken("Fencing", "%s can't abort nothing as producer %d epoch %d", p.Name, p.producer.ID,
 			p.producer.Epoch)
 	}
@@ -206,7 +207,7 @@ func (p *transactional) abortNothing() {
 }
 
 // TransactionalProducer writes transactions, and commits most of them. Sometimes it is suspended in the middle of one
-// while another instance with the same id continues.
+// while another instance with the same ID continues.
 func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to []storage.TopicPartition) {
 	w := t.w
 	p := newTransactional(newClient(t, w.Timeout), id, v2, int32(timeoutMillis))
@@ -232,7 +233,7 @@ func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to 
 				p.sleep(w.Between(0, 2*timeoutMillis*millisecond))
 			}
 		}
-		if ok && w.Chance(0.15) && !w.Healing { // it loses its connection, and aborts: what it has sent may still arrive
+		if ok && w.Chance(0.15) && !w.Healing { // disconnect and abort; the records that were sent may still arrive
 			p.disconnect()
 			p.sleep(w.Between(0, 2*w.Slow))
 			p.end(x, false)

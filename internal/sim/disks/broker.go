@@ -22,11 +22,11 @@ const (
 	nodeID = 1
 	// clusterID is the same for all brokers, as it is for the containers of one compose file.
 	clusterID = "simsimsimsimsimsimsimQ"
-	// maxProducers is how many producers live on.
+	// maxProducers is the number of producers that survive broker restarts.
 	maxProducers = 4
 )
 
-// broker is one life of the broker.
+// broker is one incarnation of the broker.
 type broker struct {
 	*world
 	node    *cluster.Node
@@ -41,7 +41,7 @@ type producer struct {
 	sequences map[storage.TopicPartition]int32
 }
 
-// live starts the broker, checks it, lets clients work, and ends it.
+// live starts the broker, checks it, runs the clients, and stops it.
 func (w *world) live(s settings) {
 	w.note("start with %+v", s)
 	layout, unmount := w.mount(s)
@@ -68,7 +68,7 @@ func (w *world) live(s settings) {
 	}
 }
 
-// start takes the steps of package broker.
+// start performs the same startup steps as package broker.
 func (w *world) start(l dirs.Layout) (_ *broker, err error) {
 	if !w.Faulty.SkipCheck {
 		if err := dirs.Check(l, dirs.Alone); err != nil {
@@ -106,7 +106,7 @@ func (w *world) start(l dirs.Layout) (_ *broker, err error) {
 	}
 }
 
-// end stops the broker, kills it, or cuts its power.
+// end stops the broker, kills it, or simulates a power loss.
 func (b *broker) end() {
 	if b.Faulty.ForgetDirs {
 		b.do(forgetDirs{})
@@ -122,7 +122,7 @@ func (b *broker) end() {
 		b.count("the broker is killed")
 		b.fs = b.fs.Clone()
 	}
-	_ = b.stop() // its file system is nobody's any more
+	_ = b.stop() // its file system is no longer used
 	b.manager.Abandon()
 }
 
@@ -141,7 +141,7 @@ func (b *broker) led(tp storage.TopicPartition) *replica.Partition {
 	return p
 }
 
-// check holds a broker that has started against the truth.
+// check compares a started broker with the expected state.
 func (b *broker) check(s settings, l dirs.Layout) {
 	for _, tp := range b.truth.partitions() {
 		if b.node.Image().Partition(tp.Topic, tp.Partition) == nil {
@@ -156,7 +156,7 @@ func (b *broker) check(s settings, l dirs.Layout) {
 		case len(b.truth[tp]) > 0:
 			b.broken("Starts", "%v has no leader", tp)
 			return
-		default: // its disk is lost, or it had no folder when another one was missing
+		default: // its disk is lost, or it had no directory when another disk was missing
 			b.count("a partition begins anew")
 			b.do(metadata.ElectLeaders{Type: metadata.UncleanElection,
 				Topics: []metadata.PartitionsOf{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}}})
@@ -199,10 +199,10 @@ func (b *broker) read(p *replica.Partition) (values []string) {
 	return values
 }
 
-// work makes and deletes topics, and produces.
+// work creates and deletes topics, and produces.
 func (b *broker) work(s settings) {
 	if len(b.truth) == 0 || b.chance(0.4) {
-		// The first topic has the same name in all lives, since producers go on writing to it.
+		// The first topic has the same name in all incarnations, since producers keep writing to it.
 		t := metadata.NewTopic{Name: "first", Partitions: int32(2 + b.rand.IntN(4)), ReplicationFactor: 1}
 		if len(b.truth) > 0 {
 			t.Name = b.name("topic")
@@ -252,7 +252,8 @@ func (b *broker) produce(by *producer, tp storage.TopicPartition) {
 	}
 	info, err := p.Append(replica.AppendRequest{Batch: records, Acks: -1})
 	switch {
-	case errors.Is(err, storage.ErrOutOfOrderSequence): // the log is an older one; a client gets a new id then
+	// The log was restored to an older state, so the client gets a new producer ID.
+	case errors.Is(err, storage.ErrOutOfOrderSequence):
 		*by = *b.newProducer()
 	case !b.must(err):
 	case info.Duplicate:
@@ -269,7 +270,7 @@ func (b *broker) produce(by *producer, tp storage.TopicPartition) {
 	}
 }
 
-// forgetDirs is Faulty.ForgetDirs.
+// forgetDirs implements Faulty.ForgetDirs.
 type forgetDirs struct{}
 
 func (forgetDirs) Decide(img *metadata.Image, _ metadata.Env) (metadata.Decision, error) {
@@ -278,7 +279,7 @@ func (forgetDirs) Decide(img *metadata.Image, _ metadata.Env) (metadata.Decision
 	return metadata.Decision{Records: []metadata.Record{metadata.BrokerRecord{BrokerInfo: info}}}, nil
 }
 
-// countedIDs is Faulty.CountIDs.
+// countedIDs implements Faulty.CountIDs.
 type countedIDs struct{ metadata.AllocateProducerIDs }
 
 func (op countedIDs) Decide(img *metadata.Image, env metadata.Env) (metadata.Decision, error) {

@@ -9,23 +9,23 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// disk is the folder that has a disk's contents while it isn't mounted.
+// disk is the directory that holds a disk's contents while it isn't mounted.
 type disk string
 
-// metadataFolder has the metadata log.
+// metadataFolder is the directory of the metadata log.
 const metadataFolder = "__cluster_metadata-0"
 
-// machine is the broker's disks as they should be used.
+// machine is the correct disk configuration of the broker.
 type machine struct {
 	data []disk
-	// metadata has the metadata log: the first of data, or a disk of its own.
+	// metadata is the disk with the metadata log: the first data disk, or a dedicated one.
 	metadata disk
 }
 
-// settings are the disks that one start gets.
+// settings is the disk configuration of one startup.
 type settings struct {
 	machine
-	// mistaken says that they aren't as they should be.
+	// mistaken is set if the configuration is wrong.
 	mistaken bool
 }
 
@@ -33,7 +33,7 @@ type settings struct {
 type backup struct {
 	machine
 	truth truth
-	// overtaken says that the broker has run since, with more than one disk.
+	// overtaken is set if the broker has run with more than one disk since the backup.
 	overtaken bool
 }
 
@@ -63,7 +63,7 @@ func (w *world) beginAnew(n int) {
 	w.metadata = w.data[0]
 }
 
-// operate changes something while the broker is down, and returns the settings of the next start.
+// operate changes something while the broker is down, and returns the settings of the next startup.
 func (w *world) operate() settings {
 	changes := []func(*settings) string{w.addDisk, w.reorder, w.moveMetadata, w.takeBackup, w.takeBackup, w.restore,
 		w.restore, w.forget, w.loseDisk, w.putFirst, w.setMetadataDir, w.leaveOut, w.leaveOut, w.unmount, w.unmount,
@@ -77,7 +77,7 @@ func (w *world) operate() settings {
 	}
 }
 
-// Each of the following changes returns its name, or nothing if it isn't possible now.
+// Each of the following changes returns its name, or "" if it isn't possible now.
 
 func (w *world) addDisk(s *settings) string {
 	w.data = append(w.data, w.newDisk())
@@ -122,7 +122,7 @@ func (w *world) forget(s *settings) string {
 	return "all data are gone"
 }
 
-// loseDisk takes away a disk without metadata, or replaces it by an empty one.
+// loseDisk removes a disk without metadata, or replaces it with an empty one.
 func (w *world) loseDisk(s *settings) string {
 	i := w.rand.IntN(len(w.data))
 	if w.data[i] == w.metadata {
@@ -173,7 +173,7 @@ func (w *world) leaveOut(s *settings) string {
 }
 
 func (w *world) unmount(s *settings) string {
-	if len(s.all()) == 1 { // nothing would be left that shows the mistake
+	if len(s.all()) == 1 { // nothing would be left to reveal the mistake
 		return ""
 	}
 	w.exchange(s, s.all()[w.rand.IntN(len(s.all()))], w.newDisk())
@@ -194,10 +194,10 @@ func (w *world) restoreMetadata(s *settings) string {
 		return ""
 	}
 	if _, err := w.fs.Stat(path.Join(string(w.backup.metadata), dirs.StartsFile)); err != nil {
-		return "" // it was the only disk, and can't be told from one that the metadata were moved to
+		return "" // it was the only disk, and is indistinguishable from one that the metadata was moved to
 	}
 	if slices.Contains(w.backup.data, w.backup.metadata) && !slices.Contains(w.data, w.metadata) {
-		return "" // the metadata have moved since, and that disk would be there twice
+		return "" // the metadata has moved since, so that disk would be mounted twice
 	}
 	w.exchange(s, s.metadata, w.copyDisk(w.backup.metadata))
 	return "only the metadata are restored"
@@ -214,7 +214,7 @@ func (w *world) exchange(s *settings, right, wrong disk) {
 	s.mistaken = true
 }
 
-// keep adds the disks to the machine that a mistaken start has put partitions on, as an operator would who finds them.
+// keep adds to the machine the disks on which a misconfigured startup has placed partitions, as an operator would.
 func (w *world) keep(s settings) {
 	for _, d := range s.data {
 		inv, err := dirs.ReadInventory(w.fs, string(d))
@@ -224,8 +224,8 @@ func (w *world) keep(s settings) {
 	}
 }
 
-// replaceObsolete does what a refusal allows for a disk that is back with nothing but deleted topics: it can't be told
-// from another broker's, so an empty one takes its place. It returns false if the refusal is about something else.
+// replaceObsolete follows the error's advice for a disk that returns with only deleted topics. Such a disk is
+// indistinguishable from another broker's, so it is replaced with an empty one. It returns false for any other error.
 func (w *world) replaceObsolete(s settings, l dirs.Layout, refusal error) bool {
 	for i, dir := range l.Data {
 		if !strings.Contains(refusal.Error(), dir+" wasn't a data directory at the previous startup") {
@@ -240,13 +240,13 @@ func (w *world) replaceObsolete(s settings, l dirs.Layout, refusal error) bool {
 	return false
 }
 
-// exists reports whether a log is one of a topic that the broker must have.
+// exists reports whether a log belongs to a topic that the broker must have.
 func (w *world) exists(l dirs.StoredLog) bool {
 	_, ok := w.truth[l.TP]
 	return ok
 }
 
-// mount gives the disks paths that no start has had. unmount takes them back.
+// mount mounts the disks at new paths. The returned function unmounts them.
 func (w *world) mount(s settings) (l dirs.Layout, unmount func()) {
 	at := map[disk]string{}
 	for _, d := range s.all() {

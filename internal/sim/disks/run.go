@@ -13,35 +13,35 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// starts is how often the broker is started in a run.
+// starts is the number of broker startups in a run.
 const starts = 14
 
-// Config is one run.
+// Config configures one run.
 type Config struct {
 	Seed   uint64
 	Faulty Faulty
-	// Trace gets a line for each thing that happens; nil for no trace.
+	// Trace, if set, receives a line for each event.
 	Trace io.Writer
 }
 
-// Faulty are mistakes on purpose, to prove that the simulation finds them.
+// Faulty lists bugs that the simulation can inject, to prove that it detects them.
 type Faulty struct {
 	// SkipCheck starts without dirs.Check.
 	SkipCheck bool
-	// ForgetDirs keeps the ids of the data directories out of the metadata.
+	// ForgetDirs keeps the IDs of the data directories out of the metadata.
 	ForgetDirs bool
-	// CountIDs gives out producer ids by the metadata alone, without the time.
+	// CountIDs allocates producer IDs from the metadata counter only, without using the time.
 	CountIDs bool
 }
 
 // Result is the outcome of a run. It ends with its first violation.
 type Result struct {
 	Violations []history.Violation
-	// Happened counts the operator's changes and what came of them, by name.
+	// Happened counts the operator's changes and their outcomes, by name.
 	Happened map[string]int
 }
 
-// truth is what clients were told: the values of each partition of each topic.
+// truth is the expected state: the acknowledged values of each partition.
 type truth map[storage.TopicPartition][]string
 
 func (t truth) clone() truth {
@@ -68,9 +68,9 @@ type world struct {
 	truth     truth
 	backup    *backup
 	producers []*producer
-	// stranger is a disk of another broker with the same cluster id and node id.
+	// stranger is a disk of another broker with the same cluster ID and node ID.
 	stranger disk
-	// names counts the disks, topics and values, so that each has a name of its own.
+	// names counts the disks, topics and values, so that each has a unique name.
 	names int
 }
 

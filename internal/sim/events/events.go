@@ -42,7 +42,7 @@ type Queue struct {
 	events timeheap.Heap[happening]
 }
 
-// New makes an empty queue. Different kinds of simulations use different streams, so that a seed gives them different
+// New creates an empty queue. Different kinds of simulations use different streams, so that a seed gives them different
 // choices.
 func New(seed, stream uint64, trace io.Writer) *Queue {
 	return &Queue{Rand: rand.New(rand.NewPCG(seed, stream)), Hash: 14695981039346656037, Trace: trace}
@@ -96,10 +96,10 @@ func (q *Queue) Note(format string, args ...any) {
 	}
 }
 
-// Chance is true with the probability p.
+// Chance returns true with probability p.
 func (q *Queue) Chance(p float64) bool { return q.Rand.Float64() < p }
 
-// Between draws a number from low to high, mostly a small one.
+// Between returns a random number from low to high, biased towards low.
 func (q *Queue) Between(low, high int64) int64 {
 	if high <= low {
 		return low

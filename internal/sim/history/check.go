@@ -20,15 +20,15 @@ type checker struct {
 
 	writes map[string]*Write // by value
 	finals map[string]*Final
-	values map[place]string  // what anybody was told stands there
-	places map[string]place  // and where a value stands
-	final  map[place]string  // what a last read_uncommitted reader finds
-	stable map[place]string  // and a read_committed one
+	values map[place]string  // the value that any client saw at each offset
+	places map[string]place  // the offset of each value
+	final  map[place]string  // what a final read_uncommitted reader sees
+	stable map[place]string  // what a final read_committed reader sees
 	newest map[string]string // by partition and key: the value with the largest offset in finals
 	seen   map[*Transaction]int64
 }
 
-// maxViolations is how many violations of one invariant are reported. One mistake often shows in many places.
+// maxViolations is how many violations of one invariant are reported. One bug often shows up in many places.
 const maxViolations = 5
 
 func (c *checker) fail(invariant, format string, args ...any) {
@@ -101,7 +101,7 @@ func (c *checker) everyRead(fn func(r *Read)) {
 	}
 }
 
-// oneValue: an offset never has two values, and a value is at one offset only (Duplicate).
+// oneValue checks that an offset never has two values, and that a value is at only one offset (Duplicate).
 func (c *checker) oneValue() {
 	put := func(p place, value, who string) {
 		if old, ok := c.values[p]; ok && old != value {
@@ -115,7 +115,8 @@ func (c *checker) oneValue() {
 	}
 	for _, w := range c.h.Writes {
 		for _, o := range w.Offsets {
-			if prev, ok := c.places[w.Value]; !ok || prev.offset == o { // what differs is Dedup survives
+			// Differing offsets are reported by the rule "Dedup survives".
+			if prev, ok := c.places[w.Value]; !ok || prev.offset == o {
 				put(place{w.Partition, o}, w.Value, w.Producer+", who was told so")
 			}
 		}
@@ -152,7 +153,7 @@ func (c *checker) mayBeGone(w *Write, f *Final) bool {
 	return ok && at.offset > w.Offset
 }
 
-// durable: an acknowledged record is at the offset that the acknowledgement named.
+// durable checks that an acknowledged record is at the offset in its acknowledgement.
 func (c *checker) durable() {
 	for _, w := range c.h.Writes {
 		f := c.finals[w.Partition]
@@ -166,7 +167,7 @@ func (c *checker) durable() {
 	}
 }
 
-// endOffset: a high watermark is above every record that was acknowledged before the request for it.
+// endOffset checks that a high watermark is above every record that was acknowledged before it was requested.
 func (c *checker) endOffset() {
 	acked := map[string][]*Write{}
 	for _, w := range c.h.Writes {
@@ -209,7 +210,7 @@ func (c *checker) endOffset() {
 	}
 }
 
-// dedup: all acknowledgements of a write name the same offset.
+// dedup checks that all acknowledgements of a write have the same offset.
 func (c *checker) dedup() {
 	for _, w := range c.h.Writes {
 		for _, o := range w.Offsets {
@@ -222,7 +223,7 @@ func (c *checker) dedup() {
 	}
 }
 
-// order: a producer's values are in a partition in the order in which it wrote them.
+// order checks that a producer's values are in a partition in the order in which it wrote them.
 func (c *checker) order() {
 	type line struct{ producer, partition string }
 	lines := map[line][]*Write{}
@@ -247,7 +248,7 @@ func (c *checker) order() {
 	}
 }
 
-// lostWrite: a consumer that read past an acknowledged record got it.
+// lostWrite checks that a consumer that read past an acknowledged record received it.
 func (c *checker) lostWrite() {
 	type who struct {
 		consumer string
@@ -280,7 +281,7 @@ func (c *checker) lostWrite() {
 	}
 }
 
-// unseen: in the end everything is seen that was acknowledged, and committed where it is part of a transaction.
+// unseen checks that every acknowledged record is visible at the end, if its transaction, if any, was committed.
 func (c *checker) unseen() {
 	for _, w := range c.h.Writes {
 		f := c.finals[w.Partition]
@@ -295,8 +296,8 @@ func (c *checker) unseen() {
 	}
 }
 
-// abortedUnseen: read_committed returns nothing from transactions that were aborted, or whose commit wasn't requested
-// yet.
+// abortedUnseen checks that read_committed returns nothing from transactions that were aborted, or whose commit wasn't
+// requested yet.
 func (c *checker) abortedUnseen() {
 	c.everyRead(func(r *Read) {
 		w := c.writes[r.Value]
@@ -321,7 +322,7 @@ func instant(at int64) string {
 	return fmt.Sprint("time ", at)
 }
 
-// atomic: if one write of a transaction can be read, all can.
+// atomic checks that if one write of a transaction can be read, all can.
 func (c *checker) atomic() {
 	for _, t := range c.transactions() {
 		if _, seen := c.seen[t]; !seen {
@@ -333,7 +334,7 @@ func (c *checker) atomic() {
 				continue
 			}
 			if c.h.Compacted[w.Partition] && t.Outcome != Done {
-				continue // mayBeGone can't know what it doesn't see
+				continue // mayBeGone can't judge such a record
 			}
 			if c.stable[place{w.Partition, w.Offset}] != w.Value {
 				c.fail("Atomic", "%s was seen, and its %q at %s@%d isn't", t.Name, w.Value, w.Partition, w.Offset)
@@ -342,7 +343,7 @@ func (c *checker) atomic() {
 	}
 }
 
-// beginning: if a transaction's record is in a partition, all its earlier records there are, too.
+// beginning checks that if a transaction's record is in a partition, so are all its earlier records for that partition.
 func (c *checker) beginning() {
 	there := map[string]bool{}
 	for p, value := range c.final {
@@ -382,8 +383,8 @@ func (c *checker) transactions() []*Transaction {
 	return all
 }
 
-// lastStable: the last stable offset and the high watermark never fall. The last stable offset is never the higher one.
-// In the end, they are equal.
+// lastStable checks that the last stable offset and the high watermark never decrease, that the former never exceeds
+// the latter, and that they are equal at the end.
 func (c *checker) lastStable() {
 	last := map[string]Marks{}
 	for _, m := range c.h.Marks {
@@ -418,7 +419,7 @@ func (c *checker) lastStable() {
 	}
 }
 
-// copies: consume-transform-produce neither loses nor duplicates records.
+// copies checks that consume-transform-produce neither loses nor duplicates records.
 func (c *checker) copies() {
 	for _, k := range c.h.Copies {
 		count := map[string]int{}

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// oneOwner: once a partition has another member of its group, the coordinator doesn't take the last one for its owner.
+// oneOwner checks that once a partition is assigned to another member, the coordinator no longer treats the previous
+// member as its owner.
 func (c *checker) oneOwner() {
 	type key struct{ group, partition string }
 	holdings := map[key][]*Holding{}
@@ -31,6 +32,6 @@ func (c *checker) oneOwner() {
 	}
 }
 
-// outdated says that b's answer was long on its way: the coordinator had gone on to a's epoch by then, and took b for
-// an owner no more.
+// outdated reports whether b's response was delayed: the coordinator had already advanced to a's epoch, and no longer
+// treated b as an owner.
 func outdated(b, a *Holding) bool { return b.Epoch < a.Epoch && b.Confirmed <= a.From }

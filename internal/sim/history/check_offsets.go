@@ -6,10 +6,11 @@ import "math"
 type register struct {
 	offset     int64
 	begin, end int64
-	may        bool // it may take effect; else it can't
+	may        bool // whether it may take effect
 }
 
-// registers returns the commits of each group and partition. The first one stands for no committed offset.
+// registers returns the commits of each group and partition. The first one represents the absence of a committed
+// offset.
 func (c *checker) registers() map[[2]string][]*register {
 	all := map[[2]string][]*register{}
 	for _, k := range c.h.Commits {
@@ -38,8 +39,9 @@ func (c *checker) registers() map[[2]string][]*register {
 	return all
 }
 
-// commitRegister: OffsetFetch returns the latest commit, or one that was under way. A committed offset never disappears
-// (No reset). A request that doesn't wait for open transactions may get an older offset, but none that can't count yet.
+// commitRegister checks that OffsetFetch returns the latest commit or a concurrent one, and that a committed offset
+// never disappears (No reset). A request that doesn't wait for open transactions may get an older offset, but not one
+// that can't have taken effect yet.
 func (c *checker) commitRegister() {
 	registers := c.registers()
 	for pass := range 2 {
@@ -96,8 +98,8 @@ func overwritten(k *register, commits []*register, before int64) bool {
 	return false
 }
 
-// fencing: a commit is refused if it begins after any member has learned of a later generation, unless it names no
-// generation.
+// fencing checks that a commit is rejected if it starts after any member has learned of a later generation, unless it
+// has no generation.
 func (c *checker) fencing() {
 	type told struct {
 		generation int32

@@ -1,15 +1,16 @@
-// Package history checks whether what clients saw of a broker is possible. It doesn't know how they saw it: a
-// simulation and a test with real processes record the same things, and the same rules check them.
+// Package history checks the history that clients observed against Kafka's guarantees. It is independent of how the
+// history was recorded: a simulation and a test with real processes record the same things, and the same rules check
+// them.
 //
-// A client's values are unique in the whole history, so each value tells who wrote it. Times may come from any clock
-// that all clients share and that doesn't jump. An operation lasts from Begin to End. It took effect at some moment in
+// A client's values are unique in the whole history, so each value identifies its writer. Times may come from any clock
+// that all clients share and that is monotonic. An operation lasts from Begin to End. It took effect at some moment in
 // between, or not at all.
 //
 // Check returns the violations of these invariants:
 //
-//	Durable          an acknowledged record is at the offset that the acknowledgement named
-//	One value        an offset never has two values, nor a value that nobody wrote or that was refused; a log's start
-//	                 doesn't fall
+//	Durable          an acknowledged record is at the offset in its acknowledgement
+//	One value        an offset never has two values, nor a value that nobody wrote or that was rejected; a log's start
+//	                 offset never decreases
 //	End offset       the high watermark is above every record that was acknowledged before the request for it
 //	Dedup survives   a batch that is sent again is acknowledged at the same offset
 //	Duplicate        a value is at one offset only
@@ -21,13 +22,13 @@
 //	Atomic           if one record of a transaction can be read, all can
 //	LSO              the last stable offset rises, stays at or below the high watermark, and reaches the end when all
 //	                 transactions have ended
-//	One leader       the high watermark doesn't fall
+//	One leader       the high watermark never decreases
 //	EOS copy         consume-transform-produce neither loses nor duplicates records
-//	Commit register  OffsetFetch returns the latest commit, or one that was under way; offsets of a transaction count
+//	Commit register  OffsetFetch returns the latest commit, or a concurrent one; offsets of a transaction take effect
 //	                 when it is committed
 //	No reset         a committed offset doesn't disappear
 //	Fencing          no commit of a generation succeeds if it begins after a member has learned of a later generation
-//	One owner        once a partition has another member of its group, the coordinator doesn't take the last one for its
+//	One owner        once a partition is reassigned, the coordinator no longer treats the previous member as its
 //	                 owner
 //
 // A History is not safe for concurrent use.
@@ -35,40 +36,40 @@ package history
 
 import "math"
 
-// Never is the End of an operation whose answer never came.
+// Never is the End of an operation that never got a response.
 const Never = int64(math.MaxInt64)
 
-// Outcome is what a client knows of an operation.
+// Outcome is the result of an operation as the client sees it.
 type Outcome int8
 
 const (
-	// Unknown: it may have taken effect, or may still do so.
+	// Unknown means that the operation may have taken effect, or may still do so.
 	Unknown Outcome = iota
-	// Done: it was acknowledged.
+	// Done means that the operation was acknowledged.
 	Done
-	// Refused: the answer says that it had no effect. It is never sent again.
+	// Refused means that the response says that the operation had no effect. It is never retried.
 	Refused
 )
 
 func (o Outcome) String() string { return [...]string{"unknown", "done", "refused"}[o] }
 
-// Write is one value that a producer writes to a partition. Sending it again doesn't make it another Write.
+// Write is one value that a producer writes to a partition. Retries belong to the same Write.
 type Write struct {
 	Partition, Key, Value string
-	// Producer names one life of a producer. Seq numbers its writes to the partition, in the intended order.
+	// Producer identifies one producer instance. Seq numbers its writes to the partition, in the intended order.
 	Producer string
 	Seq      int
 	// Transaction is the transaction that the write is part of; nil for none.
 	Transaction *Transaction
 	Begin, End  int64
 	Outcome     Outcome
-	// Offset is the offset in the acknowledgement, or -1 if it named none. Offsets are those of all acknowledgements,
-	// if there was more than one.
+	// Offset is the offset in the acknowledgement, or -1 if it had none. Offsets are those of all acknowledgements, if
+	// there was more than one.
 	Offset  int64
 	Offsets []int64
 }
 
-// Acked notes an acknowledgement.
+// Acked records an acknowledgement.
 func (w *Write) Acked(at, offset int64) {
 	if w.Outcome != Done {
 		w.Outcome, w.End, w.Offset = Done, at, offset
@@ -87,7 +88,7 @@ type Transaction struct {
 	CommitAsked int64
 	// End is when the commit or the abort was acknowledged.
 	End int64
-	// Outcome is the commit's: Done, Refused (the transaction was aborted, by any client) or Unknown.
+	// Outcome is the commit's: Done, Rejected (the transaction was aborted, by any client) or Unknown.
 	Outcome Outcome
 	Writes  []*Write
 	Commits []*Commit
@@ -105,24 +106,24 @@ type Read struct {
 	At                  int64
 }
 
-// Position says that a consumer has read a whole range of offsets in a partition. The end is exclusive. Its Reads are
-// what it got there.
+// Position records that a consumer has read a range of offsets in a partition. The end is exclusive. The consumer's
+// Reads are the records that it received.
 type Position struct {
 	Consumer, Partition string
 	Committed           bool
 	From, Next          int64
 }
 
-// Marks are a partition's offsets in one answer; -1 for those that the answer didn't have. The Marks of a partition are
-// in the order in which the broker returned them.
+// Marks are a partition's offsets in one response. Offsets that the response didn't have are -1. The Marks of a
+// partition are in the order in which the broker returned them.
 type Marks struct {
 	Partition                           string
 	LogStart, LastStable, HighWatermark int64
-	// Begin is when the request was sent, At when the answer came.
+	// Begin is when the request was sent, and At when the response arrived.
 	Begin, At int64
 }
 
-// Commit is an offset that a consumer, or a transaction, wants to be committed.
+// Commit is an offset commit by a consumer or a transaction.
 type Commit struct {
 	Group, Partition string
 	Offset           int64
@@ -133,8 +134,8 @@ type Commit struct {
 	Outcome     Outcome
 }
 
-// OffsetRead is an answer to OffsetFetch. Offset is -1 if there was none. Stable says that the request waited for open
-// transactions.
+// OffsetRead is a response to OffsetFetch. Offset is -1 if there was none. Stable means that the request waited for
+// open transactions.
 type OffsetRead struct {
 	Group, Partition string
 	Offset           int64
@@ -149,15 +150,15 @@ type Generation struct {
 	At            int64
 }
 
-// Holding is a partition that a member of a group has, from when it is told so until it gives the partition up, or
-// learns that it is out of the group.
+// Holding is a group member's ownership of a partition, from the assignment until the member revokes it or learns that
+// it was removed from the group.
 type Holding struct {
 	Group, Partition, Member string
 	// Epoch is the member's epoch, or the generation, in which it got the partition.
 	Epoch       int32
 	From, Until int64
-	// Confirmed is when the member last sent a request that the coordinator answered as one of a member that has the
-	// partition; -1 for never.
+	// Confirmed is when the member last sent a request for which the coordinator treated it as the partition's owner, or
+	// -1.
 	Confirmed int64
 }
 
@@ -170,8 +171,8 @@ type Final struct {
 	Uncommitted, Committed []Read
 }
 
-// Copy says that consume-transform-produce copied each value from one set of partitions to another. Value returns the
-// value that was read for a value that was written.
+// Copy declares that consume-transform-produce copied each value from one set of partitions to another. Value returns
+// the value that was read for a value that was written.
 type Copy struct {
 	From, To []string
 	Value    func(copied string) (original string)
@@ -193,7 +194,8 @@ type History struct {
 	Compacted map[string]bool
 	// Expires holds the groups whose offsets may expire.
 	Expires map[string]bool
-	// Lossy says that partitions may lose acknowledged records from any offset to their end. Then only Beginning holds.
+	// Lossy means that partitions may lose any suffix of their acknowledged records. Only the invariant Beginning holds
+	// then.
 	Lossy bool
 }
 
@@ -209,6 +211,6 @@ type Result[Stats any] struct {
 	// Hash covers all events and the history. It is the same for all runs of a seed.
 	Hash       uint64
 	Violations []Violation
-	// Stats is a struct of ints. It counts what happened, so that a run that does nothing is seen.
+	// Stats is a struct of ints. It counts events, so that a run that does nothing is noticed.
 	Stats Stats
 }

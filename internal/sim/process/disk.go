@@ -2,14 +2,14 @@ package process
 
 import "github.com/kbroker/kbroker/storage/vfs"
 
-// Die ends the process. power says that its machine loses power, too.
+// Die kills the process. If power is set, its machine loses power too.
 func (p *Process) Die(power bool) {
 	if !p.Dead {
 		p.Dead, p.LostPower = true, power
 	}
 }
 
-// DieWithin has the process die in one of the next operations of its disk, perhaps in the middle of a write.
+// DieWithin kills the process during one of the next operations of its disk, perhaps in the middle of a write.
 func (p *Process) DieWithin(disk *vfs.Mem, power bool) {
 	left := 1 + p.q.Rand.IntN(30)
 	disk.SetFault(func(op vfs.Op) error {
@@ -31,8 +31,8 @@ func (p *Process) DieWithin(disk *vfs.Mem, power bool) {
 	})
 }
 
-// Leaves returns what the dead process leaves on its disk. Without power, unsynced writes are lost, torn or partly
-// kept.
+// Leaves returns the disk contents after the process has died. After a power loss, unsynced writes are lost, torn or
+// partly kept.
 func (p *Process) Leaves(disk *vfs.Mem) *vfs.Mem {
 	if p.LostPower {
 		how := vfs.CrashOptions{Unsynced: vfs.Survival(p.q.Rand.IntN(4)), Tear: p.q.Chance(0.5), Seed: p.q.Rand.Uint64()}

@@ -1,5 +1,5 @@
-// Package process is one life of a simulated broker's process: its clock, timers and goroutines, which stand still
-// while it is paused and end when it dies. Handlers and coordinators take it as their host.
+// Package process simulates one incarnation of a broker's process: its clock, timers and goroutines, which are
+// suspended while it is paused and stop when it dies. Handlers and coordinators use it as their host.
 package process
 
 import (
@@ -13,25 +13,25 @@ import (
 
 // Process is a running program.
 type Process struct {
-	// Dead is set first when the process dies, also in the middle of an event. Then nothing leaves it any more.
+	// Dead is set as soon as the process dies, even in the middle of an event. The process sends nothing afterwards.
 	Dead bool
-	// LostPower says that its machine has ended with it.
+	// LostPower is set if the process died from a power loss.
 	LostPower bool
-	// Ended, unless nil, is called after the event in which the process has died.
+	// Ended, if set, is called after the event in which the process has died.
 	Ended func()
 
 	q       *events.Queue
 	started int64
 	rate    float64
-	paused  int64    // until when it stands still
-	missed  []func() // what became due meanwhile
+	paused  int64    // the time until which it is paused
+	missed  []func() // events that became due during the pause
 	threads threads
 }
 
 // Start starts a process whose clock has the speed rate.
 func Start(q *events.Queue, rate float64) *Process { return &Process{q: q, started: q.Now, rate: rate} }
 
-// Now is the time on the process's monotonic clock.
+// Now returns the time on the process's monotonic clock.
 func (p *Process) Now() time.Time { return time.UnixMicro(int64(float64(p.q.Now-p.started) * p.rate)) }
 
 // Millis is Now in milliseconds.
@@ -58,15 +58,15 @@ func (p *Process) Do(f func()) {
 	}
 }
 
-// Later is Do after d µs.
+// Later calls Do after d µs.
 func (p *Process) Later(d int64, what string, f func()) *events.Event {
 	return p.q.After(d, what, func() { p.Do(f) })
 }
 
-// Paused reports whether the process stands still.
+// Paused reports whether the process is paused.
 func (p *Process) Paused() bool { return p.paused > p.q.Now }
 
-// Pause makes the process stand still.
+// Pause pauses the process until the given time.
 func (p *Process) Pause(until int64) {
 	p.paused = until
 	p.q.At(until, "goes on", func() {
@@ -76,7 +76,7 @@ func (p *Process) Pause(until int64) {
 	})
 }
 
-// GoOn ends a pause. Everything that waited happens now, in its order.
+// GoOn ends a pause. All events that became due run now, in order.
 func (p *Process) GoOn() {
 	missed := p.missed
 	p.paused, p.missed = 0, nil
@@ -100,14 +100,14 @@ func (a *alarm) Reset(d time.Duration) bool {
 	return was
 }
 
-// AfterFunc is part of handlers.Host.
+// AfterFunc implements handlers.Host.
 func (p *Process) AfterFunc(d time.Duration, f func()) coord.Alarm {
 	a := &alarm{p: p, f: f}
 	a.Reset(d)
 	return a
 }
 
-// CoordinatorHost gives coordinators their clocks and timers. What they would do in a goroutine, they do at once.
+// CoordinatorHost provides the coordinators' clocks and timers. Work that they would run in a goroutine runs inline.
 func (p *Process) CoordinatorHost(wallMillis func() int64) coord.Host {
 	return coord.Host{
 		NowMillis: p.Millis, WallMillis: wallMillis, AfterFunc: p.AfterFunc, RealMillis: p.Millis, AfterReal: p.AfterFunc,

@@ -8,13 +8,13 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/events"
 )
 
-// A goroutine of the process is a coroutine, which runs only while an event lets it. It must hold no lock while it
+// A goroutine of the process is a coroutine, which runs only when an event resumes it. It must hold no lock while it
 // waits.
 
 // maxSchedulingDelay is the longest time, in µs, until a new goroutine runs.
 const maxSchedulingDelay = 200
 
-// threads are the coroutines of a process. They are used again, as a new one first has to grow its stack.
+// threads are the coroutines of a process. They are reused, because a new one first has to grow its stack.
 type threads struct {
 	all, idle []*thread
 	running   *thread
@@ -27,7 +27,7 @@ type thread struct {
 	stop   func()
 }
 
-// Go is part of handlers.Host.
+// Go implements handlers.Host.
 func (p *Process) Go(f func()) {
 	p.Later(p.q.Between(0, maxSchedulingDelay), "go", func() {
 		t := p.threads.take()
@@ -56,17 +56,17 @@ func (ts *threads) take() *thread {
 	return t
 }
 
-// run lets a thread go on until it waits or is done.
+// run resumes a thread until it waits or finishes.
 func (ts *threads) run(t *thread) {
 	ts.running = t
 	t.resume()
 	ts.running = nil
 }
 
-// Await is part of handlers.Host. Only goroutines from Go may call it.
+// Await implements handlers.Host. Only goroutines from Go may call it.
 func (p *Process) Await(_ context.Context, patience time.Duration, ask func(done func())) (answered bool) {
 	t, over := p.threads.running, false
-	if t == nil { // Release has ended the thread's wait before
+	if t == nil { // Release has already ended the thread's wait
 		return false
 	}
 	var deadline *events.Event
@@ -90,7 +90,7 @@ func (p *Process) Sleep(d int64) {
 	p.Await(context.Background(), time.Duration(d)*time.Microsecond, func(func()) {})
 }
 
-// Release ends the goroutines, when the run is over. Those that wait go on as if their patience were over.
+// Release stops the goroutines at the end of the run. Those that are waiting continue as if they had timed out.
 func (p *Process) Release() {
 	p.Dead = true
 	for _, t := range p.threads.all {

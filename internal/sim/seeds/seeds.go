@@ -1,5 +1,5 @@
 // Package seeds runs a simulation for its tests. -seeds N and -seed FIRST select the seeds; -seeds 1 -v shows what
-// happens in one. -find N lists, of N seeds, those that find each mistake on purpose.
+// happens in one. -find N lists which of N seeds detect each injected bug.
 package seeds
 
 import (
@@ -25,15 +25,15 @@ var (
 )
 
 const (
-	// maxFailed is after how many failed seeds a test ends.
+	// maxFailed is the number of failed seeds after which a test stops.
 	maxFailed = 10
 	// raceSeeds is enough under the race detector, which finds little where only one goroutine runs at a time.
 	raceSeeds = 8
-	// maxSearched is within how many seeds a mistake on purpose must be found.
+	// maxSearched is the number of seeds within which an injected bug must be detected.
 	maxSearched = 1000
 )
 
-// Count returns how many seeds to run, if the flag doesn't say it.
+// Count returns the number of seeds to run: the flag's value, or else the given default.
 func Count(usual int) int {
 	switch {
 	case *count > 0:
@@ -46,9 +46,9 @@ func Count(usual int) int {
 
 // Simulation is a kind of run.
 type Simulation[Stats any] struct {
-	// Run runs a seed. trace, unless nil, gets a line for each thing that happens.
+	// Run runs a seed. trace, if set, receives a line for each event.
 	Run func(seed uint64, trace io.Writer) history.Result[Stats]
-	// Alone says that a process can only do one run at a time.
+	// Alone means that a process can only execute one run at a time.
 	Alone bool
 }
 
@@ -76,7 +76,7 @@ func (s Simulation[Stats]) Check(t *testing.T, n int) (total Stats) {
 	return total
 }
 
-// Often checks that each of the counts of n seeds is at least n/one. It takes 100 seeds to tell.
+// Often checks that each of the counts of n seeds is at least n/one. The check needs at least 100 seeds.
 func Often(t *testing.T, total any, n, one int) {
 	t.Helper()
 	for f, v := range reflect.ValueOf(total).Fields() {
@@ -97,9 +97,9 @@ func (s Simulation[Stats]) Replays(t *testing.T, n int) {
 	})
 }
 
-// Finds checks that a seed finds what is broken on purpose, as a violation of one of the invariants, and that the same
-// seed passes in sound. A change of the code changes what seeds do: if the known one no longer finds it, another one
-// must, and the test names it.
+// Finds checks that a seed detects an injected bug as a violation of one of the invariants, and that the same seed
+// passes without the bug (sound). Code changes alter what seeds do: if the known seed no longer detects the bug,
+// another one must, and the test reports it.
 func (s Simulation[Stats]) Finds(t *testing.T, sound Simulation[Stats], known uint64, invariants ...string) {
 	t.Helper()
 	finds := func(r history.Result[Stats]) bool {
@@ -126,7 +126,7 @@ func (s Simulation[Stats]) Finds(t *testing.T, sound Simulation[Stats], known ui
 	}
 }
 
-// each runs n seeds on all processors, and gives their results to see, one at a time, until that returns false.
+// each runs n seeds on all processors, and passes their results to the callback, one at a time, until it returns false.
 func (s Simulation[Stats]) each(n int, trace io.Writer, see func(seed uint64, r history.Result[Stats]) bool) {
 	workers := runtime.GOMAXPROCS(0)
 	if s.Alone {

@@ -15,24 +15,24 @@ type conn struct {
 	client   *clients.Conn
 	reader   *wire.Socketless
 	unread   []byte
-	// reading says that a goroutine reads, or is about to. hungUp says that nothing comes after unread.
+	// reading is set while a goroutine reads, or is about to. hungUp is set if no input follows unread.
 	reading, hungUp bool
 }
 
-// Accept takes a connection. internal says that it comes from another broker.
+// Accept accepts a connection. internal is set if it comes from another broker.
 func (s *Server) Accept(client *clients.Conn, internal bool) clients.Socket {
 	c := &conn{s: s, client: client}
 	c.reader = s.wire.Attach(wire.Listener{Name: "PLAINTEXT", Internal: internal}, c)
 	return c
 }
 
-// Receive is part of clients.Socket.
+// Receive implements clients.Socket.
 func (c *conn) Receive(frame []byte) {
 	c.unread = append(c.unread, frame...)
 	c.wake()
 }
 
-// HangUp is part of clients.Socket.
+// HangUp implements clients.Socket.
 func (c *conn) HangUp() {
 	c.hungUp = true
 	c.wake()
@@ -65,7 +65,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// SetDeadline is how wire ends a connection.
+// SetDeadline closes the connection, which wire does by setting an expired deadline.
 func (c *conn) SetDeadline(time.Time) error {
 	if !c.hungUp && !c.s.p.Dead {
 		c.s.w.Broken("Answers", "the broker closes the connection of %s", c.client.Client)

@@ -9,11 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// wakingTime is enough for a fetch to be woken and answered.
+// wakingTime is enough time for a parked fetch to be woken and completed.
 const wakingTime = 10 * events.Millisecond
 
-// watchFetch shows a fetch's answer to the simulation, and checks that the fetch was woken. If it still waits after
-// half of its time, the ends of the partitions are noted. An answer that comes much later must have nothing below them.
+// watchFetch passes a fetch's response to the simulation, and checks that the fetch was woken. If it is still parked
+// after half of its max wait, the partitions' end offsets are recorded. A response that arrives much later must have no
+// records below them.
 func (s *Server) watchFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	var overdue map[storage.TopicPartition]int64
 	isolation, follows := replica.Isolation(req.IsolationLevel), r.Internal()

@@ -5,7 +5,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// Settings returns the settings of simulated brokers: these, and sessions of groups as short as the classic members'.
+// Settings returns the configuration of simulated brokers: the given settings, plus group session timeouts as short as
+// those of the classic members.
 func Settings(more ...config.Setting) *config.Static {
 	return must(config.NewStatic(append(more,
 		config.Setting{Name: "group.consumer.min.session.timeout.ms", Value: "1500"},
@@ -19,7 +20,7 @@ func Settings(more ...config.Setting) *config.Static {
 	)...))
 }
 
-// NewImage returns the first metadata of a cluster, for simulations without a controller.
+// NewImage returns the initial metadata of a cluster, for simulations without a controller.
 func NewImage() *metadata.Image {
 	empty := &metadata.Image{}
 	d := must(metadata.FormatCluster{ClusterID: "sim", MinInSyncReplicas: "1"}.Decide(empty, metadata.Env{}))
@@ -27,7 +28,7 @@ func NewImage() *metadata.Image {
 	return must(img, err)
 }
 
-// WithTopic returns the metadata with one more topic, whose partitions a node has alone.
+// WithTopic returns the metadata with one more topic, whose only replica is on the given node.
 func WithTopic(img *metadata.Image, name string, id metadata.TopicID, partitions, node int32) *metadata.Image {
 	records := []metadata.Record{metadata.TopicRecord{Name: name, ID: id}}
 	for i := range partitions {
@@ -38,7 +39,7 @@ func WithTopic(img *metadata.Image, name string, id metadata.TopicID, partitions
 	return must(img, err)
 }
 
-// must is for what the simulation itself has written.
+// must panics on an error. It is for inputs that the simulation itself has created.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)

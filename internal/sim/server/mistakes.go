@@ -6,17 +6,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Mistakes are those that a simulation has the handlers make on purpose, to prove that it finds them.
+// Mistakes lists bugs that a simulation can inject into the handlers, to prove that it detects them.
 type Mistakes struct {
-	// LostWakeUps makes one in ten fetches, and partitions of followers' sessions, deaf to new records.
+	// LostWakeUps drops the wake-ups of one in ten fetches and follower session partitions.
 	LostWakeUps bool
-	// ForgetfulSessions makes a session now and then forget a partition that a request names.
+	// ForgetfulSessions occasionally drops a requested partition from a fetch session.
 	ForgetfulSessions bool
 	// AnswerBeforeCommit acknowledges a record as soon as the leader has written it.
 	AnswerBeforeCommit bool
 }
 
-// mistakenPartition is a partition as handlers with Mistakes use it.
+// mistakenPartition wraps a partition to inject the Mistakes.
 type mistakenPartition struct {
 	handlers.Partition
 	s *Server
@@ -40,7 +40,7 @@ func (p mistakenPartition) Committed(offset int64, leaderEpoch int32) bool {
 	return p.s.Mistakes.AnswerBeforeCommit || p.Partition.Committed(offset, leaderEpoch)
 }
 
-// forget makes a request of a session take its first partition out again.
+// forget changes a session request so that it removes its first partition again.
 func (s *Server) forget(req *kmsg.FetchRequest) {
 	if s.Mistakes.ForgetfulSessions && req.SessionEpoch > 0 && len(req.Topics) > 0 && s.w.Chance(0.05) {
 		t := req.Topics[0]

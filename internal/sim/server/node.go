@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// node stands where a real broker's handlers have cluster.Node.
+// node replaces cluster.Node for the handlers.
 type node struct{ s *Server }
 
 func (n node) Image() *metadata.Image { return n.s.b.Image() }
@@ -52,8 +52,8 @@ func (node) Endpoint(_ *wire.Conn, b *metadata.BrokerInfo) (host string, port in
 	return "localhost", 9092 + b.ID, true
 }
 
-// On a real broker, other connections' requests can come between a handler's look at a transaction and its append.
-// Here they sometimes do, too.
+// On a real broker, other connections' requests can run between a handler's transaction check and its append.
+// descheduled is the probability of that in the simulation.
 const descheduled = 0.2
 
 type unhurriedPartition struct {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// peerPatience is how long a broker waits for another one's answer.
+// peerPatience is the timeout of inter-broker requests.
 const peerPatience = 3 * events.Second
 
 // Peers sends a broker's requests to others, over one connection to each, as package interbroker does.
@@ -18,12 +18,12 @@ type Peers struct {
 	conns map[int32]*clients.Conn
 }
 
-// NewPeers makes Peers without connections. dial returns nil if the other broker isn't there.
+// NewPeers creates Peers without connections. dial returns nil if the other broker is down.
 func NewPeers(w *clients.World, p *process.Process, dial func(node int32) *clients.Conn) *Peers {
 	return &Peers{w: w, p: p, dial: dial, conns: map[int32]*clients.Conn{}}
 }
 
-// Request is part of interbroker.Requester.
+// Request implements interbroker.Requester.
 func (p *Peers) Request(node int32, r kmsg.Request, done func(kmsg.Response, error)) {
 	if p.p.Dead {
 		return

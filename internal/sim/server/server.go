@@ -1,8 +1,9 @@
 // Package server runs the real handlers and the real wire for a simulated broker, over connections without sockets. It
-// checks what holds for the answers of any broker:
+// checks these invariants of any broker's responses:
 //
-//   - Answers: no handler panics or meets an error that Kafka has no code for, and no connection is closed on a client.
-//   - Woken: a fetch doesn't go on waiting once there are records for it.
+//   - Answers: no handler panics or gets an error that Kafka has no code for, and the broker closes no client
+//     connection.
+//   - Woken: a fetch doesn't keep waiting once there are records for it.
 package server
 
 import (
@@ -21,21 +22,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Broker is what a simulation has below the handlers.
+// Broker is the simulation's implementation of the layers below the handlers.
 type Broker interface {
 	Image() *metadata.Image
-	// Decide has the controller carry out an operation. then is called once.
+	// Decide submits an operation to the controller. then is called once.
 	Decide(op metadata.Operation, then func(result any, err error))
-	// Partition is that of handlers.Partitions. What it returns is where a simulation checks and makes its mistakes.
+	// Partition is as in handlers.Partitions. A simulation wraps the result to check invariants and inject bugs.
 	Partition(tp storage.TopicPartition) (handlers.Partition, error)
 }
 
-// Server answers the requests for one life of a broker.
+// Server handles the requests of one broker incarnation.
 type Server struct {
 	Mistakes Mistakes
-	// Sees, unless nil, gets each request but Produce before its handler does. It may change it, and call OnAnswer.
+	// Sees, if set, is called with each request except Produce before its handler. It may modify the request, and call
+	// OnAnswer.
 	Sees func(*wire.Request)
-	// Fetched sees each partition without an error in an answer to a consumer, at the moment when it is given.
+	// Fetched is called with each successful partition of a consumer's fetch response, at the moment when the response is
+	// sent.
 	Fetched func(storage.TopicPartition, *kmsg.FetchResponseTopicPartition)
 
 	w           *clients.World
@@ -45,8 +48,8 @@ type Server struct {
 	subscribers []func(metadata.Delta, *metadata.Image)
 }
 
-// New completes and starts the handlers. h has the node's id and settings, and what concerns transactions and
-// share groups.
+// New initializes and starts the handlers. h must have the node ID, the settings, and the dependencies for transactions
+// and share groups.
 func New(w *clients.World, p *process.Process, b Broker, groups *groupcoord.Service, h *handlers.Handlers) *Server {
 	s := &Server{w: w, p: p, b: b}
 	h.Metadata, h.Partitions, h.Replicas, h.Endpoints = node{s}, node{s}, node{s}, node{s}
@@ -55,13 +58,13 @@ func New(w *clients.World, p *process.Process, b Broker, groups *groupcoord.Serv
 	h.Log = slog.New(slog.NewTextHandler(errorLog{s}, &slog.HandlerOptions{Level: slog.LevelError}))
 	h.Init()
 	s.wire = wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: h.Handle, Logger: h.Log, Now: p.Now})
-	// Produce requests are only handled together if nobody intercepts them.
+	// Produce requests are only batched if no interceptor wants them.
 	s.wire.Intercept(wire.HandlerSide, s.intercept, func(key int16) bool { return kmsg.Key(key) != kmsg.Produce })
 	w.Cleanup(p.Release)
 	return s
 }
 
-// Changed tells the handlers of new metadata.
+// Changed notifies the handlers of new metadata.
 func (s *Server) Changed(d metadata.Delta, img *metadata.Image) {
 	for _, f := range s.subscribers {
 		f(d, img)
@@ -79,7 +82,7 @@ func (s *Server) intercept(r *wire.Request, handle func(*wire.Request)) {
 	handle(r)
 }
 
-// OnAnswer calls f with the answer to a request, or with nil if its connection ends first.
+// OnAnswer calls f with the response to a request, or with nil if its connection closes first.
 func (s *Server) OnAnswer(r *wire.Request, f func(kmsg.Response)) {
 	r.OnAnswer(func(a *wire.Answer) {
 		if s.p.Dead {
@@ -93,7 +96,7 @@ func (s *Server) OnAnswer(r *wire.Request, f func(kmsg.Response)) {
 	})
 }
 
-// errorLog takes each error that wire or a handler logs for a violation.
+// errorLog treats each error that wire or a handler logs as a violation.
 type errorLog struct{ s *Server }
 
 func (l errorLog) Write(line []byte) (int, error) {

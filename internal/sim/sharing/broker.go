@@ -11,12 +11,12 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/server"
 )
 
-// broker is a broker's process, or the place where the next one starts.
+// broker is a broker and its current process.
 type broker struct {
 	*process.Process
 	w  *world
 	id int
-	// data and states are the leaders that the broker knows of.
+	// data and states are the broker's view of the leaders of the data partitions and state partitions.
 	data, states []leadership
 
 	coordinator *sharecoord.Service
@@ -55,7 +55,7 @@ func (b *broker) start() {
 	b.Later(w.Between(0, 500*events.Millisecond), "metadata", b.learn)
 }
 
-// restart starts the next process. What it still leads it leads in a new epoch.
+// restart starts the next process. Partitions that it still leads get a new leader epoch.
 func (b *broker) restart() {
 	if !b.Dead {
 		return
@@ -73,7 +73,7 @@ func (b *broker) restart() {
 	}
 }
 
-// crash ends the process. Some time later, other brokers lead in its place.
+// crash kills the process. Other brokers take over its partitions after a delay.
 func (b *broker) crash() {
 	b.w.Note("broker %d is killed", b.id)
 	b.w.stats.Crashes++
@@ -84,7 +84,7 @@ func (b *broker) crash() {
 	b.w.After(b.w.Between(50*events.Millisecond, events.Second), "elect", b.w.elect)
 }
 
-// learn takes up the newest metadata.
+// learn applies the latest metadata.
 func (b *broker) learn() {
 	for n, l := range b.w.states {
 		known := l.now()
@@ -108,15 +108,15 @@ func (b *broker) learn() {
 	}
 }
 
-// Leader is part of sharecoord.Cluster.
+// Leader implements sharecoord.Cluster.
 func (b *broker) Leader(partition int32) (node int32, ok bool) {
 	return int32(b.states[partition].leader), true
 }
 
-// CreateTopic is part of sharecoord.Cluster. The topic exists from the beginning.
+// CreateTopic implements sharecoord.Cluster. The topic exists from the beginning.
 func (b *broker) CreateTopic(func()) { panic("the state topic is there") }
 
-// dial connects to another broker. It returns nil if that isn't there.
+// dial connects to another broker. It returns nil if that broker is down.
 func (b *broker) dial(node int32) *clients.Conn {
 	to := b.w.brokers[node]
 	if to.Dead {
@@ -127,7 +127,7 @@ func (b *broker) dial(node int32) *clients.Conn {
 	return cn
 }
 
-// stateKey names a share partition for the coordinator.
+// stateKey returns the coordinator's key for a share partition.
 func stateKey(k partitionKey) sharecoord.Key {
 	return sharecoord.Key{Group: groupID(k.group), TopicID: topicID, Partition: int32(k.partition)}
 }

@@ -20,8 +20,8 @@ func (w *world) produce() {
 	}
 }
 
-// initialize begins a share partition, as a group's coordinator does. If that broker is killed, the group's next
-// coordinator doesn't know whether it worked, and does it again.
+// initialize initializes a share partition, as a group's coordinator does. If that broker is killed, the group's next
+// coordinator doesn't know whether it worked, and retries.
 func (w *world) initialize(k partitionKey) {
 	if w.truth[k].begun {
 		return
@@ -37,7 +37,7 @@ func (w *world) initialize(k partitionKey) {
 	w.After(w.Between(events.Second, 3*events.Second), "initialize again", func() { w.initialize(k) })
 }
 
-// fault makes something happen to the cluster.
+// fault injects a random fault.
 func (w *world) fault() {
 	if w.Healing {
 		return
@@ -110,7 +110,7 @@ func (w *world) lead(partition int, data bool, leader int) {
 	w.tell()
 }
 
-// tell has each broker learn who leads, some time later.
+// tell propagates the current leaders to each broker after a delay.
 func (w *world) tell() {
 	for _, b := range w.brokers {
 		b.Later(w.Between(0, 300*events.Millisecond), "metadata", b.learn)

@@ -9,14 +9,14 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// leadership is who leads a partition, as somebody knows it.
+// leadership is one view of a partition's leader and epoch.
 type leadership struct {
-	leader int // -1: nobody
+	leader int // -1 if there is no leader
 	epoch  int32
 }
 
-// stateLog is a partition of the state topic, as its replicas have it together. What is committed stays. A new leader
-// may lack the rest.
+// stateLog models all replicas of a state topic partition. Committed records are never lost. A new leader may be
+// missing the rest.
 type stateLog struct {
 	w             *world
 	leader        int
@@ -51,7 +51,7 @@ func (l *stateLog) elect(leader int) {
 	l.commitLater()
 }
 
-// commitLater has the followers fetch what there is.
+// commitLater schedules the replication of the uncommitted records.
 func (l *stateLog) commitLater() {
 	epoch, upTo := l.epoch, l.end
 	l.w.After(l.w.Between(100, 30*events.Millisecond), "commit", func() {
@@ -63,7 +63,7 @@ func (l *stateLog) commitLater() {
 	})
 }
 
-// wake answers those who wait for a commit, or for one that doesn't come any more.
+// wake completes the waiters whose records are committed, or can no longer be.
 func (l *stateLog) wake() {
 	waiting := l.waiting
 	l.waiting = nil
@@ -96,7 +96,7 @@ func (l *stateLog) prune(before int64) {
 	}
 }
 
-// leaderLog is a stateLog as the leader of an epoch has it. It implements coord.Log.
+// leaderLog is a stateLog as seen by the leader of one epoch. It implements coord.Log.
 type leaderLog struct {
 	*stateLog
 	as int32 // the leader epoch

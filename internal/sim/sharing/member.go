@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// memberPatience is how long a member waits for an answer.
+// memberPatience is a member's request timeout.
 const memberPatience = 10 * events.Second
 
-// member is a consumer in a share group. It fetches, works, and acknowledges, without end.
+// member is a consumer in a share group. It fetches, processes and acknowledges records in a loop.
 type member struct {
 	w        *world
 	group    string
@@ -85,7 +85,7 @@ func (m *member) fetch() {
 	})
 }
 
-// deliveries returns the records that an answer about one partition gives to its member.
+// deliveries returns the records that a response for one partition delivers.
 func deliveries(resp *kmsg.ShareFetchResponse) (all []share.Delivery) {
 	for _, t := range resp.Topics {
 		for _, a := range t.Partitions[0].AcquiredRecords {
@@ -99,7 +99,7 @@ func (m *member) pause() {
 	m.w.After(m.w.Between(events.Millisecond, 100*events.Millisecond), "fetch", m.fetch)
 }
 
-// acknowledge says what became of records.
+// acknowledge acknowledges delivered records.
 func (m *member) acknowledge(s *session, k partitionKey, d share.Delivery) {
 	kind := share.Accept
 	switch x := m.w.Rand.Float64(); {

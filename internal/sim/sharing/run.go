@@ -20,8 +20,8 @@ const (
 	dataPartitions  = 2
 	groups          = 2
 	membersPerGroup = 3
-	// faultsEnd is when the last fault and the last new record come, in virtual time. Then everything must become
-	// finished within patience.
+	// faultsEnd is the virtual time of the last fault and the last new record. All records must be finished within
+	// recoveryTimeout after that.
 	faultsEnd = 20 * events.Second
 	patience  = 90 * events.Second
 )
@@ -29,22 +29,22 @@ const (
 // Config selects a run.
 type Config struct {
 	Seed uint64
-	// Trace gets a line for everything that happens; nil for no trace.
+	// Trace, if set, receives a line for each event.
 	Trace  io.Writer
 	Faulty Faulty
 }
 
-// Faulty breaks rules on purpose.
+// Faulty lists bugs that the simulation can inject.
 type Faulty struct {
-	// AnswerBeforeStored answers acknowledgements before the share coordinator has stored them.
+	// AnswerBeforeStored responds to acknowledgements before the share coordinator has stored them.
 	AnswerBeforeStored bool
-	// KeepOldLeaders has new leaders read the state under an old epoch, so that earlier leaders aren't fenced.
+	// KeepOldLeaders makes new leaders read the state under an old epoch, so that earlier leaders aren't fenced.
 	KeepOldLeaders bool
-	// PruneTooMuch deletes the newest snapshots of the coordinators' log, too.
+	// PruneTooMuch deletes the latest snapshots of the coordinators' log, too.
 	PruneTooMuch bool
 	// ForgetLocks hands out records that other members hold.
 	ForgetLocks bool
-	// SilentLogs don't say that they have more records.
+	// SilentLogs suppresses the logs' notifications about new records.
 	SilentLogs bool
 }
 
@@ -68,7 +68,7 @@ type world struct {
 	stats   Stats
 	static  *config.Static
 	img     *metadata.Image
-	conns   map[string]*clients.Conn // by their client ids
+	conns   map[string]*clients.Conn // by their client IDs
 }
 
 // partitionKey names a share partition.
@@ -78,7 +78,7 @@ func (k partitionKey) String() string {
 	return fmt.Sprintf("group %d, partition %d", k.group, k.partition)
 }
 
-// topicID is the id of the topic that groups read.
+// topicID is the ID of the topic that groups read.
 var topicID = [16]byte{1}
 
 // shared names the partition for a group's members.
@@ -88,7 +88,7 @@ func (k partitionKey) shared() share.Key {
 
 func groupID(group int) string { return fmt.Sprint("group ", group) }
 
-// keyOf is the opposite of groupID and shared.
+// keyOf is the inverse of groupID and shared.
 func keyOf(group string, partition int32) (k partitionKey) {
 	if _, err := fmt.Sscanf(group, "group %d", &k.group); err != nil {
 		panic(err)

@@ -22,18 +22,18 @@ func (b *broker) startHandlers() {
 	b.server.Sees = b.sees
 }
 
-// Image is part of server.Broker. It has the topic, and not its leaders.
+// Image implements server.Broker. It has the topic, and not its leaders.
 func (b *broker) Image() *metadata.Image { return b.w.img }
 
-// Decide is part of server.Broker.
+// Decide implements server.Broker.
 func (b *broker) Decide(metadata.Operation, func(any, error)) { panic("members change no metadata") }
 
-// Partition is part of server.Broker.
+// Partition implements server.Broker.
 func (b *broker) Partition(tp storage.TopicPartition) (handlers.Partition, error) {
 	return b.logs[tp.Partition], nil
 }
 
-// sees notes in the truth what a member asks for, and what it is answered at the moment when that is decided.
+// sees records a member's request in the expected state, and its response at the moment when that is decided.
 func (b *broker) sees(r *wire.Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.ShareFetchRequest:
@@ -49,7 +49,7 @@ func (b *broker) sees(r *wire.Request) {
 func (b *broker) seesFetch(r *wire.Request, k partitionKey, req *kmsg.ShareFetchRequest) {
 	w := b.w
 	var next *events.Event
-	// Records that have come this very moment are gone at one of the next looks.
+	// Records that have just arrived are gone by one of the next checks.
 	var look func(looks int)
 	look = func(looks int) {
 		p := b.shares.Loaded(*req.GroupID, k.shared())

@@ -24,7 +24,7 @@ const (
 	deliveryLimit = 5
 )
 
-// newShares makes the broker's part of all share groups.
+// newShares creates the broker's share service.
 func (b *broker) newShares(host coord.Host) *share.Service {
 	host.Go = func(_ *sync.WaitGroup, f func()) { b.Later(0, "background", f) }
 	settings := &share.Settings{
@@ -45,13 +45,13 @@ func (b *broker) newShares(host coord.Host) *share.Service {
 	}, groups*membersPerGroup)
 }
 
-// buries says whether a group has a dead-letter topic.
+// buries reports whether a group has a dead-letter topic.
 func buries(group int) bool { return group == 0 }
 
 // letters are the groups' dead-letter topics.
 type letters struct{ b *broker }
 
-// Bury is part of share.DeadLetterTopics.
+// Bury implements share.DeadLetterTopics.
 func (l letters) Bury(d share.DeadLetters, done func()) {
 	w, k := l.b.w, keyOf(d.Group, d.Partition)
 	l.b.Later(w.Between(0, 300*events.Millisecond), "bury", func() {
@@ -64,13 +64,13 @@ func (l letters) Bury(d share.DeadLetters, done func()) {
 	})
 }
 
-// states is the way from a broker's share partitions to their coordinators. It notes what they store.
+// states routes a broker's share state requests to their coordinators, and records what they store.
 type states struct {
 	b    *broker
 	next share.States
 }
 
-// Read is part of share.States.
+// Read implements share.States.
 func (s *states) Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse)) {
 	k, row, w := keyOf(r.GroupID, r.Topics[0].Partitions[0].Partition), &r.Topics[0].Partitions[0], s.b.w
 	epoch := row.LeaderEpoch
@@ -91,7 +91,7 @@ func (s *states) Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadSh
 	})
 }
 
-// Write is part of share.States.
+// Write implements share.States.
 func (s *states) Write(r *kmsg.WriteShareGroupStateRequest, done func(*kmsg.WriteShareGroupStateResponse)) {
 	k, row, w := keyOf(r.GroupID, r.Topics[0].Partitions[0].Partition), &r.Topics[0].Partitions[0], s.b.w
 	epoch := row.LeaderEpoch
@@ -108,7 +108,7 @@ func (s *states) Write(r *kmsg.WriteShareGroupStateRequest, done func(*kmsg.Writ
 		w.Note("broker %d, epoch %d: %v: stored from %d, %d complete, %v: code %d", s.b.id, epoch, k, row.StartOffset,
 			row.DeliveryCompleteCount, row.StateBatches, code)
 		if code == 0 {
-			// A later write may have been stored by a later leader, which began where this one had been.
+			// A later write may have been stored by a later leader, which started from this leader's state.
 			t := w.truth[k]
 			t.stored(max(t.start, row.StartOffset), row.StartOffset+int64(row.DeliveryCompleteCount), "a leader")
 		}
@@ -139,7 +139,7 @@ func (l *dataLog) append(r *rand.Rand, n int64) {
 	}
 }
 
-// hostedLog is a dataLog as a broker has it. Only its leader reads it. It implements share.Log.
+// hostedLog is a dataLog as seen by one broker. Only its leader reads it. It implements share.Log.
 type hostedLog struct {
 	handlers.Partition // nil: the handlers of share groups call only the methods below
 	*dataLog
@@ -148,13 +148,13 @@ type hostedLog struct {
 	watchers  []replica.Watcher
 }
 
-// CountSent is part of handlers.Partition.
+// CountSent implements handlers.Partition.
 func (*hostedLog) CountSent(int64) {}
 
-// LeaderEpoch is part of share.Log.
+// LeaderEpoch implements share.Log.
 func (l *hostedLog) LeaderEpoch() int32 { return l.b.data[l.partition].epoch }
 
-// Serving is part of share.Log. A leader doesn't serve reads once there may be another one.
+// Serving implements share.Log. A leader doesn't serve reads once there may be another one.
 func (l *hostedLog) Serving() error {
 	if known := l.b.data[l.partition]; known.leader != l.b.id || known != l.now() {
 		return replica.ErrNotLeader
@@ -162,7 +162,7 @@ func (l *hostedLog) Serving() error {
 	return nil
 }
 
-// Read is part of share.Log.
+// Read implements share.Log.
 func (l *hostedLog) Read(r replica.ReadRequest) (replica.ReadResult, error) {
 	if err := l.Serving(); err != nil {
 		return replica.ReadResult{}, err
@@ -190,10 +190,10 @@ func (l *hostedLog) Read(r replica.ReadRequest) (replica.ReadResult, error) {
 	return result, nil
 }
 
-// Offsets is part of share.Log.
+// Offsets implements share.Log.
 func (l *hostedLog) Offsets() (logStart, highWatermark, lastStable int64) { return 0, l.end, l.end }
 
-// OffsetsKnown is part of share.Log. Sometimes a leader needs a while.
+// OffsetsKnown implements share.Log. A new leader sometimes doesn't know its offsets for a while.
 func (l *hostedLog) OffsetsKnown() error {
 	if !l.b.w.Healing && l.b.w.Chance(0.3) {
 		return replica.ErrOffsetNotAvailable
@@ -201,20 +201,20 @@ func (l *hostedLog) OffsetsKnown() error {
 	return nil
 }
 
-// OffsetForTimestamp is part of share.Log. All groups begin at the earliest offset.
+// OffsetForTimestamp implements share.Log. All groups begin at the earliest offset.
 func (l *hostedLog) OffsetForTimestamp(int64, replica.Isolation) (storage.TimestampOffset, error) {
 	panic("nobody begins at a time")
 }
 
-// Watch is part of share.Log.
+// Watch implements share.Log.
 func (l *hostedLog) Watch(w replica.Watcher) { l.watchers = append(l.watchers, w) }
 
-// Unwatch is part of share.Log.
+// Unwatch implements share.Log.
 func (l *hostedLog) Unwatch(w replica.Watcher) {
 	l.watchers = slices.DeleteFunc(slices.Clone(l.watchers), func(x replica.Watcher) bool { return x == w })
 }
 
-// wake tells those who watch that there are more records or, with 0, that something else has happened.
+// wake notifies the watchers of more records or, with 0, of another change.
 func (l *hostedLog) wake(more int64) {
 	for _, x := range l.watchers {
 		x.Wake(more, false)

@@ -7,21 +7,21 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/clients"
 )
 
-// truth is what has really become of the records of a share partition.
+// truth is the expected state of the records of a share partition.
 type truth struct {
 	w   *world
 	key partitionKey
-	// begun says that the share partition is initialized, so that members read it.
+	// begun means that the share partition is initialized, so that members read it.
 	begun bool
 	// start is the highest start offset that the coordinator has stored.
 	start int64
-	// finished is how many records from the first one on the coordinator knows to be finished.
+	// finished is the number of records, counted from the first, that the coordinator knows to be finished.
 	finished int64
 	records  map[int64]*record
 }
 
-// holding is a member's claim to a record. It lasts until the end of the lock, as long as the member's connection does
-// and the leader of epoch leads.
+// holding is a member's lock on a record. It lasts until the lock expires, the member's connection closes, or the
+// leader of epoch is replaced.
 type holding struct {
 	member string
 	conn   *clients.Conn
@@ -31,11 +31,11 @@ type holding struct {
 
 type record struct {
 	holding
-	// deliveries counts all of them, also those that no leader remembers.
+	// deliveries counts all deliveries, including those that no leader remembers.
 	deliveries int16
-	// tried says that a member has sent that it is done with the record, told that it was answered.
+	// tried is set once a member has sent a final acknowledgement for the record, and told once it got the response.
 	tried, told bool
-	// accepted says that a member has sent that it accepts the record, buried that the dead-letter topic has it.
+	// accepted is set once a member has accepted the record, and buried once the dead-letter topic has it.
 	accepted, buried bool
 }
 
@@ -52,7 +52,7 @@ func (t *truth) record(offset int64) *record {
 	return r
 }
 
-// delivered notes that a member got records.
+// delivered records that a member got records.
 func (t *truth) delivered(d share.Delivery, now time.Time, to holding) {
 	t.w.stats.Deliveries++
 	for offset := d.First; offset <= d.Last; offset++ {
@@ -71,7 +71,7 @@ func (t *truth) delivered(d share.Delivery, now time.Time, to holding) {
 	}
 }
 
-// tried notes that an acknowledgement has arrived.
+// tried records that an acknowledgement has arrived.
 func (t *truth) tried(a share.Acknowledgement) {
 	for offset := a.First; offset <= a.Last && a.Types[0] != share.Release; offset++ {
 		r := t.record(offset)
@@ -79,7 +79,7 @@ func (t *truth) tried(a share.Acknowledgement) {
 	}
 }
 
-// acknowledged notes the outcome of an acknowledgement.
+// acknowledged records the outcome of an acknowledgement.
 func (t *truth) acknowledged(a share.Acknowledgement, member string, epoch int32, stored bool) {
 	if !stored {
 		t.w.stats.Failed++
@@ -95,7 +95,7 @@ func (t *truth) acknowledged(a share.Acknowledgement, member string, epoch int32
 	}
 }
 
-// stored notes what the coordinator has stored, or returns: the start offset, and how many records are finished.
+// stored records what the coordinator has stored, or returns: the start offset, and how many records are finished.
 func (t *truth) stored(start, finished int64, by string) {
 	if start < t.start {
 		t.w.Broken("Start offset", "%v: %s has %d after %d", t.key, by, start, t.start)
@@ -103,7 +103,7 @@ func (t *truth) stored(start, finished int64, by string) {
 	t.start, t.finished = max(t.start, start), max(t.finished, start, finished)
 }
 
-// check looks at the end whether a record was forgotten.
+// check checks at the end of the run that no record was left unfinished.
 func (w *world) check() {
 	if len(w.Violations) > 0 {
 		return

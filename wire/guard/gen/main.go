@@ -254,7 +254,7 @@ var fixed = map[string]int{"Bool": 1, "Int8": 1, "Int16": 2, "Uint16": 2, "Int32
 var goSizes = map[string]int{"bool": 1, "int8": 1, "int16": 2, "uint16": 2, "int32": 4, "uint32": 4, "int64": 8,
 	"float64": 8, "[16]byte": 16, "string": 16, "*string": 8, "[]byte": 24}
 
-// The statements that read one value.
+// Patterns of the statements that read one value.
 var (
 	readsFixed  = regexp.MustCompile(`^(?:s\.\w+|a\[i\]) = (?:\w+\()?(?:read(\w+)\(&b\)|b\.(\w+)\(\))\)?$`)
 	readsLength = regexp.MustCompile(`^read(Nullable)?(String|Bytes)\(&b, &(?:s\.\w+|a\[i\]), `)
