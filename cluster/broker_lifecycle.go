@@ -273,9 +273,9 @@ func (n *Node) notifyStopping(ctx context.Context, other int32) {
 	if err != nil {
 		return
 	}
-	var answer stoppingBroker
-	if err := json.Unmarshal(a.Result, &answer); err == nil {
-		n.otherStops(answer)
+	var response stoppingBroker
+	if err := json.Unmarshal(a.Result, &response); err == nil {
+		n.otherStops(response)
 	}
 }
 

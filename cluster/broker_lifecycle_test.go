@@ -16,7 +16,7 @@ import (
 )
 
 // When a whole cluster is stopped, the last nodes have no majority that they could ask.
-func TestBrokerLife_REPL_07_all_stop_together(t *testing.T) {
+func TestBrokerLifecycle_REPL_07_all_brokers_stop_simultaneously(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		three(t, net)
 		before := time.Now()

@@ -53,7 +53,7 @@ func TestCleanQueue_COMPACT_15_a_busy_log_keeps_no_other_waiting(t *testing.T) {
 	}
 }
 
-func TestCleanQueue_COMPACT_13_damaged_logs_stand_aside_alone(t *testing.T) {
+func TestCleanQueue_COMPACT_13_only_corrupt_logs_are_uncleanable(t *testing.T) {
 	var q cleanQueue
 	all := func(start logStart) []cleanCandidate {
 		return []cleanCandidate{{tpn(0), true, 0.9, start}, {tpn(1), true, 0.8, logStart{}}}

@@ -119,9 +119,9 @@ func newCleaner(n *Node) *cleaner {
 
 // run maintains the configured number of workers until ctx is done. It calls started once the initial workers are
 // registered with the clock.
-func (c *cleaner) run(ctx context.Context, begun func()) {
-	begun = sync.OnceFunc(begun)
-	defer begun()
+func (c *cleaner) run(ctx context.Context, started func()) {
+	started = sync.OnceFunc(started)
+	defer started()
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	for ctx.Err() == nil {
@@ -136,7 +136,7 @@ func (c *cleaner) run(ctx context.Context, begun func()) {
 			workers.Go(func() { c.work(ctx, i, rounds) })
 		}
 		c.mu.Unlock()
-		begun()
+		started()
 		select {
 		case <-ctx.Done():
 		case <-changed:

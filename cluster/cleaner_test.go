@@ -94,7 +94,7 @@ func TestCleaner_COMPACT_03_15_dirty_logs_are_compacted(t *testing.T) {
 	})
 }
 
-func TestCleaner_settings_hold_at_once(t *testing.T) {
+func TestCleaner_config_changes_apply_immediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := cleanerNode(t, "log.cleaner.threads", "0")
 		n.createCompacted("a", 4)
@@ -157,7 +157,7 @@ func TestCleaner_log_cleaner_enable_false(t *testing.T) {
 	})
 }
 
-func TestCleaner_COMPACT_13_one_damaged_log_stops_no_other(t *testing.T) {
+func TestCleaner_COMPACT_13_a_corrupt_log_does_not_block_others(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := cleanerNode(t)
 		n.createCompacted("a", 2)
@@ -186,7 +186,7 @@ func TestCleaner_COMPACT_13_one_damaged_log_stops_no_other(t *testing.T) {
 	})
 }
 
-func TestCleaner_COMPACT_14_deletion_and_shutdown_end_a_cleaning(t *testing.T) {
+func TestCleaner_COMPACT_14_deletion_and_shutdown_abort_a_cleaning(t *testing.T) {
 	for _, end := range []string{"deletion", "shutdown"} {
 		t.Run(end, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

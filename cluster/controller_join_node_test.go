@@ -84,7 +84,7 @@ func TestJoin_a_node_that_was_replaced_is_not_let_in_again(t *testing.T) {
 }
 
 // Only the metadata's directory was lost: the node has its directory's ID, but neither its votes nor its log.
-func TestJoin_a_voter_without_its_metadata_joins_anew(t *testing.T) {
+func TestJoin_a_voter_without_its_metadata_joins_as_a_new_node(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		a, _, _ := three(t, net)
 		net.kill(3)

@@ -84,7 +84,7 @@ func TestControllerOnly_votes_and_hosts_nothing(t *testing.T) {
 }
 
 // Each node is killed and comes back. The brokers keep a controller all the time.
-func TestControllerOnly_any_node_may_end(t *testing.T) {
+func TestControllerOnly_any_node_may_exit(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		apart(t, net)
 		for _, id := range []int32{1, 2, 3, 11, 12} {
@@ -126,7 +126,7 @@ func TestControllerOnly_hands_over_when_it_stops(t *testing.T) {
 }
 
 // With a single controller, brokers vote, too, and go on without it.
-func TestControllerOnly_the_only_one_may_end(t *testing.T) {
+func TestControllerOnly_the_only_controller_may_exit(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.controllersBelow(t, 10)
 		one := net.start(t, 1, newMem(), 1)
@@ -161,9 +161,9 @@ func TestControllerOnly_is_replaced_by_an_empty_one(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		var voters []int32
 		for range 2 { // asked again, since the first response may be lost
-			answer, err := a.Join(t.Context(), join)
+			response, err := a.Join(t.Context(), join)
 			testkit.Check(t, err)
-			voters = answer.Voters
+			voters = response.Voters
 		}
 		if c := a.Image().Controller(3); c == nil || c.Directory != fresh {
 			t.Errorf("the id still belongs to the former one: %+v", c)
@@ -203,17 +203,17 @@ func TestControllerOnly_was_a_broker(t *testing.T) {
 			net.config = func(c *Config) { c.Static = only }
 			return net.start(t, 3, fs, 1, 2, 3)
 		}
-		refused := restart(net.kill(3))
-		err := <-refused.done
-		if refused.stopped = true; err == nil || !strings.Contains(err.Error(), "still has replicas") {
+		rejected := restart(net.kill(3))
+		err := <-rejected.done
+		if rejected.stopped = true; err == nil || !strings.Contains(err.Error(), "still has replicas") {
 			t.Errorf("%v", err)
 		}
-		if err := refused.manager.Close(); err != nil {
+		if err := rejected.manager.Close(); err != nil {
 			t.Error(err)
 		}
 		net.lose(3)
 		a.do(metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: new("t")}}})
-		registered(t, restart(refused.fs.(*vfs.Mem).Clone()))
+		registered(t, restart(rejected.fs.(*vfs.Mem).Clone()))
 		awaitImage(t, a, "without broker 3", func(img *metadata.Image) bool {
 			return img.Broker(3) == nil && img.Controller(3) != nil
 		})

@@ -208,7 +208,7 @@ func TestDirectories_LOG_16_META_16_one_fails_and_comes_back(t *testing.T) {
 
 // A topic is deleted and created again while a directory is offline. The old topic's data in that directory must not be
 // taken for the new topic's.
-func TestDirectories_a_topic_that_was_made_again_meanwhile(t *testing.T) {
+func TestDirectories_a_topic_that_was_recreated_meanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()
 		n := runNodeIn(t, fs, []string{"/data", "/b"})
@@ -236,7 +236,7 @@ func TestDirectories_a_topic_that_was_made_again_meanwhile(t *testing.T) {
 	})
 }
 
-func TestDirectories_LOG_16_the_metadata_s_directory_or_the_last_one_ends_the_node(t *testing.T) {
+func TestDirectories_LOG_16_failure_of_the_metadata_or_last_directory_stops_the_node(t *testing.T) {
 	disk := errors.New("disk gone")
 	for _, c := range []struct {
 		name   string
@@ -306,7 +306,7 @@ func TestDirectories_at_start(t *testing.T) {
 
 // The last broker that was in sync restarts with one of its two disks replaced by an empty one. It must not lead the
 // partitions that were on that disk: other brokers have them.
-func TestDirectories_REPL_12_a_replaced_one_makes_no_leaders(t *testing.T) {
+func TestDirectories_REPL_12_replicas_in_a_replaced_directory_are_not_elected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, paths, disks := newTestNet(), []string{"/data", "/b"}, map[int32]vfs.FS{1: newMem(), 2: newMem(), 3: newMem()}
 		defer net.stop()
@@ -395,7 +395,7 @@ func TestMover_ADM_01_moves_while_it_is_written_and_keeps_to_the_throttle(t *tes
 }
 
 // The node stops in the middle of a move. The next startup continues it.
-func TestMover_ADM_01_goes_on_after_a_restart(t *testing.T) {
+func TestMover_ADM_01_continues_after_a_restart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()
 		n := runNodeIn(t, fs, []string{"/data", "/b"})
@@ -424,7 +424,7 @@ func TestMover_ADM_01_goes_on_after_a_restart(t *testing.T) {
 	})
 }
 
-func TestMoveReplica_ADM_01_refusals(t *testing.T) {
+func TestMoveReplica_ADM_01_rejections(t *testing.T) {
 	n := runNodeIn(t, newMem(), []string{"/data", "/b"})
 	n.create("a", 1)
 	for _, c := range []struct {

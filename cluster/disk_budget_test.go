@@ -38,7 +38,7 @@ func full(code error, but ...string) vfs.Fault {
 
 // On a full disk a topic isn't created, and the request fails. Existing topics can be read and deleted. Once there is
 // room again, everything works without a restart.
-func TestFullDisk_the_controller_refuses_what_needs_room(t *testing.T) {
+func TestFullDisk_the_controller_rejects_operations_that_need_space(t *testing.T) {
 	for _, code := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 		t.Run(code.Error(), func(t *testing.T) {
 			fs := newMem()
@@ -134,7 +134,7 @@ func TestFullDisk_at_the_start(t *testing.T) {
 }
 
 // A partition whose directory can't be created for lack of room opens once there is room.
-func TestFullDisk_a_partition_opens_once_there_is_room(t *testing.T) {
+func TestFullDisk_a_partition_opens_once_there_is_space(t *testing.T) {
 	fs := newMem()
 	n := runNode(t, fs)
 	fs.SetFault(full(syscall.ENOSPC, quorum.MetadataTopic))
@@ -193,7 +193,7 @@ func TestFullDisk_a_sync_is_tried_again(t *testing.T) {
 const mib = 1 << 20
 
 // fillTopic appends n batches of 1 MiB. Their timestamps begin at from and are a second apart.
-func fillTopic(t *testing.T, p *replica.Partition, n int, from time.Time) (refused error) {
+func fillTopic(t *testing.T, p *replica.Partition, n int, from time.Time) (rejected error) {
 	t.Helper()
 	for i := range n {
 		b := batch.NewBuilder()
@@ -349,7 +349,7 @@ func TestDiskBudget_hard_line(t *testing.T) {
 
 // A write that finds no room, or that exceeds the soft limit, triggers a search for room at once, before the next
 // periodic check.
-func TestDiskBudget_room_is_looked_for_at_once(t *testing.T) {
+func TestDiskBudget_space_is_freed_immediately(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		budget, soft int64

@@ -15,7 +15,7 @@ import (
 )
 
 // A broker alone can't hand over to anybody. It reports its disk as full for as long as it rejects producers.
-func TestDiskFull_a_broker_alone_says_it(t *testing.T) {
+func TestDiskFull_a_standalone_broker_reports_it(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logs bytes.Buffer
 		n := runBudgetNode(t, 0, 0, &logs)

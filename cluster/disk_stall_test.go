@@ -141,7 +141,7 @@ func TestElection_succeeds_with_slow_disks(t *testing.T) {
 	}
 }
 
-func TestExit_of_a_former_process_fences_nobody(t *testing.T) {
+func TestExit_of_a_former_process_fences_no_broker(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.config = func(c *Config) { c.Instance = 100 + uint64(c.NodeID) }
 		three(t, net)

@@ -19,7 +19,7 @@ func (disk) OnDisk() bool { return true }
 
 // A first start may end at any moment, by kill -9 or a power loss: the next one succeeds, and finds what was
 // acknowledged, after a power loss only with fsync.
-func TestStart_a_first_start_may_end_at_any_moment(t *testing.T) {
+func TestStart_the_first_startup_may_be_interrupted_at_any_point(t *testing.T) {
 	for _, durability := range []Durability{DurabilityOS, DurabilityFsync} {
 		for moment, over := int64(1), false; !over; moment++ {
 			fs := vfs.NewMem(vfs.MemOptions{TrackSync: true, Fault: vfs.CrashAt(moment)})

@@ -53,7 +53,7 @@ func (h *heldBack) onLoop(f func()) {
 	testkit.Check(h.n.t, h.n.inLoop(context.Background(), func(*quorum.Member) { f() }))
 }
 
-func TestDo_what_changes_nothing_is_answered_once_carried_out_is_what_it_was_decided_on(t *testing.T) {
+func TestDo_a_no_op_returns_after_the_metadata_it_relied_on_is_applied(t *testing.T) {
 	nothing := metadata.CreateTopics{}
 	change := func(c *testNode, done chan<- error) {
 		value := "100000"
@@ -65,23 +65,23 @@ func TestDo_what_changes_nothing_is_answered_once_carried_out_is_what_it_was_dec
 	changed := func(img *metadata.Image) bool {
 		return len(img.Configs(metadata.ConfigResource{Type: metadata.ResourceBroker})) > 0
 	}
-	check := func(t *testing.T, controller, asked *testNode) {
+	check := func(t *testing.T, controller, requested *testNode) {
 		t.Helper()
-		h := asked.holdBack()
+		h := requested.holdBack()
 		synctest.Wait() // earlier changes are carried out
-		before := asked.Image().Index
+		before := requested.Image().Index
 		first, second := make(chan error, 1), make(chan error, 1)
 		go change(controller, first)
 		synctest.Wait()
 		go func() {
-			_, err := asked.Do(context.Background(), nothing)
-			if err == nil && !changed(asked.Image()) {
+			_, err := requested.Do(context.Background(), nothing)
+			if err == nil && !changed(requested.Image()) {
 				err = errors.New("answered though this node hasn't carried out what the answer hangs on")
 			}
 			second <- err
 		}()
 		time.Sleep(time.Second) // on synctest's clock
-		if asked.Image().Index != before {
+		if requested.Image().Index != before {
 			t.Fatal("nothing is held back")
 		}
 		select {
@@ -104,25 +104,25 @@ func TestDo_what_changes_nothing_is_answered_once_carried_out_is_what_it_was_dec
 			check(t, n, n)
 		})
 	})
-	for what, asked := range map[string]int32{"at the controller": 0, "at another node": 1} {
+	for what, requested := range map[string]int32{"at the controller": 0, "at another node": 1} {
 		t.Run(what, func(t *testing.T) {
 			withNet(t, func(t *testing.T, net *testNet) {
 				three(t, net)
 				c := net.controller(t)
-				check(t, c, net.nodes[(c.NodeID()-1+asked)%3+1])
+				check(t, c, net.nodes[(c.NodeID()-1+requested)%3+1])
 			})
 		})
 	}
 }
 
-func TestDo_a_node_that_cannot_answer_yet_is_asked_again(t *testing.T) {
-	for what, answer := range map[string]func() ([]byte, error){
+func TestDo_a_node_that_cannot_respond_yet_is_retried(t *testing.T) {
+	for what, response := range map[string]func() ([]byte, error){
 		"its process is up and nothing else": func() ([]byte, error) { return nil, nil },
 		"it can't be reached":                func() ([]byte, error) { return nil, notSent{errors.New("nobody is there")} },
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net, _, asked := threeAndController(t)
+				net, _, requested := threeAndController(t)
 				var tries, early atomic.Int32
 				early.Store(3)
 				net.mu.Lock()
@@ -130,11 +130,11 @@ func TestDo_a_node_that_cannot_answer_yet_is_asked_again(t *testing.T) {
 					if request[0] != callJoin || tries.Add(1) > early.Load() {
 						return nil, nil, false
 					}
-					a, err := answer()
+					a, err := response()
 					return a, err, true
 				}
 				net.mu.Unlock()
-				a, err := asked.Join(context.Background(),
+				a, err := requested.Join(context.Background(),
 					JoinRequest{NodeID: -1, Directory: metadata.TopicID{15: 9}, Internal: "127.0.0.1:1"})
 				if err != nil || a.NodeID != 4 || tries.Load() != 4 {
 					t.Errorf("%+v, %v at the %d. try", a, err, tries.Load())
@@ -142,7 +142,7 @@ func TestDo_a_node_that_cannot_answer_yet_is_asked_again(t *testing.T) {
 				early.Store(1 << 30)
 				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 				defer cancel()
-				if _, err := asked.Join(ctx, JoinRequest{NodeID: -1, Directory: metadata.TopicID{15: 8}}); !errors.Is(err,
+				if _, err := requested.Join(ctx, JoinRequest{NodeID: -1, Directory: metadata.TopicID{15: 8}}); !errors.Is(err,
 					quorum.ErrNoController) {
 					t.Errorf("as long as it can't: %v", err)
 				}

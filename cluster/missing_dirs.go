@@ -51,7 +51,7 @@ func (n *Node) awaitsDir(tp storage.TopicPartition, info *metadata.PartitionInfo
 
 // followAwaited updates Node.awaited. It returns the partitions that got a leader although their directory is still
 // missing. Those are re-created empty.
-func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (anew []storage.TopicPartition) {
+func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (recreated []storage.TopicPartition) {
 	if len(d.DeletedTopics) > 0 {
 		for tp := range n.awaited {
 			if !n.awaitsDir(tp, img.Partition(tp.Topic, tp.Partition)) {
@@ -67,7 +67,7 @@ func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (anew []stor
 			n.awaited[tp], lost = true, append(lost, tp)
 		case was && !is:
 			delete(n.awaited, tp)
-			anew = append(anew, tp)
+			recreated = append(recreated, tp)
 		}
 	}
 	if len(lost) > 0 {
@@ -79,5 +79,5 @@ func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (anew []stor
 	// An empty directory may be the mount point of the missing disk. Mounting the disk would hide any partitions created
 	// there.
 	n.cfg.Manager.SpareEmptyDirs(len(n.awaited) > 0)
-	return anew
+	return recreated
 }

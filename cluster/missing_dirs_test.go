@@ -75,7 +75,7 @@ func TestMissingDirs_one_that_is_back_in_the_place_of_its_successor_isnt_led(t *
 }
 
 // All nodes were down, and the only controller was the first to start, without its data.
-func TestControllerOnly_that_has_formed_a_second_cluster_gives_no_vote_and_ends(t *testing.T) {
+func TestControllerOnly_that_has_formed_a_second_cluster_does_not_vote_and_exits(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.controllersBelow(t, 10)
 		first := net.start(t, 1, newMem(), 1)

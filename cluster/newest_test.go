@@ -23,7 +23,7 @@ func (n *testNet) cutOff(id int32, off bool) {
 }
 
 // A node learns whether another one has replaced it as leader before it answers.
-func TestNode_AwaitNewest(t *testing.T) {
+func TestNode_AwaitLatestMetadata(t *testing.T) {
 	ask := func(n *testNode, index func() uint64) (answer chan error) {
 		answer = make(chan error, 1)
 		want := index()

@@ -90,12 +90,12 @@ func TestDo(t *testing.T) {
 	})
 	t.Run("what Decide refuses is the caller's error and changes nothing", func(t *testing.T) {
 		before := n.Image()
-		refusal := errors.New("no")
+		rejection := errors.New("no")
 		if _, err := n.Do(t.Context(),
 			metadatatest.Operation(func(*metadata.Image, metadata.Env) (metadata.Decision, error) {
 				return metadata.Decision{},
-					refusal
-			})); !errors.Is(err, refusal) {
+					rejection
+			})); !errors.Is(err, rejection) {
 			t.Fatal(err)
 		}
 		if n.Image() != before {
@@ -347,7 +347,7 @@ func TestProducerIDs_IDEM_02_are_never_given_out_again(t *testing.T) {
 }
 
 // Without fsync a power loss may take records. Even so, producer IDs and leader epochs must not be given out twice.
-func TestPowerCutInOSMode(t *testing.T) {
+func TestPowerLossInOSMode(t *testing.T) {
 	for seed := range uint64(5) {
 		fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 		n := runNode(t, fs)
@@ -389,7 +389,7 @@ func TestPowerCutInOSMode(t *testing.T) {
 	}
 }
 
-func TestPowerCutInOSMode_META_10_no_epoch_comes_twice(t *testing.T) {
+func TestPowerLossInOSMode_META_10_no_epoch_is_reused(t *testing.T) {
 	fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	n := runNode(t, fs)
 	n.create("a", 1)
@@ -418,7 +418,7 @@ func TestPowerCutInOSMode_META_10_no_epoch_comes_twice(t *testing.T) {
 }
 
 // A change that was admitted waits for room if the disk is full after all: the controller can't take it back.
-func TestMetadata_that_find_no_room_after_all_wait_for_it(t *testing.T) {
+func TestMetadata_writes_wait_for_space_on_a_full_disk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()
 		n := runNode(t, fs)

@@ -70,10 +70,10 @@ func TestErrors_survive_the_way_to_another_node(t *testing.T) {
 			t.Errorf("%v came as a lack of room", err)
 		}
 	}
-	var refusal *metadata.Refusal
+	var rejection *metadata.Refusal
 	if got := overTheWire(t, fmt.Errorf("row: %w",
-		metadata.Refuse(kerr.InvalidPartitions, "there are %d", 3))); !errors.As(got, &refusal) ||
-		refusal.Kafka != kerr.InvalidPartitions || refusal.Message != "there are 3" {
+		metadata.Refuse(kerr.InvalidPartitions, "there are %d", 3))); !errors.As(got, &rejection) ||
+		rejection.Kafka != kerr.InvalidPartitions || rejection.Message != "there are 3" {
 		t.Errorf("a refusal came as %v", got)
 	}
 	if got := overTheWire(t, fmt.Errorf("no: %w", kerr.NotController)); !errors.Is(got, kerr.NotController) {

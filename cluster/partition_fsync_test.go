@@ -208,7 +208,7 @@ func TestFsync(t *testing.T) {
 
 // A record with acks=1 is acknowledged before its sync. If somebody asks for the log's end afterwards, the response
 // waits for the sync, so that it includes the record and nothing that isn't durable.
-func TestFsync_what_was_acknowledged_is_there_for_who_asks(t *testing.T) {
+func TestFsync_acknowledged_records_are_readable(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		ask  func(t *testing.T, p *replica.Partition) (end int64)

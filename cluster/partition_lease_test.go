@@ -2,7 +2,7 @@ package cluster
 
 import "testing"
 
-func TestNode_says_when_its_lease_ends(t *testing.T) {
+func TestNode_reports_when_its_lease_expires(t *testing.T) {
 	n := runNode(t, newMem())
 	ended := make(chan struct{}, 2)
 	n.leaseChanged(false) // no function is set yet

@@ -117,7 +117,7 @@ func TestRead_FETCH(t *testing.T) {
 	})
 }
 
-func TestRead_FETCH_10_tells_an_older_segment(t *testing.T) {
+func TestRead_FETCH_10_reports_an_older_segment(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "segment.bytes", "1048576")

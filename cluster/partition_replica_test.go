@@ -341,7 +341,7 @@ func TestReplicaFetch_KIP_903_KIP_595(t *testing.T) {
 	}
 }
 
-func TestNewLeader_REPL_14_IDEM_10_TXN_27_producers_go_on(t *testing.T) {
+func TestNewLeader_REPL_14_IDEM_10_TXN_27_producers_continue(t *testing.T) {
 	one, two, info := handPair(t)
 	send := func(seq int32, txn bool) batch.Batch {
 		b := batch.NewBuilder()
@@ -397,7 +397,7 @@ func TestHighWatermark_REPL_01_after_a_start(t *testing.T) {
 	}
 }
 
-func TestISRChanges_are_sent_together(t *testing.T) {
+func TestISRChanges_are_batched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var requests [][]metadata.AlterPartition
 		release := make(chan struct{})

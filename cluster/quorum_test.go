@@ -27,7 +27,7 @@ func TestQuorum_forms_without_waiting_for_a_timer(t *testing.T) {
 	})
 }
 
-func TestQuorum_goes_on_without_its_controller(t *testing.T) {
+func TestQuorum_continues_without_its_controller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, c, other := threeAndController(t)
 		first, err := other.NextProducerID(context.Background())
@@ -61,14 +61,14 @@ func TestQuorum_a_controller_that_has_stopped_sends_others_to_the_next_one(t *te
 	synctest.Test(t, func(t *testing.T) {
 		net, c, other := threeAndController(t)
 		c.stop()
-		asked := make(chan error)
+		requested := make(chan error)
 		go func() {
 			_, err := other.NextProducerID(context.Background())
-			asked <- err
+			requested <- err
 		}()
 		time.Sleep(50 * time.Millisecond) // on synctest's clock: it has asked, and keeps asking
 		net.lose(c.NodeID())
-		if err := <-asked; err != nil {
+		if err := <-requested; err != nil {
 			t.Error(err)
 		}
 	})
@@ -76,7 +76,7 @@ func TestQuorum_a_controller_that_has_stopped_sends_others_to_the_next_one(t *te
 
 // Once in a few runs two voters stand for election at the same moment. The split vote must not cost another
 // election timeout.
-func TestQuorum_a_silent_controller_is_replaced_soon(t *testing.T) {
+func TestQuorum_an_unresponsive_controller_is_replaced_soon(t *testing.T) {
 	for range 50 {
 		synctest.Test(t, func(t *testing.T) {
 			net, c, other := threeAndController(t)
@@ -203,7 +203,7 @@ func TestQuorum_the_first_node_of_a_cluster_that_grew_comes_back_as_one_of_three
 
 // A node that joined a cluster and became a voter is still one after a restart, though its log begins with
 // other voters.
-func TestQuorum_those_who_joined_go_on_without_the_first_node(t *testing.T) {
+func TestQuorum_joined_nodes_continue_without_the_first_node(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		grown(t, net)
 		net.kill(1)
@@ -217,7 +217,7 @@ func TestQuorum_those_who_joined_go_on_without_the_first_node(t *testing.T) {
 
 // While a node was suspended, another one took over its ID. The old node isn't let in again, even if the new one is
 // away, and ends.
-func TestRejoin_a_node_that_was_replaced_ends(t *testing.T) {
+func TestRejoin_a_node_that_was_replaced_exits(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		one, _, old := three(t, net)
 		net.mu.Lock()
@@ -330,7 +330,7 @@ func TestQuorum_a_voter_that_lost_power_comes_back_whatever_the_durability(t *te
 }
 
 // An older copy of a voter's directory was restored, or its disk ignored syncs.
-func TestQuorum_a_voter_whose_log_lost_entries_says_so_and_ends(t *testing.T) {
+func TestQuorum_a_voter_whose_log_lost_entries_reports_it_and_exits(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		three(t, net)
 		c := net.controller(t)

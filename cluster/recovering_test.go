@@ -109,18 +109,18 @@ func TestNode_a_log_that_is_being_recovered_holds_up_no_clients_for_long(t *test
 			"anything": p.Serving,
 		}
 		const enough = replica.RecoveryWait / 2
-		answers := make(chan error, len(ask))
+		responses := make(chan error, len(ask))
 		for _, f := range ask {
-			go func() { answers <- f() }()
+			go func() { responses <- f() }()
 		}
 		time.Sleep(enough)
 		synctest.Wait()
-		if len(answers) > 0 {
-			t.Errorf("somebody didn't wait: %v", <-answers)
+		if len(responses) > 0 {
+			t.Errorf("somebody didn't wait: %v", <-responses)
 		}
 		time.Sleep(enough)
 		for range ask {
-			if err := <-answers; !errors.Is(err, replica.ErrNotLeader) {
+			if err := <-responses; !errors.Is(err, replica.ErrNotLeader) {
 				t.Errorf("when it has taken too long: %v", err)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 )
 
 // Those who wait for a leader look again when a node says that it serves: by then it may lead.
-func TestNode_OnServing_tells_of_a_lease_that_begins_again(t *testing.T) {
+func TestNode_OnServing_reports_a_renewed_lease(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		three(t, net)
 		n := net.nodes[3]

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestStart_after_a_loss_of_power_newest_data_may_be_gone_but_it_starts(t *testing.T) {
+func TestStart_succeeds_after_a_power_loss_even_if_recent_data_is_lost(t *testing.T) {
 	const moments, seeds = 12, 4
 	fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	n := runNode(t, fs)

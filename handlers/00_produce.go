@@ -258,9 +258,9 @@ func (p *produceCall) fail(row *produceRow, err error) {
 	if errors.As(err, &withMessage) {
 		row.message = &withMessage.message
 	}
-	var refusal *metadata.Refusal
-	if errors.As(err, &refusal) && refusal.Message != "" {
-		row.message = &refusal.Message
+	var rejection *metadata.Refusal
+	if errors.As(err, &rejection) && rejection.Message != "" {
+		row.message = &rejection.Message
 	}
 	p.plain = false
 }

@@ -195,8 +195,8 @@ func (v *metadataView) byName(name string) {
 	}
 	row := v.row(name)
 	row.ErrorCode = kerr.UnknownTopicOrPartition.Code
-	if refused := metadata.CheckTopicName(name); refused != nil {
-		row.ErrorCode = refused.Kafka.Code
+	if rejected := metadata.CheckTopicName(name); rejected != nil {
+		row.ErrorCode = rejected.Kafka.Code
 	}
 	v.resp.Topics = append(v.resp.Topics, row)
 }

@@ -20,15 +20,15 @@ func (h *Handlers) offsetCommit(r *wire.Request) {
 		reply(resp)
 		return
 	}
-	allowed, refused := permitted(h, req.Topics, func(t *kmsg.OffsetCommitRequestTopic) bool {
+	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.OffsetCommitRequestTopic) bool {
 		return h.mayTopicOrID(r, kmsg.ACLOperationRead, t.Topic, t.TopicID)
 	})
 	req.Topics = allowed
-	if len(refused) > 0 {
-		rows, answer := refusedCommits(refused, kerr.TopicAuthorizationFailed), reply
+	if len(rejected) > 0 {
+		rows, response := refusedCommits(rejected, kerr.TopicAuthorizationFailed), reply
 		reply = func(resp *kmsg.OffsetCommitResponse) {
 			resp.Topics = append(rows, resp.Topics...)
-			answer(resp)
+			response(resp)
 		}
 	}
 	h.Groups.OffsetCommit(groupCaller(r), req, h.linkedCommit(r, req, reply))

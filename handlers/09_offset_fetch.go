@@ -62,7 +62,7 @@ func refusedOffsets(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg.Of
 // otherwise they get errors.
 func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 ) func(*kmsg.OffsetFetchResponse) {
-	allowed, refused := permitted(h, req.Topics, func(t *kmsg.OffsetFetchRequestTopic) bool {
+	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.OffsetFetchRequestTopic) bool {
 		return h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 	})
 	req.Topics = allowed
@@ -72,7 +72,7 @@ func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchReq
 				return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 			})
 		} else if resp.ErrorCode == 0 {
-			resp.Topics = append(resp.Topics, refusedOffsets(refused, kerr.TopicAuthorizationFailed.Code)...)
+			resp.Topics = append(resp.Topics, refusedOffsets(rejected, kerr.TopicAuthorizationFailed.Code)...)
 		}
 		r.Reply(resp)
 	}
@@ -81,13 +81,13 @@ func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchReq
 // visibleOffsets is like visibleGroupOffsets for version 8 and later, which request several groups. It also removes
 // unauthorized groups.
 func (h *Handlers) visibleOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest) func(*kmsg.OffsetFetchResponse) {
-	groups, refusedGroups := permitted(h, req.Groups, func(g *kmsg.OffsetFetchRequestGroup) bool {
+	groups, rejectedGroups := permitted(h, req.Groups, func(g *kmsg.OffsetFetchRequestGroup) bool {
 		return h.mayGroup(r, kmsg.ACLOperationDescribe, g.Group)
 	})
 	req.Groups = groups
-	refused := make([][]kmsg.OffsetFetchRequestGroupTopic, len(groups))
+	rejected := make([][]kmsg.OffsetFetchRequestGroupTopic, len(groups))
 	for i := range groups {
-		groups[i].Topics, refused[i] = permitted(h, groups[i].Topics, func(t *kmsg.OffsetFetchRequestGroupTopic) bool {
+		groups[i].Topics, rejected[i] = permitted(h, groups[i].Topics, func(t *kmsg.OffsetFetchRequestGroupTopic) bool {
 			return h.mayTopicOrID(r, kmsg.ACLOperationDescribe, t.Topic, t.TopicID)
 		})
 	}
@@ -99,12 +99,12 @@ func (h *Handlers) visibleOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest)
 					return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 				})
 			} else if g.ErrorCode == 0 {
-				g.Topics = append(g.Topics, refusedGroupOffsets(refused[i])...)
+				g.Topics = append(g.Topics, refusedGroupOffsets(rejected[i])...)
 			}
 		}
-		for _, asked := range refusedGroups {
+		for _, requested := range rejectedGroups {
 			g := kmsg.NewOffsetFetchResponseGroup()
-			g.Group, g.ErrorCode = asked.Group, kerr.GroupAuthorizationFailed.Code
+			g.Group, g.ErrorCode = requested.Group, kerr.GroupAuthorizationFailed.Code
 			resp.Groups = append(resp.Groups, g)
 		}
 		r.Reply(resp)

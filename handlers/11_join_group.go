@@ -14,16 +14,16 @@ import (
 //	v8  reason (KIP-800)   v9  skip assignment (KIP-814)
 func (h *Handlers) joinGroup(r *wire.Request) {
 	req := r.Body.(*kmsg.JoinGroupRequest)
-	var refused *kerr.Error
+	var rejected *kerr.Error
 	switch {
 	case !h.mayGroup(r, kmsg.ACLOperationRead, req.Group):
-		refused = kerr.GroupAuthorizationFailed
+		rejected = kerr.GroupAuthorizationFailed
 	case req.MemberID == "" && h.holdsJoin(req.Group):
-		refused = kerr.CoordinatorLoadInProgress
+		rejected = kerr.CoordinatorLoadInProgress
 	}
-	if refused != nil {
+	if rejected != nil {
 		resp := req.ResponseKind().(*kmsg.JoinGroupResponse)
-		resp.ErrorCode = refused.Code
+		resp.ErrorCode = rejected.Code
 		resp.Generation = -1
 		if r.Version < 7 {
 			resp.Protocol = text("")

@@ -12,7 +12,7 @@ import (
 //	v6  an unknown group is an error with a message (KIP-1043)
 func (h *Handlers) describeGroups(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeGroupsRequest)
-	allowed, refused := h.describableGroups(r, req.Groups)
+	allowed, rejected := h.describableGroups(r, req.Groups)
 	req.Groups = allowed
 	h.Groups.DescribeGroups(groupCaller(r), req, func(resp *kmsg.DescribeGroupsResponse) {
 		for i := range resp.Groups {
@@ -22,7 +22,7 @@ func (h *Handlers) describeGroups(r *wire.Request) {
 				g.AuthorizedOperations = h.groupOperations(r, g.Group)
 			}
 		}
-		for _, id := range refused {
+		for _, id := range rejected {
 			g := kmsg.NewDescribeGroupsResponseGroup()
 			g.Group, g.ErrorCode = id, kerr.GroupAuthorizationFailed.Code
 			resp.Groups = append(resp.Groups, g)

@@ -21,9 +21,9 @@ func (h *Handlers) createTopics(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 	op := metadata.CreateTopics{ValidateOnly: req.ValidateOnly, Topics: make([]metadata.NewTopic, 0, len(req.Topics))}
-	refused := h.uncreatable(r, req.Topics)
+	rejected := h.uncreatable(r, req.Topics)
 	for _, t := range req.Topics {
-		if refused[t.Topic] {
+		if rejected[t.Topic] {
 			continue
 		}
 		n := metadata.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor,
@@ -41,7 +41,7 @@ func (h *Handlers) createTopics(r *wire.Request) {
 	}
 	var result any = []metadata.CreatedTopic(nil)
 	var err error
-	if len(op.Topics) > 0 || len(refused) == 0 {
+	if len(op.Topics) > 0 || len(rejected) == 0 {
 		result, err = h.mutate(r, req.TimeoutMillis, op)
 	}
 	if err != nil {
@@ -75,7 +75,7 @@ func (h *Handlers) createTopics(r *wire.Request) {
 		resp.Topics = append(resp.Topics, row)
 	}
 	for _, t := range req.Topics {
-		if refused[t.Topic] {
+		if rejected[t.Topic] {
 			row := newCreatedRow(t.Topic)
 			row.ErrorCode, row.ErrorMessage = kerr.TopicAuthorizationFailed.Code, text("Authorization failed.")
 			resp.Topics = append(resp.Topics, row)

@@ -22,14 +22,14 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	for _, t := range req.Topics {
 		op.Topics = append(op.Topics, metadata.TopicRef{Name: t.Topic, ID: t.TopicID})
 	}
-	asked := op.Topics
-	var refused []metadata.DeletedTopic
-	var result any = refused
+	requested := op.Topics
+	var rejected []metadata.DeletedTopic
+	var result any = rejected
 	var err error
 	switch {
 	case h.settings.deleteTopics:
-		op.Topics, refused, err = h.deletable(r, asked, req.TimeoutMillis)
-		if err == nil && (len(op.Topics) > 0 || len(refused) == 0 || req.TimeoutMillis <= 0) {
+		op.Topics, rejected, err = h.deletable(r, requested, req.TimeoutMillis)
+		if err == nil && (len(op.Topics) > 0 || len(rejected) == 0 || req.TimeoutMillis <= 0) {
 			result, err = h.mutate(r, req.TimeoutMillis, op)
 		}
 	case r.Version < 3:
@@ -39,7 +39,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	}
 	if err != nil {
 		code := h.code(err)
-		for _, t := range asked {
+		for _, t := range requested {
 			row := kmsg.NewDeleteTopicsResponseTopic()
 			row.Topic, row.TopicID, row.ErrorCode = t.Name, t.ID, code
 			resp.Topics = append(resp.Topics, row)
@@ -47,7 +47,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	for _, t := range slices.Concat(result.([]metadata.DeletedTopic), refused) {
+	for _, t := range slices.Concat(result.([]metadata.DeletedTopic), rejected) {
 		row := kmsg.NewDeleteTopicsResponseTopic()
 		row.Topic, row.TopicID = t.Name, t.ID
 		row.ErrorCode, row.ErrorMessage = refusal(t.Refusal)
@@ -61,33 +61,36 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 
 // deletable splits topics into those that the client may delete and error entries for the others. A client that isn't
 // authorized to describe a topic can neither learn whether it exists nor resolve its ID to a name (ACL-08).
-func (h *Handlers) deletable(r *wire.Request, asked []metadata.TopicRef, timeoutMillis int32) (
-	allowed []metadata.TopicRef, refused []metadata.DeletedTopic, err error) {
+func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, timeoutMillis int32) (
+	allowed []metadata.TopicRef, rejected []metadata.DeletedTopic, err error) {
 	if h.Authorizer == nil || h.mayCluster(r, kmsg.ACLOperationDelete) {
-		return asked, nil, nil
+		return requested, nil, nil
 	}
 	img := h.Metadata.Image()
-	if slices.ContainsFunc(asked, func(t metadata.TopicRef) bool { return t.Name == nil && img.TopicByID(t.ID) == nil }) {
+	if slices.ContainsFunc(requested, func(t metadata.TopicRef) bool {
+		return t.Name == nil &&
+			img.TopicByID(t.ID) == nil
+	}) {
 		// The topic may not have reached this broker's metadata yet. An empty operation makes this broker catch up.
 		if _, err := h.decide(timeoutMillis, metadata.DeleteTopics{}); err != nil {
 			return nil, nil, err
 		}
 		img = h.Metadata.Image()
 	}
-	times := make(map[topicKey]int, len(asked))
-	for _, t := range asked {
+	times := make(map[topicKey]int, len(requested))
+	for _, t := range requested {
 		times[keyOf(t)]++
 	}
-	for _, t := range asked {
+	for _, t := range requested {
 		if named := t.Name != nil; times[keyOf(t)] > 1 || named == (t.ID != metadata.TopicID{}) {
 			allowed = append(allowed, t) // it is invalid for any client
 		} else if row := h.undeletable(r, img, t); row.Refusal != nil {
-			refused = append(refused, row)
+			rejected = append(rejected, row)
 		} else {
 			allowed = append(allowed, t)
 		}
 	}
-	return allowed, refused, nil
+	return allowed, rejected, nil
 }
 
 func keyOf(t metadata.TopicRef) topicKey {

@@ -22,7 +22,7 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
 	img := h.Metadata.Image()
-	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDelete}
+	permissions := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDelete}
 	before := map[storage.TopicPartition]int64{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
@@ -49,7 +49,7 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 			}
 			row := kmsg.NewDeleteRecordsResponseTopicPartition()
 			row.Partition, row.LowWatermark = p.Partition, invalidLowWatermark
-			if !rights.may(t.Topic) {
+			if !permissions.may(t.Topic) {
 				row.ErrorCode = kerr.TopicAuthorizationFailed.Code
 				resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, row)
 				continue

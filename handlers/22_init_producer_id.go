@@ -19,10 +19,10 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 	req := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	refused := h.initProducerIDRefusal(r, req)
+	rejected := h.initProducerIDRefusal(r, req)
 	switch {
-	case refused != nil:
-		resp.ErrorCode = refused.Code
+	case rejected != nil:
+		resp.ErrorCode = rejected.Code
 	case req.TransactionalID != nil && *req.TransactionalID == "":
 		resp.ErrorCode = kerr.InvalidRequest.Code
 	case r.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1): // TXN-38

@@ -55,12 +55,12 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 		return
 	}
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
-	var asked txnPartitions
+	var requested txnPartitions
 	img := h.Metadata.Image()
 	mayWrite := h.mayTransaction(r, kmsg.ACLOperationWrite, req.TransactionalID)
 	for _, t := range req.Topics {
 		// Only brokers add partitions of internal topics.
-		asked.add(img, t.Topic, t.Partitions,
+		requested.add(img, t.Topic, t.Partitions,
 			mayWrite && !metadata.IsInternalTopic(t.Topic) && h.mayTopic(r, kmsg.ACLOperationWrite, t.Topic))
 	}
 	reply := func() {
@@ -70,7 +70,7 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 			topic.Topic = t.Topic
 			for _, n := range t.Partitions {
 				row := kmsg.NewAddPartitionsToTxnResponseTopicPartition()
-				row.Partition, row.ErrorCode = n, beforeFencing(asked.codes[i], r.Version, 2)
+				row.Partition, row.ErrorCode = n, beforeFencing(requested.codes[i], r.Version, 2)
 				topic.Partitions = append(topic.Partitions, row)
 				i++
 			}
@@ -79,20 +79,20 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 		r.Reply(resp)
 	}
 	if !mayWrite {
-		asked.all(kerr.TransactionalIDAuthorizationFailed.Code)
+		requested.all(kerr.TransactionalIDAuthorizationFailed.Code)
 		reply()
 		return
 	}
-	if asked.refused {
-		asked.settle()
+	if requested.refused {
+		requested.settle()
 		reply()
 		return
 	}
 	h.Transactions.AddPartitions(&txncoord.AddPartitions{
 		ID: req.TransactionalID, Producer: txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
-		Partitions: asked.partitions,
+		Partitions: requested.partitions,
 		Reply: func(code int16) {
-			asked.all(h.retriableDuringPromotion(code))
+			requested.all(h.retriableDuringPromotion(code))
 			reply()
 		},
 	})
@@ -108,7 +108,7 @@ func (h *Handlers) addPartitionsOfMany(r *wire.Request, req *kmsg.AddPartitionsT
 		return
 	}
 	img := h.Metadata.Image()
-	asked := make([]txnPartitions, len(req.Transactions))
+	requested := make([]txnPartitions, len(req.Transactions))
 	all := newCountdown(len(req.Transactions), func() {
 		for i, t := range req.Transactions {
 			txn := kmsg.NewAddPartitionsToTxnResponseTransaction()
@@ -119,7 +119,7 @@ func (h *Handlers) addPartitionsOfMany(r *wire.Request, req *kmsg.AddPartitionsT
 				topic.Topic = rt.Topic
 				for _, n := range rt.Partitions {
 					row := kmsg.NewAddPartitionsToTxnResponseTransactionTopicPartition()
-					row.Partition, row.ErrorCode = n, asked[i].codes[at]
+					row.Partition, row.ErrorCode = n, requested[i].codes[at]
 					topic.Partitions = append(topic.Partitions, row)
 					at++
 				}
@@ -130,7 +130,7 @@ func (h *Handlers) addPartitionsOfMany(r *wire.Request, req *kmsg.AddPartitionsT
 		r.Reply(resp)
 	})
 	for i, t := range req.Transactions {
-		a := &asked[i]
+		a := &requested[i]
 		for _, rt := range t.Topics {
 			a.add(img, rt.Topic, rt.Partitions, true)
 		}

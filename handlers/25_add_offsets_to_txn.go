@@ -15,12 +15,12 @@ func (h *Handlers) addOffsetsToTxn(r *wire.Request) {
 	req := r.Body.(*kmsg.AddOffsetsToTxnRequest)
 	resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
 	tp := storage.TopicPartition{Topic: offsetsTopic, Partition: h.Groups.PartitionFor(req.Group)}
-	refused := h.txnOffsetsRefusal(r, req.TransactionalID, req.Group)
-	if refused == nil && h.Metadata.Image().Partition(tp.Topic, tp.Partition) == nil {
-		refused = kerr.CoordinatorNotAvailable
+	rejected := h.txnOffsetsRefusal(r, req.TransactionalID, req.Group)
+	if rejected == nil && h.Metadata.Image().Partition(tp.Topic, tp.Partition) == nil {
+		rejected = kerr.CoordinatorNotAvailable
 	}
-	if refused != nil {
-		resp.ErrorCode = refused.Code
+	if rejected != nil {
+		resp.ErrorCode = rejected.Code
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return

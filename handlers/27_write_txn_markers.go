@@ -21,9 +21,9 @@ import (
 func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	req := r.Body.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
-	refused := !h.mayCluster(r, kmsg.ACLOperationAlter) && !h.mayCluster(r, kmsg.ACLOperationClusterAction)
+	rejected := !h.mayCluster(r, kmsg.ACLOperationAlter) && !h.mayCluster(r, kmsg.ACLOperationClusterAction)
 	code := kerr.RequestTimedOut.Code // the default if the entry's result isn't known in time
-	if refused {
+	if rejected {
 		code = kerr.ClusterAuthorizationFailed.Code
 	}
 	rows := 0
@@ -43,18 +43,18 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 		}
 		resp.Markers = append(resp.Markers, marker)
 	}
-	answer := &markersResponse{left: rows, reply: func() { r.Reply(resp) }}
-	if refused || rows == 0 {
-		answer.reply()
+	response := &markersResponse{left: rows, reply: func() { r.Reply(resp) }}
+	if rejected || rows == 0 {
+		response.reply()
 		return
 	}
 	if !r.Internal() {
-		h.writeMarkers(req, resp, answer)
+		h.writeMarkers(req, resp, response)
 		return
 	}
-	answer.timeout = h.Host.AfterFunc(markersTimeout, answer.expire)
-	if !h.markerOrder.Write(r.ClientID, r.Conn.ID(), func() { h.writeMarkers(req, resp, answer) }) {
-		answer.expire() // the coordinator has switched to a newer connection
+	response.timeout = h.Host.AfterFunc(markersTimeout, response.expire)
+	if !h.markerOrder.Write(r.ClientID, r.Conn.ID(), func() { h.writeMarkers(req, resp, response) }) {
+		response.expire() // the coordinator has switched to a newer connection
 	}
 }
 
@@ -62,7 +62,7 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 // coordinator then retries the remaining markers. Otherwise, after a long disk stall, many requests would write the
 // same markers.
 func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse,
-	answer *markersResponse) {
+	response *markersResponse) {
 	for i, m := range req.Markers {
 		marker := coord.Marker{
 			ProducerID: m.ProducerID, Epoch: m.ProducerEpoch, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,
@@ -70,12 +70,12 @@ func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wri
 		}
 		for j, t := range m.Topics {
 			for k, n := range t.Partitions {
-				if answer.sent() {
+				if response.sent() {
 					return
 				}
 				row := &resp.Markers[i].Topics[j].Partitions[k]
 				h.Markers.WriteMarker(storage.TopicPartition{Topic: t.Topic, Partition: n}, marker,
-					func(err error) { answer.done(&row.ErrorCode, h.markerCode(err)) })
+					func(err error) { response.done(&row.ErrorCode, h.markerCode(err)) })
 			}
 		}
 	}

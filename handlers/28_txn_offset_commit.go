@@ -16,19 +16,19 @@ import (
 func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 	req := r.Body.(*kmsg.TxnOffsetCommitRequest)
 	reply := func(resp *kmsg.TxnOffsetCommitResponse) { r.Reply(resp) }
-	if refused := h.txnOffsetsRefusal(r, req.TransactionalID, req.Group); refused != nil {
-		refuseTxnOffsets(r, req, refused.Code, reply)
+	if rejected := h.txnOffsetsRefusal(r, req.TransactionalID, req.Group); rejected != nil {
+		refuseTxnOffsets(r, req, rejected.Code, reply)
 		return
 	}
-	allowed, refused := permitted(h, req.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) bool {
+	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) bool {
 		return h.mayTopicOrID(r, kmsg.ACLOperationRead, t.Topic, t.TopicID)
 	})
 	req.Topics = allowed
-	if len(refused) > 0 {
-		rows, answer := refusedTxnOffsets(refused, kerr.TopicAuthorizationFailed.Code), reply
+	if len(rejected) > 0 {
+		rows, response := refusedTxnOffsets(rejected, kerr.TopicAuthorizationFailed.Code), reply
 		reply = func(resp *kmsg.TxnOffsetCommitResponse) {
 			resp.Topics = append(rows, resp.Topics...)
-			answer(resp)
+			response(resp)
 		}
 		if len(allowed) == 0 {
 			refuseTxnOffsets(r, req, kerr.TopicAuthorizationFailed.Code, reply)

@@ -50,13 +50,13 @@ func (h *Handlers) createACLs(r *wire.Request) {
 		}
 	}
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)
-	for _, refused := range results {
+	for _, rejected := range results {
 		row := kmsg.NewCreateACLsResponseResult()
 		switch {
 		case err != nil:
 			row.ErrorCode, row.ErrorMessage = h.failure(err)
-		case refused != nil:
-			row.ErrorCode, row.ErrorMessage = refusal(refused)
+		case rejected != nil:
+			row.ErrorCode, row.ErrorMessage = refusal(rejected)
 		default:
 			row.ErrorMessage = text("")
 		}

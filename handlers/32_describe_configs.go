@@ -36,12 +36,12 @@ func (h *Handlers) describeConfigs(r *wire.Request) {
 		row := kmsg.NewDescribeConfigsResponseResource()
 		row.ResourceType, row.ResourceName, row.ErrorMessage = res.ResourceType, res.ResourceName, text("")
 		var err error
-		refused := h.refusedConfigs(r, kmsg.ACLOperationDescribeConfigs, int8(res.ResourceType), res.ResourceName)
+		rejected := h.refusedConfigs(r, kmsg.ACLOperationDescribeConfigs, int8(res.ResourceType), res.ResourceName)
 		switch {
 		case unknown:
 			err = &metadata.Refusal{Kafka: kerr.InvalidRequest, Message: kerr.InvalidRequest.Description}
-		case refused != nil:
-			err = refused
+		case rejected != nil:
+			err = rejected
 		case described > maxDescribedConfigs:
 			err = &metadata.Refusal{Kafka: kerr.PolicyViolation,
 				Message: "The response would be too large. Request fewer resources at a time."}

@@ -59,8 +59,8 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 		return outcomes
 	}
 	after := h.Metadata.Image()
-	for i, refused := range result.([]*metadata.Refusal) {
-		outcomes[i].code, outcomes[i].message = refusal(refused)
+	for i, rejected := range result.([]*metadata.Refusal) {
+		outcomes[i].code, outcomes[i].message = refusal(rejected)
 		if res := op.Resources[i].Resource; !maps.Equal(before.Configs(res), after.Configs(res)) {
 			h.Log.Info("settings altered", "type", resourceTypeName(res.Type), "name", res.Name, "settings",
 				len(op.Resources[i].Changes))
@@ -71,11 +71,11 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 
 // unalterable returns the error for a client that may not alter the settings of a resource, or nil.
 func (h *Handlers) unalterable(r *wire.Request, resourceType int8, name string) *metadata.Refusal {
-	refused := h.refusedConfigs(r, kmsg.ACLOperationAlterConfigs, resourceType, name)
-	if refused != nil && (resourceType == metadata.ResourceBroker || resourceType == metadata.ResourceBrokerLogger) {
-		refused.Message = "" // as in Kafka
+	rejected := h.refusedConfigs(r, kmsg.ACLOperationAlterConfigs, resourceType, name)
+	if rejected != nil && (resourceType == metadata.ResourceBroker || resourceType == metadata.ResourceBrokerLogger) {
+		rejected.Message = "" // as in Kafka
 	}
-	return refused
+	return rejected
 }
 
 // resourceTypeName returns the name of a resource type for the log.

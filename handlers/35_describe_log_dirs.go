@@ -107,7 +107,7 @@ func requestedPartitions(img *metadata.Image, topics []kmsg.DescribeLogDirsReque
 }
 
 // holds reports whether a partition's directory is in a log directory.
-func holds(dir, folder string) bool {
-	folder = filepath.Clean(folder)
-	return filepath.Clean(dir) == filepath.Dir(folder) || filepath.Clean(dir) == folder
+func holds(dir, partitionDir string) bool {
+	partitionDir = filepath.Clean(partitionDir)
+	return filepath.Clean(dir) == filepath.Dir(partitionDir) || filepath.Clean(dir) == partitionDir
 }

@@ -19,10 +19,10 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	if h.Authorizer != nil {
 		names = h.refusedTopics(r, kmsg.ACLOperationAlter, namesOf(req.Topics))
 	}
-	var refused []metadata.GrownTopic
+	var rejected []metadata.GrownTopic
 	for _, t := range req.Topics {
 		if names[t.Topic] {
-			refused = append(refused, metadata.GrownTopic{Topic: t.Topic,
+			rejected = append(rejected, metadata.GrownTopic{Topic: t.Topic,
 				Refusal: &metadata.Refusal{Kafka: kerr.TopicAuthorizationFailed}})
 			continue
 		}
@@ -37,7 +37,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	}
 	var result any = []metadata.GrownTopic(nil)
 	var err error
-	if len(op.Topics) > 0 || len(refused) == 0 {
+	if len(op.Topics) > 0 || len(rejected) == 0 {
 		result, err = h.mutate(r, req.TimeoutMillis, op)
 	}
 	if err != nil {
@@ -50,7 +50,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	for _, t := range slices.Concat(result.([]metadata.GrownTopic), refused) {
+	for _, t := range slices.Concat(result.([]metadata.GrownTopic), rejected) {
 		row := kmsg.NewCreatePartitionsResponseTopic()
 		row.Topic = t.Topic
 		row.ErrorCode, row.ErrorMessage = refusal(t.Refusal)

@@ -18,8 +18,8 @@ func (h *Handlers) createDelegationToken(r *wire.Request) {
 	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = client.Type, client.Name
 	resp.HMAC = []byte{}
 	op := metadata.CreateToken{Owner: owner.String(), Requester: client.String()}
-	if refused := h.createTokenRefusal(r, owner, req.Renewers); refused != nil {
-		resp.ErrorCode = refused.Code
+	if rejected := h.createTokenRefusal(r, owner, req.Renewers); rejected != nil {
+		resp.ErrorCode = rejected.Code
 		resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = -1, -1, -1
 		r.Reply(resp)
 		return

@@ -13,13 +13,13 @@ import (
 //	v2  flexible   v3  message
 func (h *Handlers) deleteGroups(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteGroupsRequest)
-	allowed, refused := permitted(h, req.Groups,
+	allowed, rejected := permitted(h, req.Groups,
 		func(g *string) bool { return h.mayGroup(r, kmsg.ACLOperationDelete, *g) })
 	req.Groups = allowed
-	slices.Sort(refused)
-	refused = slices.Compact(refused) // a group that is listed twice gets one entry
+	slices.Sort(rejected)
+	rejected = slices.Compact(rejected) // a group that is listed twice gets one entry
 	h.Groups.DeleteGroups(groupCaller(r), req, func(resp *kmsg.DeleteGroupsResponse) {
-		for _, id := range refused {
+		for _, id := range rejected {
 			g := kmsg.NewDeleteGroupsResponseGroup()
 			g.Group, g.ErrorCode = id, kerr.GroupAuthorizationFailed.Code
 			resp.Groups = append(resp.Groups, g)

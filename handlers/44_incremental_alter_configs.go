@@ -53,19 +53,19 @@ func (h *Handlers) incrementalAlterConfigs(r *wire.Request) {
 // alterLoggers changes the levels of this broker's loggers atomically, until the broker stops (KIP-412).
 func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfigsRequestResource,
 	validateOnly bool) *metadata.Refusal {
-	refused := func(kafka *kerr.Error, message string) *metadata.Refusal {
+	rejected := func(kafka *kerr.Error, message string) *metadata.Refusal {
 		return &metadata.Refusal{Kafka: kafka, Message: message}
 	}
 	seen := make(map[string]bool, len(res.Configs))
 	for _, c := range res.Configs {
 		if seen[c.Name] {
-			return refused(kerr.InvalidRequest, "Error due to duplicate config keys")
+			return rejected(kerr.InvalidRequest, "Error due to duplicate config keys")
 		}
 		seen[c.Name] = true
 	}
 	for _, c := range res.Configs {
 		if c.Value == nil && metadata.ConfigOp(c.Op) != metadata.ConfigDelete {
-			return refused(kerr.InvalidRequest, "Null value not supported for : "+c.Name)
+			return rejected(kerr.InvalidRequest, "Null value not supported for : "+c.Name)
 		}
 	}
 	if r := h.unalterable(r, metadata.ResourceBrokerLogger, res.ResourceName); r != nil {
@@ -73,10 +73,10 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 	}
 	id, err := strconv.ParseInt(res.ResourceName, 10, 32)
 	if err != nil {
-		return refused(kerr.InvalidRequest, "Node id must be an integer, but it is: "+res.ResourceName)
+		return rejected(kerr.InvalidRequest, "Node id must be an integer, but it is: "+res.ResourceName)
 	}
 	if int32(id) != h.NodeID {
-		return refused(kerr.InvalidRequest,
+		return rejected(kerr.InvalidRequest,
 			"Unexpected node id. Expected "+nodeName(h.NodeID)+", but received "+res.ResourceName)
 	}
 	for _, c := range res.Configs {
@@ -104,27 +104,27 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 
 // checkLogger returns why a logger's level can't be changed as requested, or nil.
 func (h *Handlers) checkLogger(c kmsg.IncrementalAlterConfigsRequestResourceConfig) *metadata.Refusal {
-	refused := func(kafka *kerr.Error, message string) *metadata.Refusal {
+	rejected := func(kafka *kerr.Error, message string) *metadata.Refusal {
 		return &metadata.Refusal{Kafka: kafka, Message: message}
 	}
 	_, known := h.Loggers.Level(c.Name)
 	switch op := metadata.ConfigOp(c.Op); {
 	case op == metadata.ConfigAppend:
-		return refused(kerr.InvalidRequest, "APPEND operation is not allowed for the BROKER_LOGGER resource")
+		return rejected(kerr.InvalidRequest, "APPEND operation is not allowed for the BROKER_LOGGER resource")
 	case op == metadata.ConfigSubtract:
-		return refused(kerr.InvalidRequest, "SUBTRACT operation is not allowed for the BROKER_LOGGER resource")
+		return rejected(kerr.InvalidRequest, "SUBTRACT operation is not allowed for the BROKER_LOGGER resource")
 	case op != metadata.ConfigSet && op != metadata.ConfigDelete:
-		return refused(kerr.InvalidRequest,
+		return rejected(kerr.InvalidRequest,
 			"Unknown operation type "+strconv.Itoa(int(op))+" is not allowed for the BROKER_LOGGER resource")
 	case !known:
-		return refused(kerr.InvalidConfig, "Logger "+c.Name+" does not exist!")
+		return rejected(kerr.InvalidConfig, "Logger "+c.Name+" does not exist!")
 	case op == metadata.ConfigDelete && c.Name == logger.Root:
-		return refused(kerr.InvalidRequest, "Removing the log level of the root logger is not allowed")
+		return rejected(kerr.InvalidRequest, "Removing the log level of the root logger is not allowed")
 	case op == metadata.ConfigDelete:
 		return nil
 	}
 	if _, ok := logger.ParseLevel(*c.Value); !ok {
-		return refused(kerr.InvalidConfig,
+		return rejected(kerr.InvalidConfig,
 			"Cannot set the log level of "+c.Name+" to "+*c.Value+" as it is not a supported log level. Valid log levels are "+
 				logger.LevelNames())
 	}

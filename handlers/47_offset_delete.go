@@ -16,12 +16,12 @@ func (h *Handlers) offsetDelete(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	allowed, refused := permitted(h, req.Topics,
+	allowed, rejected := permitted(h, req.Topics,
 		func(t *kmsg.OffsetDeleteRequestTopic) bool { return h.mayTopic(r, kmsg.ACLOperationRead, t.Topic) })
 	req.Topics = allowed
 	h.Groups.OffsetDelete(groupCaller(r), req, func(resp *kmsg.OffsetDeleteResponse) {
 		if resp.ErrorCode == 0 {
-			resp.Topics = append(resp.Topics, refusedDeletions(refused)...)
+			resp.Topics = append(resp.Topics, refusedDeletions(rejected)...)
 		}
 		r.Reply(resp)
 	})

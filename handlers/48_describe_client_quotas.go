@@ -20,9 +20,9 @@ func (h *Handlers) describeClientQuotas(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	matches, none, refused := quotaMatches(req.Components)
-	if refused != nil {
-		resp.ErrorCode, resp.ErrorMessage = refusal(refused)
+	matches, none, rejected := quotaMatches(req.Components)
+	if rejected != nil {
+		resp.ErrorCode, resp.ErrorMessage = refusal(rejected)
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return

@@ -17,28 +17,28 @@ import (
 func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
-	var refused []*metadata.Refusal
+	var rejected []*metadata.Refusal
 	var err error
 	if h.mayCluster(r, kmsg.ACLOperationAlterConfigs) {
 		var result any
 		if result, err = h.decideWithin(maxAdminWait, quotaAlterations(req)); err == nil {
-			refused = result.([]*metadata.Refusal)
+			rejected = result.([]*metadata.Refusal)
 		}
 	} else {
 		err = metadata.Refuse(kerr.ClusterAuthorizationFailed, clusterNotAllowed)
 	}
-	answered := map[string]bool{}
+	responded := map[string]bool{}
 	for i := range req.Entries {
 		name := entityName(req.Entries[i].Entity)
-		if answered[name] { // one response entry per entity
+		if responded[name] { // one response entry per entity
 			continue
 		}
-		answered[name] = true
+		responded[name] = true
 		row := kmsg.NewAlterClientQuotasResponseEntry()
 		if err != nil {
 			row.ErrorCode, row.ErrorMessage = h.failure(err)
 		} else {
-			row.ErrorCode, row.ErrorMessage = refusal(refused[i])
+			row.ErrorCode, row.ErrorMessage = refusal(rejected[i])
 		}
 		for _, part := range req.Entries[i].Entity {
 			p := kmsg.NewAlterClientQuotasResponseEntryEntity()

@@ -17,10 +17,10 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	var results []metadata.ScramResult
 	var err error
 	if h.mayCluster(r, kmsg.ACLOperationAlter) {
-		others, refused := h.withoutOwnUsers(op)
+		others, rejected := h.withoutOwnUsers(op)
 		var result any
 		if result, err = h.decideWithin(maxAdminWait, others); err == nil {
-			results = append(result.([]metadata.ScramResult), refused...)
+			results = append(result.([]metadata.ScramResult), rejected...)
 		}
 	} else {
 		err = metadata.Refuse(kerr.ClusterAuthorizationFailed, "Cluster authorization failed.")
@@ -56,13 +56,13 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 // withoutOwnUsers removes the users defined by --user from an operation, and returns one error for each. Otherwise the
 // change would be stored while their old passwords kept working.
 func (h *Handlers) withoutOwnUsers(op metadata.AlterScramCredentials) (others metadata.AlterScramCredentials,
-	refused []metadata.ScramResult) {
+	rejected []metadata.ScramResult) {
 	seen := map[string]bool{}
 	own := func(user string) bool {
 		_, is := h.OwnUsers[user]
 		if is && !seen[user] {
 			seen[user] = true
-			refused = append(refused, metadata.ScramResult{User: user, Refusal: metadata.Refuse(kerr.UnacceptableCredential,
+			rejected = append(rejected, metadata.ScramResult{User: user, Refusal: metadata.Refuse(kerr.UnacceptableCredential,
 				"The user is set by the broker's --user or --user-file. Change it there and restart the broker.")})
 		}
 		return is
@@ -77,7 +77,7 @@ func (h *Handlers) withoutOwnUsers(op metadata.AlterScramCredentials) (others me
 			others.Upsertions = append(others.Upsertions, u)
 		}
 	}
-	return others, refused
+	return others, rejected
 }
 
 func scramAlterations(req *kmsg.AlterUserSCRAMCredentialsRequest) (op metadata.AlterScramCredentials) {

@@ -16,20 +16,20 @@ func (h *Handlers) describeProducers(r *wire.Request) {
 	for _, t := range req.Topics {
 		topic := kmsg.NewDescribeProducersResponseTopic()
 		topic.Topic = t.Topic
-		refused := metadata.CheckTopicName(t.Topic)
-		if refused == nil && !h.mayTopic(r, kmsg.ACLOperationRead, t.Topic) {
-			refused = metadata.Refuse(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
+		rejected := metadata.CheckTopicName(t.Topic)
+		if rejected == nil && !h.mayTopic(r, kmsg.ACLOperationRead, t.Topic) {
+			rejected = metadata.Refuse(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
 		}
-		if refused == nil && img.Topic(t.Topic) == nil {
-			refused = &metadata.Refusal{Kafka: kerr.UnknownTopicOrPartition,
+		if rejected == nil && img.Topic(t.Topic) == nil {
+			rejected = &metadata.Refusal{Kafka: kerr.UnknownTopicOrPartition,
 				Message: "This server does not host this topic-partition."}
 		}
 		topic.Partitions = make([]kmsg.DescribeProducersResponseTopicPartition, 0, len(t.Partitions))
 		for _, n := range t.Partitions {
 			row := kmsg.NewDescribeProducersResponseTopicPartition()
 			row.Partition = n
-			if refused != nil {
-				row.ErrorCode, row.ErrorMessage = refusal(refused)
+			if rejected != nil {
+				row.ErrorCode, row.ErrorMessage = refusal(rejected)
 			} else if p, err := h.Partitions.Partition(t.Topic, n); err != nil {
 				row.ErrorCode = h.code(err)
 			} else {

@@ -12,20 +12,20 @@ import (
 //	v1  the client generates the member ID (KIP-1082); regular expressions
 func (h *Handlers) consumerGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.ConsumerGroupHeartbeatRequest)
-	var refused *kerr.Error
+	var rejected *kerr.Error
 	switch {
 	case h.consumerGroupsOff():
-		refused = kerr.UnsupportedVersion
+		rejected = kerr.UnsupportedVersion
 	case !h.mayGroup(r, kmsg.ACLOperationRead, req.Group):
-		refused = kerr.GroupAuthorizationFailed
+		rejected = kerr.GroupAuthorizationFailed
 	case !h.mayDescribeAll(r, req.SubscribedTopicNames):
-		refused = kerr.TopicAuthorizationFailed
+		rejected = kerr.TopicAuthorizationFailed
 	case req.MemberEpoch == 0 && h.holdsJoin(req.Group):
-		refused = kerr.CoordinatorLoadInProgress
+		rejected = kerr.CoordinatorLoadInProgress
 	}
-	if refused != nil {
+	if rejected != nil {
 		resp := req.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
-		resp.ErrorCode = refused.Code
+		resp.ErrorCode = rejected.Code
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return

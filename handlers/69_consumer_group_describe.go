@@ -21,7 +21,7 @@ func (h *Handlers) consumerGroupDescribe(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	allowed, refused := h.describableGroups(r, req.Groups)
+	allowed, rejected := h.describableGroups(r, req.Groups)
 	req.Groups = allowed
 	h.ConsumerGroups.ConsumerGroupDescribe(groupCaller(r), req, func(resp *kmsg.ConsumerGroupDescribeResponse) {
 		for i := range resp.Groups {
@@ -34,7 +34,7 @@ func (h *Handlers) consumerGroupDescribe(r *wire.Request) {
 		if h.Authorizer != nil {
 			h.hideConsumerGroups(r, resp)
 		}
-		for _, id := range refused {
+		for _, id := range rejected {
 			resp.Groups = append(resp.Groups, refusedConsumerGroup(id, kerr.GroupAuthorizationFailed))
 		}
 		r.Reply(resp)
@@ -47,10 +47,10 @@ const hiddenTopics = "The group has described topic(s) that the client is not au
 // hideConsumerGroups replaces a group's description with an error if the client isn't authorized to describe one of its
 // topics.
 func (h *Handlers) hideConsumerGroups(r *wire.Request, resp *kmsg.ConsumerGroupDescribeResponse) {
-	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	permissions := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	hidden := func(a kmsg.Assignment) bool {
 		return slices.ContainsFunc(a.TopicPartitions,
-			func(t kmsg.AssignmentTopicPartition) bool { return !rights.may(t.Topic) })
+			func(t kmsg.AssignmentTopicPartition) bool { return !permissions.may(t.Topic) })
 	}
 	for i := range resp.Groups {
 		g := &resp.Groups[i]

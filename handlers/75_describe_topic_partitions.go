@@ -38,7 +38,7 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 		}
 		names = names[at:]
 	}
-	var refused []string
+	var rejected []string
 	for full := false; len(names) > 0 && !(full && all); names = names[1:] {
 		name, first := names[0], int32(0)
 		if name == cursor.Topic {
@@ -46,13 +46,13 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 		}
 		switch {
 		case !h.mayTopic(r, kmsg.ACLOperationDescribe, name):
-			refused = append(refused, name)
+			rejected = append(rejected, name)
 		case !full:
 			full = !v.topic(name, first, all)
 		}
 	}
 	if !all {
-		v.rejectTopics(refused)
+		v.rejectTopics(rejected)
 	}
 	r.Reply(resp)
 }
@@ -101,8 +101,8 @@ func (v *topicPages) topic(name string, first int32, all bool) bool {
 			return true
 		}
 		row.ErrorCode = kerr.UnknownTopicOrPartition.Code
-		if refused := metadata.CheckTopicName(name); refused != nil {
-			row.ErrorCode = refused.Kafka.Code
+		if rejected := metadata.CheckTopicName(name); rejected != nil {
+			row.ErrorCode = rejected.Kafka.Code
 		}
 		v.resp.Topics = append(v.resp.Topics, row)
 		return true

@@ -10,19 +10,19 @@ import (
 // assignment, and to leave.
 func (h *Handlers) shareGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.ShareGroupHeartbeatRequest)
-	var refused *kerr.Error
+	var rejected *kerr.Error
 	switch {
 	case !h.hasShareGroups():
-		refused = kerr.UnsupportedVersion
+		rejected = kerr.UnsupportedVersion
 	case !h.mayGroup(r, kmsg.ACLOperationRead, req.GroupID):
-		refused = kerr.GroupAuthorizationFailed
+		rejected = kerr.GroupAuthorizationFailed
 	// Invalid IDs are reported first.
 	case !h.mayDescribeAll(r, req.SubscribedTopicNames) && validShareMember(req.MemberID):
-		refused = kerr.TopicAuthorizationFailed
+		rejected = kerr.TopicAuthorizationFailed
 	}
-	if refused != nil {
+	if rejected != nil {
 		resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
-		resp.ErrorCode = refused.Code
+		resp.ErrorCode = rejected.Code
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return

@@ -19,7 +19,7 @@ func (h *Handlers) shareGroupDescribe(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	allowed, refused := h.describableGroups(r, req.GroupIDs)
+	allowed, rejected := h.describableGroups(r, req.GroupIDs)
 	req.GroupIDs = allowed
 	h.ShareGroups.ShareGroupDescribe(groupCaller(r), req, func(resp *kmsg.ShareGroupDescribeResponse) {
 		for i := range resp.Groups {
@@ -32,7 +32,7 @@ func (h *Handlers) shareGroupDescribe(r *wire.Request) {
 		if h.Authorizer != nil {
 			h.hideShareGroups(r, resp)
 		}
-		for _, id := range refused {
+		for _, id := range rejected {
 			resp.Groups = append(resp.Groups, refusedShareGroup(id, kerr.GroupAuthorizationFailed))
 		}
 		r.Reply(resp)
@@ -42,13 +42,13 @@ func (h *Handlers) shareGroupDescribe(r *wire.Request) {
 // hideShareGroups replaces a group's description with an error if the client isn't authorized to describe one of its
 // topics.
 func (h *Handlers) hideShareGroups(r *wire.Request, resp *kmsg.ShareGroupDescribeResponse) {
-	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	permissions := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	for i := range resp.Groups {
 		g := &resp.Groups[i]
 		if slices.ContainsFunc(g.Members, func(m kmsg.ShareGroupDescribeResponseGroupMember) bool {
 			return slices.ContainsFunc(m.Assignment.TopicPartitions,
 				func(t kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition) bool {
-					return !rights.may(t.Topic)
+					return !permissions.may(t.Topic)
 				})
 		}) {
 			*g = refusedShareGroup(g.GroupID, kerr.TopicAuthorizationFailed)

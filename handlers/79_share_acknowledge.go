@@ -12,12 +12,12 @@ import (
 func (h *Handlers) shareAcknowledge(r *wire.Request) {
 	req := r.Body.(*kmsg.ShareAcknowledgeRequest)
 	resp := req.ResponseKind().(*kmsg.ShareAcknowledgeResponse)
-	refused := h.shareRefusal(r, req.GroupID, req.MemberID)
-	if refused == nil {
-		refused = h.SharePartitions.Acknowledges(*req.GroupID, *req.MemberID, req.ShareSessionEpoch)
+	rejected := h.shareRefusal(r, req.GroupID, req.MemberID)
+	if rejected == nil {
+		rejected = h.SharePartitions.Acknowledges(*req.GroupID, *req.MemberID, req.ShareSessionEpoch)
 	}
-	if refused != nil {
-		resp.ErrorCode = refused.Code
+	if rejected != nil {
+		resp.ErrorCode = rejected.Code
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return

@@ -21,16 +21,16 @@ func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 		r.Reply(streams.Refusal(req, metadata.Refuse(kerr.UnsupportedVersion, "Streams groups are turned off.")))
 		return
 	}
-	var refused *kerr.Error
+	var rejected *kerr.Error
 	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
-		refused = kerr.GroupAuthorizationFailed
+		rejected = kerr.GroupAuthorizationFailed
 	} else if h.Authorizer != nil && req.Topology != nil && !h.mayDescribeTopology(r, req.Topology) {
-		refused = kerr.TopicAuthorizationFailed
+		rejected = kerr.TopicAuthorizationFailed
 	} else if req.MemberEpoch == 0 && h.holdsJoin(req.Group) {
-		refused = kerr.CoordinatorLoadInProgress
+		rejected = kerr.CoordinatorLoadInProgress
 	}
-	if refused != nil {
-		resp := streams.Refusal(req, metadata.Refuse(refused, ""))
+	if rejected != nil {
+		resp := streams.Refusal(req, metadata.Refuse(rejected, ""))
 		resp.ErrorMessage = nil
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)

@@ -24,7 +24,7 @@ func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	allowed, refused := h.describableGroups(r, req.Groups)
+	allowed, rejected := h.describableGroups(r, req.Groups)
 	req.Groups = allowed
 	h.StreamsGroups.StreamsGroupDescribe(groupCaller(r), req, func(resp *kmsg.StreamsGroupDescribeResponse) {
 		for i := range resp.Groups {
@@ -40,7 +40,7 @@ func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 		if h.Authorizer != nil {
 			h.hideStreamsGroups(r, resp)
 		}
-		for _, id := range refused {
+		for _, id := range rejected {
 			resp.Groups = append(resp.Groups, refusedStreamsGroup(id, kerr.GroupAuthorizationFailed))
 		}
 		r.Reply(resp)
@@ -50,9 +50,9 @@ func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 // hideStreamsGroups replaces a group's description with an error if the client isn't authorized to describe a topic of
 // its topology.
 func (h *Handlers) hideStreamsGroups(r *wire.Request, resp *kmsg.StreamsGroupDescribeResponse) {
-	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
-	hidden := func(topic string) bool { return !rights.may(topic) }
-	hiddenInfo := func(t kmsg.TopicInfo) bool { return !rights.may(t.Topic) }
+	permissions := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	hidden := func(topic string) bool { return !permissions.may(topic) }
+	hiddenInfo := func(t kmsg.TopicInfo) bool { return !permissions.may(t.Topic) }
 	for i := range resp.Groups {
 		g := &resp.Groups[i]
 		if g.Topology != nil && slices.ContainsFunc(g.Topology.Subtopologies,

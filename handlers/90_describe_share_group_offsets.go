@@ -32,13 +32,13 @@ func (h *Handlers) describeShareGroupOffsets(r *wire.Request) {
 // function that responds: if the client requested all topics, those are omitted, and otherwise they have errors.
 func (h *Handlers) visibleShareOffsets(r *wire.Request, req *kmsg.DescribeShareGroupOffsetsRequest,
 ) func(*kmsg.DescribeShareGroupOffsetsResponse) {
-	groups, refusedGroups := permitted(h, req.Groups, func(g *kmsg.DescribeShareGroupOffsetsRequestGroup) bool {
+	groups, rejectedGroups := permitted(h, req.Groups, func(g *kmsg.DescribeShareGroupOffsetsRequestGroup) bool {
 		return h.mayGroup(r, kmsg.ACLOperationDescribe, g.GroupID)
 	})
 	req.Groups = groups
-	refused := make([][]kmsg.DescribeShareGroupOffsetsRequestGroupTopic, len(groups))
+	rejected := make([][]kmsg.DescribeShareGroupOffsetsRequestGroupTopic, len(groups))
 	for i := range groups {
-		groups[i].Topics, refused[i] = permitted(h, groups[i].Topics,
+		groups[i].Topics, rejected[i] = permitted(h, groups[i].Topics,
 			func(t *kmsg.DescribeShareGroupOffsetsRequestGroupTopic) bool {
 				return h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 			})
@@ -51,11 +51,11 @@ func (h *Handlers) visibleShareOffsets(r *wire.Request, req *kmsg.DescribeShareG
 					return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 				})
 			} else if g.ErrorCode == 0 {
-				g.Topics = append(g.Topics, refusedShareOffsets(refused[i])...)
+				g.Topics = append(g.Topics, refusedShareOffsets(rejected[i])...)
 			}
 		}
-		for _, asked := range refusedGroups {
-			resp.Groups = append(resp.Groups, refusedShareOffsetsGroup(asked.GroupID, kerr.GroupAuthorizationFailed))
+		for _, requested := range rejectedGroups {
+			resp.Groups = append(resp.Groups, refusedShareOffsetsGroup(requested.GroupID, kerr.GroupAuthorizationFailed))
 		}
 		r.Reply(resp)
 	}

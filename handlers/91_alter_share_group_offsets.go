@@ -9,20 +9,20 @@ import (
 // AlterShareGroupOffsets (key 91), version 0 (KIP-932), resets the offsets of an empty share group.
 func (h *Handlers) alterShareGroupOffsets(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterShareGroupOffsetsRequest)
-	if refused := h.shareOffsetsRefusal(r, kmsg.ACLOperationRead, req.GroupID); refused != nil {
+	if rejected := h.shareOffsetsRefusal(r, kmsg.ACLOperationRead, req.GroupID); rejected != nil {
 		resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
-		resp.ErrorCode, resp.ErrorMessage = refused.Code, text(kafkaMessage(refused.Code))
+		resp.ErrorCode, resp.ErrorMessage = rejected.Code, text(kafkaMessage(rejected.Code))
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}
-	allowed, refused := permitted(h, req.Topics, func(t *kmsg.AlterShareGroupOffsetsRequestTopic) bool {
+	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.AlterShareGroupOffsetsRequestTopic) bool {
 		return h.mayTopic(r, kmsg.ACLOperationRead, t.Topic)
 	})
 	req.Topics = allowed
 	h.ShareGroups.AlterShareGroupOffsets(req, func(resp *kmsg.AlterShareGroupOffsetsResponse) {
 		if resp.ErrorCode == 0 {
-			resp.Topics = append(h.refusedShareAlterations(refused), resp.Topics...)
+			resp.Topics = append(h.refusedShareAlterations(rejected), resp.Topics...)
 		}
 		r.Reply(resp)
 	})

@@ -9,19 +9,19 @@ import (
 // DeleteShareGroupOffsets (key 92), version 0 (KIP-932), deletes an empty share group's offsets for the given topics.
 func (h *Handlers) deleteShareGroupOffsets(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteShareGroupOffsetsRequest)
-	if refused := h.shareOffsetsRefusal(r, kmsg.ACLOperationDelete, req.GroupID); refused != nil {
+	if rejected := h.shareOffsetsRefusal(r, kmsg.ACLOperationDelete, req.GroupID); rejected != nil {
 		resp := req.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
-		resp.ErrorCode, resp.ErrorMessage = refused.Code, text(kafkaMessage(refused.Code))
+		resp.ErrorCode, resp.ErrorMessage = rejected.Code, text(kafkaMessage(rejected.Code))
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}
-	allowed, refused := permitted(h, req.Topics, func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) bool {
+	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) bool {
 		return h.mayTopic(r, kmsg.ACLOperationRead, t.Topic)
 	})
 	req.Topics = allowed
 	h.ShareGroups.DeleteShareGroupOffsets(req, func(resp *kmsg.DeleteShareGroupOffsetsResponse) {
-		for _, t := range refused {
+		for _, t := range rejected {
 			if resp.ErrorCode != 0 {
 				break // the whole request has failed
 			}

@@ -52,7 +52,7 @@ func TestACLs_ACL_12_14_are_created_described_and_deleted(t *testing.T) {
 	}
 }
 
-func TestACLs_ACL_06_need_rights_on_the_cluster(t *testing.T) {
+func TestACLs_ACL_06_need_permissions_on_the_cluster(t *testing.T) {
 	b := startAdmin(t)
 	create, del, describe := kmsg.NewPtrCreateACLsRequest(), kmsg.NewPtrDeleteACLsRequest(),
 		kmsg.NewPtrDescribeACLsRequest()

@@ -55,10 +55,10 @@ func TestApiVersions_AV_02_AV_03_AV_15_every_version_lists_the_table(t *testing.
 	})
 }
 
-func TestApiVersions_AV_05_ranges_are_those_of_the_newest_kafka(t *testing.T) {
-	newest, oldest := kversion.V4_4_0(), kversion.V4_0_0()
+func TestApiVersions_AV_05_ranges_are_those_of_the_latest_kafka(t *testing.T) {
+	latest, oldest := kversion.V4_4_0(), kversion.V4_0_0()
 	for _, a := range APIs() {
-		if most, ok := newest.LookupMaxKeyVersion(int16(a.Key)); !ok && !a.Unadvertised || ok && most != a.Max {
+		if most, ok := latest.LookupMaxKeyVersion(int16(a.Key)); !ok && !a.Unadvertised || ok && most != a.Max {
 			t.Errorf("%s is served up to v%d, Kafka 4.4 up to v%d (has it: %v)", a.Key.Name(), a.Max, most, ok)
 		}
 		// A client with fixed versions may use any version of the Kafka releases that it knows. So no version between
@@ -69,7 +69,7 @@ func TestApiVersions_AV_05_ranges_are_those_of_the_newest_kafka(t *testing.T) {
 	}
 }
 
-func TestApiVersions_AV_01_an_unknown_version_is_told_what_is_known(t *testing.T) {
+func TestApiVersions_AV_01_an_unknown_version_gets_the_supported_versions(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		for _, v := range []int16{6, 99, 32767} {
 			req := apiVersionsOf("test", "1.0")
@@ -191,7 +191,7 @@ func TestApiVersions_AV_06_may_come_first_and_again(t *testing.T) {
 
 // Every version of every API is decoded, handled and answered. The response has the bytes that kmsg writes, the
 // response header of its version, and a throttle time of 0 if the version has one.
-func TestAPIs_AV_04_CONN_03_CONN_21_every_version_of_the_table_is_answered(t *testing.T) {
+func TestAPIs_AV_04_CONN_03_CONN_21_every_version_of_the_table_gets_a_response(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.h.LogDirs = func() []LogDir { return nil }
 		b.h.ShareCoordinator = sharecoord.Requests{}

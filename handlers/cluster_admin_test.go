@@ -276,13 +276,13 @@ func TestApiVersions_AV_17_nothing_unstable_is_served(t *testing.T) {
 	shown := func(settings ...string) *kmsg.ApiVersionsResponse {
 		return ask[*kmsg.ApiVersionsResponse](startAdmin(t, settings...), 4, apiVersionsOf("test", "1"))
 	}
-	stable, asked := shown(), shown("unstable.api.versions.enable", "true", "unstable.feature.versions.enable", "true")
-	if !slices.EqualFunc(stable.ApiKeys, asked.ApiKeys, func(a, b kmsg.ApiVersionsResponseApiKey) bool {
+	stable, requested := shown(), shown("unstable.api.versions.enable", "true", "unstable.feature.versions.enable", "true")
+	if !slices.EqualFunc(stable.ApiKeys, requested.ApiKeys, func(a, b kmsg.ApiVersionsResponseApiKey) bool {
 		return a.ApiKey == b.ApiKey && a.MaxVersion == b.MaxVersion
 	}) {
 		t.Error("other versions")
 	}
-	if !slices.EqualFunc(stable.SupportedFeatures, asked.SupportedFeatures,
+	if !slices.EqualFunc(stable.SupportedFeatures, requested.SupportedFeatures,
 		func(a, b kmsg.ApiVersionsResponseSupportedFeature) bool {
 			return a.Name == b.Name && a.MaxVersion == b.MaxVersion
 		}) {
@@ -334,7 +334,7 @@ func TestCreateTopics_META_37_POLICY_VIOLATION_has_its_message(t *testing.T) {
 	wantText(t, "too many", row.ErrorMessage, "Excessively large number of partitions per request.")
 }
 
-func TestDescribeProducers_ADM_08_every_broker_answers_for_itself(t *testing.T) {
+func TestDescribeProducers_ADM_08_every_broker_responds_for_itself(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "here")
 	b.change(metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 2, Epoch: 1}},

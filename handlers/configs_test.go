@@ -71,7 +71,7 @@ func (b *adminBroker) describe(kind int8, name string, keys ...string) map[strin
 	return all
 }
 
-func TestDescribeConfigs_CFGAPI_01_keys_that_are_asked_for(t *testing.T) {
+func TestDescribeConfigs_CFGAPI_01_requested_keys(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	for _, keys := range [][]string{nil, {}} {

@@ -23,7 +23,7 @@ func wantFetchError(t testing.TB, what string, row kmsg.FetchResponseTopicPartit
 	}
 }
 
-func TestFetch_FETCH_13_14_22_24_31_errors_are_their_rows_alone(t *testing.T) {
+func TestFetch_FETCH_13_14_22_24_31_errors_affect_only_their_partition(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 3)
 		b.fill("t", 0, 10, 10, 10)
@@ -146,7 +146,7 @@ func TestFetch_FETCH_29_diverging_epoch(t *testing.T) {
 	})
 }
 
-func TestFetch_FETCH_31_who_says_to_be_a_follower(t *testing.T) {
+func TestFetch_FETCH_31_a_client_with_a_replica_id(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 10)

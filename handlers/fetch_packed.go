@@ -63,11 +63,11 @@ func (p *parkedFetch) unpack() {
 		return
 	}
 	k := p.packed
-	asked := make([]fetchPartition, len(k.rows))
+	requested := make([]fetchPartition, len(k.rows))
 	p.all = make([]fetchRow, len(k.rows))
 	p.rows = p.all[:k.found:k.found]
 	for i := range k.rows {
-		from, ask, row := &k.rows[i], &asked[i], &p.all[i]
+		from, ask, row := &k.rows[i], &requested[i], &p.all[i]
 		*ask = k.topics[from.topic]
 		ask.partition, ask.offset, ask.maxBytes = from.partition, from.offset, from.maxBytes
 		ask.currentLeaderEpoch, ask.lastFetchedEpoch = from.currentLeaderEpoch, from.lastFetchedEpoch

@@ -13,7 +13,7 @@ import (
 )
 
 // A fetch of many partitions that has waited, and has looked in vain, must be answered like one that didn't wait.
-func TestFetch_FETCH_08_many_partitions_are_answered_the_same_after_a_wait(t *testing.T) {
+func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *testing.T) {
 	const partitions = 2 * fewPartitions
 	for _, version := range []int16{4, 12, 17} {
 		bubble(t, func(b *dataBroker) {
@@ -22,17 +22,17 @@ func TestFetch_FETCH_08_many_partitions_are_answered_the_same_after_a_wait(t *te
 			b.faults.give("u", 3, func(p Partition) (Partition, error) {
 				return meddling{Partition: p, beforeWatch: func(w replica.Watcher) { watcher = w }}, nil
 			})
-			asked := []int64{1000, 5} // there is no such partition
+			requested := []int64{1000, 5} // there is no such partition
 			for p := range int64(partitions) {
 				for range p % 3 {
 					b.fill("t", int32(p), 10)
 					b.fill("u", int32(p), 10)
 				}
-				asked = append(asked, p, p%3)
+				requested = append(requested, p, p%3)
 			}
 			ask := func(wait int32) *kmsg.FetchRequest {
-				req := fetchOf(wait, byID(fetchTopicOf("t", asked...), ids[0].TopicID),
-					byID(fetchTopicOf("u", asked...), ids[1].TopicID))
+				req := fetchOf(wait, byID(fetchTopicOf("t", requested...), ids[0].TopicID),
+					byID(fetchTopicOf("u", requested...), ids[1].TopicID))
 				req.MinBytes, req.IsolationLevel = 200, 1
 				for i := range req.Topics {
 					for j := range req.Topics[i].Partitions {

@@ -191,11 +191,11 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 				random := rand.New(rand.NewPCG(2, uint64(i)))
 				next := make([]int64, partitions)
 				for total := 0; total < partitions*each; {
-					asked := []int64{0, next[0], 1, next[1], 2, next[2]}
+					requested := []int64{0, next[0], 1, next[1], 2, next[2]}
 					if i%4 < 2 {
-						asked = append(asked, unknownPartitions()...)
+						requested = append(requested, unknownPartitions()...)
 					}
-					req := fetchOf(int32(1+random.IntN(1000)), fetchTopicOf("t", asked...))
+					req := fetchOf(int32(1+random.IntN(1000)), fetchTopicOf("t", requested...))
 					req.MinBytes = int32(random.IntN(2000))
 					req.MaxBytes = int32(100 + random.IntN(3000))
 					req.IsolationLevel = int8(i % 2)
@@ -222,7 +222,7 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 
 // New data, the end of max_wait, the end of the connection and the end of the broker come at the same moment. Each
 // fetch must be answered at most once, stop watching, and release what it read.
-func TestFetch_CONN_19_20_what_ends_a_wait_comes_from_all_sides_at_once(t *testing.T) {
+func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.T) {
 	for round := range 20 {
 		bubble(t, func(b *dataBroker) {
 			ctx, stop := context.WithCancel(b.h.Context)
@@ -239,20 +239,20 @@ func TestFetch_CONN_19_20_what_ends_a_wait_comes_from_all_sides_at_once(t *testi
 			}
 			const clients, each = 6, 5
 			var conns []*client
-			var answers sync.WaitGroup
+			var responses sync.WaitGroup
 			for i := range clients {
 				c := b.dial()
 				conns = append(conns, c)
 				for range each {
-					asked := []int64{0, 0, 1, 0}
+					requested := []int64{0, 0, 1, 0}
 					if i%4 < 2 {
-						asked = append(asked, unknownPartitions()...)
+						requested = append(requested, unknownPartitions()...)
 					}
-					req := fetchOf(1000, fetchTopicOf("t", asked...))
+					req := fetchOf(1000, fetchTopicOf("t", requested...))
 					req.MinBytes = 400
 					send[*kmsg.FetchResponse](c, 12, req)
 				}
-				answers.Go(func() {
+				responses.Go(func() {
 					got := 0
 					for {
 						var size [4]byte
@@ -290,7 +290,7 @@ func TestFetch_CONN_19_20_what_ends_a_wait_comes_from_all_sides_at_once(t *testi
 			for _, c := range conns {
 				c.conn.Close()
 			}
-			answers.Wait()
+			responses.Wait()
 			synctest.Wait()
 			if watching.Load() != 0 || held.Load() != 0 || twice.Load() != 0 {
 				t.Errorf("round %d: %d still watch, %d reads not given back, %d given back twice", round, watching.Load(),
@@ -300,7 +300,7 @@ func TestFetch_CONN_19_20_what_ends_a_wait_comes_from_all_sides_at_once(t *testi
 	}
 }
 
-func TestFetch_CONN_10_a_parked_fetch_holds_back_its_own_connection_alone(t *testing.T) {
+func TestFetch_CONN_10_a_parked_fetch_holds_back_only_its_own_connection(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		waiter := b.dial()
@@ -319,7 +319,7 @@ func TestFetch_CONN_10_a_parked_fetch_holds_back_its_own_connection_alone(t *tes
 	})
 }
 
-func TestFetch_CONN_20_a_broker_that_stops_answers_what_waits(t *testing.T) {
+func TestFetch_CONN_20_a_stopping_broker_completes_parked_fetches(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		ctx, stop := context.WithCancel(b.h.Context)
 		b.h.Context = ctx
@@ -340,7 +340,7 @@ func TestFetch_CONN_20_a_broker_that_stops_answers_what_waits(t *testing.T) {
 	})
 }
 
-func TestFetch_FETCH_08_a_wait_that_ends_in_an_error_says_so_at_once(t *testing.T) {
+func TestFetch_FETCH_08_an_error_completes_a_parked_fetch_immediately(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		b.join()
@@ -356,7 +356,7 @@ func TestFetch_FETCH_08_a_wait_that_ends_in_an_error_says_so_at_once(t *testing.
 }
 
 // However many records a transaction has, they don't count for read_committed before they are stable (FETCH_09).
-func TestFetch_FETCH_09_what_isnt_readable_doesnt_end_a_wait(t *testing.T) {
+func TestFetch_FETCH_09_unreadable_records_do_not_complete_a_parked_fetch(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		b.create("held", 1)

@@ -31,7 +31,7 @@ func flat(t testing.TB, b wire.Body) (out []byte) {
 }
 
 // In every version, and with every tagged field that this broker sends, the response has the bytes that kmsg writes.
-func TestFetch_answers_are_encoded_as_kmsg_does(t *testing.T) {
+func TestFetch_responses_are_encoded_as_kmsg_does(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.create("t", 3)
 		other := b.create("u", 1)

@@ -143,7 +143,7 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	for i := range req.Topics {
 		n += len(req.Topics[i].Partitions)
 	}
-	asked := make([]fetchPartition, 0, n)
+	requested := make([]fetchPartition, 0, n)
 	var places map[sessionKey]int
 	if n > fewPartitions {
 		places = make(map[sessionKey]int, n)
@@ -152,28 +152,31 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
 			ask := askedFor(t, &t.Partitions[j])
-			if at := placeOf(asked, places, &ask); at >= 0 {
-				asked[at] = ask
+			if at := placeOf(requested, places, &ask); at >= 0 {
+				requested[at] = ask
 				continue
 			}
 			if places != nil {
-				places[ask.key()] = len(asked)
+				places[ask.key()] = len(requested)
 			}
-			asked = append(asked, ask)
+			requested = append(requested, ask)
 		}
 	}
-	return asked
+	return requested
 }
 
 // placeOf returns the index of a partition in a list, or -1. It uses the map of indexes, unless that is nil.
-func placeOf(asked []fetchPartition, places map[sessionKey]int, p *fetchPartition) int {
+func placeOf(requested []fetchPartition, places map[sessionKey]int, p *fetchPartition) int {
 	if places != nil {
 		if at, ok := places[p.key()]; ok {
 			return at
 		}
 		return -1
 	}
-	return slices.IndexFunc(asked, func(a fetchPartition) bool { return a.partition == p.partition && sameTopic(&a, p) })
+	return slices.IndexFunc(requested, func(a fetchPartition) bool {
+		return a.partition == p.partition &&
+			sameTopic(&a, p)
+	})
 }
 
 func askedFor(t *kmsg.FetchRequestTopic, p *kmsg.FetchRequestTopicPartition) fetchPartition {

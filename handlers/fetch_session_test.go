@@ -64,7 +64,7 @@ func (b *dataBroker) sessions() int {
 	return len(b.h.fetches.sessions)
 }
 
-func TestFetchSession_SESS_01_02_03_how_sessions_begin_and_end(t *testing.T) {
+func TestFetchSession_SESS_01_02_03_session_creation_and_closing(t *testing.T) {
 	for v := int16(7); v <= fetchMax; v++ {
 		bubble(t, func(b *dataBroker) {
 			id := b.create("t", 1)
@@ -99,7 +99,7 @@ func TestFetchSession_SESS_01_02_03_how_sessions_begin_and_end(t *testing.T) {
 	})
 }
 
-func TestFetchSession_SESS_04_08_only_what_is_new_is_answered(t *testing.T) {
+func TestFetchSession_SESS_04_08_responses_contain_only_changes(t *testing.T) {
 	for _, v := range []int16{7, 11, 12, 13, 15, 18} {
 		t.Run(fmt.Sprint("v", v), func(t *testing.T) {
 			bubble(t, func(b *dataBroker) {
@@ -177,7 +177,7 @@ func TestFetchSession_SESS_06_names_and_ids_do_not_mix(t *testing.T) {
 	})
 }
 
-func TestFetchSession_SESS_08_09_errors_are_always_told_and_so_is_recovery(t *testing.T) {
+func TestFetchSession_SESS_08_09_errors_are_always_reported_and_so_is_recovery(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
 		id := b.client.opened(12, fetchTopicOf("t", 0, 0, 1, 50))
@@ -211,7 +211,7 @@ func TestFetchSession_SESS_08_09_errors_are_always_told_and_so_is_recovery(t *te
 	})
 }
 
-func TestFetchSession_FETCH_29_a_diverging_epoch_is_told_until_it_is_mended(t *testing.T) {
+func TestFetchSession_FETCH_29_a_diverging_epoch_is_reported_until_the_client_truncates(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 10)
@@ -264,7 +264,7 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 4)
 		small, large := fetchTopicOf("t", 0, 0, 1, 0), fetchTopicOf("t", 0, 0, 1, 0, 2, 0)
-		refused := func(what string, topic kmsg.FetchRequestTopic) {
+		rejected := func(what string, topic kmsg.FetchRequestTopic) {
 			t.Helper()
 			if resp := do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, topic)); resp.SessionID != 0 ||
 				resp.ErrorCode != 0 || len(resp.Topics) != 1 {
@@ -272,8 +272,8 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 			}
 		}
 		first, second := b.client.opened(12, small), b.client.opened(12, small)
-		refused("two slots, both taken", small)
-		refused("larger, but the others are young", large)
+		rejected("two slots, both taken", small)
+		rejected("larger, but the others are young", large)
 		epochs := map[int32]int32{}
 		use := func(id int32) {
 			t.Helper()
@@ -283,11 +283,11 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 		time.Sleep(sessionUnusedTime)
 		use(first)
 		use(second)
-		refused("not older than the limit", large)
+		rejected("not older than the limit", large)
 		time.Sleep(time.Second)
 		use(first)
 		use(second)
-		refused("of the same size", small)
+		rejected("of the same size", small)
 		third := b.client.opened(12, large) // takes the place of a smaller one that is older than the limit
 		alive := 0
 		for _, id := range []int32{first, second} {

@@ -210,7 +210,7 @@ func TestFetch_FETCH_35_CONN_15_rows_come_in_the_order_of_the_request_and_one_fo
 
 // Long polls.
 
-func TestFetch_FETCH_07_what_is_answered_at_once(t *testing.T) {
+func TestFetch_FETCH_07_fetches_that_complete_immediately(t *testing.T) {
 	const long = 5000
 	for name, c := range map[string]struct {
 		req   func(b *dataBroker) *kmsg.FetchRequest
@@ -343,7 +343,7 @@ func (c counted) Read(r replica.ReadRequest) (replica.ReadResult, error) {
 	return c.Partition.Read(r)
 }
 
-func TestFetch_FETCH_32_META_34_what_else_ends_a_long_poll(t *testing.T) {
+func TestFetch_FETCH_32_META_34_other_events_that_complete_a_long_poll(t *testing.T) {
 	for name, c := range map[string]struct {
 		happens func(b *dataBroker)
 		code    *kerr.Error

@@ -16,7 +16,7 @@ import (
 const internalTopicTimeout = 10 * time.Second
 
 // describableGroups splits groups into those that the client may describe and the others.
-func (h *Handlers) describableGroups(r *wire.Request, groups []string) (allowed, refused []string) {
+func (h *Handlers) describableGroups(r *wire.Request, groups []string) (allowed, rejected []string) {
 	return permitted(h, groups, func(g *string) bool { return h.mayGroup(r, kmsg.ACLOperationDescribe, *g) })
 }
 

@@ -14,7 +14,7 @@ type Host interface {
 	// Go calls f concurrently.
 	Go(f func())
 	// Await calls start, and waits until start calls done. It returns false if the timeout expires or ctx is done first.
-	Await(ctx context.Context, patience time.Duration, ask func(done func())) bool
+	Await(ctx context.Context, timeout time.Duration, start func(done func())) bool
 }
 
 // processHost uses real timers and goroutines.
@@ -24,18 +24,18 @@ func (processHost) AfterFunc(d time.Duration, f func()) coord.Alarm { return tim
 
 func (processHost) Go(f func()) { go f() }
 
-func (processHost) Await(ctx context.Context, patience time.Duration, ask func(done func())) bool {
-	answered := make(chan struct{})
-	ask(func() { close(answered) })
+func (processHost) Await(ctx context.Context, timeout time.Duration, start func(done func())) bool {
+	completed := make(chan struct{})
+	start(func() { close(completed) })
 	select {
-	case <-answered: // fast path that needs no timer
+	case <-completed: // fast path that needs no timer
 		return true
 	default:
 	}
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-answered:
+	case <-completed:
 		return true
 	case <-timer.C:
 	case <-ctx.Done():

@@ -37,7 +37,7 @@ func TestInitProducerID_IDEM_01_02_every_version_gives_a_fresh_id(t *testing.T) 
 	})
 }
 
-func TestInitProducerID_TXN_38_what_is_refused(t *testing.T) {
+func TestInitProducerID_TXN_38_rejected_requests(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id, empty := "tx", ""
 		for _, c := range []struct {
@@ -76,7 +76,7 @@ type noIDs struct{ err error }
 
 func (n noIDs) NextProducerID(context.Context) (int64, error) { return 0, n.err }
 
-func TestInitProducerID_IDEM_01_without_a_controller_the_client_is_told_to_try_again(t *testing.T) {
+func TestInitProducerID_IDEM_01_without_a_controller_the_client_gets_a_retriable_error(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.h.ProducerIDs = noIDs{errors.Join(errors.New("no block"), context.DeadlineExceeded)}
 		resp := do[*kmsg.InitProducerIDResponse](b.client, 4, kmsg.NewPtrInitProducerIDRequest())

@@ -199,7 +199,7 @@ func TestListOffsets_LOFF_08_what_is_named_twice_has_one_row(t *testing.T) {
 	})
 }
 
-func TestListOffsets_LOFF_09_10_who_may_ask(t *testing.T) {
+func TestListOffsets_LOFF_09_10_which_replicas_respond(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		t0 := now()

@@ -18,7 +18,7 @@ import (
 
 // A coordinator that gets no response asks again over a new connection. The request on the old connection may arrive
 // when the producer's next transaction is open, and must not end that one.
-func TestWriteTxnMarkers_TXN_23_a_marker_that_comes_late_ends_no_other_transaction(t *testing.T) {
+func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transaction(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		p, err := b.node.Partition("t", 0)
@@ -109,7 +109,7 @@ func (m *stallingMarkers) WriteMarker(tp storage.TopicPartition, _ coord.Marker,
 }
 
 // After the response no marker may be written: the coordinator wouldn't know of it, and ask for it again.
-func TestWriteTxnMarkers_TXN_23_nothing_is_written_after_the_answer(t *testing.T) {
+func TestWriteTxnMarkers_TXN_23_nothing_is_written_after_the_response(t *testing.T) {
 	answered := make(chan struct{})
 	m := &stallingMarkers{answered: answered}
 	req, resp := kmsg.NewPtrWriteTxnMarkersRequest(), kmsg.NewPtrWriteTxnMarkersResponse()

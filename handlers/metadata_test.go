@@ -78,7 +78,7 @@ func TestMetadata_META_05_08_unknown_and_bad_names_beside_good_ones(t *testing.T
 	}
 }
 
-func TestMetadata_META_06_07_auto_creation_answers_with_the_leader(t *testing.T) {
+func TestMetadata_META_06_07_auto_creation_responds_with_the_leader(t *testing.T) {
 	b := startAdmin(t, "num.partitions", "2")
 	for _, v := range []int16{0, 3, 4, 13} {
 		req := metadataOf(fmt.Sprint("auto", v))
@@ -131,7 +131,7 @@ func TestMetadata_META_06_not_where_the_broker_forbids_it_nor_for_all(t *testing
 	}
 }
 
-func TestMetadata_META_07_15_internal_topics_are_made_as_they_should_be(t *testing.T) {
+func TestMetadata_META_07_15_internal_topics_are_created_with_their_configs(t *testing.T) {
 	b := startAdmin(t, "offsets.topic.num.partitions", "4")
 	req := metadataOf(metadata.ConsumerOffsetsTopic)
 	req.AllowAutoTopicCreation = true
@@ -220,9 +220,9 @@ func TestMetadata_META_17_18_authorized_operations(t *testing.T) {
 		if v <= 10 {
 			wantCluster = 8096
 		}
-		asked := ask[*kmsg.MetadataResponse](b, v, req)
-		if asked.Topics[0].AuthorizedOperations != 3576 || asked.AuthorizedOperations != wantCluster {
-			t.Errorf("v%d, asked: %d %d", v, asked.Topics[0].AuthorizedOperations, asked.AuthorizedOperations)
+		requested := ask[*kmsg.MetadataResponse](b, v, req)
+		if requested.Topics[0].AuthorizedOperations != 3576 || requested.AuthorizedOperations != wantCluster {
+			t.Errorf("v%d, asked: %d %d", v, requested.Topics[0].AuthorizedOperations, requested.AuthorizedOperations)
 		}
 	}
 }

@@ -81,20 +81,20 @@ func (m *mutations) create(op metadata.CreateTopics, do func(metadata.CreateTopi
 	if err != nil {
 		return nil, err
 	}
-	refused := map[string]bool{}
+	rejected := map[string]bool{}
 	for i := range rows {
 		if rows[i].Refusal == nil {
-			if refusal := m.take(int(rows[i].Partitions)); refusal != nil {
-				rows[i] = metadata.CreatedTopic{Name: rows[i].Name, Refusal: refusal}
-				refused[rows[i].Name] = true
+			if rejection := m.take(int(rows[i].Partitions)); rejection != nil {
+				rows[i] = metadata.CreatedTopic{Name: rows[i].Name, Refusal: rejection}
+				rejected[rows[i].Name] = true
 			}
 		}
 	}
-	if len(refused) == 0 {
+	if len(rejected) == 0 {
 		return do(op)
 	}
-	op.Topics = slices.DeleteFunc(slices.Clone(op.Topics), func(t metadata.NewTopic) bool { return refused[t.Name] })
-	return rest(rows, func(row metadata.CreatedTopic) bool { return refused[row.Name] }, len(op.Topics),
+	op.Topics = slices.DeleteFunc(slices.Clone(op.Topics), func(t metadata.NewTopic) bool { return rejected[t.Name] })
+	return rest(rows, func(row metadata.CreatedTopic) bool { return rejected[row.Name] }, len(op.Topics),
 		func() (any, error) { return do(op) })
 }
 
@@ -107,16 +107,16 @@ func (m *mutations) grow(op metadata.CreatePartitions, do func(metadata.CreatePa
 	for _, t := range op.Topics {
 		total[t.Topic] = t.Total
 	}
-	refused := map[string]bool{}
+	rejected := map[string]bool{}
 	for i := range rows {
 		if row := &rows[i]; row.Refusal == nil {
 			row.Refusal = m.take(int(total[row.Topic]) - len(m.img.Topic(row.Topic).Partitions))
-			refused[row.Topic] = row.Refusal != nil
+			rejected[row.Topic] = row.Refusal != nil
 		}
 	}
 	op.Topics = slices.DeleteFunc(slices.Clone(op.Topics),
-		func(t metadata.MorePartitions) bool { return refused[t.Topic] })
-	return rest(rows, func(row metadata.GrownTopic) bool { return refused[row.Topic] }, len(op.Topics),
+		func(t metadata.MorePartitions) bool { return rejected[t.Topic] })
+	return rest(rows, func(row metadata.GrownTopic) bool { return rejected[row.Topic] }, len(op.Topics),
 		func() (any, error) { return do(op) })
 }
 
@@ -125,28 +125,28 @@ func (m *mutations) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopi
 	if err != nil {
 		return nil, err
 	}
-	refused := map[metadata.TopicID]bool{}
+	rejected := map[metadata.TopicID]bool{}
 	for i := range rows {
 		if row := &rows[i]; row.Refusal == nil {
 			row.Refusal = m.take(len(m.img.TopicByID(row.ID).Partitions))
-			refused[row.ID] = row.Refusal != nil
+			rejected[row.ID] = row.Refusal != nil
 		}
 	}
 	op.Topics = slices.DeleteFunc(slices.Clone(op.Topics), func(t metadata.TopicRef) bool {
 		if t.Name != nil {
 			if found := m.img.Topic(*t.Name); found != nil {
-				return refused[found.ID]
+				return rejected[found.ID]
 			}
 		}
-		return refused[t.ID]
+		return rejected[t.ID]
 	})
-	return rest(rows, func(row metadata.DeletedTopic) bool { return refused[row.ID] }, len(op.Topics),
+	return rest(rows, func(row metadata.DeletedTopic) bool { return rejected[row.ID] }, len(op.Topics),
 		func() (any, error) { return do(op) })
 }
 
 // rest executes the remainder of an operation, and merges its entries with the rejected ones. left is the number of
 // remaining topics.
-func rest[R any](rows []R, refused func(R) bool, left int, do func() (any, error)) (any, error) {
+func rest[R any](rows []R, rejected func(R) bool, left int, do func() (any, error)) (any, error) {
 	if left == 0 {
 		return rows, nil
 	}
@@ -156,7 +156,7 @@ func rest[R any](rows []R, refused func(R) bool, left int, do func() (any, error
 	}
 	done := result.([]R)
 	for i := range rows {
-		if !refused(rows[i]) && len(done) > 0 {
+		if !rejected(rows[i]) && len(done) > 0 {
 			rows[i], done = done[0], done[1:]
 		}
 	}

@@ -25,7 +25,7 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 		b.fill("t", 0, 1) // epoch 3: 2
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 5 })
 		b.fill("t", 0, 1, 1) // epoch 5: 3, 4
-		asked := []epochAsked{
+		requested := []epochAsked{
 			{0, -1, 0, 0, 0, 2}, {0, -1, 1, 0, 0, 2}, {0, -1, 2, 0, 0, 2}, // the largest epoch up to the requested one
 			{0, -1, 3, 0, 3, 3}, {0, -1, 4, 0, 3, 3},
 			{0, -1, 5, 0, 5, 5},                           // the latest epoch ends at the log's end
@@ -38,7 +38,7 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 			{9, -1, 0, kerr.UnknownTopicOrPartition.Code, -1, -1}, {-1, -1, 0, kerr.UnknownTopicOrPartition.Code, -1, -1},
 		}
 		for v := int16(2); v <= 4; v++ {
-			for _, a := range asked {
+			for _, a := range requested {
 				req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 				for _, topic := range []string{"t", "missing"} {
 					rt, rp := kmsg.NewOffsetForLeaderEpochRequestTopic(), kmsg.NewOffsetForLeaderEpochRequestTopicPartition()

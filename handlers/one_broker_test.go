@@ -36,7 +36,7 @@ func codesOf(v reflect.Value, found map[int16]int) {
 
 // Every broker carries out requests that change metadata, in every version. It never sends the client to another
 // broker.
-func TestAdmin_META_36_no_broker_says_that_it_is_not_the_controller(t *testing.T) {
+func TestAdmin_META_36_no_broker_returns_NOT_CONTROLLER(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	for _, a := range APIs() {
@@ -97,7 +97,7 @@ func TestAdmin_META_36_no_broker_says_that_it_is_not_the_controller(t *testing.T
 
 // With one replica, the low watermark is up to date when DeleteRecords is answered, even if the request allows hardly
 // any time.
-func TestDeleteRecords_DREC_06_answers_once_every_replica_has_advanced(t *testing.T) {
+func TestDeleteRecords_DREC_06_responds_once_every_replica_has_advanced(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	b.fill("t", 10)

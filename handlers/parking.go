@@ -20,9 +20,9 @@ type parking struct {
 }
 
 // enter schedules a call of the given function after a timeout, or when the broker stops. mu must be held.
-func (p *parking) enter(h *Handlers, patience time.Duration, over func()) {
-	p.stop = context.AfterFunc(h.Context, over)
-	p.timer = h.Host.AfterFunc(patience, over)
+func (p *parking) enter(h *Handlers, timeout time.Duration, onExpire func()) {
+	p.stop = context.AfterFunc(h.Context, onExpire)
+	p.timer = h.Host.AfterFunc(timeout, onExpire)
 }
 
 // leave ends the wait. It returns false if it had already ended. mu must be held.

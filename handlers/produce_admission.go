@@ -43,7 +43,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 		return nil
 	}
 	result := make([]admission, len(batches))
-	var asked []storage.TopicPartition
+	var requested []storage.TopicPartition
 	var open []unadmitted // the batch for each partition in asked
 	at := -1
 	for i := range req.Topics {
@@ -71,19 +71,19 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 				continue
 			}
 			// The coordinator retains these strings, but the request's strings point into its frame, which is reused.
-			asked, open = append(asked, storage.TopicPartition{Topic: strings.Clone(topic), Partition: rp.Partition}),
+			requested, open = append(requested, storage.TopicPartition{Topic: strings.Clone(topic), Partition: rp.Partition}),
 				append(open, u)
 		}
 	}
-	if len(asked) == 0 {
+	if len(requested) == 0 {
 		return result
 	}
 	p.r.FlushAnswers()
 	id, deadline := strings.Clone(*req.TransactionID), p.h.Now().Add(coordinatorPatience)
-	for len(asked) > 0 {
+	for len(requested) > 0 {
 		// All batches of a request have the same producer (PROD-08).
-		codes := p.h.admit(id, open[0].producer, asked, rules.V2, deadline)
-		var askedAgain []storage.TopicPartition // a new slice, because the coordinator may still reference the old one
+		codes := p.h.admit(id, open[0].producer, requested, rules.V2, deadline)
+		var retried []storage.TopicPartition // a new slice, because the coordinator may still reference the old one
 		var openAgain []unadmitted
 		for i, u := range open {
 			message, err := rules.Refusal(codes[i])
@@ -95,10 +95,10 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 			}
 			u.err = err
 			if err == nil && u.asks() {
-				askedAgain, openAgain = append(askedAgain, asked[i]), append(openAgain, u)
+				retried, openAgain = append(retried, requested[i]), append(openAgain, u)
 			}
 		}
-		asked, open = askedAgain, openAgain
+		requested, open = retried, openAgain
 	}
 	return result
 }

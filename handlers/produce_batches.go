@@ -54,9 +54,9 @@ func (h *Handlers) parseBatch(version int16, records []byte) (batch.Batch, error
 
 // malformed returns err with the message that is sent to the client along with the error code, if there is one.
 func malformed(err error) error {
-	var refused *batch.Error
-	if errors.As(err, &refused) && refused.Message != "" {
-		return &rowError{err, strings.ToUpper(refused.Message[:1]) + refused.Message[1:]}
+	var rejected *batch.Error
+	if errors.As(err, &rejected) && rejected.Message != "" {
+		return &rowError{err, strings.ToUpper(rejected.Message[:1]) + rejected.Message[1:]}
 	}
 	return err
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // A client can hear of a new topic from another broker before this one does.
-func TestProduce_IDEM_07_waits_for_news_of_an_unknown_partition(t *testing.T) {
+func TestProduce_IDEM_07_waits_for_the_metadata_of_an_unknown_partition(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		other := *b
 		other.client = b.dial()

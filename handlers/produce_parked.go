@@ -37,10 +37,10 @@ func (p *parkedProduce) park(timeout time.Duration) {
 			continue
 		}
 		p.mu.Lock()
-		answered := p.left
+		responded := p.left
 		p.withdraw = append(p.withdraw, withdraw)
 		p.mu.Unlock()
-		if answered {
+		if responded {
 			withdraw()
 		}
 	}

@@ -69,13 +69,13 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 
 // append appends all batches, preserving the order within each partition.
 func (round *produceRound) append(appends []rowAppend) {
-	lone := true // all are for one partition
+	singlePartition := true // all are for one partition
 	for i := range appends {
-		lone = lone && appends[i].part == appends[0].part
+		singlePartition = singlePartition && appends[i].part == appends[0].part
 	}
 	for i := range appends {
 		if appends[i].part != nil {
-			round.appendGroup(appends[i:], lone)
+			round.appendGroup(appends[i:], singlePartition)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func (round *produceRound) append(appends []rowAppend) {
 const searchedAhead = 32
 
 // appendGroup appends the first batch and the following ones for the same partition.
-func (round *produceRound) appendGroup(appends []rowAppend, lone bool) {
+func (round *produceRound) appendGroup(appends []rowAppend, singlePartition bool) {
 	rows, requests, done := &round.rows, &round.requests, &round.done
 	part, acks, n := appends[0].part, appends[0].acks(), 0
 	for i := range appends[:min(len(appends), searchedAhead)] {
@@ -96,7 +96,7 @@ func (round *produceRound) appendGroup(appends []rowAppend, lone bool) {
 			break
 		}
 		requests[n] = replica.AppendRequest{Batch: a.batch, Acks: acks, Origin: storage.OriginClient,
-			Verified: a.verified, Lone: lone}
+			Verified: a.verified, Lone: singlePartition}
 		a.part, rows[n] = nil, a
 		n++
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Requests that arrive together get the same responses as if each had come alone.
-func TestProduce_several_requests_at_once(t *testing.T) {
+func TestProduce_pipelined_requests(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
 		v := values([]byte("v"))
@@ -67,7 +67,7 @@ func TestProduce_several_requests_at_once(t *testing.T) {
 }
 
 // An error with acks 0 ends the connection. What was sent behind it isn't appended.
-func TestProduce_PROD_02_requests_behind_an_error_without_an_answer(t *testing.T) {
+func TestProduce_PROD_02_requests_behind_an_error_without_a_response(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		var frames []byte

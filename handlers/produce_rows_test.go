@@ -65,7 +65,7 @@ func TestProduce_PROD_34_errors_of_the_log(t *testing.T) {
 	})
 }
 
-func TestProduce_PROD_17_18_20_21_refused_records_are_named(t *testing.T) {
+func TestProduce_PROD_17_18_20_21_rejected_records_are_listed(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("c", 1, "cleanup.policy", "compact")
 		b.create("t", 1, "message.timestamp.before.max.ms", "60000")
@@ -180,7 +180,7 @@ func (everyoneIn) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	r.Reply(make([]int16, len(r.Partitions)))
 }
 
-func TestProduce_IDEM_07_a_transaction_with_an_epoch_of_its_own_begins_at_0(t *testing.T) {
+func TestProduce_IDEM_07_a_transaction_with_its_own_epoch_starts_at_0(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		b.h.Admission = everyoneIn{}
@@ -215,7 +215,7 @@ func TestProduce_IDEM_13_idempotence_does_not_need_acks_all(t *testing.T) {
 	})
 }
 
-func TestProduce_plain_answers_are_encoded_as_kmsg_does(t *testing.T) {
+func TestProduce_plain_responses_are_encoded_as_kmsg_does(t *testing.T) {
 	topics := []produceTopic{
 		{name: "some-topic", id: metadata.TopicID{1, 2, 3}, rows: []produceRow{
 			{partition: 0, info: storage.AppendInfo{FirstOffset: 1 << 40, LogAppendTimeMillis: -1, LogStartOffset: 7}},

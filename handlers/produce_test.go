@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-func TestProduce_PROD_14_15_every_version_answers_where_the_batch_is(t *testing.T) {
+func TestProduce_PROD_14_15_every_version_returns_the_offset(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		plain := b.create("plain", 2)
 		stamped := b.create("stamped", 2, "message.timestamp.type", "LogAppendTime")
@@ -91,7 +91,7 @@ func TestProduce_PROD_14_19_FETCH_33_what_is_stored_is_what_was_sent_but_for_off
 	})
 }
 
-func TestProduce_PROD_01_other_acks_are_refused(t *testing.T) {
+func TestProduce_PROD_01_other_acks_are_rejected(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		for _, acks := range []int16{2, -2, 32767} {
@@ -109,7 +109,7 @@ func TestProduce_PROD_01_other_acks_are_refused(t *testing.T) {
 	})
 }
 
-func TestProduce_PROD_02_CONN_17_without_acks_there_is_no_answer_and_an_error_is_the_end(t *testing.T) {
+func TestProduce_PROD_02_CONN_17_without_acks_there_is_no_response_and_an_error_closes_the_connection(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.create("t", 1)
 		for v := int16(3); v <= 13; v++ {
@@ -205,7 +205,7 @@ func badRecords() []badRecord {
 	}
 }
 
-func TestProduce_PROD_16_what_is_wrong_with_records_is_told_and_nothing_is_appended(t *testing.T) {
+func TestProduce_PROD_16_invalid_records_are_reported_and_nothing_is_appended(t *testing.T) {
 	for _, c := range badRecords() {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(b *dataBroker) { wantRefused(b, c) })
@@ -282,7 +282,7 @@ func TestProduce_PROD_32_a_topic_with_a_codec_of_its_own_recompresses(t *testing
 	})
 }
 
-func TestProduce_PROD_26_29_rows_fail_alone_and_nothing_is_created(t *testing.T) {
+func TestProduce_PROD_26_29_partitions_fail_independently_and_nothing_is_created(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
 		b.create("broken", 1)
@@ -316,7 +316,7 @@ func TestProduce_PROD_26_29_rows_fail_alone_and_nothing_is_created(t *testing.T)
 	}, "auto.create.topics.enable", "true")
 }
 
-func TestProduce_PROD_27_who_leads_instead_is_told_from_v10_on(t *testing.T) {
+func TestProduce_PROD_27_the_current_leader_is_returned_from_v10_on(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.create("t", 1)
 		b.join()
@@ -361,7 +361,7 @@ func TestProduce_PROD_28_META_14_an_unknown_id_is_never_another_topic(t *testing
 	})
 }
 
-func TestProduce_PROD_30_internal_topics_are_for_the_admin_client_alone(t *testing.T) {
+func TestProduce_PROD_30_internal_topics_are_only_for_the_admin_client(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		if _, err := b.h.ensureInternalTopic(b.t.Context(), "__consumer_offsets"); err != nil {
 			b.t.Fatal(err)
@@ -486,7 +486,7 @@ func (l late) Serving() error {
 
 // A broker may begin to lead a partition while a produce waits for its transaction's coordinator. The coordinator
 // wasn't asked about that partition, so the record would never get a marker, and must be rejected.
-func TestProduce_TXN_15_16_what_nobody_was_asked_about_is_not_appended(t *testing.T) {
+func TestProduce_TXN_15_16_unverified_records_are_not_appended(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
 		looked := false
@@ -506,7 +506,7 @@ func TestProduce_TXN_15_16_what_nobody_was_asked_about_is_not_appended(t *testin
 	})
 }
 
-func TestProduce_PROD_22_24_too_few_in_sync_refuse_acks_all_before_the_append(t *testing.T) {
+func TestProduce_PROD_22_24_too_few_in_sync_reject_acks_all_before_the_append(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1, "min.insync.replicas", "2")
 		wantCode(t, "as many as there are replicas", b.client.produced(9, "t", values([]byte("v"))).ErrorCode, 0)

@@ -150,7 +150,7 @@ func TestProduce_PROD_25_acks_1_and_0_dont_wait(t *testing.T) {
 	})
 }
 
-func TestProduce_PROD_23_an_isr_that_became_too_small_is_told(t *testing.T) {
+func TestProduce_PROD_23_an_isr_that_became_too_small_is_reported(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1, "min.insync.replicas", "2")
 		b.hold("t", 0)
@@ -166,7 +166,7 @@ func TestProduce_PROD_23_an_isr_that_became_too_small_is_told(t *testing.T) {
 	})
 }
 
-func TestProduce_a_topic_deleted_while_a_produce_waits_ends_it(t *testing.T) {
+func TestProduce_a_topic_deleted_while_a_produce_waits_completes_it(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		b.hold("t", 0)
@@ -182,7 +182,7 @@ func TestProduce_a_topic_deleted_while_a_produce_waits_ends_it(t *testing.T) {
 	})
 }
 
-func TestProduce_CONN_20_a_stopping_broker_answers_what_waits_with_a_retriable_error(t *testing.T) {
+func TestProduce_CONN_20_a_stopping_broker_completes_parked_requests_with_a_retriable_error(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		ctx, stop := context.WithCancel(b.h.Context)
 		defer stop()
@@ -242,17 +242,17 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 			b.faults.give(name(i), 0, holds.face)
 		}
 		for _, v := range []int16{3, 9, 12, 13} {
-			var asked []waiting[*kmsg.ProduceResponse]
+			var requested []waiting[*kmsg.ProduceResponse]
 			for i := range requests {
 				req := produceRequestTo(name(i), ids[name(i)], values([]byte(name(i))), []byte(name(i)))
-				asked = append(asked, send[*kmsg.ProduceResponse](b.client, v, req))
+				requested = append(requested, send[*kmsg.ProduceResponse](b.client, v, req))
 			}
 			synctest.Wait()
 			if n := holds.count(); n != requests {
 				b.t.Fatalf("%d wait", n)
 			}
 			go holds.commit(nil)
-			for i, w := range asked {
+			for i, w := range requested {
 				resp, _ := w.get()
 				rt := resp.Topics[0]
 				if v < 13 && rt.Topic != name(i) || v >= 13 && rt.TopicID != ids[name(i)] {
@@ -279,7 +279,7 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 
 // Commits, timeouts, the end of connections and the end of the broker come at the same moment. Each request must be
 // answered at most once, and none may wait for ever.
-func TestProduce_what_ends_a_wait_comes_from_all_sides_at_once(t *testing.T) {
+func TestProduce_concurrent_completions_of_a_parked_request(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 3)
 		holds := [3]*held{{}, {}, {}}
@@ -289,14 +289,14 @@ func TestProduce_what_ends_a_wait_comes_from_all_sides_at_once(t *testing.T) {
 		const clients = 12
 		for round := range 10 {
 			var conns []*client
-			var answers sync.WaitGroup
+			var responses sync.WaitGroup
 			for i := range clients {
 				c := b.dial()
 				conns = append(conns, c)
 				req := produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v")), values([]byte("v")))
 				req.TimeoutMillis = 1000
 				send[*kmsg.ProduceResponse](c, 9, req)
-				answers.Go(func() {
+				responses.Go(func() {
 					buf := make([]byte, 4096)
 					n := 0
 					for {
@@ -336,7 +336,7 @@ func TestProduce_what_ends_a_wait_comes_from_all_sides_at_once(t *testing.T) {
 			for _, c := range conns {
 				c.conn.Close()
 			}
-			answers.Wait()
+			responses.Wait()
 		}
 	})
 }
@@ -474,7 +474,7 @@ func (p hastyPartition) AwaitCommitted(_ int64, _ int32, done func(error)) (bool
 	return already, func() { p.left.Add(-1) }
 }
 
-func TestProduce_PROD_25_what_happens_while_it_begins_to_wait(t *testing.T) {
+func TestProduce_PROD_25_events_during_parking(t *testing.T) {
 	for name, c := range map[string]struct {
 		await func(b *dataBroker, stop func(), done func(error)) (already bool)
 		code  *kerr.Error

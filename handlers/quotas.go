@@ -39,20 +39,20 @@ func (h *Handlers) charged(a *API, r *wire.Request) { r.Charge(h.charge, func() 
 
 // charge records a request's usage, and returns its throttle time (wire.Quota). Fetch has already charged its records
 // (fetch_throttle.go).
-func (h *Handlers) charge(r *wire.Request, answer int64) time.Duration {
+func (h *Handlers) charge(r *wire.Request, responseBytes int64) time.Duration {
 	client, wait := quotaClient(r), time.Duration(0)
 	switch kmsg.Key(r.Key) {
 	case kmsg.Produce:
 		wait = h.quotas.Use(quota.Produced, client, float64(r.Bytes))
-		if answer == wire.NoAnswer {
+		if responseBytes == wire.NoAnswer {
 			return wait // QUOTA-07
 		}
 	case kmsg.Fetch:
-		if answer > 0 {
+		if responseBytes > 0 {
 			return 0
 		}
 	case kmsg.ShareFetch:
-		wait = h.quotas.Use(quota.Fetched, client, float64(answer))
+		wait = h.quotas.Use(quota.Fetched, client, float64(responseBytes))
 	case kmsg.WriteTxnMarkers: // a cluster action (QUOTA-08)
 		return 0
 	}

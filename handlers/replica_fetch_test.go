@@ -131,7 +131,7 @@ func TestFetch_REPL_01_04_PROD_25_what_followers_have_is_committed(t *testing.T)
 }
 
 // A new high watermark waits a little for records that it can be sent with.
-func TestFetch_news_of_high_watermarks_wait_for_records(t *testing.T) {
+func TestFetch_high_watermark_updates_wait_for_records(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 2)
 		at := func(p, offset int64) kmsg.FetchRequestTopic { return byID(fetchTopicOf("t", p, offset), id) }
@@ -172,7 +172,7 @@ func TestFetch_a_partition_is_sent_again_when_it_is_named(t *testing.T) {
 }
 
 // A new request ends the wait of the one before, which is answered first.
-func TestFetch_a_follower_that_has_something_to_tell_waits_for_nothing(t *testing.T) {
+func TestFetch_a_follower_with_a_new_position_does_not_wait(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 2)
 		r, _ := b.follower(byID(fetchTopicOf("t", 0, 0), id))
@@ -308,7 +308,7 @@ func TestFetch_REPL_08_QUOTA_13_throttled_leaders(t *testing.T) {
 }
 
 // A follower that has everything stays in sync, even if nothing happens for long.
-func TestFetch_REPL_05_a_follower_without_news_stays_in_sync(t *testing.T) {
+func TestFetch_REPL_05_an_idle_follower_stays_in_sync(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 1)
 		b.fill("t", 0, 1)
@@ -330,7 +330,7 @@ func TestFetch_REPL_05_a_follower_without_news_stays_in_sync(t *testing.T) {
 
 // A follower that can't append its records asks for them again. Producers don't wait long for it, although
 // replica.lag.time.max.ms isn't over (REPL-05).
-func TestFetch_REPL_05_a_follower_without_room_is_not_waited_for(t *testing.T) {
+func TestFetch_REPL_05_a_follower_without_space_is_not_waited_for(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 1)
 		b.change(func(img *metadata.Image) []metadata.Record {
@@ -396,7 +396,7 @@ func TestFetch_REPL_05_a_follower_without_room_is_not_waited_for(t *testing.T) {
 
 // When a broker has registered anew, it is back in sync as soon as it has fetched with its new epoch, in all partitions
 // that it follows. It needn't wait until the leader looks at them for another reason (KIP-903).
-func TestFetch_REPL_05_KIP_903_a_follower_that_registered_anew_joins_at_once(t *testing.T) {
+func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediately(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		const partitions = 3
 		id := b.replicated("t", partitions)

@@ -126,14 +126,14 @@ func TestListPartitionReassignments_ADM_04_REPL_08(t *testing.T) {
 	if !slices.Equal(md.Replicas, []int32{2, 1}) || !slices.Equal(md.ISR, []int32{1}) || md.Leader != 1 {
 		t.Errorf("meanwhile: %+v", md)
 	}
-	asked := func(topic string, partitions ...int32) kmsg.ListPartitionReassignmentsRequestTopic {
+	requested := func(topic string, partitions ...int32) kmsg.ListPartitionReassignmentsRequestTopic {
 		return kmsg.ListPartitionReassignmentsRequestTopic{Topic: topic, Partitions: partitions}
 	}
-	if some := list(asked("t", 0, 1, 7, -1), asked("other", 0), asked("missing", 0)); len(some.Topics) != 1 ||
+	if some := list(requested("t", 0, 1, 7, -1), requested("other", 0), requested("missing", 0)); len(some.Topics) != 1 ||
 		len(some.Topics[0].Partitions) != 1 || some.Topics[0].Partitions[0].Partition != 1 {
 		t.Errorf("%+v", some)
 	}
-	if none := list(asked("t", 0)); len(none.Topics) != 0 {
+	if none := list(requested("t", 0)); len(none.Topics) != 0 {
 		t.Errorf("%+v", none)
 	}
 	if row := reassign(); row.ErrorCode != 0 {

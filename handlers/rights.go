@@ -69,13 +69,13 @@ func (h *Handlers) refusedTopics(r *wire.Request, op kmsg.ACLOperation, names []
 	for _, name := range names {
 		times[name]++
 	}
-	refused := map[string]bool{}
+	rejected := map[string]bool{}
 	for name, n := range times {
 		if n == 1 && !h.mayTopic(r, op, name) {
-			refused[name] = true
+			rejected[name] = true
 		}
 	}
-	return refused
+	return rejected
 }
 
 // refuseCluster returns the error for a missing permission on the cluster.

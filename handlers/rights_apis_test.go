@@ -125,8 +125,8 @@ func (unusedStreamsGroups) StreamsGroupDescribe(_ GroupCaller, r *kmsg.StreamsGr
 	done(kmsg.NewPtrStreamsGroupDescribeResponse())
 }
 
-func mustBeEmpty[E any](asked []E) {
-	if len(asked) > 0 {
+func mustBeEmpty[E any](requested []E) {
+	if len(requested) > 0 {
 		panic("the coordinator is asked")
 	}
 }
@@ -176,17 +176,17 @@ func fill(v reflect.Value, id metadata.TopicID) {
 // refusedAnswer reports whether a response rejects the whole request or each of its rows, or has a list without rows.
 func refusedAnswer(v reflect.Value) bool {
 	code := v.FieldByName("ErrorCode")
-	refused, rows, lists := refusedRow(v)
-	return refused || rows == 0 && lists > 0 && (!code.IsValid() || code.Int() == 0)
+	rejected, rows, lists := refusedRow(v)
+	return rejected || rows == 0 && lists > 0 && (!code.IsValid() || code.Int() == 0)
 }
 
 // refusedRow reports whether a row has the error of a rejection, or has rows and each of these has. Addresses of
 // brokers aren't rows.
-func refusedRow(v reflect.Value) (refused bool, rows, lists int) {
+func refusedRow(v reflect.Value) (rejected bool, rows, lists int) {
 	if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 {
 		return slices.Contains(refusals, int16(code.Int())), 0, 0
 	}
-	refused = true
+	rejected = true
 	for i := range v.NumField() {
 		field, name := v.Field(i), v.Type().Field(i).Name
 		if field.Kind() != reflect.Slice || field.Type().Elem().Kind() != reflect.Struct || name == "Brokers" {
@@ -196,8 +196,8 @@ func refusedRow(v reflect.Value) (refused bool, rows, lists int) {
 		for j := range field.Len() {
 			rows++
 			row, _, _ := refusedRow(field.Index(j))
-			refused = refused && row
+			rejected = rejected && row
 		}
 	}
-	return refused && rows > 0, rows, lists
+	return rejected && rows > 0, rows, lists
 }

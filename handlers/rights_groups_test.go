@@ -47,7 +47,7 @@ func guarded(t *testing.T, test func(b *dataBroker, w *willing, open, hidden [16
 	}, settings...)
 }
 
-func TestRights_ACL_06_classic_members_need_to_read_their_group(t *testing.T) {
+func TestAuthorization_ACL_06_classic_members_need_to_read_their_group(t *testing.T) {
 	guarded(t, func(b *dataBroker, _ *willing, _, _ [16]byte) {
 		join := func() kmsg.Request { r := kmsg.NewPtrJoinGroupRequest(); r.Group = "g"; return r }
 		heartbeat := func() kmsg.Request { r := kmsg.NewPtrHeartbeatRequest(); r.Group = "g"; return r }
@@ -71,7 +71,7 @@ func TestRights_ACL_06_classic_members_need_to_read_their_group(t *testing.T) {
 	})
 }
 
-func TestRights_ACL_09_committed_offsets(t *testing.T) {
+func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
 	guarded(t, func(b *dataBroker, _ *willing, open, hidden [16]byte) {
 		commit := func() kmsg.Request {
 			r := kmsg.NewPtrOffsetCommitRequest()
@@ -126,7 +126,7 @@ func TestRights_ACL_09_committed_offsets(t *testing.T) {
 	})
 }
 
-func TestRights_ACL_06_lists_and_descriptions_of_groups(t *testing.T) {
+func TestAuthorization_ACL_06_lists_and_descriptions_of_groups(t *testing.T) {
 	guarded(t, func(b *dataBroker, _ *willing, _, _ [16]byte) {
 		describe := func() kmsg.Request {
 			r := kmsg.NewPtrDescribeGroupsRequest()

@@ -12,7 +12,7 @@ import (
 
 const memberUUID = "11111111-1111-1111-1111-111111111111"
 
-func TestRights_ACL_06_members_name_only_topics_that_they_may_describe(t *testing.T) {
+func TestAuthorization_ACL_06_members_name_only_topics_that_they_may_describe(t *testing.T) {
 	guarded(t, func(b *dataBroker, w *willing, _, _ [16]byte) {
 		consumer := func(topics ...string) func() kmsg.Request {
 			return func() kmsg.Request {
@@ -75,9 +75,9 @@ func application(topics ...string) func() kmsg.Request {
 	}
 }
 
-// TestRights_ACL_08_internal_topics_of_applications: either the application may create all that it lacks, or none is
-// created.
-func TestRights_ACL_08_internal_topics_of_applications(t *testing.T) {
+// TestAuthorization_ACL_08_internal_topics_of_applications: either the application may create all that it lacks, or
+// none is created.
+func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.h.StreamsGroups = &needy{missing: []metadata.NewTopic{{Name: "app-a", Partitions: 1, ReplicationFactor: -1},
 			{Name: "app-b", Partitions: 1, ReplicationFactor: -1}}}
@@ -103,7 +103,7 @@ func TestRights_ACL_08_internal_topics_of_applications(t *testing.T) {
 	})
 }
 
-func TestRights_ACL_06_offsets_of_share_groups(t *testing.T) {
+func TestAuthorization_ACL_06_offsets_of_share_groups(t *testing.T) {
 	guarded(t, func(b *dataBroker, _ *willing, _, _ [16]byte) {
 		describe := func(topics ...string) func() kmsg.Request {
 			return func() kmsg.Request {
@@ -147,7 +147,7 @@ func TestRights_ACL_06_offsets_of_share_groups(t *testing.T) {
 	})
 }
 
-func TestRights_ACL_06_records_of_share_groups(t *testing.T) {
+func TestAuthorization_ACL_06_records_of_share_groups(t *testing.T) {
 	sharing(t, func(b *shareBroker) {
 		b.fill("t", 0, 1, 1, 1)
 		b.h.Authorizer = allow("describe group g", "read topic t")
@@ -169,8 +169,8 @@ func TestRights_ACL_06_records_of_share_groups(t *testing.T) {
 	})
 }
 
-// TestRights_ACL_10_waiting_share_fetches_obey_changes: what is rejected stays available to others.
-func TestRights_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
+// TestAuthorization_ACL_10_waiting_share_fetches_obey_changes: what is rejected stays available to others.
+func TestAuthorization_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
 	sharing(t, func(b *shareBroker) {
 		may := allow("read group g", "read topic t")
 		b.h.Authorizer = may
@@ -188,8 +188,8 @@ func TestRights_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
 	})
 }
 
-// TestRights_ACL_06_share_coordinators_serve_brokers: others need the right to act for the cluster.
-func TestRights_ACL_06_share_coordinators_serve_brokers(t *testing.T) {
+// TestAuthorization_ACL_06_share_coordinators_serve_brokers: others need the right to act for the cluster.
+func TestAuthorization_ACL_06_share_coordinators_serve_brokers(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.h.ShareCoordinator = &memoryCoordinator{}
 		id := [16]byte{1}

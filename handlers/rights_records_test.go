@@ -28,7 +28,7 @@ func produceCodes(resp *kmsg.ProduceResponse) (codes []int16) {
 	return codes
 }
 
-func TestProduce_ACL_06_refused_topics_stand_beside_others(t *testing.T) {
+func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		mine, other := b.create("mine", 2), b.create("other", 2)
 		may := allow("write topic mine")
@@ -43,8 +43,8 @@ func TestProduce_ACL_06_refused_topics_stand_beside_others(t *testing.T) {
 			if p := resp.Topics[1].Partitions[1]; p.Partition != 1 || p.BaseOffset != -1 || p.LogAppendTime != -1 {
 				t.Errorf("v%d: %+v", version, p)
 			}
-			if asked := may.questions(); !slices.Equal(asked, []string{"write topic mine", "write topic other"}) {
-				t.Errorf("v%d asked %q", version, asked)
+			if requested := may.questions(); !slices.Equal(requested, []string{"write topic mine", "write topic other"}) {
+				t.Errorf("v%d asked %q", version, requested)
 			}
 			if end, kept := b.logEnd("mine", 1), b.logEnd("other", 1); end != int64(n+1) || kept != 0 {
 				t.Errorf("v%d: the logs end at %d and %d", version, end, kept)
@@ -146,7 +146,7 @@ func wantRows(t testing.TB, what string, got []string, want ...string) {
 	}
 }
 
-func TestFetch_ACL_06_refused_topics_come_last(t *testing.T) {
+func TestFetch_ACL_06_unauthorized_topics_come_last(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		mine, other := b.create("mine", 2), b.create("other", 2)
 		b.fill("mine", 0, 10)
@@ -174,7 +174,7 @@ func TestFetch_ACL_06_refused_topics_come_last(t *testing.T) {
 	})
 }
 
-func TestFetch_ACL_10_sessions_and_waits_obey_changes_at_once(t *testing.T) {
+func TestFetch_ACL_10_sessions_and_waits_obey_changes_immediately(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		b.create("u", 1)
@@ -228,7 +228,7 @@ func TestFetch_ACL_06_FETCH_31_followers_need_a_right_on_the_cluster(t *testing.
 	})
 }
 
-func TestOffsets_ACL_06_refused_topics(t *testing.T) {
+func TestOffsets_ACL_06_unauthorized_topics(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("mine", 1)
 		b.create("other", 1)

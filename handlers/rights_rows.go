@@ -7,7 +7,7 @@ import (
 
 // permitted splits the entries of a request into the authorized ones and the others. It reuses the memory of rows. If
 // rows isn't nil, neither is allowed, because null means "all" in many requests.
-func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, refused []T) {
+func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, rejected []T) {
 	if h.Authorizer == nil {
 		return rows, nil
 	}
@@ -16,10 +16,10 @@ func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, re
 		if may(&rows[i]) {
 			allowed = append(allowed, rows[i])
 		} else {
-			refused = append(refused, rows[i])
+			rejected = append(rejected, rows[i])
 		}
 	}
-	return allowed, refused
+	return allowed, rejected
 }
 
 // mayTopicOrID is like mayTopic, for a topic that newer versions identify by ID. It allows unknown IDs: there is

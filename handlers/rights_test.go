@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestRights(t *testing.T) {
+func TestAuthorization(t *testing.T) {
 	t.Parallel()
 	a := allow("read topic orders", "alter_configs topic pay*", "all cluster")
 	for _, c := range []struct {

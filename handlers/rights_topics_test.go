@@ -123,7 +123,7 @@ func TestMetadata_META_17_21_ACL_06_authorized_operations_of_the_cluster(t *test
 	}
 }
 
-func TestDescribeTopicPartitions_META_23_ACL_06_refused_topics_are_on_every_page(t *testing.T) {
+func TestDescribeTopicPartitions_META_23_ACL_06_unauthorized_topics_are_on_every_page(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(2, "a", "c", "e")
@@ -145,16 +145,16 @@ func TestDescribeTopicPartitions_META_23_ACL_06_refused_topics_are_on_every_page
 		}
 		return rows
 	}
-	refused := []string{"c: 29, 0 partitions, operations -2147483648", "zz: 29, 0 partitions, operations -2147483648"}
+	rejected := []string{"c: 29, 0 partitions, operations -2147483648", "zz: 29, 0 partitions, operations -2147483648"}
 	named := []string{"a", "c", "e", "none", "zz"}
 	wantRows(t, "all that are named", describe(10, "", named...), append([]string{"a: 0, 2 partitions, operations 256",
-		"e: 0, 2 partitions, operations 256", "none: 3, 0 partitions, operations 256"}, refused...)...)
+		"e: 0, 2 partitions, operations 256", "none: 3, 0 partitions, operations 256"}, rejected...)...)
 	wantRows(t, "a page that ends within a topic", describe(1, "", named...),
-		append([]string{"a: 0, 1 partitions, operations 256"}, append(refused, "next: a-1")...)...)
+		append([]string{"a: 0, 1 partitions, operations 256"}, append(rejected, "next: a-1")...)...)
 	wantRows(t, "a page that ends with a topic", describe(2, "", named...),
-		append([]string{"a: 0, 2 partitions, operations 256"}, append(refused, "next: e-0")...)...)
+		append([]string{"a: 0, 2 partitions, operations 256"}, append(rejected, "next: e-0")...)...)
 	wantRows(t, "from a refused topic on", describe(2, "c", named...),
-		append([]string{"e: 0, 2 partitions, operations 256"}, append(refused, "next: none-0")...)...)
+		append([]string{"e: 0, 2 partitions, operations 256"}, append(rejected, "next: none-0")...)...)
 	wantRows(t, "all topics", describe(10, ""), "a: 0, 2 partitions, operations 256", "e: 0, 2 partitions, operations 256")
 	wantRows(t, "the first page of all", describe(2, ""), "a: 0, 2 partitions, operations 256", "next: e-0")
 }

@@ -36,7 +36,7 @@ func (willingMarkers) WriteMarker(_ storage.TopicPartition, _ coord.Marker, done
 	done(nil)
 }
 
-func TestRights_ACL_07_producer_ids(t *testing.T) {
+func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
 	guarded(t, func(b *dataBroker, _ *willing, _, _ [16]byte) {
 		b.h.Transactions = willingTransactions{}
 		idempotent := func() kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() }
@@ -64,7 +64,7 @@ func TestRights_ACL_07_producer_ids(t *testing.T) {
 	})
 }
 
-func TestRights_ACL_06_transactions(t *testing.T) {
+func TestAuthorization_ACL_06_transactions(t *testing.T) {
 	guarded(t, func(b *dataBroker, _ *willing, open, hidden [16]byte) {
 		b.h.Transactions, b.h.Admission, b.h.Markers = willingTransactions{}, willingTransactions{}, willingMarkers{}
 		b.create(offsetsTopic, 1)
@@ -147,9 +147,9 @@ func TestRights_ACL_06_transactions(t *testing.T) {
 	})
 }
 
-// TestRights_ACL_06_coordinators: who may not describe a group or transaction doesn't learn its coordinator, and
+// TestAuthorization_ACL_06_coordinators: who may not describe a group or transaction doesn't learn its coordinator, and
 // doesn't make the broker create the coordinators' topic.
-func TestRights_ACL_06_coordinators(t *testing.T) {
+func TestAuthorization_ACL_06_coordinators(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		find := func(kind int8, key string) func() kmsg.Request {
 			return func() kmsg.Request {

@@ -39,8 +39,8 @@ func TestUserScramCredentials_ADM_03(t *testing.T) {
 		string(want.StoredKey) || string(stored.ServerKey) != string(want.ServerKey) || string(stored.Salt) != "salt" {
 		t.Error("another credential is stored")
 	}
-	refused := ask[*kmsg.AlterUserSCRAMCredentialsResponse](b, 0, upsertScram("bob", 1, 1))
-	wantCode(t, "too few iterations", refused.Results[0].ErrorCode, kerr.UnacceptableCredential.Code)
+	rejected := ask[*kmsg.AlterUserSCRAMCredentialsResponse](b, 0, upsertScram("bob", 1, 1))
+	wantCode(t, "too few iterations", rejected.Results[0].ErrorCode, kerr.UnacceptableCredential.Code)
 
 	all := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](b, 0, describeScram())
 	if len(all.Results) != 1 || all.Results[0].User != "alice" || len(all.Results[0].CredentialInfos) != 1 ||

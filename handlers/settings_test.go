@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-func TestSettings_LOG_15_hold_once_the_change_is_answered(t *testing.T) {
+func TestSettings_LOG_15_apply_once_the_change_is_acknowledged(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	const rate, verify, replicas = "leader.replication.throttled.rate", "transaction.partition.verification.enable",

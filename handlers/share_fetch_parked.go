@@ -54,10 +54,10 @@ func (p *parkedShareFetch) reauthorize() {
 		return
 	}
 	img := p.h.Metadata.Image()
-	rights := topicPermissions{h: p.h, r: p.r, op: kmsg.ACLOperationRead}
+	permissions := topicPermissions{h: p.h, r: p.r, op: kmsg.ACLOperationRead}
 	for _, i := range p.readable {
 		row := &p.rows[i]
-		if topic := img.TopicByID(row.Topic); row.code == 0 && topic != nil && !rights.may(topic.Name) {
+		if topic := img.TopicByID(row.Topic); row.code == 0 && topic != nil && !permissions.may(topic.Name) {
 			row.code = kerr.TopicAuthorizationFailed.Code
 		}
 	}

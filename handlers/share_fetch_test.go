@@ -109,7 +109,7 @@ func TestShareFetch_SHARE_16_min_bytes_max_records_and_batch_size(t *testing.T) 
 	})
 }
 
-func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_answer(t *testing.T) {
+func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_response(t *testing.T) {
 	sharing(t, func(b *shareBroker) {
 		b.fill("t", 0, 1, 1, 1)
 		b.fetches(2, b.asks("m", 0, 0), "0:[0 1 2] 0-2*1")
@@ -204,7 +204,7 @@ func TestShareFetch_SHARE_10_11_12_sessions(t *testing.T) {
 	}
 }
 
-func TestShareAcknowledge_SHARE_14_17_what_is_refused_and_renewed(t *testing.T) {
+func TestShareAcknowledge_SHARE_14_17_rejections_and_renewals(t *testing.T) {
 	sharing(t, func(b *shareBroker) {
 		b.client.produced(9, "t", values([]byte("a"), []byte("b"), []byte("c"), []byte("d")))
 		b.fetches(2, b.asks("m", 0, 0), "0:[0] 0-3*1")
@@ -276,7 +276,7 @@ func TestShareFetch_SHARE_09_isolation(t *testing.T) {
 	}
 }
 
-func TestShareFetch_SHARE_08_20_21_where_a_group_begins_and_goes_on(t *testing.T) {
+func TestShareFetch_SHARE_08_20_21_where_a_group_starts_and_resumes(t *testing.T) {
 	sharing(t, func(b *shareBroker) {
 		b.fill("t", 0, 1, 1)
 		time.Sleep(5 * time.Minute)

@@ -53,8 +53,8 @@ func (m *memoryStates) Write(r *kmsg.WriteShareGroupStateRequest, done func(*kms
 	m.mu.Lock()
 	hold, refuse := m.hold, m.refuse
 	m.writes++
-	asked := r.Topics[0].Partitions[0]
-	key := share.Key{Topic: r.Topics[0].TopicID, Partition: asked.Partition}
+	requested := r.Topics[0].Partitions[0]
+	key := share.Key{Topic: r.Topics[0].TopicID, Partition: requested.Partition}
 	if refuse == 0 {
 		if m.states == nil {
 			m.states = map[share.Key]*memoryState{}
@@ -64,8 +64,8 @@ func (m *memoryStates) Write(r *kmsg.WriteShareGroupStateRequest, done func(*kms
 			s = &memoryState{ranges: map[int64]kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch{}}
 			m.states[key] = s
 		}
-		s.start = asked.StartOffset
-		for _, b := range asked.StateBatches {
+		s.start = requested.StartOffset
+		for _, b := range requested.StateBatches {
 			for o := b.FirstOffset; o <= b.LastOffset; o++ {
 				s.ranges[o] = b
 			}
@@ -77,7 +77,7 @@ func (m *memoryStates) Write(r *kmsg.WriteShareGroupStateRequest, done func(*kms
 		}
 	}
 	m.mu.Unlock()
-	answer := func() {
+	response := func() {
 		row := kmsg.NewWriteShareGroupStateResponseTopicPartition()
 		row.Partition, row.ErrorCode = key.Partition, refuse
 		resp := kmsg.NewPtrWriteShareGroupStateResponse()
@@ -86,12 +86,12 @@ func (m *memoryStates) Write(r *kmsg.WriteShareGroupStateRequest, done func(*kms
 		done(resp)
 	}
 	if hold == nil {
-		answer()
+		response()
 		return
 	}
 	go func() {
 		<-hold
-		answer()
+		response()
 	}()
 }
 

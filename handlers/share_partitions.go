@@ -110,7 +110,7 @@ func (a *shareAcks) valid(p *shareAckPartition) bool {
 func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func()) {
 	img := h.Metadata.Image()
 	held := make([]*share.GroupPartition, len(a.partitions))
-	asked := 0
+	requested := 0
 	for i := range a.partitions {
 		p := &a.partitions[i]
 		topic := img.TopicByID(p.Topic)
@@ -126,14 +126,14 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 		case len(p.acks) == 0:
 			p.omitted = true
 		default:
-			asked++
+			requested++
 			p.hasMessage = true
 			if held[i] = h.SharePartitions.Loaded(a.group, p.Key); held[i] == nil {
 				p.code = h.notShared(topic.Name, p.Partition)
 			}
 		}
 	}
-	if asked > 0 { // as in Kafka, the response then includes these partitions too
+	if requested > 0 { // as in Kafka, the response then includes these partitions too
 		for i := range a.partitions {
 			a.partitions[i].omitted = false
 		}

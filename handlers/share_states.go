@@ -23,11 +23,11 @@ func (h *Handlers) shareCoordinator(r *wire.Request) ShareStates {
 	if h.mayCluster(r, kmsg.ACLOperationClusterAction) {
 		return h.ShareCoordinator
 	}
-	refused := sharecoord.Answer{Code: kerr.ClusterAuthorizationFailed.Code,
+	rejected := sharecoord.Answer{Code: kerr.ClusterAuthorizationFailed.Code,
 		Message: kerr.ClusterAuthorizationFailed.Description}
 	return sharecoord.Requests{Do: func(ops []*sharecoord.Operation) {
 		for _, op := range ops {
-			op.Done(refused)
+			op.Done(rejected)
 		}
 	}}
 }

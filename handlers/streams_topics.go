@@ -48,16 +48,16 @@ func (h *Handlers) mayCreateForStreams(r *wire.Request, resp *kmsg.StreamsGroupH
 	if h.mayCluster(r, kmsg.ACLOperationCreate) {
 		return true
 	}
-	var refused []string
+	var rejected []string
 	for _, t := range missing {
 		if !h.mayTopic(r, kmsg.ACLOperationCreate, t.Name) {
-			refused = append(refused, t.Name)
+			rejected = append(rejected, t.Name)
 		}
 	}
-	if len(refused) == 0 {
+	if len(rejected) == 0 {
 		return true
 	}
-	detail := "Unauthorized to CREATE on topics " + strings.Join(refused, ", ") + "."
+	detail := "Unauthorized to CREATE on topics " + strings.Join(rejected, ", ") + "."
 	for i := range resp.Status {
 		if s := &resp.Status[i]; s.StatusCode == statusMissingInternalTopics {
 			s.StatusDetail += "; " + detail

@@ -21,7 +21,7 @@ func createRequest(topics ...kmsg.CreateTopicsRequestTopic) *kmsg.CreateTopicsRe
 	return req
 }
 
-func TestCreateTopics_META_31_CFGAPI_03_answers_by_version(t *testing.T) {
+func TestCreateTopics_META_31_CFGAPI_03_responses_by_version(t *testing.T) {
 	b := startAdmin(t)
 	for v := int16(2); v <= 7; v++ {
 		name := "t" + nodeName(int32(v))
@@ -54,7 +54,7 @@ func TestCreateTopics_META_31_CFGAPI_03_answers_by_version(t *testing.T) {
 	}
 }
 
-func TestCreateTopics_META_31_refused_rows_have_an_empty_list_of_settings(t *testing.T) {
+func TestCreateTopics_META_31_rejected_topics_have_an_empty_config_list(t *testing.T) {
 	b := startAdmin(t)
 	for v := int16(5); v <= 7; v++ {
 		for _, validate := range []bool{false, true} {

@@ -70,14 +70,14 @@ func (h *Handlers) ask(id string, p txncoord.Producer, partitions []storage.Topi
 // admit is like addOrVerify, but blocks until the result arrives or a deadline passes.
 func (h *Handlers) admit(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
 	deadline time.Time) []int16 {
-	var answer []int16
+	var response []int16
 	if h.Host.Await(h.Context, deadline.Sub(h.Now()), func(done func()) {
 		h.ask(id, p, partitions, add, func(codes []int16) {
-			answer = codes
+			response = codes
 			done()
 		})
 	}) {
-		return answer
+		return response
 	}
 	return slices.Repeat([]int16{kerr.CoordinatorNotAvailable.Code}, len(partitions))
 }

@@ -45,7 +45,7 @@ var movedCases = []struct {
 	{"a marker comes each time", 9, 2, true}, // the transaction may have ended again (TXN-20)
 }
 
-func TestProduce_TXN_20_the_last_transactions_marker_comes_while_the_coordinator_is_asked(t *testing.T) {
+func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification(t *testing.T) {
 	for _, c := range movedCases {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(b *dataBroker) {
@@ -102,7 +102,7 @@ func (o offsetsLog) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *st
 	done(resp)
 }
 
-func TestTxnOffsetCommit_TXN_20_the_last_transactions_marker_comes_while_the_coordinator_is_asked(t *testing.T) {
+func TestTxnOffsetCommit_TXN_20_the_last_transactions_marker_arrives_during_verification(t *testing.T) {
 	for _, c := range movedCases {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(b *dataBroker) {

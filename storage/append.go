@@ -211,7 +211,7 @@ func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1}
 	// Check all batches first, so that either all of them are written or none.
 	var headers []batch.Header
-	newest := noTimestamp
+	latest := noTimestamp
 	rest := records
 	for len(rest) > 0 {
 		b, more, ok, err := batch.Split(rest)
@@ -238,7 +238,7 @@ func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 					headers[n-1].LastOffset())}
 		}
 		headers = append(headers, h)
-		newest = max(newest, h.MaxTimestamp)
+		latest = max(latest, h.MaxTimestamp)
 		rest = more
 	}
 	if len(headers) == 0 {
@@ -250,7 +250,7 @@ func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 	}
 	records = records[:len(records)-len(rest)]
 	l.mu.Lock()
-	info, err := l.appendReplicated(now, cfg, headers, newest, records)
+	info, err := l.appendReplicated(now, cfg, headers, latest, records)
 	flush := err == nil && l.flushDue(cfg)
 	l.mu.Unlock()
 	if flush {
@@ -260,7 +260,7 @@ func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 }
 
 // appendReplicated appends batches that AppendAsFollower has checked. The caller holds mu.
-func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header, newest int64,
+func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header, latest int64,
 	records []byte) (AppendInfo, error) {
 	held.Check(&l.mu)
 	first, last := headers[0].BaseOffset, headers[len(headers)-1].LastOffset()
@@ -273,7 +273,7 @@ func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header
 			Message: fmt.Sprintf("Unexpected offset in append to %s: first offset %d is less than the next offset %d", l.name,
 				first, v.leo)}
 	}
-	if err := l.prepare(cfg, now, newest, first, last, len(records)); err != nil {
+	if err := l.prepare(cfg, now, latest, first, last, len(records)); err != nil {
 		return AppendInfo{}, err
 	}
 	if err := l.write([][]byte{records}); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestAppend_PROD_04_to_21_refusals_and_their_log_start(t *testing.T) {
+func TestAppend_PROD_04_to_21_rejections_and_their_log_start(t *testing.T) {
 	damaged := func(change func(b []byte)) func() []byte {
 		return func() []byte {
 			b := produce{n: 2, size: 20}.batch()

@@ -36,17 +36,17 @@ func (p *producing) batch(pid int64) []byte {
 		b.seq += 7 // one is missing
 		return b.batch()
 	case 2:
-		damaged := b.batch()
-		damaged[len(damaged)-1] ^= 1
-		return damaged
+		corrupt := b.batch()
+		corrupt[len(corrupt)-1] ^= 1
+		return corrupt
 	}
 	p.next[pid] += int32(b.n)
 	p.last[pid] = b
 	return b.batch()
 }
 
-// TestAppendTogether appends the same batches to two logs, one by one and together. Results and files are the same.
-func TestAppendTogether(t *testing.T) {
+// TestAppendBatches appends the same batches to two logs, one by one and together. Results and files are the same.
+func TestAppendBatches(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cfg := testConfig()
@@ -54,9 +54,9 @@ func TestAppendTogether(t *testing.T) {
 			if seed%4 == 3 {
 				cfg.TimestampType = batch.LogAppendTime
 			}
-			folders := [2]string{t.TempDir(), t.TempDir()}
+			dirPaths := [2]string{t.TempDir(), t.TempDir()}
 			var logs [2]*Log
-			for i, dir := range folders {
+			for i, dir := range dirPaths {
 				l, err := OpenLog(vfs.OS(), dir+"/t-0", testTP, testID, cfg, OpenOptions{NowMillis: testNow})
 				testkit.Check(t, err)
 				logs[i] = l
@@ -83,7 +83,7 @@ func TestAppendTogether(t *testing.T) {
 			for _, l := range logs {
 				testkit.Check(t, l.Close(testNow))
 			}
-			sameFiles(t, folders[0]+"/t-0", folders[1]+"/t-0")
+			sameFiles(t, dirPaths[0]+"/t-0", dirPaths[1]+"/t-0")
 		})
 	}
 }
@@ -103,8 +103,8 @@ func sameFiles(t *testing.T, a, b string) {
 	}
 }
 
-// TestAppendTogether_fails sends batches again that the disk had no room for.
-func TestAppendTogether_fails(t *testing.T) {
+// TestAppendBatches_fails sends batches again that the disk had no room for.
+func TestAppendBatches_fails(t *testing.T) {
 	fsys := testDirFS(t).(*vfs.Mem)
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	mustAppend(t, l, produce{n: 1, pid: 1, producer: true})

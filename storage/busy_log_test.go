@@ -383,7 +383,7 @@ func (b *busyLog) check() {
 //
 // Each pair is tried at one random moment, which depends on -seed. Retention and moves rename files before the log's
 // view changes: for these, the second operation is tried at each moment at which a directory is synced.
-func TestBusyLog_two_things_at_once(t *testing.T) {
+func TestBusyLog_concurrent_operations(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 1))
 	for _, first := range busyOps {
 		for _, second := range busyOps {

@@ -394,7 +394,7 @@ func (m *cleanModel) reads(t *rapid.T) {
 
 // After random writes, cleanings with small and large maps, deletions, truncations, rolls and restarts, the log has
 // the contents that the model predicts.
-func TestClean_COMPACT_01_04_06_07_08_09_14_the_log_is_what_a_simple_model_says(t *testing.T) {
+func TestClean_COMPACT_01_04_06_07_08_09_14_the_log_matches_a_simple_model(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := cleanConfig()
 		cfg.SegmentBytes = rapid.SampledFrom([]int{600, 1500, 1 << 20}).Draw(t, "segment.bytes")

@@ -61,11 +61,11 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 			break
 		}
 		if cfg.MinCompactionLagMillis > 0 {
-			newest, err := l.maxTimeEntry(v, i)
+			latest, err := l.maxTimeEntry(v, i)
 			if err != nil {
 				return s, l.readError(c, err)
 			}
-			if newest.timestamp > now-cfg.MinCompactionLagMillis {
+			if latest.timestamp > now-cfg.MinCompactionLagMillis {
 				break
 			}
 		}

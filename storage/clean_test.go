@@ -42,7 +42,7 @@ func TestClean_COMPACT_01_COMPACT_09_the_latest_record_of_each_key_stays_where_i
 	l.want("3-3 3:b=2", "4-5 4:a=2 5:d=1", "6-6 6:c=2")
 }
 
-func TestClean_COMPACT_02_open_transactions_and_the_active_segment_are_left_alone(t *testing.T) {
+func TestClean_COMPACT_02_open_transactions_and_the_active_segment_are_untouched(t *testing.T) {
 	l := openClean(t, cleanConfig())
 	l.put(kv{"a", "1"})
 	l.newSegment()
@@ -224,7 +224,7 @@ func TestClean_COMPACT_12_codecs_stay_and_large_batches_are_cleaned(t *testing.T
 	l.want(append(want, "10-10 10:gone=1")...)
 }
 
-func TestClean_COMPACT_13_a_corrupt_batch_is_told_and_nothing_changes(t *testing.T) {
+func TestClean_COMPACT_13_a_corrupt_batch_is_reported_and_nothing_changes(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		damage func(b []byte)
@@ -396,7 +396,7 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 	})
 }
 
-func TestClean_reads_go_on_while_segments_are_replaced(t *testing.T) {
+func TestClean_reads_continue_while_segments_are_replaced(t *testing.T) {
 	cfg := cleanConfig()
 	cfg.FileDeleteDelayMillis = 1000
 	l := openClean(t, cfg)
@@ -468,7 +468,7 @@ func TestClean_groups_small_segments_within_the_limits(t *testing.T) {
 	})
 }
 
-func TestClean_a_segment_in_which_nothing_changes_is_left_alone(t *testing.T) {
+func TestClean_a_segment_in_which_nothing_changes_is_untouched(t *testing.T) {
 	l := openClean(t, cleanConfig())
 	l.put(kv{"a", "1"})
 	l.newSegment()

@@ -70,9 +70,9 @@ func state(t testing.TB, l *Log) string {
 		testkit.Check(t, err)
 		fmt.Fprintln(&b, ts, at)
 	}
-	newest, err := l.MaxTimestamp(l.LogEndOffset())
+	latest, err := l.MaxTimestamp(l.LogEndOffset())
 	testkit.Check(t, err)
-	fmt.Fprintln(&b, newest)
+	fmt.Fprintln(&b, latest)
 	return b.String()
 }
 
@@ -131,7 +131,7 @@ func workload(t testing.TB, l *Log) {
 	}
 }
 
-func TestRecovery_LOG_03_LOG_04_LOG_18_damage_of_each_file(t *testing.T) {
+func TestRecovery_LOG_03_LOG_04_LOG_18_corruption_of_each_file(t *testing.T) {
 	truncated := func(n int) func([]byte) []byte {
 		return func(b []byte) []byte { return b[:max(len(b)-n, 0)] }
 	}
@@ -400,7 +400,7 @@ func TestRecovery_leftovers_are_removed(t *testing.T) {
 	}
 }
 
-func TestOpenLog_refuses_another_topics_folder(t *testing.T) {
+func TestOpenLog_rejects_another_topics_directory(t *testing.T) {
 	fsys := testDirFS(t)
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	testkit.Check(t, l.Close(testNow))

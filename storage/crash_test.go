@@ -351,13 +351,13 @@ func TestFailure_memory_budget_stops_nothing(t *testing.T) {
 	cfg.FileDeleteDelayMillis = 0
 	l := openTest(t, fsys, cfg, OpenOptions{})
 	acked := int64(0)
-	refused := 0
+	rejected := 0
 	seq := int32(0)
 	for i := range 3000 {
 		info, err := appendAsLeader(l, testNow, 0, OriginClient, produce{producer: true, pid: 1, seq: seq,
 			size: 200 + i%500}.batch())
 		if errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrStorage) {
-			refused++
+			rejected++
 			hs := readAll(t, l, 1<<20)
 			if last := hs[len(hs)-1]; last.NextOffset() != acked {
 				t.Fatalf("the log ends at %d, acknowledged were %d", last.NextOffset(), acked)
@@ -377,7 +377,7 @@ func TestFailure_memory_budget_stops_nothing(t *testing.T) {
 		}
 		acked = info.LastOffset + 1
 	}
-	if refused == 0 || l.Err() != nil {
-		t.Fatalf("refused %d times, %v", refused, l.Err())
+	if rejected == 0 || l.Err() != nil {
+		t.Fatalf("refused %d times, %v", rejected, l.Err())
 	}
 }

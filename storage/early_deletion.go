@@ -8,11 +8,11 @@ func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int
 	if i >= len(v.segments)-1 || v.endOf(i) > highWatermark {
 		return 0, 0, false, nil
 	}
-	newest, err := l.maxTimestampMillis(v, i)
+	latest, err := l.maxTimestampMillis(v, i)
 	if err != nil {
 		return 0, 0, false, err
 	}
-	return newest, v.sizeOf(i) + v.segments[i].indexBytes(true), true, nil
+	return latest, v.sizeOf(i) + v.segments[i].indexBytes(true), true, nil
 }
 
 // DropOldest deletes up to n of the oldest closed segments below the high watermark, even if the topic's retention

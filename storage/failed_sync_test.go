@@ -11,7 +11,7 @@ import (
 
 // After a failed sync, the data is still in the operating system's memory, but marked as written. The next process
 // can read it, but a plain sync wouldn't write it. The log has to write it again.
-func TestRecovery_what_a_failed_sync_left_in_memory_is_made_durable_by_the_next_life(t *testing.T) {
+func TestRecovery_what_a_failed_sync_left_in_memory_is_made_durable_by_the_next_process(t *testing.T) {
 	for _, batches := range []int{1, 3, 20} {
 		t.Run(fmt.Sprint(batches, " batches"), func(t *testing.T) {
 			mem := vfs.NewMem(vfs.MemOptions{TrackSync: true})

@@ -17,7 +17,7 @@ func lateManager(t *testing.T, fsys vfs.FS) (DataDirs, *Log) {
 	return m, l
 }
 
-func TestFirstWrite_a_partition_without_records_has_no_folder(t *testing.T) {
+func TestFirstWrite_a_partition_without_records_has_no_directory(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m, l := lateManager(t, fsys)
 	for range 3 {
@@ -48,7 +48,7 @@ func TestFirstWrite_a_partition_without_records_has_no_folder(t *testing.T) {
 	}
 }
 
-func TestFirstWrite_needs_room(t *testing.T) {
+func TestFirstWrite_needs_space(t *testing.T) {
 	for _, kind := range []vfs.OpKind{vfs.OpMkdir, vfs.OpCreate, vfs.OpWrite} {
 		fsys := vfs.NewMem(vfs.MemOptions{})
 		_, l := lateManager(t, fsys)

@@ -120,7 +120,7 @@ func TestAppendAsFollower_LOG_04_behind_a_gap_that_no_index_reaches_over(t *test
 	}
 }
 
-func TestForgetIdleEpochs_KIP_279(t *testing.T) {
+func TestRemoveIdleEpochs_KIP_279(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	for _, e := range []int32{1, 2} {
 		if _, err := l.AppendAsFollower(testNow, leaderBatch(l.LogEndOffset(), e, produce{n: 5})); err != nil {

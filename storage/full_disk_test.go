@@ -44,22 +44,22 @@ func fullAt(n int64, lasts int64, part int, code error) vfs.Fault {
 
 // untilRoom calls do until it doesn't fail for lack of room. It returns the last call's error, and the number of
 // calls that found no room.
-func untilRoom(do func() error) (err error, refused int) {
-	for refused = 0; ; refused++ {
-		if err = do(); !errors.Is(err, ErrNoSpace) || refused > 100 {
-			return err, refused
+func untilRoom(do func() error) (err error, rejected int) {
+	for rejected = 0; ; rejected++ {
+		if err = do(); !errors.Is(err, ErrNoSpace) || rejected > 100 {
+			return err, rejected
 		}
 	}
 }
 
 // fullDiskScript runs every kind of operation on a log, and repeats those that fail for lack of room. It returns the
 // batches that must be in the log at the end, and the number of failures.
-func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, refused int) {
+func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, rejected int) {
 	t.Helper()
 	must := func(what string, do func() error) {
 		t.Helper()
 		err, n := untilRoom(do)
-		refused += n
+		rejected += n
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
@@ -138,7 +138,7 @@ func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, 
 	})
 	some(6)
 	must("a sync", l.Sync)
-	return acked[10:], l, refused
+	return acked[10:], l, rejected
 }
 
 // If the disk or a quota is full at any point, operations fail and leave nothing behind. Once there is room they
@@ -193,7 +193,7 @@ func TestFullDisk_LOG_02_PROD_34_at_every_operation(t *testing.T) {
 }
 
 // The bytes of a failed append are removed before the next append is acknowledged, so no crash can bring them back.
-func TestFullDisk_LOG_02_a_torn_write_is_cut_before_the_next(t *testing.T) {
+func TestFullDisk_LOG_02_a_torn_write_is_truncated_before_the_next(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, fsys.MkdirAll("/data"))
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
@@ -255,7 +255,7 @@ func (f countlessFile) WriteAt(b []byte, off int64) (int, error) {
 	return n, err
 }
 
-func TestFullDisk_a_torn_write_is_cut_even_if_the_system_doesnt_tell_its_length(t *testing.T) {
+func TestFullDisk_a_torn_write_is_truncated_even_if_the_system_doesnt_report_its_length(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	l := openTest(t, countless{fsys}, testConfig(), OpenOptions{})
 	mustAppend(t, l, produce{})
@@ -272,7 +272,7 @@ func TestFullDisk_a_torn_write_is_cut_even_if_the_system_doesnt_tell_its_length(
 
 // Shared directories may report a lack of room only at a sync. Then nothing is appended until the log's data has been
 // written again and synced, and the data directory doesn't count as failed.
-func TestFullDisk_a_sync_that_finds_no_room(t *testing.T) {
+func TestFullDisk_a_sync_that_finds_no_space(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		dropped bool
@@ -333,7 +333,7 @@ func TestFullDisk_a_sync_that_finds_no_room(t *testing.T) {
 }
 
 // A stop repeats a sync that found no room, so that a log is closed cleanly once there is some.
-func TestFullDisk_a_stop_repeats_a_sync_that_found_no_room(t *testing.T) {
+func TestFullDisk_a_shutdown_retries_a_sync_that_found_no_space(t *testing.T) {
 	for _, file := range []string{suffixLog, leaderEpochFile} {
 		t.Run(file, func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
@@ -382,7 +382,7 @@ func TestFullDisk_IDEM_03_a_repeated_batch_waits_for_its_sync(t *testing.T) {
 
 // What a failed append left isn't cut off beside a sync: if the system then reports a lack of room to the append, the
 // sync succeeds although records are lost.
-func TestFullDisk_nothing_is_cut_off_beside_a_sync(t *testing.T) {
+func TestFullDisk_nothing_is_truncated_during_a_sync(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	mustAppend(t, l, produce{})
@@ -407,7 +407,7 @@ func TestFullDisk_nothing_is_cut_off_beside_a_sync(t *testing.T) {
 }
 
 // Records can be deleted on a full disk: whole segments are removed before the new log start is written.
-func TestFullDisk_DREC_04_05_records_are_deleted_without_room(t *testing.T) {
+func TestFullDisk_DREC_04_05_records_are_deleted_without_space(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	cfg := testConfig()
 	cfg.SegmentBytes = 800

@@ -216,7 +216,7 @@ func builtFolder(t testing.TB) (built *vfs.Mem, end int64) {
 
 // Whatever is damaged in a directory (.log files, indexes, file names, leftovers of a crash), recovery never panics,
 // and loses no good batch before the first bad one.
-func FuzzRecovery_LOG_03_LOG_18_damaged_folder(f *testing.F) {
+func FuzzRecovery_LOG_03_LOG_18_corrupt_directory(f *testing.F) {
 	built, end := builtFolder(f)
 	for how := range byte(damageKinds) {
 		f.Add([]byte{how, how * 3, 1, 7}, int64(0), false)
@@ -264,7 +264,7 @@ func allocatedBytes() uint64 {
 	return m.TotalAlloc
 }
 
-func TestRecovery_LOG_03_LOG_18_each_file_damaged_in_each_way(t *testing.T) {
+func TestRecovery_LOG_03_LOG_18_each_file_corrupted_in_each_way(t *testing.T) {
 	built, end := builtFolder(t)
 	entries, err := built.ReadDir("/data/t-0")
 	testkit.Check(t, err)

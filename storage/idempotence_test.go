@@ -138,7 +138,7 @@ func TestIdempotence_sequence_rules(t *testing.T) {
 	}
 }
 
-func TestIdempotence_IDEM_11_12_expiry_is_by_silence_not_by_deletion(t *testing.T) {
+func TestIdempotence_IDEM_11_12_expiry_is_by_idle_time_not_by_deletion(t *testing.T) {
 	cfg := testConfig()
 	cfg.RetentionMillis = 1000
 	l := openTest(t, testDirFS(t), cfg, OpenOptions{ProducerExpiryMillis: 5000})
@@ -164,7 +164,7 @@ func TestIdempotence_IDEM_11_12_expiry_is_by_silence_not_by_deletion(t *testing.
 
 // Some clients use a new producer ID for each record. None of them is rejected, and each may repeat what it has sent in
 // the last minutes.
-func TestIdempotence_IDEM_11_many_producers_forget_the_longest_silent(t *testing.T) {
+func TestIdempotence_IDEM_11_many_producers_evict_the_longest_idle(t *testing.T) {
 	const most = 10
 	for _, r := range restarts {
 		t.Run(r.name, func(t *testing.T) {

@@ -81,7 +81,7 @@ func TestLogStart_the_leader_epochs_begin_with_the_log(t *testing.T) {
 }
 
 // While segments are being deleted, reads from the log start on still find their files, under either name.
-func TestLogStart_LOG_10_reads_go_on_while_segments_go(t *testing.T) {
+func TestLogStart_LOG_10_reads_continue_while_segments_are_deleted(t *testing.T) {
 	fsys := &hookedFS{FS: testDirFS(t)}
 	cfg := testConfig()
 	cfg.SegmentBytes, cfg.RetentionBytes = 600, 600
@@ -189,9 +189,9 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 						// The oldest segment is still there, so a record in it must be young enough or above the high
 						// watermark.
 						v := l.view.Load()
-						newest, _ := l.maxTimestampMillis(v, 0)
-						if now-newest > c.RetentionMillis && v.endOf(0) <= high && v.sizeOf(0) > 0 {
-							t.Fatalf("segment %d outlived %d ms by %d", v.segments[0].base, c.RetentionMillis, now-newest)
+						latest, _ := l.maxTimestampMillis(v, 0)
+						if now-latest > c.RetentionMillis && v.endOf(0) <= high && v.sizeOf(0) > 0 {
+							t.Fatalf("segment %d outlived %d ms by %d", v.segments[0].base, c.RetentionMillis, now-latest)
 						}
 						break
 					}

@@ -89,15 +89,15 @@ func (s *producerState) crowded(n int) bool { return n/crowd >= s.maxProducers }
 
 // ExpireProducers evicts producers that were idle for producer.id.expiration.ms, or less if there are many (IDEM-11).
 // It returns the number of evicted producers.
-func (l *Log) ExpireProducers(now int64) (forgotten int) {
+func (l *Log) ExpireProducers(now int64) (evicted int) {
 	for more := true; more; {
 		l.mu.Lock()
 		before := len(l.producers.producers)
 		more = l.producers.expire(now, evictionBatch)
-		forgotten += before - len(l.producers.producers)
+		evicted += before - len(l.producers.producers)
 		l.mu.Unlock()
 	}
-	return forgotten
+	return evicted
 }
 
 // ProducersExpired reports whether ExpireProducers would evict a producer.

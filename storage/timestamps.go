@@ -25,11 +25,11 @@ func (l *Log) OffsetForTimestamp(timestampMillis, upTo int64) (found TimestampOf
 
 func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (TimestampOffset, error) {
 	for i := v.floor(v.start); i < len(v.segments); i++ {
-		newest, err := l.maxTimeEntry(v, i)
+		latest, err := l.maxTimeEntry(v, i)
 		if err != nil {
 			return nothingFound, l.readError(v.segments[i], err)
 		}
-		if newest.timestamp < timestampMillis {
+		if latest.timestamp < timestampMillis {
 			continue
 		}
 		found, err := l.firstIn(v, i, timestampMillis)
@@ -126,12 +126,12 @@ func (l *Log) MaxTimestamp(upTo int64) (found TimestampOffset, err error) {
 func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	best, at := timeEntry{timestamp: noTimestamp}, -1
 	for i := range v.segments {
-		newest, err := l.maxTimeEntry(v, i)
+		latest, err := l.maxTimeEntry(v, i)
 		if err != nil {
 			return nothingFound, l.readError(v.segments[i], err)
 		}
-		if newest.timestamp > best.timestamp {
-			best, at = newest, i
+		if latest.timestamp > best.timestamp {
+			best, at = latest, i
 		}
 	}
 	if at < 0 {
@@ -148,24 +148,24 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 }
 
 // firstOf returns the first record of segment i that has the segment's largest timestamp.
-func (l *Log) firstOf(v *view, i int, newest timeEntry) (TimestampOffset, error) {
+func (l *Log) firstOf(v *view, i int, latest timeEntry) (TimestampOffset, error) {
 	s, size := v.segments[i], v.sizeOf(i)
 	h, err := s.acquire()
 	if err != nil {
 		return nothingFound, err
 	}
 	defer h.unref()
-	pos, err := s.position(h, size, s.base+int64(newest.rel))
+	pos, err := s.position(h, size, s.base+int64(latest.rel))
 	if err != nil {
 		return nothingFound, err
 	}
 	w := newWalker(h.log, pos, size)
 	defer w.close()
 	for w.next() {
-		if w.header.MaxTimestamp < newest.timestamp {
+		if w.header.MaxTimestamp < latest.timestamp {
 			continue
 		}
-		found, err := l.firstRecord(&w, func(ts, _ int64) bool { return ts == newest.timestamp })
+		found, err := l.firstRecord(&w, func(ts, _ int64) bool { return ts == latest.timestamp })
 		if err != nil || found.Offset >= 0 {
 			return found, err
 		}

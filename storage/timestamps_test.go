@@ -215,7 +215,7 @@ func TestEpochs_LOFF_13_14(t *testing.T) {
 
 // If the leader epoch file is missing, the start warns only if the file had been durable: not after a crash before the
 // first sync, and not if a follower's log was truncated to its beginning.
-func TestEpochs_a_missing_file_is_told_where_there_should_be_one(t *testing.T) {
+func TestEpochs_a_missing_file_is_reported_where_there_should_be_one(t *testing.T) {
 	fsys := testDirFS(t)
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	mustAppend(t, l, produce{})

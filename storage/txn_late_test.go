@@ -116,7 +116,7 @@ func TestTransactions_TXN_21_a_marker_as_Kafka_writes_it(t *testing.T) {
 	}
 }
 
-func TestTransactions_TXN_33_a_stale_raised_epoch_ends_nothing(t *testing.T) {
+func TestTransactions_TXN_33_a_stale_bumped_epoch_ends_nothing(t *testing.T) {
 	for _, r := range restarts {
 		t.Run(r.name, func(t *testing.T) {
 			l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
@@ -239,7 +239,7 @@ func TestTransactions_TXN_31_index_after_compaction(t *testing.T) {
 	}
 }
 
-func TestTransactions_TXN_23_a_marker_is_taken_when_there_are_too_many_transactions(t *testing.T) {
+func TestTransactions_TXN_23_a_marker_is_accepted_when_there_are_too_many_transactions(t *testing.T) {
 	const most = 4
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{MaxProducers: most})
 	for pid := range int64(crowd * most) {
@@ -249,9 +249,9 @@ func TestTransactions_TXN_23_a_marker_is_taken_when_there_are_too_many_transacti
 	// partition to these transactions.
 	for pid := int64(100); pid < 200; pid++ {
 		_, err := appendAsLeader(l, testNow, 0, OriginClient, txn(pid, 0, 0).batch())
-		var refused *AppendError
-		if !errors.As(err, &refused) || !errors.Is(err, ErrTooManyProducers) ||
-			!strings.Contains(refused.Message, "partition t-0 has 40") {
+		var rejected *AppendError
+		if !errors.As(err, &rejected) || !errors.Is(err, ErrTooManyProducers) ||
+			!strings.Contains(rejected.Message, "partition t-0 has 40") {
 			t.Fatal(err)
 		}
 		if _, err := appendAsLeader(l, testNow, 0, OriginCoordinator, batch.EndTxnMarker(testNow, pid, 0, batch.ControlAbort,
@@ -307,7 +307,7 @@ func TestIdempotence_IDEM_11_what_100000_producers_take(t *testing.T) {
 
 // A producer's first batch is refused because its coordinator is still loading, but the second one on the same
 // connection is let through. The log must refuse the second one too: otherwise the first could never be written.
-func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_sent_away_is_not_overtaken(t *testing.T) {
+func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_rejected_is_not_overtaken(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	first, _ := l.TxnPoint(1, 0, 0) // the coordinator then rejects this batch
 	second, _ := l.TxnPoint(1, 0, 1)
@@ -342,7 +342,7 @@ func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_sent_away_is_not_ove
 // A producer with a new epoch for each transaction begins each one at sequence 0. If the first sequence is another one,
 // records before it are lost, and committing the rest would leave a hole. Producers of transaction version 1 continue
 // their sequence, even if the log has forgotten them.
-func TestTransactions_IDEM_07_what_follows_lost_records_is_refused(t *testing.T) {
+func TestTransactions_IDEM_07_what_follows_lost_records_is_rejected(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	look := func(p produce, fromZero bool) *TxnPoint {
 		seen, _ := l.TxnPoint(p.pid, p.epoch, p.seq)
@@ -372,7 +372,7 @@ func TestTransactions_IDEM_07_what_follows_lost_records_is_refused(t *testing.T)
 
 // The same without a transaction: the first batch is rejected because the disk is full, but there is room for the
 // second.
-func TestAppend_IDEM_07_a_first_batch_that_found_no_room_is_not_overtaken(t *testing.T) {
+func TestAppend_IDEM_07_a_first_batch_that_found_no_space_is_not_overtaken(t *testing.T) {
 	mem := vfs.NewMem(vfs.MemOptions{})
 	l := openTest(t, mem, testConfig(), OpenOptions{})
 	send := func(seq int32) error {

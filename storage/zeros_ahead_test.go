@@ -91,23 +91,23 @@ func TestAhead_only_logs_that_are_synced_often_have_zeros_behind_their_end(t *te
 	}
 }
 
-func TestAhead_without_room_for_zeros_records_are_written(t *testing.T) {
+func TestAhead_without_space_for_zeros_records_are_written(t *testing.T) {
 	fsys := testDirFS(t).(*vfs.Mem)
 	l := openTest(t, fsys, aheadConfig(), OpenOptions{})
-	refused := 0
+	rejected := 0
 	fsys.SetFault(func(op vfs.Op) error {
 		if op.Kind == vfs.OpWrite && op.Len >= aheadStep/2 {
-			refused++
+			rejected++
 			return &vfs.PartialWrite{N: 5000, Err: vfs.ErrBudget}
 		}
 		return nil
 	})
-	if err := syncEach(l, 3*oftenSyncs, func(batch.Header) {}); err != nil || refused != 1 || zerosBehind(t, l) != 0 {
-		t.Fatal(err, refused, zerosBehind(t, l))
+	if err := syncEach(l, 3*oftenSyncs, func(batch.Header) {}); err != nil || rejected != 1 || zerosBehind(t, l) != 0 {
+		t.Fatal(err, rejected, zerosBehind(t, l))
 	}
 }
 
-func TestAhead_a_roll_without_room_to_sync_is_repeated(t *testing.T) {
+func TestAhead_a_roll_without_space_to_sync_is_repeated(t *testing.T) {
 	fsys := testDirFS(t).(*vfs.Mem)
 	l := openTest(t, fsys, aheadConfig(), OpenOptions{})
 	testkit.Check(t, syncEach(l, oftenSyncs+6, func(batch.Header) {}))

@@ -106,7 +106,7 @@ func TestAccept_CONN_18_creation_has_a_rate(t *testing.T) {
 }
 
 // An address that makes too many connections waits for the end of each one (Config.Admit).
-func TestAccept_QUOTA_01_connections_that_are_too_many_end_later(t *testing.T) {
+func TestAccept_QUOTA_01_connections_above_the_rate_are_closed_after_a_delay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		waits := []time.Duration{0, 800 * time.Millisecond, 0}
 		s := startPiped(t, Config{APIs: table(), Handle: answerEmpty, Limits: DefaultLimits(),

@@ -50,8 +50,8 @@ func floorServer(b *testing.B, responseBytes int) string {
 			go func() {
 				defer c.Close()
 				r := bufio.NewReaderSize(c, 64<<10)
-				answer := make([]byte, responseBytes)
-				binary.BigEndian.PutUint32(answer, uint32(responseBytes-4))
+				response := make([]byte, responseBytes)
+				binary.BigEndian.PutUint32(response, uint32(responseBytes-4))
 				var head [4]byte
 				var frame []byte
 				for {
@@ -65,8 +65,8 @@ func floorServer(b *testing.B, responseBytes int) string {
 					if _, err := io.ReadFull(r, frame[:n]); err != nil {
 						return
 					}
-					copy(answer[4:8], frame[4:8])
-					if _, err := c.Write(answer); err != nil {
+					copy(response[4:8], frame[4:8])
+					if _, err := c.Write(response); err != nil {
 						return
 					}
 				}

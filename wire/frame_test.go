@@ -231,7 +231,7 @@ func TestHeader_CONN_11_unknown_tags_are_skipped(t *testing.T) {
 	}
 }
 
-func TestBody_CONN_12_null_and_empty_are_told_apart(t *testing.T) {
+func TestBody_CONN_12_null_and_empty_are_distinguished(t *testing.T) {
 	var topics []kmsg.MetadataRequestTopic
 	s := start(t, Limits{}, func(r *Request) { topics = r.Body.(*kmsg.MetadataRequest).Topics; answerEmpty(r) })
 	c := s.dial()

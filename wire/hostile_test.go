@@ -26,7 +26,7 @@ func heap() uint64 {
 	return m.HeapInuse
 }
 
-func TestHostile_declared_sizes_cost_nothing_and_stop_nobody(t *testing.T) {
+func TestHostile_declared_sizes_cost_nothing_and_block_no_other_connection(t *testing.T) {
 	limits := DefaultLimits()
 	limits.FrameMemory = 8 << 20
 	s := start(t, limits, nil)
@@ -213,7 +213,7 @@ func TestBudget_serves_in_order_and_overdraws_for_one(t *testing.T) {
 	}
 }
 
-func TestBudget_CONN_22_who_has_begun_comes_first(t *testing.T) {
+func TestBudget_CONN_22_started_frames_have_priority(t *testing.T) {
 	b := newBudget(100)
 	shares := make([]share, 4)
 	for i, ok := range []bool{true, true, true, false} {
@@ -320,18 +320,18 @@ func TestQueue_parked_requests_of_a_connection_have_a_bound(t *testing.T) {
 	for range 100 {
 		c.send(1, metadata())
 	}
-	for answered := range 100 {
+	for responded := range 100 {
 		r := park.next(t)
-		if n := int(arrived.Load()) - answered; n > 10 {
+		if n := int(arrived.Load()) - responded; n > 10 {
 			t.Fatalf("%d parked", n)
 		}
 		answerEmpty(r)
-		c.want(int32(answered + 1))
+		c.want(int32(responded + 1))
 	}
 }
 
 // The reader waits for room in the queue, and then for the peer, too. It must still hear that there is room.
-func TestQueue_requests_held_back_behind_a_slow_peer_go_on(t *testing.T) {
+func TestQueue_requests_held_back_behind_a_slow_peer_continue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
 		limits.MaxParked = 2
@@ -360,7 +360,7 @@ func TestQueue_requests_held_back_behind_a_slow_peer_go_on(t *testing.T) {
 	})
 }
 
-func TestQueue_the_end_of_a_peer_is_noticed_while_its_requests_are_held_back(t *testing.T) {
+func TestQueue_a_disconnect_is_noticed_while_its_requests_are_held_back(t *testing.T) {
 	limits := DefaultLimits()
 	limits.MaxParked = 2
 	park := newParking(3)
@@ -412,7 +412,7 @@ func TestQueue_ready_responses_behind_a_parked_request_are_bounded(t *testing.T)
 	}
 }
 
-func TestQuiet_connections_go_on_after_their_reader_was_renewed(t *testing.T) {
+func TestQuiet_connections_continue_after_their_reader_was_renewed(t *testing.T) {
 	s := start(t, DefaultLimits(), nil)
 	c, partial := s.dial(), s.dial()
 	c.want(c.send(2, apiVersions()))

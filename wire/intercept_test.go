@@ -302,11 +302,11 @@ func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
 
 // A response may wait for long behind another one. What an interceptor knows of it mustn't take memory meanwhile.
 func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
-	park, answered := newParking(3), make(chan *Request, 1)
+	park, responded := newParking(3), make(chan *Request, 1)
 	s := start(t, Limits{}, func(r *Request) {
 		park.handle(r)
 		if r.Key != 3 {
-			answered <- r
+			responded <- r
 		}
 	})
 	s.SetInterceptor(ClientSide, func(r *Request, handle func(*Request)) {
@@ -315,7 +315,7 @@ func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 	})
 	c := s.dial()
 	first, second := c.send(1, metadata()), c.send(2, apiVersions())
-	if r := <-answered; r.state.tap.hooks != nil {
+	if r := <-responded; r.state.tap.hooks != nil {
 		t.Error("the answer still has the interceptor's function")
 	}
 	answerEmpty(park.next(t))
@@ -354,7 +354,7 @@ func fetchBody(t *testing.T, version int16, records ...[]byte) Body {
 	return body
 }
 
-func TestAnswer_of_ready_bytes_is_outlined_without_its_records(t *testing.T) {
+func TestCompletion_with_an_encoded_body_is_outlined_without_its_records(t *testing.T) {
 	first, second := bytes.Repeat([]byte("a"), 300), bytes.Repeat([]byte("b"), 20_000)
 	for _, version := range []int16{4, 11, 12, 18} {
 		released := 0

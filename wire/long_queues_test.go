@@ -88,7 +88,7 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 		limits := DefaultLimits()
 		limits.FrameMemory = 1 << 20
 		park := newParking(3)
-		var answered atomic.Int64
+		var responded atomic.Int64
 		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) {
 			if r.Key == 3 {
 				park.handle(r)
@@ -97,7 +97,7 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 			resp := r.Body.ResponseKind().(*kmsg.FindCoordinatorResponse)
 			message := strings.Repeat("x", responseBytes)
 			resp.ErrorMessage = &message
-			answered.Add(1)
+			responded.Add(1)
 			r.Reply(resp)
 		}})
 		find := kmsg.NewPtrFindCoordinatorRequest()
@@ -111,7 +111,7 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 			synctest.Wait()
 		}
 		most := limits.normal().queueMemory() / responseBytes
-		if n := answered.Load(); n > most+1 || n < most/2 {
+		if n := responded.Load(); n > most+1 || n < most/2 {
 			t.Errorf("%d answers wait, the bound is %d", n, most)
 		}
 		for range conns {

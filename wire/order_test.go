@@ -156,7 +156,7 @@ func TestClose_sends_earlier_responses_and_drops_later_requests(t *testing.T) {
 	eventually(t, "the connection is forgotten", func() bool { return s.Stats().Connections == 0 })
 }
 
-func TestClose_CONN_19_the_end_of_the_peer_withdraws_what_is_parked(t *testing.T) {
+func TestClose_CONN_19_a_disconnect_cancels_parked_requests(t *testing.T) {
 	for name, end := range map[string]func(*client){
 		"close": func(c *client) { _ = c.nc.Close() },
 		"reset": func(c *client) { _ = c.nc.(*net.TCPConn).SetLinger(0); _ = c.nc.Close() },
@@ -188,7 +188,7 @@ func TestClose_CONN_19_the_end_of_the_peer_withdraws_what_is_parked(t *testing.T
 
 // The kernel may report bytes and the end of the connection behind them as one event. The end must be noticed all the
 // same.
-func TestClose_CONN_19_an_end_that_comes_along_with_the_request_is_noticed(t *testing.T) {
+func TestClose_CONN_19_a_disconnect_right_after_the_request_is_noticed(t *testing.T) {
 	park := newParking(3)
 	s := start(t, Limits{}, park.handle)
 	for i := range 20 {

@@ -40,8 +40,8 @@ func TestTimeout_CONN_22_a_frame_over_a_slow_link_may_take_as_long_as_it_needs(t
 		b := slow.frame(req)
 		slow.trickle(b, 10<<10, 10*time.Second) // takes more than thirteen minutes
 		_ = slow.nc.SetReadDeadline(time.Now().Add(time.Hour))
-		var answer [8]byte
-		if _, err := io.ReadFull(slow.nc, answer[:]); err != nil {
+		var response [8]byte
+		if _, err := io.ReadFull(slow.nc, response[:]); err != nil {
 			t.Fatalf("no answer: %v", err)
 		}
 	})

@@ -118,7 +118,7 @@ func TestTLS_TLS_05_a_plaintext_client_is_disconnected_immediately(t *testing.T)
 	}
 }
 
-func TestTLS_slow_handshakes_end_and_hold_up_nobody(t *testing.T) {
+func TestTLS_slow_handshakes_time_out_and_block_no_other_connection(t *testing.T) {
 	greeting := []byte{22, 3, 1} // its first bytes
 	patient := startTLS(t, nil, nil)
 	patient.dial().write(greeting)
@@ -157,7 +157,7 @@ func BenchmarkTLS_fetch(b *testing.B) {
 	}
 }
 
-func TestTLS_a_connection_that_was_quiet_goes_on(t *testing.T) {
+func TestTLS_a_connection_that_was_quiet_continues(t *testing.T) {
 	s := startTLS(t, nil, nil)
 	c := s.dialTLS()
 	for range 2 {

@@ -185,7 +185,7 @@ func TestFormation_founders_that_are_given(t *testing.T) {
 	}
 }
 
-func TestFormation_says_what_it_waits_for(t *testing.T) {
+func TestFormation_logs_what_it_is_waiting_for(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{at: map[string]*Formation{}}
 		s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "a:1", expect(2))
@@ -211,7 +211,7 @@ func TestFormation_says_what_it_waits_for(t *testing.T) {
 	})
 }
 
-func TestFormation_a_promise_is_on_disk_before_it_is_answered(t *testing.T) {
+func TestFormation_a_promise_is_on_disk_before_the_response(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	s, err := open(t, n, fs, "a:1", expect(2))
@@ -237,7 +237,7 @@ func TestFormation_a_promise_is_on_disk_before_it_is_answered(t *testing.T) {
 	}
 }
 
-func TestFormation_what_cant_be_kept_isnt_answered(t *testing.T) {
+func TestFormation_no_response_if_the_state_cannot_be_persisted(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	fs := vfs.NewMem(vfs.MemOptions{})
 	s, err := open(t, n, fs, "a:1", expect(1))
@@ -260,7 +260,7 @@ type brokenFS struct{ *vfs.Mem }
 
 func (brokenFS) Open(string, int) (vfs.File, error) { return nil, errBroken }
 
-func TestFormation_data_of_others_are_refused(t *testing.T) {
+func TestFormation_data_of_another_node_or_cluster_is_rejected(t *testing.T) {
 	with := func(id dirs.Identity) *vfs.Mem {
 		fs := vfs.NewMem(vfs.MemOptions{})
 		testkit.Check(t, dirs.WriteIdentity(fs, testDir, id))
@@ -305,7 +305,7 @@ func TestFormation_a_file_that_cant_be_read_is_said(t *testing.T) {
 	}
 }
 
-func TestFormation_who_asks_to_be_let_in(t *testing.T) {
+func TestFormation_join_requests(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	fs := vfs.NewMem(vfs.MemOptions{})
 	s, err := open(t, n, fs, "a:1", expect(1))
@@ -355,7 +355,7 @@ func TestFormation_who_asks_to_be_let_in(t *testing.T) {
 	}
 }
 
-func TestFormation_Run_ends_with_its_context(t *testing.T) {
+func TestFormation_Run_returns_when_its_context_is_done(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{at: map[string]*Formation{}}
 		s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "a:1", nil)
@@ -368,7 +368,7 @@ func TestFormation_Run_ends_with_its_context(t *testing.T) {
 	})
 }
 
-func TestAnswer_of_what_cant_be_understood(t *testing.T) {
+func TestHandleRequest_with_malformed_input(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "a:1", expect(1))
 	testkit.Check(t, err)
@@ -380,7 +380,7 @@ func TestAnswer_of_what_cant_be_understood(t *testing.T) {
 	}
 }
 
-func FuzzAnswer(f *testing.F) {
+func FuzzResponse(f *testing.F) {
 	p := &Proposal{Ballot: Ballot{1, dir("a")}, ClusterID: "C",
 		Founders: []Founder{{dir("a"), 1, "a:1"}, {dir("b"), 2, "b:1"}}}
 	for _, r := range []request{{kind: kindPromise, Proposal: p}, {kind: kindCommit, Proposal: p},

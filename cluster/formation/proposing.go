@@ -10,17 +10,17 @@ func (c *core) joinOrPropose(now int64) {
 	if c.join(now) {
 		return
 	}
-	living := slices.IndexFunc(c.peers, func(p peer) bool { return p.Formed && p.Directory != c.self() })
+	alive := slices.IndexFunc(c.peers, func(p peer) bool { return p.Formed && p.Directory != c.self() })
 	switch {
 	case c.cfg.ranBefore:
 		c.waiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. Restore its "+
 			"directories or start the other nodes; to form a new cluster, use empty directories")
 	case c.cfg.expect == 0:
 		c.waiting(now, "waiting to join an existing cluster")
-	case living >= 0:
+	case alive >= 0:
 		c.waiting(now, "the broker at %s belongs to cluster %s, so this broker will not bootstrap a new cluster. Use that "+
 			"CLUSTER_ID, or "+
-			"other --join addresses", c.peers[living].Internal, or(c.peers[living].ClusterID, "unknown"))
+			"other --join addresses", c.peers[alive].Internal, or(c.peers[alive].ClusterID, "unknown"))
 	default:
 		c.propose(now)
 	}

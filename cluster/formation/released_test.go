@@ -62,7 +62,7 @@ func TestReleased_requests(t *testing.T) {
 	released.Filled(t, all...)
 }
 
-func TestReleased_answers(t *testing.T) {
+func TestReleased_responses(t *testing.T) {
 	p := releasedProposal()
 	var all []any
 	for _, a := range []response{

@@ -87,12 +87,12 @@ func (d *driver) command(line string) (events []string) {
 	return events
 }
 
-func (d *driver) loses(from, to string, k Kind, answer bool) bool {
-	if answer {
+func (d *driver) loses(from, to string, k Kind, response bool) bool {
+	if response {
 		from, to = to, from
 	}
 	return slices.ContainsFunc(d.losses, func(c scenario.Command) bool {
-		return (c.Has("all") || c.Has(kindNames[k])) && c.Has("answers") == answer &&
+		return (c.Has("all") || c.Has(kindNames[k])) && c.Has("answers") == response &&
 			strings.Contains(c.Text("from", from), from) && strings.Contains(c.Text("to", to), to)
 	})
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Each case is a node with --bootstrap-expect 1, which would form a cluster by itself.
-func TestFormation_who_has_run_before_or_hears_a_cluster_forms_none(t *testing.T) {
+func TestFormation_no_bootstrap_after_a_previous_run_or_with_an_existing_cluster(t *testing.T) {
 	living := gossip.Member{Directory: [16]byte{1}, NodeID: 2, ClusterID: "living", Formed: true, Internal: "b"}
 	write := func(t *testing.T, fs vfs.FS, dir, name string) {
 		testkit.Check(t, vfs.ReplaceFile(fs, dir, name, []byte("\n")))

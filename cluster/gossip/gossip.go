@@ -167,13 +167,13 @@ func (g *Gossip) Members() []Member {
 func (g *Gossip) All() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	newest := map[[16]byte]Member{}
+	latest := map[[16]byte]Member{}
 	for _, m := range g.members {
-		if before, ok := newest[m.Directory]; !ok || m.StartedMillis > before.StartedMillis {
-			newest[m.Directory] = m
+		if before, ok := latest[m.Directory]; !ok || m.StartedMillis > before.StartedMillis {
+			latest[m.Directory] = m
 		}
 	}
-	return slices.SortedFunc(maps.Values(newest), func(a, b Member) int {
+	return slices.SortedFunc(maps.Values(latest), func(a, b Member) int {
 		return cmp.Or(slices.Compare(a.Directory[:], b.Directory[:]), cmp.Compare(a.Gossip, b.Gossip))
 	})
 }

@@ -144,7 +144,7 @@ func TestGossip_a_member_that_comes_back_is_found_again_by_those_whom_it_doesnt_
 	again.eventually("a hears of b again", func() bool { return again.sees("b") })
 }
 
-func TestGossip_names_stand_for_all_their_addresses_and_may_have_none_yet(t *testing.T) {
+func TestGossip_names_resolve_to_all_addresses_or_are_retried(t *testing.T) {
 	a := run(t, "a")
 	_, port, _ := net.SplitHostPort(a.addr)
 	n := &names{of: map[string][]string{}}
@@ -160,7 +160,7 @@ func TestGossip_names_stand_for_all_their_addresses_and_may_have_none_yet(t *tes
 	}
 }
 
-func TestGossip_a_stranger_changes_nothing_and_is_said_once(t *testing.T) {
+func TestGossip_a_node_with_another_key_is_ignored_and_logged_once(t *testing.T) {
 	for _, tc := range []struct{ name, ours, theirs string }{
 		{"with another key", secret, "another key, as long as it"},
 		{"without a key", secret, ""},
@@ -217,7 +217,7 @@ func TestGossip_members_of_another_cluster_are_ignored_and_said_once(t *testing.
 	_, _, _ = b, c, d
 }
 
-func TestGossip_of_two_lives_of_a_directory_the_later_counts(t *testing.T) {
+func TestGossip_the_later_process_of_a_directory_wins(t *testing.T) {
 	started := func(at int64) option { return func(c *Config) { c.Self.StartedMillis = at } }
 	a := run(t, "a")
 	old := run(t, "b", join(a.addr), started(1))
@@ -275,7 +275,7 @@ func FuzzMember(f *testing.F) {
 	})
 }
 
-func TestLogBridge_says_strangers_once_an_interval(t *testing.T) {
+func TestLogBridge_logs_unreadable_messages_once_per_interval(t *testing.T) {
 	log := &testkit.Output{}
 	l := newLogBridge(slog.New(slog.NewTextHandler(log, nil)))
 	now := time.Unix(0, 0)

@@ -43,7 +43,7 @@ func TestStreams_no_more_is_read_than_the_longest_list_of_members_has(t *testing
 	}
 }
 
-func TestStreams_who_holds_all_keeps_nobody_out(t *testing.T) {
+func TestStreams_one_host_cannot_lock_out_others(t *testing.T) {
 	tr := listening(t)
 	first, _ := opened(t, tr)
 	for range maxStreams - 1 {

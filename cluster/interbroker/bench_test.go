@@ -14,12 +14,12 @@ import (
 func BenchmarkRequest(b *testing.B) {
 	p := &peer{answer: func(correlation int32, _ []byte) ([]byte, error) { return markersAnswer(correlation, 1), nil }}
 	c := client(p)
-	answered := make(chan error, 1)
+	responded := make(chan error, 1)
 	r := ask()
 	b.ReportAllocs()
 	for b.Loop() {
-		c.Request(2, r, func(_ kmsg.Response, err error) { answered <- err })
-		if err := <-answered; err != nil {
+		c.Request(2, r, func(_ kmsg.Response, err error) { responded <- err })
+		if err := <-responded; err != nil {
 			b.Fatal(err)
 		}
 	}

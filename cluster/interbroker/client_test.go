@@ -120,7 +120,7 @@ func client(p *peer) *Client {
 	return New(Config{Dial: p.dial, ClientID: "broker-1", MaxRequests: 3})
 }
 
-func TestRequest_answers_come_in_order_on_one_connection(t *testing.T) {
+func TestRequest_responses_arrive_in_order_on_one_connection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &peer{answer: func(correlation int32, _ []byte) ([]byte, error) {
 			return markersAnswer(correlation, int64(correlation)+10), nil

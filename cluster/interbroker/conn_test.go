@@ -11,7 +11,7 @@ import (
 )
 
 // Invalid answers end the connection.
-func TestConn_answers_that_cannot_be(t *testing.T) {
+func TestConn_malformed_responses(t *testing.T) {
 	good := []byte{0, 0, 0, 6, 0, 0, 0, 1, 0, 42}
 	for name, c := range map[string]struct {
 		sent []byte

@@ -30,8 +30,8 @@ func deletions(waiting []deletion) (r kmsg.Request, n int) {
 }
 
 // deleted tells each deletion its response.
-func deleted(asked []deletion, r kmsg.Response, err error) {
-	for i, d := range asked {
+func deleted(requested []deletion, r kmsg.Response, err error) {
+	for i, d := range requested {
 		if err != nil {
 			d.done(-1)
 			continue

@@ -119,12 +119,12 @@ func (l *link) write(conn *Conn, ended chan error) error {
 			return nil
 		}
 		l.mu.Lock()
-		refused := l.refuse()
+		rejected := l.refuse()
 		calls := slices.Clone(l.calls[l.written:]) // the reader removes the completed ones
 		l.written = len(l.calls)
 		l.expectAnswer(conn)
 		l.mu.Unlock()
-		for _, x := range refused {
+		for _, x := range rejected {
 			x.done(nil, brokerError(l.node, ErrNotServed))
 		}
 		if len(calls) == 0 {

@@ -42,10 +42,10 @@ type Queue[T any] struct {
 	// MaxWaiting is the maximum number of waiting queries per lane. Above it, Enqueue rejects queries.
 	MaxWaiting int
 	// Request builds a request from the first n queries. It is called with at least one query, and must return n >= 1.
-	Request func(questions []T) (r kmsg.Request, n int)
+	Request func(queries []T) (r kmsg.Request, n int)
 	// Answered is called with the queries of a request and their response, or with the reason why there is none. No lock
 	// is held.
-	Answered func(questions []T, resp kmsg.Response, err error)
+	Answered func(queries []T, resp kmsg.Response, err error)
 
 	mu sync.Mutex
 	// waiting holds the waiting queries of each lane that has a request in flight.
@@ -53,7 +53,7 @@ type Queue[T any] struct {
 }
 
 // Ask adds one or more queries. It never blocks. OnResponse may be called before it returns.
-func (q *Queue[T]) Ask(to Lane, questions ...T) {
+func (q *Queue[T]) Ask(to Lane, queries ...T) {
 	q.mu.Lock()
 	waiting, busy := q.waiting[to]
 	switch {
@@ -65,10 +65,10 @@ func (q *Queue[T]) Ask(to Lane, questions ...T) {
 		q.waiting[to] = waiting
 	case len(*waiting) >= q.MaxWaiting:
 		q.mu.Unlock()
-		q.Answered(slices.Clone(questions), nil, brokerError(to.Node, ErrQueueFull))
+		q.Answered(slices.Clone(queries), nil, brokerError(to.Node, ErrQueueFull))
 		return
 	}
-	*waiting = append(*waiting, questions...)
+	*waiting = append(*waiting, queries...)
 	q.mu.Unlock()
 	if !busy {
 		q.send(to, waiting)
@@ -78,19 +78,19 @@ func (q *Queue[T]) Ask(to Lane, questions ...T) {
 // send sends the lane's next request, or removes the lane if no queries are waiting.
 func (q *Queue[T]) send(to Lane, waiting *[]T) {
 	q.mu.Lock()
-	questions := *waiting
-	if len(questions) == 0 {
+	queries := *waiting
+	if len(queries) == 0 {
 		delete(q.waiting, to)
 		q.mu.Unlock()
 		return
 	}
 	q.mu.Unlock()
-	r, n := q.Request(questions) // safe without the lock: other goroutines only append
+	r, n := q.Request(queries) // safe without the lock: other goroutines only append
 	q.mu.Lock()
 	*waiting = (*waiting)[n:]
 	q.mu.Unlock()
 	q.Peers.Request(to.Node, r, func(resp kmsg.Response, err error) {
-		batch := questions[:n:n]
+		batch := queries[:n:n]
 		if err != nil {
 			q.mu.Lock()
 			batch = append(batch, *waiting...)

@@ -110,16 +110,16 @@ func TestQueue_what_waits_fails_with_the_request(t *testing.T) {
 }
 
 // Answers and new questions may come at the same time, from different goroutines.
-func TestQueue_answers_each_question_once(t *testing.T) {
+func TestQueue_completes_each_query_once(t *testing.T) {
 	const askers, each = 8, 2000
 	var requests heldRequests
 	var askerGroup sync.WaitGroup
-	answers := make([]atomic.Int32, askers*each)
-	q := Queue[int]{Peers: &requests, MaxWaiting: len(answers),
+	responses := make([]atomic.Int32, askers*each)
+	q := Queue[int]{Peers: &requests, MaxWaiting: len(responses),
 		Request: func(questions []int) (kmsg.Request, int) { return nil, min(len(questions), 7) },
 		Answered: func(questions []int, _ kmsg.Response, _ error) {
 			for _, x := range questions {
-				answers[x].Add(1)
+				responses[x].Add(1)
 			}
 		}}
 	for a := range askers {
@@ -135,8 +135,8 @@ func TestQueue_answers_each_question_once(t *testing.T) {
 	askerGroup.Wait()
 	for requests.answer(nil) {
 	}
-	for i := range answers {
-		if n := answers[i].Load(); n != 1 {
+	for i := range responses {
+		if n := responses[i].Load(); n != 1 {
 			t.Fatalf("question %d got %d answers", i, n)
 		}
 	}
@@ -145,10 +145,10 @@ func TestQueue_answers_each_question_once(t *testing.T) {
 // BenchmarkQueue asks 100 questions, 99 of which share a request.
 func BenchmarkQueue(b *testing.B) {
 	var requests heldRequests
-	answered := 0
+	responded := 0
 	q := Queue[int]{Peers: &requests, MaxWaiting: 100,
 		Request:  func(questions []int) (kmsg.Request, int) { return nil, len(questions) },
-		Answered: func(questions []int, _ kmsg.Response, _ error) { answered += len(questions) }}
+		Answered: func(questions []int, _ kmsg.Response, _ error) { responded += len(questions) }}
 	b.ReportAllocs()
 	for b.Loop() {
 		for i := range 100 {
@@ -157,7 +157,7 @@ func BenchmarkQueue(b *testing.B) {
 		for requests.answer(nil) {
 		}
 	}
-	if answered != b.N*100 {
-		b.Fatalf("%d answers", answered)
+	if responded != b.N*100 {
+		b.Fatalf("%d answers", responded)
 	}
 }

@@ -36,7 +36,7 @@ func (l *link) askVersions(conn *Conn) error {
 }
 
 // reject removes and returns the unsent calls that the broker does not support. mu is held.
-func (l *link) refuse() (refused []call) {
+func (l *link) refuse() (rejected []call) {
 	if l.served == nil {
 		return nil
 	}
@@ -46,10 +46,10 @@ func (l *link) refuse() (refused []call) {
 		if k, ok := l.served[x.request.Key()]; ok && version >= k.MinVersion && version <= k.MaxVersion {
 			left = append(left, x)
 		} else {
-			refused = append(refused, x)
+			rejected = append(rejected, x)
 		}
 	}
 	clear(l.calls[len(left):])
 	l.calls = left
-	return refused
+	return rejected
 }

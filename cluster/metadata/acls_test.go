@@ -87,7 +87,7 @@ func TestACLs_with_words_of_later_versions_are_passed_over(t *testing.T) {
 	}
 }
 
-func TestCreateACLs_ACL_14_refuses_each_bad_entry_alone(t *testing.T) {
+func TestCreateACLs_ACL_14_rejects_bad_entries_individually(t *testing.T) {
 	good := reader("orders")
 	bad := func(change func(*ACL)) ACL { a := good; change(&a); return a }
 	long := strings.Repeat("x", maxACLLength)
@@ -136,7 +136,7 @@ func TestCreateACLs_ACL_14_refuses_each_bad_entry_alone(t *testing.T) {
 		"CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
 }
 
-func TestCreateACLs_ACL_14_too_many_are_refused(t *testing.T) {
+func TestCreateACLs_ACL_14_too_many_are_rejected(t *testing.T) {
 	many := func(from, n int) (op CreateACLs) {
 		for i := range n {
 			op.ACLs = append(op.ACLs, reader(fmt.Sprint("t", from+i)))

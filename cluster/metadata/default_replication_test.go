@@ -150,7 +150,7 @@ func TestMinISR_of_consumer_offsets(t *testing.T) {
 }
 
 // kbroker cluster spread uses validation to find out what a new topic would get.
-func TestCreateTopics_validating_tells_the_min_isr_that_the_cluster_is_about_to_have(t *testing.T) {
+func TestCreateTopics_validate_only_reports_the_min_isr_that_the_cluster_is_about_to_have(t *testing.T) {
 	got, next := decide[[]CreatedTopic](t, formatted(t, 3, "1"),
 		CreateTopics{ValidateOnly: true, Topics: []NewTopic{newTopic("t", 1, -1)}})
 	if got[0].Replicas != 3 || got[0].Configs[MinInsyncReplicas] != "2" ||

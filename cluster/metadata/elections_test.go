@@ -26,7 +26,7 @@ func TestFenceBroker_REPL_02_06_07_others_in_sync_lead(t *testing.T) {
 	s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 1 e8")
 }
 
-func TestUnfenceBroker_REPL_10_stale_epochs_are_refused(t *testing.T) {
+func TestUnfenceBroker_REPL_10_stale_epochs_are_rejected(t *testing.T) {
 	s := newStage(t, "1,2 isr 1,2 leader 1 e0")
 	for _, op := range []Operation{FenceBroker{1, 77}, UnfenceBroker{1, 77}, DrainBroker{1, 77}, FenceBroker{99, 1},
 		SetBrokerFull{1, 77, true}, AlterPartitions{BrokerID: 1, BrokerEpoch: 77}} {
@@ -37,7 +37,7 @@ func TestUnfenceBroker_REPL_10_stale_epochs_are_refused(t *testing.T) {
 	s.is("stale requests", "1,2 isr 1,2 leader 1 e0")
 }
 
-func TestRegisterBroker_REPL_02_a_new_process_begins_without_leading(t *testing.T) {
+func TestRegisterBroker_REPL_02_a_new_process_starts_without_leadership(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
 	before := s.epoch(1)
 	first := s.starts(1, false)
@@ -59,7 +59,7 @@ func TestRegisterBroker_REPL_02_a_new_process_begins_without_leading(t *testing.
 	}
 }
 
-func TestRegisterBroker_of_another_is_refused(t *testing.T) {
+func TestRegisterBroker_with_the_id_of_another_broker_is_rejected(t *testing.T) {
 	other := TopicID{0: 77}
 	t.Run("while the broker is there", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e0")
@@ -123,7 +123,7 @@ func TestRegisterBroker_REPL_12_a_data_directory_that_does_not_come_back(t *test
 	s.must(starts(none, it, a, c), "1,2 isr 1 leader 1 e4")
 }
 
-func TestRegisterBroker_REPL_12_an_unclean_end_takes_a_broker_off_the_eligible_leaders(t *testing.T) {
+func TestRegisterBroker_REPL_12_an_unclean_shutdown_removes_a_broker_from_the_ELR(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 1 leader 1 e4 elr 2,3", MinInsyncReplicas, "2")
 	s.must(s.fence(1), "1,2,3 isr 2 leader 2 e5 elr 1,3")
 	s.must(s.starts(1, true), "1,2,3 isr 2 leader 2 e5 elr 3")
@@ -246,7 +246,7 @@ func TestDrainBroker_REPL_09(t *testing.T) {
 	s.must(s.unfence(1), "1 isr 1 leader 1 e6")
 }
 
-func TestSetBrokerFull_others_lead_what_they_have_room_for(t *testing.T) {
+func TestSetBrokerFull_leadership_moves_to_brokers_with_free_space(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 1,2 leader 1 e4")
 	full := func(id int32, full bool) Operation {
 		return SetBrokerFull{BrokerID: id, BrokerEpoch: s.epoch(id), Full: full}
@@ -294,7 +294,7 @@ func TestDirectoryFailed_META_16_its_replicas_are_offline(t *testing.T) {
 	s.must(late, "1,2,3 isr 3 leader 3 e7 offline 2 recovering") // from the earlier process
 }
 
-func TestAlterPartitions_REPL_03_what_is_refused(t *testing.T) {
+func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 	const before = "1,2,3 isr 1,2 leader 1 e4"
 	for name, c := range map[string]struct {
 		change func(s *stage, op *AlterPartitions)

@@ -74,7 +74,7 @@ func TestImage_Renewed(t *testing.T) {
 }
 
 // A broker in memory, or one with a restored backup, doesn't know which IDs its living producers have.
-func TestAllocateProducerIDs_IDEM_02_metadata_that_forget_give_no_id_twice(t *testing.T) {
+func TestAllocateProducerIDs_IDEM_02_no_id_is_reused_after_metadata_loss(t *testing.T) {
 	env := metadatatest.Env()
 	env.NowMillis = 1_800_000_000_000
 	backup, given := metadatatest.Image(t, 1), map[int64]bool{}

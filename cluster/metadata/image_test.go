@@ -107,7 +107,7 @@ func TestImageApply(t *testing.T) {
 	})
 }
 
-func TestImageApplyRefuses(t *testing.T) {
+func TestImageApplyRejectsInconsistentRecords(t *testing.T) {
 	base, _ := mustApply(t, &Image{}, append(topicRecords("a", 1, 2), ClusterRecord{"c"}, ProducerIDsRecord{1000},
 		PartitionRecord{TopicID: testID(1), Partition: 0, PartitionInfo: PartitionInfo{LeaderEpoch: 3}})...)
 	for name, r := range map[string]Record{

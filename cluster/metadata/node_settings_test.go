@@ -72,7 +72,7 @@ func TestTopicSetting_follows_every_layer(t *testing.T) {
 	}
 }
 
-func TestNodeSettings_tell_only_of_changes_that_concern_the_node(t *testing.T) {
+func TestNodeSettings_report_only_changes_that_concern_the_node(t *testing.T) {
 	const name = "max.connections"
 	n := newChangingNode(t, nil, metadatatest.TopicRecords("1", 1, 1)...)
 	told := ""

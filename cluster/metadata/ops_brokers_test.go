@@ -52,7 +52,7 @@ func TestUnregisterBroker_ADM_07_its_partitions_go_to_others(t *testing.T) {
 	})
 }
 
-func TestRemoveBrokerRecord_of_nobody_contradicts_the_image(t *testing.T) {
+func TestRemoveBrokerRecord_of_an_unknown_broker_is_rejected(t *testing.T) {
 	if _, _, err := adminImage(t, 1).Apply(9, []Record{RemoveBrokerRecord{2}}); err == nil {
 		t.Error("a broker that isn't registered was removed")
 	}

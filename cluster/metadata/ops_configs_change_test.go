@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// TestAlterConfigs_CFGAPI_12_changes_that_a_broker_refuses: each value would be valid at the start, or by itself.
-func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_refuses(t *testing.T) {
+// TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects: each value would be valid at the start, or by itself.
+func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 	static, err := config.NewStatic(
 		config.Setting{Name: "log.dirs", Value: "/a,/b"}, config.Setting{Name: "num.io.threads", Value: "7"},
 		config.Setting{Name: "listeners", Value: "PLAINTEXT://:9092,OTHER://:9093"},

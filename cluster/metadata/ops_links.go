@@ -150,21 +150,21 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 		}
 	}
 	c := topicCreation{img: img, env: env, total: img.NumPartitions()}
-	refusals, keys := make([]*Refusal, len(op.Topics)), map[string]string{}
+	rejections, keys := make([]*Refusal, len(op.Topics)), map[string]string{}
 	for i, t := range op.Topics {
 		key, _ := collisionKey(t.Name)
 		if other, taken := keys[key]; taken && key != "" {
-			refusals[i] = Refuse(kerr.InvalidTopicException, "its name collides with that of %s", other)
+			rejections[i] = Refuse(kerr.InvalidTopicException, "its name collides with that of %s", other)
 			continue
 		}
 		keys[key] = t.Name
 		if img.Topic(t.Name) == nil {
-			refusals[i] = c.createCopy(op.Link, t)
+			rejections[i] = c.createCopy(op.Link, t)
 		} else {
-			refusals[i] = c.updateCopy(op.Link, t)
+			rejections[i] = c.updateCopy(op.Link, t)
 		}
 	}
-	return Decision{Records: c.records, Result: refusals}, nil
+	return Decision{Records: c.records, Result: rejections}, nil
 }
 
 func (c *topicCreation) createCopy(link string, t SourceTopic) *Refusal {

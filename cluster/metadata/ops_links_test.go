@@ -61,7 +61,7 @@ func TestLinks_copy_nothing_beside_an_older_broker(t *testing.T) {
 	l.do(joins)
 }
 
-func TestLinks_a_copy_refuses_changes_until_it_is_promoted(t *testing.T) {
+func TestLinks_a_mirror_rejects_changes_until_it_is_promoted(t *testing.T) {
 	l := withLink(t, 1, 2)
 	l.do(followOrders)
 	if got := l.img.Topic("orders"); got.ID != someID(7) || got.Partitions[0].LeaderEpoch != 5 ||

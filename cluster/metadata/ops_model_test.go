@@ -227,13 +227,13 @@ func (m *opsModel) uncleanly(op Operation, next *Image, t *TopicInfo, key change
 	m.uncleans++
 	e := newElections(next, m.env)
 	e.settings(t)
-	elect, asked := op.(ElectLeaders)
+	elect, requested := op.(ElectLeaders)
 	able := slices.Concat(old.ISR, old.ELR)
 	if r, ok := op.(RegisterBroker); ok {
 		able = withoutID(able, r.Broker.ID) // it may have lost records
 	}
 	switch {
-	case asked && elect.Type == UncleanElection, e.unclean:
+	case requested && elect.Type == UncleanElection, e.unclean:
 	// The last leader may lead if no other replica has more records.
 	case len(able) == 0 && slices.Contains(old.LastKnownELR, p.Leader) && !m.emptied[key][p.Leader]:
 	default:

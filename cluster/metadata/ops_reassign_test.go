@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-func TestAlterReassignments_ADM_04_REPL_08_17_what_is_taken_and_refused(t *testing.T) {
+func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *testing.T) {
 	id := testID(1)
 	img := adminImage(t, 3, TopicRecord{"t", id},
 		PartitionRecord{id, 0, PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1}, Leader: 1}})

@@ -26,7 +26,7 @@ func assigned(name string, partitions ...[]int32) NewTopic {
 	return t
 }
 
-func TestCreateTopics_META_24_25_26_27_28_29_refusals(t *testing.T) {
+func TestCreateTopics_META_24_25_26_27_28_29_rejections(t *testing.T) {
 	img := adminImage(t, 2, topicRecords("there", 1, 2)...)
 	img, _ = mustApply(t, img, topicRecords("my.topic", 2, 1)...)
 	withRF := assigned("t", []int32{1})
@@ -129,7 +129,7 @@ func TestCreateTopics_META_27_same_name_twice_has_one_row(t *testing.T) {
 }
 
 // As measured on Kafka: names collide only with existing topics.
-func TestCreateTopics_META_26_colliding_names_of_one_request_are_both_made(t *testing.T) {
+func TestCreateTopics_META_26_colliding_names_of_one_request_are_both_created(t *testing.T) {
 	_, next := decide[[]CreatedTopic](t, adminImage(t, 1),
 		CreateTopics{Topics: []NewTopic{newTopic("a.b", 1, 1), newTopic("a_b", 1, 1)}})
 	if next.NumTopics() != 2 {
@@ -161,7 +161,7 @@ func TestCreateTopics_META_24_31_defaults_and_settings(t *testing.T) {
 	}
 }
 
-func TestCreateTopics_META_30_validating_makes_nothing(t *testing.T) {
+func TestCreateTopics_META_30_validate_only_creates_nothing(t *testing.T) {
 	img := adminImage(t, 1)
 	got, next := decide[[]CreatedTopic](t, img,
 		CreateTopics{ValidateOnly: true, Topics: []NewTopic{newTopic("t", 3, 1), newTopic("bad name", 1, 1)}})
@@ -261,9 +261,9 @@ func TestPlacement_REPL_11_spreads_replicas(t *testing.T) {
 			img.brokers[int32(id)] = &BrokerInfo{ID: int32(id), Rack: &rack}
 		}
 		replicas := rapid.IntRange(1, brokers).Draw(t, "replicas")
-		p, refused := newPlacement(img, replicas, noneCordoned)
-		if refused != nil {
-			t.Fatal(refused)
+		p, rejected := newPlacement(img, replicas, noneCordoned)
+		if rejected != nil {
+			t.Fatal(rejected)
 		}
 		start := rapid.IntRange(0, 1000).Draw(t, "start")
 		leads := map[int32]int{}
@@ -347,9 +347,9 @@ func TestPlacement_REPL_11_brokers_that_stop_come_last_and_have_nothing_in_sync(
 
 func TestPlacement_fenced_brokers_come_last(t *testing.T) {
 	img := &Image{brokers: map[int32]*BrokerInfo{1: {ID: 1, Fenced: true}, 2: {ID: 2}}}
-	p, refused := newPlacement(img, 2, noneCordoned)
-	if refused != nil {
-		t.Fatal(refused)
+	p, rejected := newPlacement(img, 2, noneCordoned)
+	if rejected != nil {
+		t.Fatal(rejected)
 	}
 	placed := p.place(0, 2)
 	info, ok := newPartition(img, placed)
@@ -357,7 +357,7 @@ func TestPlacement_fenced_brokers_come_last(t *testing.T) {
 		t.Errorf("placed %v, partition %+v", placed, info)
 	}
 	img.brokers[2].Fenced = true
-	if _, refused := newPlacement(img, 1, noneCordoned); refused == nil {
+	if _, rejected := newPlacement(img, 1, noneCordoned); rejected == nil {
 		t.Error("nobody can lead")
 	}
 }

@@ -168,7 +168,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 	}
 	first := map[QuotaEntity]int{}
 	d := Decision{Result: results}
-	room := -1 // remaining entity capacity; computed when needed
+	remaining := -1 // remaining entity capacity; computed when needed
 	for i, a := range op.Entities {
 		if results[i] != nil {
 			continue
@@ -187,15 +187,15 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 			continue
 		}
 		if len(current) == 0 && len(records) > 0 {
-			if room < 0 {
-				room = max(0, maxQuotaEntities-len(img.ConfigResources(resourceQuota)))
+			if remaining < 0 {
+				remaining = max(0, maxQuotaEntities-len(img.ConfigResources(resourceQuota)))
 			}
-			if room == 0 {
+			if remaining == 0 {
 				results[i] = Refuse(kerr.PolicyViolation, "The limit of %d entities with quotas has been reached.",
 					maxQuotaEntities)
 				continue
 			}
-			room--
+			remaining--
 		}
 		d.Records = append(d.Records, records...)
 	}
@@ -267,8 +267,8 @@ func quotaRecords(r ConfigResource, current map[string]string, ofIP bool, change
 			}
 			continue
 		}
-		if refusal := checkQuota(c.Key, *c.Value, ofIP); refusal != nil {
-			return nil, refusal
+		if rejection := checkQuota(c.Key, *c.Value, ofIP); rejection != nil {
+			return nil, rejection
 		}
 		if text := strconv.FormatFloat(*c.Value, 'g', -1, 64); text != old {
 			records = append(records, ConfigRecord{Resource: r, Key: c.Key, Value: &text})

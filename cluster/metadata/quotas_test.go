@@ -55,8 +55,8 @@ func TestQuotas_are_stored_as_released_versions_store_them(t *testing.T) {
 		img, _ = mustApply(t, img, ConfigRecord{Resource: ConfigResource{resourceQuota, f[1]}, Key: f[2], Value: &f[3]})
 	}
 	for _, a := range op.Entities {
-		e, refusal := quotaEntity(a.Entity)
-		wantRefusal(t, refusal, nil, "")
+		e, rejection := quotaEntity(a.Entity)
+		wantRefusal(t, rejection, nil, "")
 		if got := img.Quota(e)[a.Changes[0].Key]; got != *a.Changes[0].Value {
 			t.Errorf("%+v has %v, want %v", e, got, *a.Changes[0].Value)
 		}
@@ -73,7 +73,7 @@ func TestQuotas_are_stored_as_released_versions_store_them(t *testing.T) {
 	}
 }
 
-func TestQuotas_QUOTA_01_what_makes_no_sense_is_refused_and_changes_nothing(t *testing.T) {
+func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *testing.T) {
 	img := adminImage(t, 1)
 	for name, c := range map[string]struct {
 		QuotaAlteration

@@ -25,7 +25,7 @@ func TestRecordBackupKeepsTheLatestTimeThatIsNotInTheFuture(t *testing.T) {
 	}
 }
 
-func TestARestoredAuthorityCanBeReplacedOnce(t *testing.T) {
+func TestARestoredCACanBeReplacedOnce(t *testing.T) {
 	share := func(img *metadata.Image, certificate string) *metadata.Image {
 		return afterOperation(t, img, metadata.ShareAuthority{Certificate: certificate, SealedKey: "key"}, 1)
 	}

@@ -145,9 +145,9 @@ func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	add := func(user string, decide func() (Record, *Refusal)) {
 		i, twice := index[user]
 		if !twice {
-			r, refusal := decide()
+			r, rejection := decide()
 			index[user] = len(results)
-			results, records = append(results, ScramResult{user, refusal}), append(records, r)
+			results, records = append(results, ScramResult{user, rejection}), append(records, r)
 		} else if results[i].Refusal == nil {
 			results[i].Refusal = Refuse(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
 		}

@@ -72,7 +72,7 @@ func TestScram_SASL_08_a_user_may_have_both(t *testing.T) {
 	}
 }
 
-func TestScram_ADM_03_what_is_refused(t *testing.T) {
+func TestScram_ADM_03_rejected_requests(t *testing.T) {
 	few, many := someCredential, someCredential
 	few.Iterations, many.Iterations = 4095, 16385
 	img, _ := alterScram(t, adminImage(t, 1),

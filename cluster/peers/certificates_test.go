@@ -57,7 +57,7 @@ func TestCertificates_which_ones_are_accepted_and_why_not(t *testing.T) {
 	}
 }
 
-func TestCertificates_renewed_files_are_read_and_an_end_is_announced(t *testing.T) {
+func TestCertificates_renewed_files_are_read_and_expiry_is_logged(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		ca := testkit.Authority("ca")

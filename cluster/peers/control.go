@@ -75,9 +75,9 @@ func (c *caller) call(ctx context.Context, request []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		answer, err := conn.request(ctx, request)
+		response, err := conn.request(ctx, request)
 		if n == attempts || !errors.Is(err, errEnded) {
-			return answer, err
+			return response, err
 		}
 	}
 }
@@ -290,11 +290,11 @@ func (p *Peers) serveCall(c *conn, b []byte) {
 	id, millis := binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:])
 	ctx, cancel := context.WithTimeout(c.serving, min(time.Duration(millis)*time.Millisecond, maxCallTime))
 	defer cancel()
-	answer := (*p.handler.Load()).Call(ctx, c.node, b[requestHead:])
-	if len(answer) > maxControlMessage-responseHead {
-		p.log.Error("response to another broker is too large", "node", c.node, "bytes", len(answer))
+	response := (*p.handler.Load()).Call(ctx, c.node, b[requestHead:])
+	if len(response) > maxControlMessage-responseHead {
+		p.log.Error("response to another broker is too large", "node", c.node, "bytes", len(response))
 		c.end(errTooLarge, true)
 		return
 	}
-	c.putWait(responseFrame(id, answer))
+	c.putWait(responseFrame(id, response))
 }

@@ -46,7 +46,7 @@ func TestCertificates_in_the_forms_in_which_text_is_saved(t *testing.T) {
 	}
 }
 
-func TestKey_is_long_enough_or_refused(t *testing.T) {
+func TestKey_is_long_enough_or_rejected(t *testing.T) {
 	if _, err := New(Config{Key: []byte("short")}); err == nil || !strings.Contains(err.Error(), "16 bytes") {
 		t.Error(err)
 	}

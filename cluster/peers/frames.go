@@ -36,9 +36,9 @@ func requestFrame(id uint64, timeoutMillis uint32, request []byte) frame {
 	return f
 }
 
-func responseFrame(id uint64, answer []byte) frame {
-	f := frame{n: 4 + responseHead, body: answer}
-	binary.BigEndian.PutUint32(f.head[:], uint32(responseHead+len(answer)))
+func responseFrame(id uint64, response []byte) frame {
+	f := frame{n: 4 + responseHead, body: response}
+	binary.BigEndian.PutUint32(f.head[:], uint32(responseHead+len(response)))
 	binary.BigEndian.PutUint64(f.head[4:], id)
 	return f
 }

@@ -34,8 +34,8 @@ func FuzzHello(f *testing.F) {
 	})
 }
 
-// FuzzAnswer is FuzzHello for answers.
-func FuzzAnswer(f *testing.F) {
+// FuzzResponse is FuzzHello for answers.
+func FuzzResponse(f *testing.F) {
 	f.Add((answer{Status: accepted, Node: 1, Instance: 2}).append())
 	f.Add((answer{Status: otherNode, Node: -1, Instance: 2, Text: "this is node 1, and not node 4"}).append())
 	f.Add([]byte("KBPR\x00\x01\x00\x00"))

@@ -46,7 +46,7 @@ func unmoved(t *testing.T, m, friend *member) {
 	m.got.mu.Unlock()
 }
 
-func TestHostile_strangers_are_told_nothing_and_logged_once_a_minute(t *testing.T) {
+func TestHostile_unauthenticated_peers_learn_nothing_and_are_logged_once_a_minute(t *testing.T) {
 	clientHello := func() []byte {
 		near, far := net.Pipe()
 		go func() { _ = tls.Client(near, &tls.Config{InsecureSkipVerify: true}).Handshake() }()
@@ -89,7 +89,7 @@ func TestHostile_strangers_are_told_nothing_and_logged_once_a_minute(t *testing.
 	})
 }
 
-func TestHostile_another_key_or_none_is_no_node_of_the_cluster(t *testing.T) {
+func TestHostile_a_wrong_or_missing_key_is_rejected(t *testing.T) {
 	for name, key := range map[string][]byte{"another key": otherKey, "no key": nil} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -191,9 +191,9 @@ func TestHostile_nodes_in_the_wrong_place(t *testing.T) {
 	})
 }
 
-// TestHostile_answers_of_another_node_are_none: another node than the expected one isn't used, even if it accepts the
-// hello.
-func TestHostile_answers_of_another_node_are_none(t *testing.T) {
+// TestHostile_responses_from_the_wrong_node_are_rejected: another node than the expected one isn't used, even if it
+// accepts the hello.
+func TestHostile_responses_from_the_wrong_node_are_rejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, net: newNetwork()}
 		a := c.start(1)
@@ -239,7 +239,7 @@ func shaken(t *testing.T, c *cluster, m *member, service service) net.Conn {
 	return nc
 }
 
-func TestHostile_frames_that_are_none_end_their_connection_only(t *testing.T) {
+func TestHostile_malformed_frames_close_only_their_connection(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		for name, send := range map[string]struct {
@@ -282,7 +282,7 @@ func TestHostile_frames_take_memory_as_they_come(t *testing.T) {
 	}
 }
 
-func TestHostile_slow_and_many_handshakes_keep_nobody_out(t *testing.T) {
+func TestHostile_slow_and_many_handshakes_do_not_lock_out_other_nodes(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		began := time.Now()

@@ -25,7 +25,7 @@ func joined(c *cluster) (a, b, d *member) {
 	return a, b, d
 }
 
-func TestLost_a_killed_process_is_known_at_once_and_once(t *testing.T) {
+func TestLost_a_killed_process_is_reported_immediately_and_only_once(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b, d := joined(c)
 		_, _ = a.Call(context.Background(), 3, []byte("x"))
@@ -76,7 +76,7 @@ func TestLost_both_sides_of_a_connection_notice(t *testing.T) {
 	}
 }
 
-func TestLost_a_clean_stop_is_one_too_and_no_news_to_the_one_who_stops(t *testing.T) {
+func TestLost_a_clean_shutdown_is_reported_to_the_other_nodes_only(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b, d := joined(c)
 		d.stop()
@@ -201,7 +201,7 @@ func TestLost_a_port_that_closes_last_is_waited_for_by_who_was_dialed(t *testing
 }
 
 // A new process at a port may not know its node ID yet. All the same, the old process is certainly gone.
-func TestLost_another_process_at_the_port_is_the_end_of_the_first(t *testing.T) {
+func TestLost_another_process_at_the_port_means_that_the_first_has_exited(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b, d := joined(c)
 		d.killed = true
@@ -280,8 +280,8 @@ func TestReplaced_a_process_speaks_no_more_for_the_node_that_it_was(t *testing.T
 		if _, err := old.Dial(t.Context(), 1); err == nil {
 			t.Error("it passes for a replica")
 		}
-		if answer, err := old.Call(t.Context(), 1, []byte("who am I?")); string(answer) != "-1: who am I?" {
-			t.Errorf("%q, %v", answer, err)
+		if response, err := old.Call(t.Context(), 1, []byte("who am I?")); string(response) != "-1: who am I?" {
+			t.Errorf("%q, %v", response, err)
 		}
 		c.look(2, old.addr) // gossip may have the old address for a while
 		if _, err := a.Dial(t.Context(), 2); err == nil {
@@ -291,7 +291,7 @@ func TestReplaced_a_process_speaks_no_more_for_the_node_that_it_was(t *testing.T
 	})
 }
 
-func TestLost_two_processes_with_one_id_are_told_and_neither_is_lost(t *testing.T) {
+func TestLost_two_processes_with_one_id_are_logged_and_neither_is_lost(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		b.Send(1, []byte("the one"))

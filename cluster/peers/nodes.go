@@ -18,13 +18,13 @@ type node struct {
 
 // connectionsOf returns the number of open connections of a process instance.
 func (n *node) connectionsOf(instance uint64) int {
-	living := 0
+	alive := 0
 	for c := range n.conns {
 		if c.instance == instance {
-			living++
+			alive++
 		}
 	}
-	return living
+	return alive
 }
 
 // nodeLocked returns a node's entry and creates it if necessary; nil if there are too many. p.mu is held.

@@ -110,7 +110,7 @@ func TestRaft_connects_again_with_bounded_pauses(t *testing.T) {
 	})
 }
 
-func TestControl_answers_many_at_once(t *testing.T) {
+func TestControl_handles_requests_concurrently(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		gates := map[string]chan struct{}{}
@@ -160,7 +160,7 @@ func TestControl_answers_many_at_once(t *testing.T) {
 	})
 }
 
-func TestControl_says_what_may_have_happened_to_a_request(t *testing.T) {
+func TestControl_errors_show_whether_a_request_may_have_run(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		ctx := context.Background()
@@ -225,7 +225,7 @@ func TestControl_says_what_may_have_happened_to_a_request(t *testing.T) {
 	})
 }
 
-func TestControl_a_handler_that_panics_ends_its_connection_only(t *testing.T) {
+func TestControl_a_handler_that_panics_closes_only_its_connection(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		b.got.onCall = func(context.Context, int32, []byte) []byte { panic("no") }
@@ -335,7 +335,7 @@ func TestKafka_connections_are_the_listeners(t *testing.T) {
 	})
 }
 
-func TestSilence_a_link_that_was_cut_is_replaced(t *testing.T) {
+func TestIdleTimeout_a_broken_link_is_replaced(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		a.Send(2, []byte("1"))
@@ -374,7 +374,7 @@ func TestSilence_a_link_that_was_cut_is_replaced(t *testing.T) {
 	})
 }
 
-func TestNodes_that_are_no_longer_known_are_left_alone(t *testing.T) {
+func TestNodes_that_are_no_longer_known_are_not_contacted(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		a.Send(2, []byte("1"))

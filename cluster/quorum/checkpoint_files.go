@@ -50,34 +50,34 @@ func (m *MetadataLog) replaceBy(s *raftpb.Snapshot) error {
 
 // newestSnapshot returns the latest intact snapshot, or nil if there is none. If a later snapshot is corrupt, it
 // returns that one as well.
-func (m *MetadataLog) newestSnapshot() (_ *raftpb.Snapshot, damaged snapshotPoint, err error) {
+func (m *MetadataLog) newestSnapshot() (_ *raftpb.Snapshot, corrupt snapshotPoint, err error) {
 	names, err := m.snapshots()
 	if err != nil {
-		return nil, damaged, err
+		return nil, corrupt, err
 	}
 	for _, name := range slices.Backward(names) {
 		s, err := m.readSnapshot(name)
 		if err == nil {
-			return s, damaged, nil
+			return s, corrupt, nil
 		}
-		if damaged.Index == 0 {
-			damaged, _ = parseCheckpointName(name)
+		if corrupt.Index == 0 {
+			corrupt, _ = parseCheckpointName(name)
 		}
 		m.out.Warn("cannot use metadata snapshot", "file", name, "error", err)
 	}
-	return nil, damaged, nil
+	return nil, corrupt, nil
 }
 
 // replaces returns an error unless the log has all entries between the snapshot in use and a later, corrupt snapshot.
-func (m *MetadataLog) replaces(damaged snapshotPoint) error {
-	if damaged.Index == 0 ||
-		m.log.LogStartOffset() <= int64(m.checkpoint) && m.log.LogEndOffset() >= int64(damaged.Index) {
+func (m *MetadataLog) replaces(corrupt snapshotPoint) error {
+	if corrupt.Index == 0 ||
+		m.log.LogStartOffset() <= int64(m.checkpoint) && m.log.LogEndOffset() >= int64(corrupt.Index) {
 		return nil
 	}
 	return fmt.Errorf("%w: %s cannot be read, and neither an older checkpoint nor the log has its contents. To recover: "+
 		recoveryAdvice+", or its records can be recovered with kbroker adopt --from DATA_DIR --data-dir NEW_DIR",
 		ErrMetadataDamaged,
-		checkpointName(damaged.Index, damaged.term), m.dir)
+		checkpointName(corrupt.Index, corrupt.term), m.dir)
 }
 
 func (m *MetadataLog) readSnapshot(name string) (*raftpb.Snapshot, error) {

@@ -167,10 +167,10 @@ func newController(nodeID int32, s controllerState, electionTicks int, log *slog
 // change is proposed only after the previous one was applied. It is safe for a node not to know about the last change,
 // because the majorities before and after a single change overlap.
 func committedChange(entries []*raftpb.Entry) (index uint64) {
-	newest := uint64(0)
+	latest := uint64(0)
 	for _, e := range entries {
 		if e.GetType() == raftpb.EntryConfChange {
-			index, newest = newest, e.GetIndex()
+			index, latest = latest, e.GetIndex()
 		}
 	}
 	return index

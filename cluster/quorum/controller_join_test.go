@@ -90,7 +90,7 @@ func TestController_a_node_joins_behind_an_older_snapshot(t *testing.T) {
 
 // When a node is replaced, answers of the old node may arrive after the new one has joined, which has none of the
 // entries that they acknowledge.
-func TestController_late_answers_of_a_node_that_was_replaced_do_not_count(t *testing.T) {
+func TestController_delayed_responses_of_a_node_that_was_replaced_do_not_count(t *testing.T) {
 	q := newQuorum(t, 1)
 	q.lead(0)
 	q.join(0, 1)
@@ -119,7 +119,7 @@ func TestController_late_answers_of_a_node_that_was_replaced_do_not_count(t *tes
 
 // A node that was removed from the quorum may never hear of it, since nobody sends it anything any more. Without a
 // leader it asks to join again.
-func TestController_a_node_without_a_vote_forgets_a_silent_leader(t *testing.T) {
+func TestController_a_learner_forgets_an_unresponsive_leader(t *testing.T) {
 	q := newQuorum(t, 1)
 	q.lead(0)
 	q.join(0, 1)

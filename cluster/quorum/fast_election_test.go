@@ -132,7 +132,7 @@ func TestFastElection(t *testing.T) {
 	})
 }
 
-func TestFastElection_what_the_next_controller_is_told(t *testing.T) {
+func TestFastElection_initial_state_of_the_next_controller(t *testing.T) {
 	p := newPeerTracker(1)
 	p.heard(5000, 3, true)
 	p.recordOverdue(5000, []Silence{{BrokerID: 2, Millis: 700}, {BrokerID: 3, Millis: 5}})
@@ -158,7 +158,7 @@ func TestFastElection_what_the_next_controller_is_told(t *testing.T) {
 }
 
 // Voters that start together stand for election in their turn, without waiting for a sign of a leader.
-func TestFastElection_of_voters_that_start_together(t *testing.T) {
+func TestFastElection_of_voters_that_start_simultaneously(t *testing.T) {
 	q := Quorum{LeaderID: -1, Voters: []int32{1, 2, 3}}
 	for self, want := range map[int32]int64{1: 1000, 2: 1000 + electionTurnMillis, 3: 1000 + 2*electionTurnMillis} {
 		p := newPeerTracker(self)

@@ -19,8 +19,8 @@ import (
 // must not be running. ReadImage works on a copy in memory and changes nothing.
 func ReadImage(fsys vfs.FS, metadataDir string, nodeID int32) (*metadata.Image, error) {
 	const dir = "/metadata"
-	folder := path.Join(metadataDir, MetadataTopic+"-0")
-	files, err := fsys.ReadDir(folder)
+	dirPath := path.Join(metadataDir, MetadataTopic+"-0")
+	files, err := fsys.ReadDir(dirPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &metadata.Image{}, nil
 	}
@@ -35,7 +35,7 @@ func ReadImage(fsys vfs.FS, metadataDir string, nodeID int32) (*metadata.Image, 
 		if f.IsDir() {
 			continue
 		}
-		b, err := vfs.ReadFile(fsys, path.Join(folder, f.Name()), MaxStoredFileBytes)
+		b, err := vfs.ReadFile(fsys, path.Join(dirPath, f.Name()), MaxStoredFileBytes)
 		if err == nil {
 			err = writeWholeFile(mem, path.Join(dir, f.Name()), b)
 		}

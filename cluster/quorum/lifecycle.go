@@ -261,7 +261,7 @@ func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	}
 	l.registerAt = now + l.registerGap
 	l.registerGap = min(2*l.registerGap, maxRegisterAgainMillis)
-	if refusal := (*metadata.Refusal)(nil); !errors.As(err, &refusal) {
+	if rejection := (*metadata.Refusal)(nil); !errors.As(err, &rejection) {
 		l.refusedAt = 0
 		return
 	}

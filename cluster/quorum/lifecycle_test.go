@@ -93,12 +93,12 @@ func TestLifecycle_a_lease_that_ended_before_it_came(t *testing.T) {
 func TestLifecycle_heartbeats(t *testing.T) {
 	l := aliveBroker(t)
 	var sent []int64
-	run := func(from, to int64, answer bool) {
+	run := func(from, to int64, response bool) {
 		for now := from; now < to; {
 			s := l.Next(now)
 			if s.Heartbeat != nil {
 				sent = append(sent, now)
-				if answer {
+				if response {
 					l.Answered(now, s.Sent, 7, HeartbeatAnswer{LeaseMillis: 2500})
 				}
 			}
@@ -134,7 +134,7 @@ func TestLifecycle_heartbeats(t *testing.T) {
 	}
 }
 
-func TestLifecycle_a_full_disk_is_told_at_once(t *testing.T) {
+func TestLifecycle_a_full_disk_is_reported_immediately(t *testing.T) {
 	l := aliveBroker(t)
 	l.SetFull(1070, true)
 	s := l.Next(1070)
@@ -171,7 +171,7 @@ func TestLifecycle_registers_again(t *testing.T) {
 }
 
 // A process that goes on with its registration isn't fenced. Its node has carried that out before the response arrives.
-func TestLifecycle_goes_on_with_a_registration(t *testing.T) {
+func TestLifecycle_continues_with_a_registration(t *testing.T) {
 	l := NewLifecycle(2, 250, 2500)
 	l.Next(1000)
 	l.MetadataApplied(1010, 20, &metadata.BrokerInfo{ID: 2, Epoch: 7})
@@ -181,7 +181,7 @@ func TestLifecycle_goes_on_with_a_registration(t *testing.T) {
 	}
 }
 
-func TestLifecycle_a_registration_that_is_refused(t *testing.T) {
+func TestLifecycle_a_registration_that_is_rejected(t *testing.T) {
 	taken := metadata.Refuse(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
 	l := NewLifecycle(2, 250, 2500)
 	tries, last := 0, int64(0)
@@ -252,7 +252,7 @@ func TestLifecycle_drain_REPL_09(t *testing.T) {
 	}
 }
 
-func TestLifecycle_REPL_07_who_stays_alone_waits_for_nobody(t *testing.T) {
+func TestLifecycle_REPL_07_the_last_broker_does_not_wait(t *testing.T) {
 	for name, c := range map[string]struct {
 		others, stopping map[int32]int64
 		gone             []int32

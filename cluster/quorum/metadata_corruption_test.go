@@ -78,7 +78,7 @@ func TestMetadataLog_one_bad_byte_loses_no_entry_without_a_word(t *testing.T) {
 	}
 }
 
-func TestMetadataLog_the_way_on_that_a_refusal_names_works(t *testing.T) {
+func TestMetadataLog_the_recovery_advice_in_the_error_works(t *testing.T) {
 	fs, b := logToDamage(t, 0, true)
 	b[len(b)/2+70] ^= 1
 	_, _, err := openWith(t, fs, damagedSegment, b)
@@ -92,7 +92,7 @@ func TestMetadataLog_the_way_on_that_a_refusal_names_works(t *testing.T) {
 	}
 }
 
-func TestMetadataLog_damage_that_a_checkpoint_covers_loses_nothing(t *testing.T) {
+func TestMetadataLog_corruption_that_a_checkpoint_covers_loses_nothing(t *testing.T) {
 	const covered = 4
 	fs, good := logToDamage(t, covered, true)
 	for at := range len(good) / damagedEntries * covered {
@@ -123,7 +123,7 @@ func TestMetadataLog_zeros_are_a_loss_of_power_only_after_the_last_clean_stop(t 
 	}
 }
 
-func TestMetadataLog_the_log_stands_in_for_its_first_checkpoint(t *testing.T) {
+func TestMetadataLog_the_log_replaces_its_first_checkpoint(t *testing.T) {
 	fs, b := logToDamage(t, 4, true)
 	fs, last, err := openWith(t, fs, checkpointName(4, 1), []byte("garbage"))
 	if err != nil || last != damagedEntries {

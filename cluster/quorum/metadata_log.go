@@ -102,12 +102,12 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	m := &MetadataLog{fs: fsys, dir: dir, sync: sync, self: self, found: true, now: now, out: out, newcomer: newcomer,
 		builder: batch.NewBuilder()}
 	var state controllerState
-	var damaged snapshotPoint
+	var corrupt snapshotPoint
 	open := func() (err error) {
 		if err := m.createDir(); err != nil {
 			return err
 		}
-		if state.Snapshot, damaged, err = m.newestSnapshot(); err != nil {
+		if state.Snapshot, corrupt, err = m.newestSnapshot(); err != nil {
 			return err
 		}
 		m.checkpoint = state.Snapshot.GetMetadata().GetIndex()
@@ -128,7 +128,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	}
 	m.space.fs = m.fs
 	m.space.ensureReserve()
-	if err = m.replaces(damaged); err == nil {
+	if err = m.replaces(corrupt); err == nil {
 		err = m.load(&state, voters)
 	}
 	if err != nil {

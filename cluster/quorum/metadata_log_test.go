@@ -98,7 +98,7 @@ func TestMetadataLog_a_start_after_a_loss_of_power(t *testing.T) {
 }
 
 // A node alone doesn't fsync its entries. In a cluster others count on them, so they must be fsynced first.
-func TestMetadataLog_what_a_node_alone_wrote_is_synced_before_it_says_anything_to_others(t *testing.T) {
+func TestMetadataLog_standalone_entries_are_synced_before_any_message_is_sent(t *testing.T) {
 	fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	alone := openStored(t, fs, false)
 	alone.vote(1, 1)
@@ -112,7 +112,7 @@ func TestMetadataLog_what_a_node_alone_wrote_is_synced_before_it_says_anything_t
 }
 
 // A broker that has a metadata log is told no voters at its start.
-func TestMetadataLog_without_its_quorum_state_only_who_was_alone_goes_on(t *testing.T) {
+func TestMetadataLog_without_its_quorum_state_only_a_sole_voter_continues(t *testing.T) {
 	const dir = "/data/" + MetadataTopic + "-0"
 	registers := func(id int32) *raftpb.Entry {
 		return &raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: registration(id)}
@@ -167,7 +167,7 @@ func TestMetadataLog_without_its_quorum_state_only_who_was_alone_goes_on(t *test
 }
 
 // A node alone that doesn't fsync leaves quorum-state out at its first start, and as it is later.
-func TestMetadataLog_a_node_alone_starts_without_a_sync(t *testing.T) {
+func TestMetadataLog_a_standalone_node_starts_without_a_sync(t *testing.T) {
 	fs := vfs.NewMem(vfs.MemOptions{})
 	testkit.Check(t, fs.MkdirAll("/data"))
 	state := "/data/" + MetadataTopic + "-0/" + QuorumStateFile

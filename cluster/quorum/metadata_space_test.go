@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestMetadataRoom_why_there_is_none(t *testing.T) {
+func TestMetadataSpace_errors(t *testing.T) {
 	for _, c := range []struct{ cause, want error }{
 		{nil, nil}, {syscall.ENOSPC, storage.ErrNoSpace}, {syscall.EIO, storage.ErrStorage},
 	} {

@@ -12,8 +12,8 @@ import (
 // SeedImage creates a metadata log in metadataDir that starts with an image and has the given voters. The log must not
 // exist yet. After a crash, it is either complete or absent.
 func SeedImage(fsys vfs.FS, metadataDir string, img *metadata.Image, voters ...int32) error {
-	folder := path.Join(metadataDir, MetadataTopic+"-0")
-	m := &MetadataLog{fs: fsys, dir: folder + ".new"}
+	dirPath := path.Join(metadataDir, MetadataTopic+"-0")
+	m := &MetadataLog{fs: fsys, dir: dirPath + ".new"}
 	if err := fsys.RemoveAll(m.dir); err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func SeedImage(fsys vfs.FS, metadataDir string, img *metadata.Image, voters ...i
 		err = m.writeSnapshot(img.Index, term, &raftpb.ConfState{Voters: m.voters}, img.EncodeSnapshot())
 	}
 	if err == nil {
-		err = fsys.Rename(m.dir, folder)
+		err = fsys.Rename(m.dir, dirPath)
 	}
 	if err == nil {
 		err = fsys.SyncDir(metadataDir)

@@ -61,7 +61,7 @@ func TestMembership_where_clients_of_other_brokers_are_sent(t *testing.T) {
 	}
 }
 
-func TestMembership_says_which_listeners_clients_of_other_machines_can_t_reach(t *testing.T) {
+func TestMembership_reports_which_listeners_clients_of_other_machines_can_t_reach(t *testing.T) {
 	listener := func(name, address, advertised string) config.Listener {
 		return config.Listener{Name: name, Addresses: []string{address}, AdvertisedHost: advertised}
 	}

@@ -25,7 +25,7 @@ func oneAuthority(t *testing.T) func(name string, hosts ...string) map[string]st
 	}
 }
 
-func TestBrokerCertificates_a_clients_certificate_makes_no_broker(t *testing.T) {
+func TestBrokerCertificates_a_clients_certificate_is_not_accepted_as_a_broker(t *testing.T) {
 	c, sign := newTestCluster(t, 3, ""), oneAuthority(t)
 	first := sign("one", "kafka-1")
 	first["bootstrap-expect"] = "1"
@@ -47,7 +47,7 @@ func TestBrokerCertificates_a_clients_certificate_makes_no_broker(t *testing.T) 
 	}
 }
 
-func TestBrokerCertificates_where_clients_have_the_same_authority(t *testing.T) {
+func TestBrokerCertificates_where_clients_have_the_same_CA(t *testing.T) {
 	dir := t.TempDir()
 	made, err := tlskeys.Make(dir, []string{"localhost"}, time.Now())
 	testkit.Check(t, err)

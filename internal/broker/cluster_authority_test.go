@@ -27,7 +27,7 @@ func (c *testCluster) wantTrusted(client *tls.Config, which ...int) {
 	}
 }
 
-func TestAuthority_a_client_of_one_broker_goes_on_when_it_becomes_three(t *testing.T) {
+func TestClusterCA_a_client_of_one_broker_continues_when_it_becomes_three(t *testing.T) {
 	c := newTestCluster(t, 3, testKey)
 	alone, _ := started(t, map[string]string{"tls": "true", "data-dir": c.dirs[0]})
 	first := trusting(t, tlskeys.AuthorityIn(c.dirs[0]))
@@ -43,7 +43,7 @@ func TestAuthority_a_client_of_one_broker_goes_on_when_it_becomes_three(t *testi
 	}
 }
 
-func TestAuthority_brokers_that_had_one_each_agree_also_after_the_key_has_changed(t *testing.T) {
+func TestClusterCA_brokers_that_had_one_each_agree_also_after_the_key_has_changed(t *testing.T) {
 	c := newTestCluster(t, 3, testKey)
 	for _, dir := range c.dirs[:2] {
 		if _, err := tlskeys.Make(dir, []string{"localhost"}, time.Now()); err != nil {

@@ -65,7 +65,7 @@ func goodQuorum() quorum.Quorum {
 	}
 }
 
-func TestClusterStatus_says_what_is_wrong(t *testing.T) {
+func TestClusterStatus_reports_problems(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		edit       func(brokers []metadata.BrokerInfo, partitions []metadata.PartitionInfo)
@@ -165,7 +165,7 @@ func TestClusterStatus_shows_nodes_and_quorum(t *testing.T) {
 	}
 }
 
-func TestClusterStatus_tells_a_bounded_number_of_partitions(t *testing.T) {
+func TestClusterStatus_lists_a_bounded_number_of_partitions(t *testing.T) {
 	img := madeImage(t, func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) {
 		for i := range p {
 			p[i].Leader = -1

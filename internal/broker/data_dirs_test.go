@@ -94,7 +94,7 @@ func (d *disks) whole(names string, settings map[string]string) {
 	}
 }
 
-func TestDataDirs_a_start_that_would_overlook_the_metadata_is_refused(t *testing.T) {
+func TestDataDirs_a_startup_that_would_ignore_the_metadata_is_rejected(t *testing.T) {
 	d := newDisks(t)
 	for _, c := range []struct{ dirs, metadata, says string }{
 		{"b,a", "", "the metadata log is in " + filepath.ToSlash(d.path("a"))},
@@ -130,13 +130,13 @@ func TestDataDirs_partitions_wait_for_a_missing_one(t *testing.T) {
 			}
 		})
 	}
-	if folders, _ := filepath.Glob(d.path("*/t-?")); len(folders) != 2 {
-		t.Errorf("a partition was made anew: %v", folders)
+	if dirPaths, _ := filepath.Glob(d.path("*/t-?")); len(dirPaths) != 2 {
+		t.Errorf("a partition was made anew: %v", dirPaths)
 	}
 	d.whole("a,b", nil)
 }
 
-func TestDataDirs_one_that_was_given_up_takes_no_records_when_it_is_back(t *testing.T) {
+func TestDataDirs_an_abandoned_directory_that_returns_gets_no_records(t *testing.T) {
 	d := newDisks(t)
 	d.with("a,b", nil, func(b *Broker) { d.produce(b, d.inB); d.produce(b, d.inB) })
 	d.with("a", map[string]string{"kafka:unclean.leader.election.enable": "true"}, func(b *Broker) {
@@ -171,8 +171,8 @@ func TestDataDirs_two_killed_resets(t *testing.T) {
 	d.must(os.MkdirAll(d.path("b/kbroker-replaced/old-0"), 0o755))
 	for _, dir := range []string{"a", "b"} {
 		d.must(os.Mkdir(d.path(dir+"/kbroker-replaced.moving"), 0o755))
-		folders, _ := filepath.Glob(d.path(dir + "/*-[01]"))
-		for _, f := range folders {
+		dirPaths, _ := filepath.Glob(d.path(dir + "/*-[01]"))
+		for _, f := range dirPaths {
 			d.must(os.Rename(f, d.path(dir+"/kbroker-replaced.moving/"+filepath.Base(f))))
 		}
 	}

@@ -129,7 +129,7 @@ func TestEncryption_TLS_01_keys_set_at_run_time_outlive_those_of_the_start(t *te
 	}
 }
 
-func TestEncryption_a_broker_makes_its_own_certificate(t *testing.T) {
+func TestEncryption_a_broker_generates_its_own_certificate(t *testing.T) {
 	dir := t.TempDir()
 	b, lines := started(t, map[string]string{"tls": "true", "http-tls": "true", "http": "127.0.0.1:0", "data-dir": dir})
 	trust := trusting(t, filepath.Join(dir, "tls-authority.pem"))
@@ -143,7 +143,7 @@ func TestEncryption_a_broker_makes_its_own_certificate(t *testing.T) {
 	}
 }
 
-func TestEncryption_TLS_02_a_login_counts_more_than_a_certificate(t *testing.T) {
+func TestEncryption_TLS_02_SASL_takes_precedence_over_a_certificate(t *testing.T) {
 	store, authority := pemStore(t, "localhost")
 	b, _ := started(t, map[string]string{"kafka:listeners": "SASL_SSL://127.0.0.1:0", "kafka:ssl.keystore.type": "PEM",
 		"kafka:ssl.keystore.location": store, "kafka:ssl.truststore.type": "PEM", "kafka:ssl.truststore.location": authority,
@@ -159,7 +159,7 @@ func TestEncryption_TLS_02_a_login_counts_more_than_a_certificate(t *testing.T) 
 	}
 }
 
-func TestEncryption_a_start_without_usable_keys_says_which_setting_is_wrong(t *testing.T) {
+func TestEncryption_startup_without_usable_keys_names_the_wrong_setting(t *testing.T) {
 	store, _ := pemStore(t, "localhost")
 	for want, settings := range map[string]map[string]string{
 		"--set: ssl.keystore.location: /none.p12 can't be read": {"kafka:ssl.keystore.location": "/none.p12",

@@ -32,11 +32,11 @@ func (b *state) offsetsElsewhere(partitions []httpapi.PartitionID, at int64) map
 		}
 	}
 	var mu sync.Mutex
-	var answers sync.WaitGroup
+	var responses sync.WaitGroup
 	for leader, ids := range byLeader {
-		answers.Add(1)
+		responses.Add(1)
 		b.questions.Request(leader, listRemoteOffsets(ids, at), func(r kmsg.Response, err error) {
-			defer answers.Done()
+			defer responses.Done()
 			if resp, ok := r.(*kmsg.ListOffsetsResponse); ok && err == nil {
 				mu.Lock()
 				defer mu.Unlock()
@@ -44,7 +44,7 @@ func (b *state) offsetsElsewhere(partitions []httpapi.PartitionID, at int64) map
 			}
 		})
 	}
-	answers.Wait()
+	responses.Wait()
 	return found
 }
 

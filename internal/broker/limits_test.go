@@ -100,7 +100,7 @@ func TestLimits_without_a_budget_there_is_one_all_the_same(t *testing.T) {
 	}
 }
 
-func TestLimits_none_but_the_named_addresses_get_in(t *testing.T) {
+func TestLimits_only_the_listed_addresses_can_connect(t *testing.T) {
 	b, _ := started(t, map[string]string{"kafka:max.connections.per.ip": "0",
 		"kafka:max.connections.per.ip.overrides": "10.0.0.1:4"})
 	if !refused(t, b.Addrs()[0]) {
@@ -164,7 +164,7 @@ func TestLimits_CFGB_18_of_one_listener(t *testing.T) {
 		}
 		return c
 	}
-	answered := func(c net.Conn) {
+	responded := func(c net.Conn) {
 		t.Helper()
 		testkit.Check(t, c.SetReadDeadline(time.Now().Add(20*time.Second)))
 		if _, err := io.ReadFull(c, make([]byte, 4)); err != nil {
@@ -177,17 +177,17 @@ func TestLimits_CFGB_18_of_one_listener(t *testing.T) {
 			t.Errorf("%s has %d connections, want %d", listener, got, n)
 		}
 	}
-	answered(dial(out))
+	responded(dial(out))
 	second := dial(out)
-	answered(dial(in))
+	responded(dial(in))
 	waits("OUT", 1)
 	alter(t, cl, map[string]string{"listener.name.out.max.connections": "2"})
-	answered(second)
+	responded(second)
 	third := dial(out)
-	answered(dial(in))
+	responded(dial(in))
 	waits("OUT", 2)
 	alter(t, cl, map[string]string{"listener.name.out.max.connections": "3", "listener.name.in.max.connections": "1"})
-	answered(third)
+	responded(third)
 	waits("OUT", 3)
 	alter(t, cl, map[string]string{"listener.name.out.max.connection.creation.rate": "7"})
 	limits, err := b.wireLimits(t.Context(), b.current.Load().node.Image().Layers(b.cfg.Static, b.cfg.NodeID, ""))

@@ -191,7 +191,7 @@ func TestMemberOf_a_node_whose_id_two_processes_claim(t *testing.T) {
 	}
 }
 
-func TestCluster_a_broker_that_was_alone_becomes_one(t *testing.T) {
+func TestCluster_a_standalone_broker_becomes_a_cluster(t *testing.T) {
 	c := newTestCluster(t, 2, testKey)
 	alone, _ := started(t, map[string]string{"data-dir": c.dirs[0], "topic": "t:2"})
 	id := alone.current.Load().node.Image().ClusterID
@@ -210,7 +210,7 @@ func TestCluster_a_broker_that_was_alone_becomes_one(t *testing.T) {
 	}
 }
 
-func TestCluster_who_is_refused(t *testing.T) {
+func TestCluster_rejected_brokers(t *testing.T) {
 	c := newTestCluster(t, 3, testKey)
 	c.mustStart(map[string]string{"bootstrap-expect": "1"}, 0)
 	start := func(within time.Duration, settings map[string]string) error {

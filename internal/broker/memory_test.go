@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func TestMemory_deleted_topics_give_their_memory_back_at_once(t *testing.T) {
+func TestMemory_deleted_topics_free_their_memory_immediately(t *testing.T) {
 	b, lines := started(t, map[string]string{"memory-budget": "16MiB", "topic": "a:1 b:1"})
 	cl := testkit.ClientOf(t, b.Addrs()[0], kgo.RecordRetries(0), kgo.DisableIdempotentWrite(),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -52,7 +52,7 @@ func TestMemory_deleted_topics_give_their_memory_back_at_once(t *testing.T) {
 	}
 }
 
-func TestMemory_retention_makes_room_when_there_is_none(t *testing.T) {
+func TestMemory_retention_frees_memory_when_the_budget_is_exhausted(t *testing.T) {
 	b, _ := started(t, map[string]string{
 		"memory-budget": "16MiB", "topic": "a:1", "kafka:log.segment.bytes": "1048576",
 		"kafka:log.retention.bytes": "2097152",

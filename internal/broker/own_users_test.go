@@ -23,7 +23,7 @@ func imageWith(t *testing.T, directories ...byte) *metadata.Image {
 	return img
 }
 
-func TestSaltKey_is_made_of_what_brokers_know_and_clients_dont(t *testing.T) {
+func TestSaltKey_is_derived_from_data_that_clients_cannot_read(t *testing.T) {
 	one, grown, other := saltKey(imageWith(t, 7)), saltKey(imageWith(t, 7, 8)), saltKey(imageWith(t, 9))
 	if !bytes.Equal(one, grown) {
 		t.Error("a new broker changes it")
@@ -33,7 +33,7 @@ func TestSaltKey_is_made_of_what_brokers_know_and_clients_dont(t *testing.T) {
 	}
 }
 
-func TestOwnUsers_have_salts_like_those_that_are_not_there(t *testing.T) {
+func TestStaticUsers_have_salts_like_those_that_are_not_there(t *testing.T) {
 	var later []func() error
 	o, err := newOwnUsers(map[string]config.Secret{"alice": "xyzzy"}, imageWith(t, 7), func(f func() error) {
 		later = append(later, f)

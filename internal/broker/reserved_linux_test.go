@@ -11,7 +11,7 @@ import (
 
 // While a broker waits for its cluster, no other program can take its port, although it rejects clients until it is
 // ready.
-func TestReserve_nobody_else_gets_the_port(t *testing.T) {
+func TestReserve_no_other_program_gets_the_port(t *testing.T) {
 	free := testkit.FreeAddr(t)
 	_, port, _ := net.SplitHostPort(free)
 	for _, host := range []string{"127.0.0.1", "localhost", ""} {

@@ -34,7 +34,7 @@ func clientLogins(t *testing.T, settings ...string) (*sasl.Server, error) {
 const plainUsers = "listener.name.clients.plain.sasl.jaas.config=" + sasl.PlainModule +
 	` required user_alice="secret" user_bob="secret";`
 
-func TestLogins(t *testing.T) {
+func TestSASL(t *testing.T) {
 	s, err := clientLogins(t, plainUsers, "sasl.enabled.mechanisms=PLAIN", "connections.max.reauth.ms=5000",
 		"connection.failed.authentication.delay.ms=7", "sasl.server.max.receive.size=5000",
 		"listener.name.clients.sasl.server.max.receive.size=999")
@@ -48,7 +48,7 @@ func TestLogins(t *testing.T) {
 	}
 }
 
-func TestLogins_SASL_11_a_mechanism_has_an_end_of_its_own(t *testing.T) {
+func TestSASL_SASL_11_a_mechanism_has_its_own_session_lifetime(t *testing.T) {
 	s, err := clientLogins(t, plainUsers, "connections.max.reauth.ms=5000",
 		"listener.name.clients.plain.connections.max.reauth.ms=9000")
 	if err != nil || s.MaxSession[sasl.PLAIN] != 9*time.Second {
@@ -56,14 +56,14 @@ func TestLogins_SASL_11_a_mechanism_has_an_end_of_its_own(t *testing.T) {
 	}
 }
 
-func TestLogins_SASL_15_without_mechanisms_those_that_have_users(t *testing.T) {
+func TestSASL_SASL_15_without_mechanisms_those_that_have_users(t *testing.T) {
 	s, err := clientLogins(t, plainUsers)
 	if err != nil || strings.Join(s.Names(), ",") != sasl.PLAIN {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
 
-func TestLogins_SCRAM_needs_no_JAAS_entry(t *testing.T) {
+func TestSASL_SCRAM_needs_no_JAAS_entry(t *testing.T) {
 	s, err := clientLogins(t, "sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256",
 		"listener.name.clients.scram-sha-256.sasl.jaas.config="+sasl.ScramModule+" required;")
 	if err != nil || strings.Join(s.Names(), ",") != "SCRAM-SHA-512,SCRAM-SHA-256" {
@@ -71,7 +71,7 @@ func TestLogins_SCRAM_needs_no_JAAS_entry(t *testing.T) {
 	}
 }
 
-func TestLogins_refuse(t *testing.T) {
+func TestSASL_rejects_invalid_settings(t *testing.T) {
 	for _, c := range []struct {
 		name, want string
 		settings   []string
@@ -98,7 +98,7 @@ func TestLogins_refuse(t *testing.T) {
 	}
 }
 
-func TestLogins_SASL_15_mechanisms_that_nobody_could_use_are_left_out(t *testing.T) {
+func TestSASL_SASL_15_mechanisms_that_no_client_could_use_are_omitted(t *testing.T) {
 	s, err := clientLogins(t, "sasl.enabled.mechanisms=GSSAPI,PLAIN,SCRAM-SHA-256")
 	if err != nil || strings.Join(s.Names(), ",") != sasl.ScramSHA256 {
 		t.Errorf("%+v, %v", s, err)

@@ -24,7 +24,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestOwnUsers_a_change_of_their_password_is_refused(t *testing.T) {
+func TestStaticUsers_a_change_of_their_password_is_rejected(t *testing.T) {
 	b, _ := started(t, map[string]string{"user": "alice:secret"})
 	login := kgo.SASL(scram.Auth{User: "alice", Pass: "secret"}.AsSha256Mechanism())
 	admin := kadm.NewClient(testkit.ClientOf(t, b.Addrs()[0], login))
@@ -45,7 +45,7 @@ func TestOwnUsers_a_change_of_their_password_is_refused(t *testing.T) {
 	}
 }
 
-func TestEncryption_TLS_02_clients_that_log_in_need_a_certificate_only_if_their_listener_says_so(t *testing.T) {
+func TestEncryption_TLS_02_SASL_clients_need_a_certificate_only_if_their_listener_requires_it(t *testing.T) {
 	store, _ := pemStore(t, "localhost")
 	b, _ := started(t, map[string]string{"user": "alice:secret",
 		"listen":                               "A://127.0.0.1:0 B://127.0.0.1:0 C://127.0.0.1:0",
@@ -60,7 +60,7 @@ func TestEncryption_TLS_02_clients_that_log_in_need_a_certificate_only_if_their_
 	}
 }
 
-func TestLogins_SASL_10_the_provider_is_trusted_as_the_JAAS_entry_says(t *testing.T) {
+func TestSASL_SASL_10_the_provider_is_trusted_according_to_the_JAAS_entry(t *testing.T) {
 	asked := make(chan struct{}, 1)
 	provider := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		select {

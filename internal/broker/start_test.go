@@ -71,7 +71,7 @@ func TestStart_a_metadata_directory_is_locked_too(t *testing.T) {
 	}
 }
 
-func TestStart_says_once_why_the_node_failed(t *testing.T) {
+func TestStart_reports_once_why_the_node_failed(t *testing.T) {
 	dir := t.TempDir()
 	b, _ := started(t, map[string]string{"data-dir": dir})
 	testkit.Check(t, b.Stop())
@@ -83,7 +83,7 @@ func TestStart_says_once_why_the_node_failed(t *testing.T) {
 	}
 }
 
-func TestRun_is_no_failure_when_it_is_told_to_end(t *testing.T) {
+func TestRun_returns_nil_when_it_is_canceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := Run(ctx, given(t, nil), nopLog(), Options{}); err != nil {
@@ -91,7 +91,7 @@ func TestRun_is_no_failure_when_it_is_told_to_end(t *testing.T) {
 	}
 }
 
-func TestStop_fetches_that_wait_are_answered(t *testing.T) {
+func TestStop_parked_fetches_are_completed(t *testing.T) {
 	b, _ := started(t, map[string]string{"topic": "t:1"})
 	cl := testkit.ClientOf(t, b.Addrs()[0], kgo.ConsumeTopics("t"), kgo.FetchMaxWait(5*time.Minute))
 	parked := make(chan struct{})

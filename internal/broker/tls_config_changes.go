@@ -40,10 +40,10 @@ func (n keyedNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
 		layers.Broker = changedSettings(layers.Broker, r.Changes, alter.Incremental)
 		for _, listener := range n.keys.listenersOf(r.Changes) {
 			if err := n.keys.keepers[listener].Check(n.keys.settings(listener, layers)); err != nil {
-				refused := make([]*metadata.Refusal, len(alter.Resources))
-				copy(refused, alter.Refused)
-				refused[i] = metadata.Refuse(kerr.InvalidRequest, "%s", n.keys.changeProblem(listener, err))
-				alter.Refused = refused
+				rejected := make([]*metadata.Refusal, len(alter.Resources))
+				copy(rejected, alter.Refused)
+				rejected[i] = metadata.Refuse(kerr.InvalidRequest, "%s", n.keys.changeProblem(listener, err))
+				alter.Refused = rejected
 				break
 			}
 			named = append(named, listener)

@@ -21,7 +21,7 @@ func TestSim(t *testing.T) {
 }
 
 // These brokers lose acknowledged records.
-func TestSim_power_cuts_with_durability_os(t *testing.T) {
+func TestSim_power_loss_with_durability_os(t *testing.T) {
 	n := seeds.Count(200)
 	total := Config{Lossy: true}.simulation().Check(t, n)
 	seeds.Often(t, struct{ PowerCuts, Commits int }{total.PowerCuts, total.Commits}, n, 1)

@@ -215,7 +215,7 @@ func TestAppendRecord_writes_what_clients_write(t *testing.T) {
 	}
 }
 
-func TestEachRecord_refuses_what_is_malformed(t *testing.T) {
+func TestEachRecord_rejects_malformed_records(t *testing.T) {
 	good := appendRecord(nil,
 		&Record{Key: []byte("key"), Value: []byte("value"), Headers: []RecordHeader{{"h", []byte("x")}}})
 	wrap := func(records []byte, n int32) []byte {
@@ -262,7 +262,7 @@ func finish(b []byte) []byte {
 	return b
 }
 
-func TestBuilder_makes_what_clients_and_this_package_read(t *testing.T) {
+func TestBuilder_output_is_readable_by_clients_and_this_package(t *testing.T) {
 	for _, codec := range codecs {
 		t.Run(codec.String(), func(t *testing.T) {
 			b := NewBuilder().SetBaseOffset(100).SetLeaderEpoch(4).SetProducer(7, 2, 50).SetTransactional().SetCodec(codec,

@@ -15,7 +15,7 @@ import (
 func checkSkim(t testing.TB, h Header, records []byte, r Rules) (skimmed bool) {
 	t.Helper()
 	c := checker{rules: r, h: h, maxTimestamp: NoTimestamp}
-	newest, ok := c.skim(records)
+	latest, ok := c.skim(records)
 	if !ok {
 		return false
 	}
@@ -26,8 +26,8 @@ func checkSkim(t testing.TB, h Header, records []byte, r Rules) (skimmed bool) {
 	if err != nil {
 		t.Fatalf("skim accepts %v %x: %v", h, records, err)
 	}
-	if newest != c.maxTimestamp {
-		t.Fatalf("skim says that %v %x is as new as %d, and it is %d", h, records, newest, c.maxTimestamp)
+	if latest != c.maxTimestamp {
+		t.Fatalf("skim says that %v %x is as new as %d, and it is %d", h, records, latest, c.maxTimestamp)
 	}
 	return true
 }

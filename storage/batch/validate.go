@@ -237,8 +237,8 @@ type checker struct {
 // plain checks the records of an uncompressed batch. Like Kafka it ignores their offset deltas, which are stored as
 // sent.
 func (c *checker) plain(records []byte) error {
-	if newest, ok := c.skim(records); ok {
-		c.maxTimestamp = newest
+	if latest, ok := c.skim(records); ok {
+		c.maxTimestamp = latest
 		return nil
 	}
 	return c.each(records)

@@ -211,7 +211,7 @@ func TestLogStart_LOG_04_a_kill_and_then_a_loss_of_power(t *testing.T) {
 
 // After Reset, the name of the new first segment isn't durable yet. Until it is, the checkpoint must contain the log
 // start.
-func TestLogStart_LOG_04_of_a_new_beginning(t *testing.T) {
+func TestLogStart_LOG_04_after_a_reset(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	m, l := openCrashLog(t, fsys, testConfig())
 	mustAppend(t, l, produce{})

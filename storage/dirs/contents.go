@@ -56,23 +56,23 @@ func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error)
 	return files, nil
 }
 
-func readPartitionDir(fsys vfs.FS, dir, folder string, limit *int64, files []StoredFile) ([]StoredFile, error) {
-	entries, err := fsys.ReadDir(dir + "/" + folder)
+func readPartitionDir(fsys vfs.FS, dir, dirPath string, limit *int64, files []StoredFile) ([]StoredFile, error) {
+	entries, err := fsys.ReadDir(dir + "/" + dirPath)
 	if err != nil {
 		return nil, err
 	}
-	newest := "" // latest producer snapshot; the names have the same length
+	latest := "" // latest producer snapshot; the names have the same length
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), "."+string(storage.FileSnapshot)) {
-			newest = max(newest, e.Name())
+			latest = max(latest, e.Name())
 		}
 	}
 	for _, e := range entries {
 		name, known := ParseFileName(e.Name())
-		if !known || name.Leftover != "" || name.Kind == storage.FileSnapshot && e.Name() != newest {
+		if !known || name.Leftover != "" || name.Kind == storage.FileSnapshot && e.Name() != latest {
 			continue
 		}
-		b, err := vfs.ReadFile(fsys, dir+"/"+folder+"/"+e.Name(), *limit)
+		b, err := vfs.ReadFile(fsys, dir+"/"+dirPath+"/"+e.Name(), *limit)
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +80,7 @@ func readPartitionDir(fsys vfs.FS, dir, folder string, limit *int64, files []Sto
 			b = storage.WithoutIdleProducers(b)
 		}
 		*limit -= int64(len(b))
-		files = append(files, StoredFile{folder + "/" + e.Name(), b})
+		files = append(files, StoredFile{dirPath + "/" + e.Name(), b})
 	}
 	return files, nil
 }
@@ -95,7 +95,7 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 		}
 	}
 	for _, f := range files {
-		folder, _, inFolder := strings.Cut(f.Name, "/")
+		dirPath, _, inFolder := strings.Cut(f.Name, "/")
 		if !inFolder {
 			for _, dir := range dirs { // entries for partitions in other directories are harmless
 				if err := vfs.WriteFile(fsys, dir+"/"+f.Name, f.Bytes, true); err != nil {
@@ -104,14 +104,14 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 			}
 			continue
 		}
-		if _, ok := storage.ParsePartitionDir(folder); !ok {
-			return fmt.Errorf("%q is not a partition directory", folder)
+		if _, ok := storage.ParsePartitionDir(dirPath); !ok {
+			return fmt.Errorf("%q is not a partition directory", dirPath)
 		}
-		dir, known := places[folder]
+		dir, known := places[dirPath]
 		if !known {
 			dir = dirs[len(places)%len(dirs)]
-			places[folder] = dir
-			if err := fsys.MkdirAll(dir + "/" + folder); err != nil {
+			places[dirPath] = dir
+			if err := fsys.MkdirAll(dir + "/" + dirPath); err != nil {
 				return err
 			}
 		}
@@ -119,8 +119,8 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 			return err
 		}
 	}
-	for folder, dir := range places {
-		if err := fsys.SyncDir(dir + "/" + folder); err != nil {
+	for dirPath, dir := range places {
+		if err := fsys.SyncDir(dir + "/" + dirPath); err != nil {
 			return err
 		}
 	}

@@ -169,8 +169,8 @@ func (m *Manager) readDir(d *dataDir) error {
 }
 
 // readTopicID returns the topic ID of a partition's directory, or zero if its partition.metadata is missing or corrupt.
-func readTopicID(fsys vfs.FS, folder string) (storage.TopicID, error) {
-	id, err := storage.ReadTopicID(fsys, folder)
+func readTopicID(fsys vfs.FS, dir string) (storage.TopicID, error) {
+	id, err := storage.ReadTopicID(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, storage.ErrBadCheckpoint) {
 		err = nil
 	}

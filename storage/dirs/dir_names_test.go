@@ -16,7 +16,7 @@ import (
 
 // Like Windows, the in-memory file system doesn't rename a directory while a file in it is open. Even so, a partition
 // can be deleted or moved while a slow client is still fetching its records, and the client gets them.
-func TestFolders_are_put_aside_while_they_are_read(t *testing.T) {
+func TestDirectories_are_renamed_while_they_are_read(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(t *testing.T, m *Manager, tp storage.TopicPartition)
@@ -62,7 +62,7 @@ func TestFolders_are_put_aside_while_they_are_read(t *testing.T) {
 }
 
 // If there is no room for another folder, the files are removed at once.
-func TestFolders_are_deleted_on_a_full_disk_while_they_are_read(t *testing.T) {
+func TestDirectories_are_deleted_on_a_full_disk_while_they_are_read(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m, l := openCrashLog(t, fsys, testConfig())
 	fill(t, l, 3)
@@ -81,7 +81,7 @@ func TestFolders_are_deleted_on_a_full_disk_while_they_are_read(t *testing.T) {
 }
 
 // A crash while the files are moved one by one leaves a log of the same topic that ends early, or none.
-func TestFolders_a_crash_while_one_is_put_aside_leaves_the_beginning_of_the_log(t *testing.T) {
+func TestDirectories_a_crash_while_one_is_renamed_leaves_the_beginning_of_the_log(t *testing.T) {
 	cut := 0
 	for n := int64(1); ; n++ {
 		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
@@ -125,7 +125,7 @@ func TestFolders_a_crash_while_one_is_put_aside_leaves_the_beginning_of_the_log(
 }
 
 // If a file system can't sync directories, the start succeeds and logs a warning that says what that means.
-func TestManager_a_file_system_that_refuses_to_sync_folders(t *testing.T) {
+func TestManager_a_file_system_that_rejects_to_sync_directories(t *testing.T) {
 	for _, code := range []error{syscall.EINVAL, syscall.ENOTSUP} {
 		fsys := vfs.NewMem(vfs.MemOptions{Fault: vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSyncDir },
 			code)})

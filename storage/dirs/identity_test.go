@@ -23,7 +23,7 @@ func TestIdentity_of_a_directory_is_what_a_Manager_finds(t *testing.T) {
 }
 
 // Windows Notepad adds a byte order mark and CRLF line ends, or saves the file as UTF-16.
-func TestIdentity_in_a_file_that_somebody_edited(t *testing.T) {
+func TestIdentity_in_a_file_that_was_edited_by_hand(t *testing.T) {
 	text := "version=1\r\ncluster.id=a\\=b\r\nnode.id: 3\r\n"
 	utf16 := []byte{0xff, 0xfe}
 	for _, c := range []byte(text) {

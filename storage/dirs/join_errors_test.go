@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestJoinFew_tells_a_few_and_finds_all(t *testing.T) {
+func TestJoinFirstErrors_reports_a_few_and_wraps_all(t *testing.T) {
 	if err := joinFirstErrors(nil, nil); err != nil {
 		t.Error(err)
 	}

@@ -124,7 +124,7 @@ func TestManager_LOG_04_DREC_05_restart_after_clean_stop_and_crash(t *testing.T)
 
 // A topic is deleted while its broker is down, and created again later. The old log is set aside, and its offsets don't
 // apply to the new one.
-func TestManager_set_aside_and_made_again_starts_afresh(t *testing.T) {
+func TestManager_a_partition_recreated_after_a_stray_rename_starts_empty(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	for life, id := range []storage.TopicID{{1}, {2}, {2}} {
 		m := openTestManager(t, managerConfig(fsys))
@@ -210,7 +210,7 @@ func TestManager_delete_and_create_again_starts_afresh(t *testing.T) {
 	}
 }
 
-func TestManager_damaged_checkpoints_are_made_anew(t *testing.T) {
+func TestManager_corrupt_checkpoints_are_recreated(t *testing.T) {
 	for _, file := range []string{RecoveryPointCheckpoint, LogStartCheckpoint, HighWatermarkCheckpoint} {
 		for _, content := range []string{"", "0\n", "0\n2\nt 0 5\n", "1\n1\nt 0 5\n", "0\n1\nt 0 x\n", "0\n1\nt 0\n",
 			"\x00\x00\x00"} {
@@ -470,16 +470,17 @@ func TestManager_an_opening_that_is_given_up(t *testing.T) {
 	want := state(t, l)
 	for moment := 0; ; moment++ {
 		m := openTestManager(t, managerConfig(fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})))
-		asked := 0
-		l, err := m.OpenAs(tp, storage.TopicID{9}, cfg, Opening{GivenUp: func() bool { asked++; return asked > moment }})
+		requested := 0
+		l, err := m.OpenAs(tp, storage.TopicID{9}, cfg,
+			Opening{GivenUp: func() bool { requested++; return requested > moment }})
 		if err == nil {
 			if moment < 20 || state(t, l) != want {
 				t.Fatalf("after %d moments: %s, want %s", moment, state(t, l), want)
 			}
 			return
 		}
-		if !errors.Is(err, storage.ErrClosed) || asked != moment+1 {
-			t.Fatalf("given up at moment %d: %v, asked %d times", moment, err, asked)
+		if !errors.Is(err, storage.ErrClosed) || requested != moment+1 {
+			t.Fatalf("given up at moment %d: %v, asked %d times", moment, err, requested)
 		}
 		if l, err = m.OpenKnown(tp, storage.TopicID{9}, cfg); err != nil {
 			t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestOpenManager_warns_of_a_folder_that_is_gone(t *testing.T) {
+func TestOpenManager_warns_of_a_directory_that_is_gone(t *testing.T) {
 	folder := "/" + testTP.String()
 	for name, c := range map[string]struct {
 		change func(vfs.FS) error

@@ -138,9 +138,9 @@ func (m *Manager) closeMoves() {
 
 // discardDir renames a partition directory, durably, so that it counts as deleted. RemoveDeleted or the next startup
 // removes it.
-func (m *Manager) discardDir(d *dataDir, folder string, tp storage.TopicPartition) {
+func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) {
 	to := d.path + "/" + asideName(tp, deleteSuffix)
-	err := renameAside(m.cfg.FS, folder, to)
+	err := renameAside(m.cfg.FS, dir, to)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -151,7 +151,7 @@ func (m *Manager) discardDir(d *dataDir, folder string, tp storage.TopicPartitio
 		if storage.DiskFailed(err) {
 			m.failDir(d, err)
 		}
-		m.cfg.Logger.Error("failed to remove directory", "dir", folder, "error", err)
+		m.cfg.Logger.Error("failed to remove directory", "dir", dir, "error", err)
 		return
 	}
 	m.mu.Lock()

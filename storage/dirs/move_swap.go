@@ -14,7 +14,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 		return false, nil
 	}
 	m, l := mv.m, mv.ml.log
-	oldFolder, name := l.Dir(), mv.to.path+"/"+l.Partition().String()
+	oldDir, name := l.Dir(), mv.to.path+"/"+l.Partition().String()
 	old := deletedDir{in: mv.from, path: mv.from.path + "/" + asideName(l.Partition(), deleteSuffix),
 		bytes: l.DiskBytes(), dueMillis: m.cfg.NowMillis() + l.Config().FileDeleteDelayMillis}
 	// The log must leave the old directory before it is renamed, because readers open files by path.
@@ -22,7 +22,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 		mv.end(moveCopying)
 		return false, err
 	}
-	err = renameAside(m.cfg.FS, oldFolder, old.path)
+	err = renameAside(m.cfg.FS, oldDir, old.path)
 	if err == nil {
 		err = m.cfg.FS.SyncDir(mv.from.path)
 	}

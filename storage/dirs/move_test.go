@@ -88,7 +88,7 @@ func TestMove_ADM_01_cancelled_and_changed(t *testing.T) {
 	}
 }
 
-func TestMove_ADM_01_refusals(t *testing.T) {
+func TestMove_ADM_01_rejections(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m := openTestManager(t, managerConfig(fsys, "/a", "/b", "/c"))
 	if _, err := m.Open(testTP, testID, testConfig()); err != nil {
@@ -143,7 +143,7 @@ func leaveFolder(t *testing.T, fsys vfs.FS, dir string, batches int, marked bool
 }
 
 // Two data directories have a directory of the same partition. The right one is used.
-func TestMove_two_folders_of_a_partition(t *testing.T) {
+func TestMove_two_directories_of_a_partition(t *testing.T) {
 	for _, c := range []struct {
 		name             string
 		a, b             int
@@ -184,7 +184,7 @@ func TestMove_two_folders_of_a_partition(t *testing.T) {
 	}
 }
 
-func TestMove_LOG_16_of_two_folders_only_the_one_on_a_failed_disk_takes_its_directory_offline(t *testing.T) {
+func TestMove_LOG_16_of_two_directories_only_the_one_on_a_failed_disk_takes_its_directory_offline(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		a, b    int

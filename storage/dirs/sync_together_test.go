@@ -42,7 +42,7 @@ func missing(t *testing.T, m *Manager) (n int) {
 
 func isSyncAll(op vfs.Op) bool { return op.Kind == vfs.OpSync && strings.HasSuffix(op.Name, lockFile) }
 
-func TestManager_Close_syncs_many_logs_together(t *testing.T) {
+func TestManager_Close_syncs_many_logs_with_one_call(t *testing.T) {
 	for _, works := range []bool{true, false} {
 		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 		m := manyWritten(t, managerConfig(fsys))
@@ -68,7 +68,7 @@ func TestManager_Close_syncs_many_logs_together(t *testing.T) {
 }
 
 // The mark of a clean shutdown is never on a disk that lacks records.
-func TestManager_Close_of_many_logs_is_cut_off_by_a_loss_of_power(t *testing.T) {
+func TestManager_Close_of_many_logs_is_interrupted_by_a_power_loss(t *testing.T) {
 	clean := 0
 	for moment := int64(1); ; moment += 41 {
 		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})

@@ -88,7 +88,7 @@ func sent(t *testing.T, chunks []Chunk) []byte {
 	return out
 }
 
-func TestFS_files_and_folders(t *testing.T) {
+func TestFS_files_and_directories(t *testing.T) {
 	systems(t, func(t *testing.T, fsys FS, dir string) {
 		_, err := fsys.Open(dir+"/none", os.O_RDWR)
 		wantErr(t, err, fs.ErrNotExist)
@@ -291,7 +291,7 @@ func TestFS_open_files_are_renamed_replaced_and_removed(t *testing.T) {
 	})
 }
 
-func TestMem_a_folder_is_renamed_as_windows_does(t *testing.T) {
+func TestMem_a_directory_is_renamed_as_windows_does(t *testing.T) {
 	m := NewMem(MemOptions{})
 	testkit.Check(t, m.MkdirAll("/a/b"))
 	testkit.Check(t, m.MkdirAll("/c"))

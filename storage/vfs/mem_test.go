@@ -64,7 +64,7 @@ func TestMem_budget(t *testing.T) {
 	wantErr(t, m.MkdirAll("/more"), ErrBudget)
 }
 
-func TestMem_allocate_takes_room_from_the_budget(t *testing.T) {
+func TestMem_allocate_takes_space_from_the_budget(t *testing.T) {
 	m := NewMem(MemOptions{Budget: 64 << 10})
 	f := create(t, m, "/f")
 	if ok, err := Allocate(f, 32<<10); !ok || err != nil {
@@ -272,7 +272,7 @@ func TestMem_crash_is_repeatable(t *testing.T) {
 	}
 }
 
-func TestMem_crash_with_renames_between_folders(t *testing.T) {
+func TestMem_crash_with_renames_between_directories(t *testing.T) {
 	m := NewMem(MemOptions{TrackSync: true})
 	testkit.Check(t, m.MkdirAll("/a"))
 	testkit.Check(t, m.MkdirAll("/b"))
@@ -312,7 +312,7 @@ func TestMem_truncation_is_unsynced_too(t *testing.T) {
 	}
 }
 
-func TestMem_clone_is_apart(t *testing.T) {
+func TestMem_clone_is_independent(t *testing.T) {
 	m := NewMem(MemOptions{TrackSync: true, Budget: 1 << 20})
 	testkit.Check(t, m.MkdirAll("/d"))
 	f := create(t, m, "/d/f")

@@ -49,7 +49,7 @@ func openFile(name string, flag int) (*os.File, error) {
 	return f, nil
 }
 
-// maxInUseBackoff limits the pauses between attempts while another program has a file open. Each pause is twice the
+// maxInUseBackoff caps the backoff while another program has a file open. The backoff doubles with each attempt.
 // last.
 const maxInUseBackoff = 512 * time.Millisecond
 

@@ -12,14 +12,14 @@ import (
 // can write, because that was configured deliberately, as Kubernetes does for a volume's fsGroup. The result is fsys,
 // except that files which it creates are private, too. It is usable even after an error. Only the operating system's
 // file system has permissions, and on Windows they come from the parent directory.
-func MakePrivate(fsys FS, folder string) (FS, error) {
+func MakePrivate(fsys FS, dir string) (FS, error) {
 	if fsys != OS() && fsys != (privateFS{}) || runtime.GOOS == "windows" {
 		return fsys, nil
 	}
-	files, err := os.ReadDir(folder)
-	err = errors.Join(err, restrict(folder))
+	files, err := os.ReadDir(dir)
+	err = errors.Join(err, restrict(dir))
 	for _, f := range files {
-		_ = restrict(path.Join(folder, f.Name())) // on failure, the directory's permissions still protect it
+		_ = restrict(path.Join(dir, f.Name())) // on failure, the directory's permissions still protect it
 	}
 	return privateFS{}, err
 }

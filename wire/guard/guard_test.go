@@ -133,7 +133,7 @@ func TestCheck_lets_random_requests_through_and_they_survive(t *testing.T) {
 	}
 }
 
-func TestCheck_CONN_11_takes_unknown_tags_out(t *testing.T) {
+func TestCheck_CONN_11_removes_unknown_tags(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	changed := 0
 	each(t, func(t *testing.T, req kmsg.Request, version int16) {

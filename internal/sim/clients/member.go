@@ -124,7 +124,7 @@ func (m *member) assign(members []kmsg.JoinGroupResponseMember) (all []kmsg.Sync
 }
 
 // heartbeat sends a Heartbeat. The code is 0 if there is no response, or if the coordinator isn't ready.
-func (m *member) heartbeat() (code int16, answered bool) {
+func (m *member) heartbeat() (code int16, responded bool) {
 	resp, err := call[*kmsg.HeartbeatResponse](m.Client, To{Group: m.group}, m.newHeartbeat())
 	if err != nil || retriableCode(resp.ErrorCode) {
 		return 0, false

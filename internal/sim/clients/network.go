@@ -58,20 +58,20 @@ func (w *World) NewConn(client string, route Route) *Conn {
 
 // Send sends a request. done is called once, with the response's body or ErrDisconnected. If there is no response
 // within timeout µs, the connection is closed.
-func (c *Conn) Send(req kmsg.Request, patience int64, done func(body []byte, err error)) {
-	c.send(req, patience, c.route.Prompt, done)
+func (c *Conn) Send(req kmsg.Request, timeout int64, done func(body []byte, err error)) {
+	c.send(req, timeout, c.route.Prompt, done)
 }
 
 // send is like Send. If promptly is set, the request never arrives after its connection has broken.
-func (c *Conn) send(req kmsg.Request, patience int64, promptly bool, done func(body []byte, err error)) {
+func (c *Conn) send(req kmsg.Request, timeout int64, promptly bool, done func(body []byte, err error)) {
 	w, name := c.w, kmsg.NameForKey(req.Key())
 	if c.noticed {
 		w.After(w.Delay(), name, func() { c.inClient(func() { done(nil, ErrDisconnected) }) })
 		return
 	}
-	timeout := w.After(patience, "timeout", c.Cut)
+	timer := w.After(timeout, "timeout", c.Cut)
 	x := &exchange{headerBytes: 8, done: func(body []byte, err error) {
-		w.Cancel(timeout)
+		w.Cancel(timer)
 		c.inClient(func() { done(body, err) })
 	}}
 	if req.IsFlexible() {
@@ -89,8 +89,8 @@ func (c *Conn) send(req kmsg.Request, patience int64, promptly bool, done func(b
 }
 
 // Ask is like Send, but decodes the response.
-func (c *Conn) Ask(req kmsg.Request, patience int64, done func(kmsg.Response, error)) {
-	c.Send(req, patience, c.decoding(req, done))
+func (c *Conn) Ask(req kmsg.Request, timeout int64, done func(kmsg.Response, error)) {
+	c.Send(req, timeout, c.decoding(req, done))
 }
 
 func (c *Conn) decoding(req kmsg.Request, done func(kmsg.Response, error)) func([]byte, error) {

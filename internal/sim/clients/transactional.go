@@ -175,7 +175,7 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 }
 
 // askEnd requests the end of the transaction until it gets a final response, or gives up.
-func (p *transactional) askEnd(commit bool) (r *kmsg.EndTxnResponse, attempts int, answered bool) {
+func (p *transactional) askEnd(commit bool) (r *kmsg.EndTxnResponse, attempts int, responded bool) {
 	req := &kmsg.EndTxnRequest{Version: 4, TransactionalID: p.id, ProducerID: p.producer.ID,
 		ProducerEpoch: p.producer.Epoch, Commit: commit}
 	if p.v2 {
@@ -194,12 +194,12 @@ func (p *transactional) askEnd(commit bool) (r *kmsg.EndTxnResponse, attempts in
 // abortNothing aborts an empty transaction, as clients do if they don't know whether their records arrived (TXN-13).
 // Call it right after a transaction has ended: then only another instance can have fenced the producer.
 func (p *transactional) abortNothing() {
-	r, _, answered := p.askEnd(false)
-	if answered && r.ErrorCode == 0 {
+	r, _, responded := p.askEnd(false)
+	if responded && r.ErrorCode == 0 {
 		p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 		return
 	}
-	if answered && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted { // another error: the ID has expired meanwhile
+	if responded && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted { // another error: the ID has expired meanwhile
 		p.Client.w.Broken("Fencing", "%s can't abort nothing as producer %d epoch %d", p.Name, p.producer.ID,
 			p.producer.Epoch)
 	}

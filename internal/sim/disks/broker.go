@@ -171,8 +171,8 @@ func (b *broker) check(s settings, l dirs.Layout) {
 		entries, err := b.fs.ReadDir(dir)
 		b.must(err)
 		for _, e := range entries {
-			folder, _, _ := strings.Cut(e.Name(), ".")
-			if tp, _ := storage.ParsePartitionDir(folder); strings.HasSuffix(e.Name(), "-stray") && len(b.truth[tp]) > 0 {
+			dirPath, _, _ := strings.Cut(e.Name(), ".")
+			if tp, _ := storage.ParsePartitionDir(dirPath); strings.HasSuffix(e.Name(), "-stray") && len(b.truth[tp]) > 0 {
 				b.broken("Aside", "%s/%s", dir, e.Name())
 			}
 		}

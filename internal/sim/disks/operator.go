@@ -226,9 +226,9 @@ func (w *world) keep(s settings) {
 
 // replaceObsolete follows the error's advice for a disk that returns with only deleted topics. Such a disk is
 // indistinguishable from another broker's, so it is replaced with an empty one. It returns false for any other error.
-func (w *world) replaceObsolete(s settings, l dirs.Layout, refusal error) bool {
+func (w *world) replaceObsolete(s settings, l dirs.Layout, rejection error) bool {
 	for i, dir := range l.Data {
-		if !strings.Contains(refusal.Error(), dir+" wasn't a data directory at the previous startup") {
+		if !strings.Contains(rejection.Error(), dir+" wasn't a data directory at the previous startup") {
 			continue
 		}
 		inv, err := dirs.ReadInventory(w.fs, dir)

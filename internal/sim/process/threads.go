@@ -64,7 +64,7 @@ func (ts *threads) run(t *thread) {
 }
 
 // Await implements handlers.Host. Only goroutines from Go may call it.
-func (p *Process) Await(_ context.Context, patience time.Duration, ask func(done func())) (answered bool) {
+func (p *Process) Await(_ context.Context, timeout time.Duration, start func(done func())) (completed bool) {
 	t, over := p.threads.running, false
 	if t == nil { // Release has already ended the thread's wait
 		return false
@@ -77,12 +77,12 @@ func (p *Process) Await(_ context.Context, patience time.Duration, ask func(done
 			p.threads.run(t)
 		}
 	}
-	deadline = p.Later(p.virtual(patience), "patience", goOn)
-	ask(func() {
-		answered = true
+	deadline = p.Later(p.virtual(timeout), "patience", goOn)
+	start(func() {
+		completed = true
 		p.Later(p.q.Between(0, maxSchedulingDelay), "answered", goOn)
 	})
-	return t.yield(struct{}{}) && answered
+	return t.yield(struct{}{}) && completed
 }
 
 // Sleep lets others run for d µs. Only goroutines from Go may call it.
