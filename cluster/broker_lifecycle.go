@@ -15,8 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// lifecycleLink holds the node functions that brokerLifecycle depends on.
-type lifecycleLink struct {
+// lifecycleDeps holds the node functions that brokerLifecycle depends on.
+type lifecycleDeps struct {
 	// register registers the broker; again is set if this process has registered before.
 	register func(ctx context.Context, again bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
@@ -31,7 +31,7 @@ type lifecycleLink struct {
 // brokerLifecycle drives the quorum.Lifecycle state machine (core). One goroutine executes its steps. Each request runs
 // in its own goroutine; their number stays small because a heartbeat times out after half the session timeout.
 type brokerLifecycle struct {
-	link  lifecycleLink
+	link  lifecycleDeps
 	log   *slog.Logger
 	start time.Time // origin of the monotonic times
 
@@ -40,8 +40,8 @@ type brokerLifecycle struct {
 	core *quorum.Lifecycle
 	// changed is closed and replaced when the state changes.
 	changed chan struct{}
-	// shown is the most recently logged state.
-	shown quorum.BrokerState
+	// loggedState is the most recently logged state.
+	loggedState quorum.BrokerState
 	// rejection is the most recently logged registration error.
 	refusal string
 
@@ -51,7 +51,7 @@ type brokerLifecycle struct {
 	requests sync.WaitGroup
 }
 
-func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, link lifecycleLink,
+func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, link lifecycleDeps,
 	log *slog.Logger) *brokerLifecycle {
 	return &brokerLifecycle{
 		link: link, log: log, start: time.Now(), core: quorum.NewLifecycle(nodeID, heartbeatMillis, sessionMillis),
@@ -84,9 +84,9 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		b.mu.Lock()
 		now := b.now()
 		step, state, err := b.core.Next(now), b.core.State(), b.core.Err()
-		if state != b.shown || err != nil {
+		if state != b.loggedState || err != nil {
 			b.log.Info("broker", "state", state.String(), "epoch", b.core.Epoch())
-			b.shown = state
+			b.loggedState = state
 			close(b.changed)
 			b.changed = make(chan struct{})
 		}
@@ -240,8 +240,8 @@ type stoppingBroker struct {
 	BrokerEpoch int64
 }
 
-// stopping returns this broker's shutdown announcement.
-func (n *Node) stopping() stoppingBroker {
+// stoppingAnnouncement returns this broker's shutdown announcement.
+func (n *Node) stoppingAnnouncement() stoppingBroker {
 	s := stoppingBroker{n.cfg.NodeID, -1}
 	n.life.mu.Lock()
 	defer n.life.mu.Unlock()
@@ -261,21 +261,21 @@ func (n *Node) StopsAlone() bool {
 	return n.life.core.State() >= quorum.BrokerDraining && n.life.core.Alone()
 }
 
-// otherStops records that another broker is about to stop.
-func (n *Node) otherStops(other stoppingBroker) {
+// recordStoppingBroker records that another broker is about to stop.
+func (n *Node) recordStoppingBroker(other stoppingBroker) {
 	n.life.update(func(_ int64, core *quorum.Lifecycle) { core.OtherStops(other.BrokerID, other.BrokerEpoch) })
 }
 
 // notifyStopping notifies another broker of this one's shutdown, and learns whether the other one is stopping too.
 // Errors are ignored: the broker may be down, or too old to know the request.
 func (n *Node) notifyStopping(ctx context.Context, other int32) {
-	a, err := n.call(ctx, other, callStopping, n.stopping())
+	a, err := n.call(ctx, other, callStopping, n.stoppingAnnouncement())
 	if err != nil {
 		return
 	}
 	var response stoppingBroker
 	if err := json.Unmarshal(a.Result, &response); err == nil {
-		n.otherStops(response)
+		n.recordStoppingBroker(response)
 	}
 }
 
@@ -307,7 +307,7 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 		return nil
 	}
 	incarnation := n.newIncarnation()
-	link := lifecycleLink{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
+	link := lifecycleDeps{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
 	link.register = func(ctx context.Context, again bool) (int64, error) { return n.register(ctx, incarnation, again) }
 	return newBrokerLifecycle(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), link,
 		n.log)

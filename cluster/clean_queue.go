@@ -67,7 +67,7 @@ func (q *cleanQueue) plan(now int64, candidates []cleanCandidate) {
 	var due []cleanCandidate
 	for _, c := range candidates {
 		known[c.tp] = c.start
-		if q.postpones(now, c.tp, c.start) {
+		if q.isPostponed(now, c.tp, c.start) {
 			continue
 		}
 		if _, busy := q.busy[c.tp]; c.due && !busy {
@@ -86,8 +86,8 @@ func (q *cleanQueue) plan(now int64, candidates []cleanCandidate) {
 	}
 }
 
-// postpones reports whether a log is still in its retry backoff.
-func (q *cleanQueue) postpones(now int64, tp storage.TopicPartition, start logStart) bool {
+// isPostponed reports whether a log is still in its retry backoff.
+func (q *cleanQueue) isPostponed(now int64, tp storage.TopicPartition, start logStart) bool {
 	a, ok := q.postponed[tp]
 	return ok && now < a.untilMillis && start.sameAs(a.start)
 }
@@ -112,7 +112,7 @@ type cleanOutcome int8
 const (
 	cleanDone    cleanOutcome = iota // compacted, or there was nothing to do, or the work was cancelled
 	cleanFailed                      // failed, but may succeed later
-	cleanDamaged                     // failed because the log is corrupt
+	cleanCorrupt                     // failed because the log is corrupt
 )
 
 // done records the result of compacting a log. It reports whether this is the log's first failure, which is worth
@@ -134,7 +134,7 @@ func (q *cleanQueue) done(now int64, tp storage.TopicPartition, o cleanOutcome, 
 	}
 	a.failures++
 	a.start, a.untilMillis = start, now+wait
-	if o == cleanDamaged {
+	if o == cleanCorrupt {
 		a.untilMillis = math.MaxInt64
 	}
 	q.postponed[tp] = a

@@ -68,7 +68,7 @@ func TestCleanQueue_COMPACT_13_only_corrupt_logs_are_uncleanable(t *testing.T) {
 			got = append(got, tp.Partition)
 			o := cleanDone
 			if tp == tpn(0) {
-				o = cleanDamaged
+				o = cleanCorrupt
 			}
 			q.done(now, tp, o, start)
 		}

@@ -27,8 +27,8 @@ type cleaner struct {
 	find  func(storage.TopicPartition) *storage.Log
 	clock *clock.Clock
 
-	pace   pacer
-	pauses cleanerPauses
+	throttler cleanerThrottler
+	pauses    cleanerPauses
 
 	mu      sync.Mutex
 	queue   cleanQueue
@@ -127,7 +127,7 @@ func (c *cleaner) run(ctx context.Context, started func()) {
 	for ctx.Err() == nil {
 		changed := c.change()
 		s := c.settings()
-		c.pace.setRate(s.bytesPerSecond)
+		c.throttler.setRate(s.bytesPerSecond)
 		c.mu.Lock()
 		for ; c.workers < s.threads; c.workers++ {
 			i := c.workers
@@ -167,7 +167,7 @@ func (c *cleaner) work(ctx context.Context, i int, rounds *clock.Rounds) {
 		rounds.Begin()
 		changed := c.change()
 		s := c.settings()
-		if c.leave(i, s.threads) {
+		if c.shouldExit(i, s.threads) {
 			return
 		}
 		if i < s.threads {
@@ -188,9 +188,9 @@ func (c *cleaner) work(ctx context.Context, i int, rounds *clock.Rounds) {
 	}
 }
 
-// leave reports whether worker i must exit because the thread count was lowered. Workers exit in descending order, and
-// a surplus worker is idle until its turn.
-func (c *cleaner) leave(i, threads int) bool {
+// shouldExit reports whether worker i must exit because the thread count was lowered. Workers exit in descending order,
+// and a surplus worker is idle until its turn.
+func (c *cleaner) shouldExit(i, threads int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if i < threads || i != c.workers-1 {
@@ -241,7 +241,7 @@ func (c *cleaner) due(wallMillis int64) (due bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.logs(func(l *storage.Log) {
-		if due || c.queue.postpones(wallMillis, l.Partition(), logStartOf(l)) {
+		if due || c.queue.isPostponed(wallMillis, l.Partition(), logStartOf(l)) {
 			return
 		}
 		state, err := l.CleanState(wallMillis)
@@ -264,7 +264,7 @@ func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.Topic
 	c.uncleanable.Store(int64(c.queue.uncleanable()))
 	c.mu.Unlock()
 	switch {
-	case outcome == cleanDamaged:
+	case outcome == cleanCorrupt:
 		c.log.Error("log is corrupt; marking the partition as uncleanable", "partition", tp.String(), "error", err)
 	case first:
 		c.log.Warn("failed to compact log; retrying later", "partition", tp.String(), "error", err)
@@ -288,7 +288,7 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 		NowMillis:   now,
 		Keys:        storage.NewOffsetMap(s.dedupeBytes/threads, s.loadFactor),
 		BufferBytes: s.bufferBytes / int(threads) / 2,
-		Pace:        func(n int) (bool, error) { return c.pace.wait(ctx, n) },
+		Pace:        func(n int) (bool, error) { return c.throttler.wait(ctx, n) },
 	})
 	c.read.Add(r.MapBytesRead + r.BytesRead)
 	c.written.Add(r.BytesWritten)
@@ -308,27 +308,27 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 	case ctx.Err() != nil, errors.Is(err, storage.ErrCleaningAborted), errors.Is(err, storage.ErrClosed), l.Err() != nil:
 		return cleanDone, nil // the log has reported its own error
 	case errors.Is(err, storage.ErrCorruptMessage):
-		return cleanDamaged, err
+		return cleanCorrupt, err
 	}
 	return cleanFailed, err
 }
 
-// pacer limits the combined I/O of all workers to log.cleaner.io.max.bytes.per.second.
-type pacer struct {
+// cleanerThrottler limits the combined I/O of all workers to log.cleaner.io.max.bytes.per.second.
+type cleanerThrottler struct {
 	mu   sync.Mutex
 	rate float64 // bytes per second
-	owed float64 // bytes that were processed ahead of the rate
+	debt float64 // bytes that were processed ahead of the rate
 	last time.Time
 }
 
 const (
-	// maxPacedRate is the rate at or above which throttling is disabled.
-	maxPacedRate = 1e12
-	// pacerSlice is the maximum duration of one wait, so that changes to the rate or the log are noticed promptly.
-	pacerSlice = 100 * time.Millisecond
+	// unthrottledRate is the rate at or above which throttling is disabled.
+	unthrottledRate = 1e12
+	// maxThrottleWait is the maximum duration of one wait, so that changes to the rate or the log are noticed promptly.
+	maxThrottleWait = 100 * time.Millisecond
 )
 
-func (p *pacer) setRate(bytesPerSecond float64) {
+func (p *cleanerThrottler) setRate(bytesPerSecond float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.rate = max(bytesPerSecond, 1)
@@ -336,7 +336,7 @@ func (p *pacer) setRate(bytesPerSecond float64) {
 
 // wait waits until n more bytes fit within the rate, but no longer than maxThrottleWait. If more is true, the wait
 // isn't over and the caller must call again with n = 0.
-func (p *pacer) wait(ctx context.Context, n int) (more bool, err error) {
+func (p *cleanerThrottler) wait(ctx context.Context, n int) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
@@ -344,7 +344,7 @@ func (p *pacer) wait(ctx context.Context, n int) (more bool, err error) {
 	if left <= 0 {
 		return false, nil
 	}
-	t := time.NewTimer(min(left, pacerSlice))
+	t := time.NewTimer(min(left, maxThrottleWait))
 	defer t.Stop()
 	select {
 	case <-ctx.Done():
@@ -355,22 +355,22 @@ func (p *pacer) wait(ctx context.Context, n int) (more bool, err error) {
 }
 
 // take adds n bytes to the debt and returns how long to wait.
-func (p *pacer) take(n float64) time.Duration {
+func (p *cleanerThrottler) take(n float64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pay(time.Now())
-	p.owed += n
-	if p.rate >= maxPacedRate {
-		p.owed = 0
+	p.repay(time.Now())
+	p.debt += n
+	if p.rate >= unthrottledRate {
+		p.debt = 0
 	}
-	return time.Duration(min(p.owed/p.rate, 1e6) * float64(time.Second))
+	return time.Duration(min(p.debt/p.rate, 1e6) * float64(time.Second))
 }
 
-// pay reduces the debt by the bytes that the rate allows for the time since the last call. Idle time doesn't accumulate
-// credit.
-func (p *pacer) pay(now time.Time) {
+// repay reduces the debt by the bytes that the rate allows for the time since the last call. Idle time doesn't
+// accumulate credit.
+func (p *cleanerThrottler) repay(now time.Time) {
 	if !p.last.IsZero() {
-		p.owed = max(p.owed-now.Sub(p.last).Seconds()*p.rate, 0)
+		p.debt = max(p.debt-now.Sub(p.last).Seconds()*p.rate, 0)
 	}
 	p.last = now
 }

@@ -216,13 +216,13 @@ func TestCleaner_COMPACT_14_deletion_and_shutdown_abort_a_cleaning(t *testing.T)
 
 func TestPacer_keeps_to_the_rate_and_to_a_new_one(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p pacer
+		var p cleanerThrottler
 		p.setRate(1000)
 		began := time.Now()
 		wait := func(ctx context.Context, n int) (err error) {
 			for more := true; more && err == nil; n = 0 {
 				before := time.Now()
-				if more, err = p.wait(ctx, n); time.Since(before) > pacerSlice {
+				if more, err = p.wait(ctx, n); time.Since(before) > maxThrottleWait {
 					t.Fatal("it keeps the caller from looking around")
 				}
 			}

@@ -34,13 +34,13 @@ type controllerCounts struct {
 	// fenced holds the fenced state of each broker at the last recordDelta.
 	fenced          map[int32]bool
 	controllerEpoch int32
-	everything      bool // the first delta, which contains the whole image and isn't counted, was seen
+	initialized     bool // the first delta, which contains the whole image and isn't counted, was seen
 }
 
 // note counts the events in a delta.
 func (c *controllerCounts) note(d metadata.Delta, img *metadata.Image) {
-	first := !c.everything
-	c.everything = true
+	first := !c.initialized
+	c.initialized = true
 	if first {
 		c.fenced = map[int32]bool{}
 		for _, b := range img.Brokers() {
@@ -88,8 +88,8 @@ func (c *controllerCounts) note(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// led counts a controller election if q has a leader in a new term.
-func (c *controllerCounts) led(q quorum.Quorum) {
+// recordQuorum counts a controller election if q has a leader in a new term.
+func (c *controllerCounts) recordQuorum(q quorum.Quorum) {
 	if q.LeaderID >= 0 && q.LeaderEpoch != c.controllerEpoch {
 		c.controllerEpoch = q.LeaderEpoch
 		c.controllers.Add(1)

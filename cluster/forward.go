@@ -224,7 +224,7 @@ func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerAnsw
 		if err := json.Unmarshal(body, &h); err != nil {
 			return a, fmt.Errorf("%w: %w", errBadCall, err)
 		}
-		result, err = n.heartbeatHere(ctx, h)
+		result, err = n.handleHeartbeat(ctx, h)
 	case callJoin:
 		var r JoinRequest
 		if err := json.Unmarshal(body, &r); err != nil {
@@ -232,7 +232,7 @@ func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerAnsw
 		}
 		result, err = n.Join(ctx, r)
 	case callQuorum:
-		result, err = n.quorumHere(ctx)
+		result, err = n.describeLocalQuorum(ctx)
 	case callFollowerProbe:
 		result, err = n.handleFollowerProbe(body)
 	case callStopping:
@@ -240,8 +240,8 @@ func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerAnsw
 		if err := json.Unmarshal(body, &other); err != nil || n.life == nil {
 			return a, fmt.Errorf("%w: %w", errBadCall, err)
 		}
-		n.otherStops(other)
-		result = n.stopping()
+		n.recordStoppingBroker(other)
+		result = n.stoppingAnnouncement()
 	default:
 		return a, fmt.Errorf("%w: kind %d", errBadCall, kind)
 	}
@@ -274,9 +274,10 @@ func (n *Node) handleOperation(ctx context.Context, body []byte) (a controllerAn
 	return a, err
 }
 
-// ask sends a request to the controller and returns the decoded response. local handles it if this node is the
-// controller.
-func ask[T any](ctx context.Context, n *Node, kind byte, body any, local func(context.Context) (T, error)) (result T,
+// callController sends a request to the controller and returns the decoded response. local handles it if this node is
+// the controller.
+func callController[T any](ctx context.Context, n *Node, kind byte, body any, local func(context.Context) (T,
+	error)) (result T,
 	err error) {
 	err = n.atController(ctx, func(ctx context.Context) (err error) {
 		result, err = local(ctx)
@@ -298,7 +299,7 @@ func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.Hear
 	case controller < 0:
 		return a, quorum.ErrNoController
 	case controller == n.cfg.NodeID:
-		a, err = n.heartbeatHere(ctx, h)
+		a, err = n.handleHeartbeat(ctx, h)
 	default:
 		var response controllerAnswer
 		if response, err = n.call(ctx, controller, callHeartbeat, h); err == nil {
@@ -311,7 +312,7 @@ func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.Hear
 	return a, err
 }
 
-func (n *Node) heartbeatHere(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatAnswer, err error) {
+func (n *Node) handleHeartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatAnswer, err error) {
 	err = n.inLoop(ctx, func(m *quorum.Member) { a = m.Heartbeat(h) })
 	return a, err
 }
@@ -321,10 +322,10 @@ func (n *Node) DescribeQuorum(ctx context.Context) (quorum.Quorum, error) {
 	if n.cfg.Transport == nil {
 		return n.Quorum(), nil
 	}
-	return ask(ctx, n, callQuorum, struct{}{}, n.quorumHere)
+	return callController(ctx, n, callQuorum, struct{}{}, n.describeLocalQuorum)
 }
 
-func (n *Node) quorumHere(ctx context.Context) (q quorum.Quorum, err error) {
+func (n *Node) describeLocalQuorum(ctx context.Context) (q quorum.Quorum, err error) {
 	e := n.inLoop(ctx, func(m *quorum.Member) { q, err = m.Described() })
 	return q, errors.Join(e, err)
 }
@@ -332,10 +333,13 @@ func (n *Node) quorumHere(ctx context.Context) (q quorum.Quorum, err error) {
 // Join adds a node to the cluster, so that it replicates the metadata log. It can be called on any node, and retried.
 // It returns ErrNodeIDTaken if the ID belongs to another node.
 func (n *Node) Join(ctx context.Context, r JoinRequest) (JoinAnswer, error) {
-	return ask(ctx, n, callJoin, r, func(ctx context.Context) (JoinAnswer, error) { return n.joinHere(ctx, r) })
+	return callController(ctx, n, callJoin, r, func(ctx context.Context) (JoinAnswer, error) {
+		return n.handleJoin(ctx,
+			r)
+	})
 }
 
-func (n *Node) joinHere(ctx context.Context, r JoinRequest) (JoinAnswer, error) {
+func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinAnswer, error) {
 	for {
 		var change *quorum.VoterChange
 		var a JoinAnswer
@@ -376,7 +380,7 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 		}
 		err := error(nil)
 		if q := n.Quorum(); q.LeaderID < 0 {
-			err = n.askToJoin(ctx, q.Voters)
+			err = n.requestJoin(ctx, q.Voters)
 		}
 		switch {
 		case err == nil:
@@ -392,8 +396,8 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 	}
 }
 
-// askToJoin sends a join request to each voter in turn. ErrNodeIDTaken means that the ID belongs to another node.
-func (n *Node) askToJoin(ctx context.Context, voters []int32) error {
+// requestJoin sends a join request to each voter in turn. ErrNodeIDTaken means that the ID belongs to another node.
+func (n *Node) requestJoin(ctx context.Context, voters []int32) error {
 	r := JoinRequest{NodeID: n.cfg.NodeID, Directory: n.cfg.Directory, Internal: n.cfg.Internal}
 	if err := n.inLoop(ctx, func(m *quorum.Member) { r.Formation = m.Formation() }); err != nil {
 		return err

@@ -49,7 +49,7 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 			if len(inv.Partitions) == 0 {
 				continue
 			}
-			if ours, err := holdsOurs(fsys, paths, metadataDir, nodeID, inv.Partitions); err != nil || ours {
+			if ours, err := holdsKbrokerPartitions(fsys, paths, metadataDir, nodeID, inv.Partitions); err != nil || ours {
 				if err != nil {
 					return nil, err
 				}
@@ -61,10 +61,11 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 	return found, nil
 }
 
-// holdsOurs reports whether a directory's partitions belong to kbroker. They do if kbroker's metadata log is in the
-// same directory. They also do if that metadata contains the topic of one of the partitions, and no other directory has
-// that partition. If another directory has it, that may be a copy that was adopted from this directory.
-func holdsOurs(fsys vfs.FS, paths []string, metadataDir string, nodeID int32, partitions []dirs.StoredLog) (bool,
+// holdsKbrokerPartitions reports whether a directory's partitions belong to kbroker. They do if kbroker's metadata log
+// is in the same directory. They also do if that metadata contains the topic of one of the partitions, and no other
+// directory has that partition. If another directory has it, that may be a copy that was adopted from this directory.
+func holdsKbrokerPartitions(fsys vfs.FS, paths []string, metadataDir string, nodeID int32,
+	partitions []dirs.StoredLog) (bool,
 	error) {
 	if theirs, err := hasKafkaMetadata(fsys, metadataDir); err != nil || theirs {
 		return false, err

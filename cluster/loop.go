@@ -99,7 +99,7 @@ func (n *Node) loadImage(img *metadata.Image) error {
 // quorumChanged publishes the state of the quorum.
 func (n *Node) quorumChanged(q quorum.Quorum) {
 	before := n.quorum.Swap(&q)
-	n.counts.led(q)
+	n.counts.recordQuorum(q)
 	if q.LeaderID != before.LeaderID {
 		n.leaderChanged.Broadcast()
 	}

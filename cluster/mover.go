@@ -69,7 +69,7 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) 
 	warned := false
 	for throttle.wait(ctx) {
 		copied, ended, idle, err := mv.Step(throttle.step())
-		throttle.took(copied)
+		throttle.record(copied)
 		switch {
 		case err != nil && ended:
 			n.log.Error("cannot move partition; it stays in its data directory", "partition", name, "to", to, "error", err)
@@ -107,8 +107,8 @@ type moveThrottle struct {
 	debt  float64 // bytes
 }
 
-// took records that bytes were copied.
-func (t *moveThrottle) took(bytes int64) {
+// record records that bytes were copied.
+func (t *moveThrottle) record(bytes int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.debt += float64(bytes)
@@ -117,8 +117,8 @@ func (t *moveThrottle) took(bytes int64) {
 // step returns how many bytes the next step may copy.
 func (t *moveThrottle) step() int64 { return max(1, min(moveStepBytes, t.limit())) }
 
-// owes reports whether moves must wait, because there is a debt or the limit is zero.
-func (t *moveThrottle) owes(now time.Time) bool {
+// throttled reports whether moves must wait, because there is a debt or the limit is zero.
+func (t *moveThrottle) throttled(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	limit := t.limit()
@@ -129,7 +129,7 @@ func (t *moveThrottle) owes(now time.Time) bool {
 
 // wait waits until the next step may be copied. It returns false if ctx is done.
 func (t *moveThrottle) wait(ctx context.Context) bool {
-	for t.owes(time.Now()) {
+	for t.throttled(time.Now()) {
 		if !wake.Sleep(ctx, moveTick) {
 			return false
 		}

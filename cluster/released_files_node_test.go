@@ -15,16 +15,17 @@ func TestReleased_unsynced_notes(t *testing.T) {
 		fsync      bool
 	}{{"unsynced-fsync", "", true}, {"unsynced-os", "2f6c5d0e-1b7a-4c3d-9a8e-0f1e2d3c4b5a", false}} {
 		files := vfs.NewMem(vfs.MemOptions{})
-		if _, err := noteUnsynced(files, "/data", true, tt.fsync, tt.boot); err != nil {
+		if _, err := updateUnsyncedFile(files, "/data", true, tt.fsync, tt.boot); err != nil {
 			t.Fatal(err)
 		}
 		written, err := vfs.ReadFile(files, "/data/"+unsyncedFile, maxUnsyncedBytes)
 		testkit.Check(t, err)
 		testkit.Check(t, vfs.ReplaceFile(files, "/data", "unsynced", released.Form(t, tt.form, written)))
-		if unclean, err := noteUnsynced(files, "/data", false, tt.fsync, tt.boot); unclean || err != nil {
+		if unclean, err := updateUnsyncedFile(files, "/data", false, tt.fsync, tt.boot); unclean || err != nil {
 			t.Errorf("%s: records are taken for lost after a kill: %v, %v", tt.form, unclean, err)
 		}
-		if unclean, err := noteUnsynced(files, "/data", false, tt.fsync, "another boot"); unclean != !tt.fsync || err != nil {
+		if unclean, err := updateUnsyncedFile(files, "/data", false, tt.fsync, "another boot"); unclean != !tt.fsync ||
+			err != nil {
 			t.Errorf("%s: records are taken for lost after a restart of the machine: %v, %v", tt.form, unclean, err)
 		}
 	}

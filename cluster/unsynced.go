@@ -52,7 +52,8 @@ func afterStart(before string, known, clean, fsync bool, boot string) (unclean b
 // lead.
 func (n *Node) noteStart() (err error) {
 	if n.cfg.Transport != nil {
-		n.unclean, err = noteUnsynced(n.cfg.FS, n.cfg.MetadataDir, n.cfg.Manager.CleanStart(), n.host.Fsync, n.cfg.BootID)
+		n.unclean, err = updateUnsyncedFile(n.cfg.FS, n.cfg.MetadataDir, n.cfg.Manager.CleanStart(), n.host.Fsync,
+			n.cfg.BootID)
 		return err
 	}
 	switch err := n.cfg.FS.Remove(path.Join(n.cfg.MetadataDir, unsyncedFile)); {
@@ -64,9 +65,9 @@ func (n *Node) noteStart() (err error) {
 	return n.cfg.FS.SyncDir(n.cfg.MetadataDir)
 }
 
-// noteUnsynced reports whether acknowledged records may have been lost since the last process, and durably stores what
-// the next startup needs for the same check.
-func noteUnsynced(files vfs.FS, dir string, clean, fsync bool, boot string) (unclean bool, err error) {
+// updateUnsyncedFile reports whether acknowledged records may have been lost since the last process, and durably stores
+// what the next startup needs for the same check.
+func updateUnsyncedFile(files vfs.FS, dir string, clean, fsync bool, boot string) (unclean bool, err error) {
 	name := path.Join(dir, unsyncedFile)
 	contents, err := vfs.ReadFile(files, name, quorum.MaxStoredFileBytes)
 	known := err == nil && len(contents) <= maxUnsyncedBytes

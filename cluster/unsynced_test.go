@@ -45,7 +45,7 @@ func TestUnsynced_REPL_12_whether_acknowledged_records_may_be_gone(t *testing.T)
 			files := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 			testkit.Check(t, errors.Join(files.MkdirAll("/d"), files.SyncDir("/")))
 			for i, s := range starts {
-				unclean, err := noteUnsynced(files, "/d", s.clean, s.fsync, s.boot)
+				unclean, err := updateUnsyncedFile(files, "/d", s.clean, s.fsync, s.boot)
 				if err != nil || unclean != s.unclean {
 					t.Errorf("start %d: unclean %v, %v; want %v", i, unclean, err, s.unclean)
 				}

@@ -26,8 +26,8 @@ import (
 // zstdSince is the first version that supports zstd (KIP-110).
 const zstdSince = 7
 
-// fewBatches is the maximum number of batches per request whose headers are kept on the stack.
-const fewBatches = 4
+// maxStackBatches is the maximum number of batches per request whose headers are kept on the stack.
+const maxStackBatches = 4
 
 // produceRow is the response entry for one partition.
 type produceRow struct {
@@ -57,10 +57,10 @@ type produceCall struct {
 	r       *wire.Request
 	topics  []produceTopic
 	pending []pendingAppend
-	// admitted holds the transaction verification result of each partition, in request order. It may be empty.
-	admitted []admission
-	errs     bool // some entry has an error
-	plain    bool // all entries have only an error code, offsets and timestamps
+	// verifications holds the transaction verification result of each partition, in request order. It may be empty.
+	verifications []admission
+	errs          bool // some entry has an error
+	plain         bool // all entries have only an error code, offsets and timestamps
 }
 
 // pendingAppend is an append whose commit the request waits for (acks -1).
@@ -83,10 +83,10 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, r, req := p.h, p.r, p.r.Body.(*kmsg.ProduceRequest)
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
 	img := h.produceImage(r)
-	var few [fewBatches]sentBatch // on the stack
+	var few [maxStackBatches]sentBatch // on the stack
 	batches := h.appendBatches(few[:0], req)
 	rejected := h.rejectsTransaction(r, req, batches)
-	if oneRowEach(req) {
+	if dedupPartitions(req) {
 		batches = h.appendBatches(batches[:0], req)
 	}
 	p.topics = p.topics[:len(req.Topics)]
@@ -104,7 +104,7 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 		p.rejectUnauthorizedTopics(req, nameOf)
 	}
 	if req.TransactionID != nil && !rejected {
-		p.admitted = p.admissions(req, batches, nameOf)
+		p.verifications = p.admissions(req, batches, nameOf)
 	}
 	at, before := 0, len(appends)
 	for i := range req.Topics {
@@ -122,8 +122,8 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 			row.partition = t.Partitions[j].Partition
 			sent := &batches[at]
 			var admitted *admission
-			if at < len(p.admitted) {
-				admitted = &p.admitted[at]
+			if at < len(p.verifications) {
+				admitted = &p.verifications[at]
 			}
 			at++
 			switch {
@@ -322,7 +322,7 @@ func (p *produceCall) respond() {
 				rp.ErrorRecords = append(rp.ErrorRecords, re)
 			}
 			if p.r.Version >= 10 && row.code == kerr.NotLeaderForPartition.Code { // PROD-27
-				if info := p.h.hint(img, row.code, t.name, t.id, row.partition); info != nil {
+				if info := p.h.leaderHint(img, row.code, t.name, t.id, row.partition); info != nil {
 					rp.CurrentLeader.LeaderID, rp.CurrentLeader.LeaderEpoch = info.Leader, info.LeaderEpoch
 					leaders[info.Leader] = true
 				}

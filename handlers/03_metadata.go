@@ -21,7 +21,7 @@ import (
 func (h *Handlers) metadata(r *wire.Request) {
 	req := r.Body.(*kmsg.MetadataRequest)
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
-	resp.ControllerID, resp.AuthorizedOperations = noController, operationsNotAsked
+	resp.ControllerID, resp.AuthorizedOperations = noController, operationsOmitted
 
 	all := req.Topics == nil || r.Version == 0 && len(req.Topics) == 0
 	byID := false
@@ -30,7 +30,7 @@ func (h *Handlers) metadata(r *wire.Request) {
 	}
 	for _, t := range req.Topics {
 		if r.Version < 12 && (byID || t.Topic == nil) || !byID && t.Topic == nil {
-			h.refuseMetadata(r, req, resp)
+			h.rejectMetadata(r, req, resp)
 			return
 		}
 	}
@@ -74,15 +74,15 @@ func (h *Handlers) clusterOperations(r *wire.Request) int32 {
 	return h.operations(r, kmsg.ACLResourceTypeCluster, clusterResource, clusterOperations)
 }
 
-// refuseMetadata rejects a request that identifies topics in a way that its version doesn't allow.
-func (h *Handlers) refuseMetadata(r *wire.Request, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+// rejectMetadata rejects a request that identifies topics in a way that its version doesn't allow.
+func (h *Handlers) rejectMetadata(r *wire.Request, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	for _, t := range req.Topics {
 		row := kmsg.NewMetadataResponseTopic()
 		row.ErrorCode, row.TopicID, row.Topic = kerr.InvalidRequest.Code, t.TopicID, t.Topic
 		if row.Topic == nil {
 			row.Topic = text("")
 		}
-		row.AuthorizedOperations = operationsNotAsked
+		row.AuthorizedOperations = operationsOmitted
 		resp.Topics = append(resp.Topics, row)
 	}
 	resp.ErrorCode = kerr.InvalidRequest.Code // only sent from v13 on
@@ -138,7 +138,7 @@ func (v *metadataView) byID(topics []kmsg.MetadataRequestTopic) {
 		}
 		seen[t.TopicID] = true
 		row := kmsg.NewMetadataResponseTopic()
-		row.ErrorCode, row.TopicID, row.AuthorizedOperations = kerr.UnknownTopicID.Code, t.TopicID, operationsNotAsked
+		row.ErrorCode, row.TopicID, row.AuthorizedOperations = kerr.UnknownTopicID.Code, t.TopicID, operationsOmitted
 		if topic := v.img.TopicByID(t.TopicID); topic != nil {
 			if v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, topic.Name) {
 				v.topic(topic)
@@ -184,7 +184,7 @@ func (h *Handlers) mayCreate(r *wire.Request, topic string) bool {
 func (v *metadataView) refused(name string, internal bool) {
 	row := kmsg.NewMetadataResponseTopic()
 	row.ErrorCode, row.Topic, row.IsInternal = kerr.TopicAuthorizationFailed.Code, &name, internal
-	row.AuthorizedOperations = operationsNotAsked
+	row.AuthorizedOperations = operationsOmitted
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
@@ -203,7 +203,7 @@ func (v *metadataView) byName(name string) {
 
 func (v *metadataView) row(name string) kmsg.MetadataResponseTopic {
 	row := kmsg.NewMetadataResponseTopic()
-	row.Topic, row.IsInternal, row.AuthorizedOperations = &name, metadata.IsInternalTopic(name), operationsNotAsked
+	row.Topic, row.IsInternal, row.AuthorizedOperations = &name, metadata.IsInternalTopic(name), operationsOmitted
 	if v.withTopicOperations {
 		row.AuthorizedOperations = v.h.operations(v.r, kmsg.ACLResourceTypeTopic, name, topicOperations)
 	}

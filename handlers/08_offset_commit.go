@@ -15,7 +15,7 @@ func (h *Handlers) offsetCommit(r *wire.Request) {
 	reply := func(resp *kmsg.OffsetCommitResponse) { r.Reply(resp) }
 	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
-		resp.Topics = refusedCommits(req.Topics, kerr.GroupAuthorizationFailed)
+		resp.Topics = commitErrors(req.Topics, kerr.GroupAuthorizationFailed)
 		r.SetResult(kerr.GroupAuthorizationFailed.Code)
 		reply(resp)
 		return
@@ -25,7 +25,7 @@ func (h *Handlers) offsetCommit(r *wire.Request) {
 	})
 	req.Topics = allowed
 	if len(rejected) > 0 {
-		rows, response := refusedCommits(rejected, kerr.TopicAuthorizationFailed), reply
+		rows, response := commitErrors(rejected, kerr.TopicAuthorizationFailed), reply
 		reply = func(resp *kmsg.OffsetCommitResponse) {
 			resp.Topics = append(rows, resp.Topics...)
 			response(resp)
@@ -34,8 +34,8 @@ func (h *Handlers) offsetCommit(r *wire.Request) {
 	h.Groups.OffsetCommit(groupCaller(r), req, h.linkedCommit(r, req, reply))
 }
 
-// refusedCommits returns response entries with an error for the topics of an OffsetCommit.
-func refusedCommits(topics []kmsg.OffsetCommitRequestTopic, err *kerr.Error) []kmsg.OffsetCommitResponseTopic {
+// commitErrors returns response entries with an error for the topics of an OffsetCommit.
+func commitErrors(topics []kmsg.OffsetCommitRequestTopic, err *kerr.Error) []kmsg.OffsetCommitResponseTopic {
 	rows := make([]kmsg.OffsetCommitResponseTopic, len(topics))
 	for i, t := range topics {
 		rows[i].Topic, rows[i].TopicID = t.Topic, t.TopicID

@@ -21,7 +21,7 @@ func (h *Handlers) offsetFetch(r *wire.Request) {
 	case r.Version >= 8:
 		reply = h.visibleOffsets(r, req)
 	case !h.mayGroup(r, kmsg.ACLOperationDescribe, req.Group):
-		refuseOffsetFetch(r, req, kerr.GroupAuthorizationFailed.Code)
+		rejectOffsetFetch(r, req, kerr.GroupAuthorizationFailed.Code)
 		return
 	default:
 		reply = h.visibleGroupOffsets(r, req)
@@ -32,19 +32,19 @@ func (h *Handlers) offsetFetch(r *wire.Request) {
 	h.Groups.OffsetFetch(groupCaller(r), req, reply)
 }
 
-// refuseOffsetFetch responds with an error to a request before version 8.
-func refuseOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest, code int16) {
+// rejectOffsetFetch responds with an error to a request before version 8.
+func rejectOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest, code int16) {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	resp.ErrorCode = code
 	if r.Version < 2 {
-		resp.Topics = refusedOffsets(req.Topics, code)
+		resp.Topics = offsetFetchErrors(req.Topics, code)
 	}
 	r.SetResult(code)
 	r.Reply(resp)
 }
 
-// refusedOffsets returns topic entries with an error, for versions before 8.
-func refusedOffsets(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg.OffsetFetchResponseTopic {
+// offsetFetchErrors returns topic entries with an error, for versions before 8.
+func offsetFetchErrors(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg.OffsetFetchResponseTopic {
 	rows := make([]kmsg.OffsetFetchResponseTopic, len(topics))
 	for i, t := range topics {
 		rows[i].Topic = t.Topic
@@ -72,7 +72,7 @@ func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchReq
 				return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 			})
 		} else if resp.ErrorCode == 0 {
-			resp.Topics = append(resp.Topics, refusedOffsets(rejected, kerr.TopicAuthorizationFailed.Code)...)
+			resp.Topics = append(resp.Topics, offsetFetchErrors(rejected, kerr.TopicAuthorizationFailed.Code)...)
 		}
 		r.Reply(resp)
 	}
@@ -99,7 +99,7 @@ func (h *Handlers) visibleOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest)
 					return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 				})
 			} else if g.ErrorCode == 0 {
-				g.Topics = append(g.Topics, refusedGroupOffsets(rejected[i])...)
+				g.Topics = append(g.Topics, groupOffsetsError(rejected[i])...)
 			}
 		}
 		for _, requested := range rejectedGroups {
@@ -111,7 +111,7 @@ func (h *Handlers) visibleOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest)
 	}
 }
 
-func refusedGroupOffsets(topics []kmsg.OffsetFetchRequestGroupTopic) []kmsg.OffsetFetchResponseGroupTopic {
+func groupOffsetsError(topics []kmsg.OffsetFetchRequestGroupTopic) []kmsg.OffsetFetchResponseGroupTopic {
 	rows := make([]kmsg.OffsetFetchResponseGroupTopic, len(topics))
 	for i, t := range topics {
 		rows[i].Topic, rows[i].TopicID = t.Topic, t.TopicID

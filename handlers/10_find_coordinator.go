@@ -115,7 +115,7 @@ func (f *coordinators) topic() *metadata.TopicInfo {
 
 // rejection returns the error for a key whose coordinator the client isn't allowed to look up, or nil. message is nil
 // where newer versions send none.
-func (f *coordinators) refusal(key string) (rejected *kerr.Error, message *string) {
+func (f *coordinators) checkKey(key string) (rejected *kerr.Error, message *string) {
 	switch f.kind {
 	case coordinatorGroup:
 		if !f.h.mayGroup(f.r, kmsg.ACLOperationDescribe, key) {
@@ -142,7 +142,7 @@ func (f *coordinators) refusal(key string) (rejected *kerr.Error, message *strin
 func (f *coordinators) coordinator(key string) kmsg.FindCoordinatorResponseCoordinator {
 	c := kmsg.NewFindCoordinatorResponseCoordinator()
 	c.Key, c.NodeID, c.Port = key, -1, -1
-	if rejected, message := f.refusal(key); rejected != nil {
+	if rejected, message := f.checkKey(key); rejected != nil {
 		c.ErrorCode, c.ErrorMessage = rejected.Code, message
 		return c
 	}

@@ -17,7 +17,7 @@ func (h *Handlers) describeGroups(r *wire.Request) {
 	h.Groups.DescribeGroups(groupCaller(r), req, func(resp *kmsg.DescribeGroupsResponse) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			g.AuthorizedOperations = operationsNotAsked
+			g.AuthorizedOperations = operationsOmitted
 			if r.Version >= 3 && req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
 				g.AuthorizedOperations = h.groupOperations(r, g.Group)
 			}

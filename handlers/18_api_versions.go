@@ -70,7 +70,7 @@ func (h *Handlers) advertisedIn(release config.KafkaVersion) []kmsg.ApiVersionsR
 	latest := h.advertised()
 	keys := latest[:0]
 	for _, k := range latest {
-		if a, ok := h.table[k.ApiKey].in(release); ok {
+		if a, ok := h.table[k.ApiKey].forRelease(release); ok {
 			k.MinVersion, k.MaxVersion = a.AdvertisedMin, a.Max
 			keys = append(keys, k)
 		}

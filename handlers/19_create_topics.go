@@ -21,7 +21,7 @@ func (h *Handlers) createTopics(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 	op := metadata.CreateTopics{ValidateOnly: req.ValidateOnly, Topics: make([]metadata.NewTopic, 0, len(req.Topics))}
-	rejected := h.uncreatable(r, req.Topics)
+	rejected := h.unauthorizedToCreate(r, req.Topics)
 	for _, t := range req.Topics {
 		if rejected[t.Topic] {
 			continue
@@ -60,7 +60,7 @@ func (h *Handlers) createTopics(r *wire.Request) {
 			h.logCreated(t, "on request")
 		}
 		row := newCreatedRow(t.Name)
-		row.ErrorCode, row.ErrorMessage = refusal(t.Refusal)
+		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Refusal)
 		switch {
 		case t.Refusal != nil:
 		case r.Version >= 5 && !h.mayTopic(r, kmsg.ACLOperationDescribeConfigs, t.Name):
@@ -84,8 +84,8 @@ func (h *Handlers) createTopics(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// uncreatable returns the names of the topics that the client isn't authorized to create.
-func (h *Handlers) uncreatable(r *wire.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]bool {
+// unauthorizedToCreate returns the names of the topics that the client isn't authorized to create.
+func (h *Handlers) unauthorizedToCreate(r *wire.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]bool {
 	if h.Authorizer == nil || h.mayCluster(r, kmsg.ACLOperationCreate) {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (h *Handlers) uncreatable(r *wire.Request, topics []kmsg.CreateTopicsReques
 			names = append(names, t.Topic)
 		}
 	}
-	return h.refusedTopics(r, kmsg.ACLOperationCreate, names)
+	return h.unauthorizedTopics(r, kmsg.ACLOperationCreate, names)
 }
 
 func newCreatedRow(name string) kmsg.CreateTopicsResponseTopic {

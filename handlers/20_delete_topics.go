@@ -50,7 +50,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	for _, t := range slices.Concat(result.([]metadata.DeletedTopic), rejected) {
 		row := kmsg.NewDeleteTopicsResponseTopic()
 		row.Topic, row.TopicID = t.Name, t.ID
-		row.ErrorCode, row.ErrorMessage = refusal(t.Refusal)
+		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Refusal)
 		if t.Refusal == nil {
 			h.Log.Info("topic deleted", "topic", *t.Name)
 		}
@@ -84,7 +84,7 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 	for _, t := range requested {
 		if named := t.Name != nil; times[keyOf(t)] > 1 || named == (t.ID != metadata.TopicID{}) {
 			allowed = append(allowed, t) // it is invalid for any client
-		} else if row := h.undeletable(r, img, t); row.Refusal != nil {
+		} else if row := h.checkDeleteTopic(r, img, t); row.Refusal != nil {
 			rejected = append(rejected, row)
 		} else {
 			allowed = append(allowed, t)
@@ -100,9 +100,9 @@ func keyOf(t metadata.TopicRef) topicKey {
 	return topicKey{topic: *t.Name, id: t.ID}
 }
 
-// undeletable returns an error entry if the client may not delete a topic. It also rejects topics that don't exist,
-// because one may exist by the time the controller decides.
-func (h *Handlers) undeletable(r *wire.Request, img *metadata.Image, t metadata.TopicRef) metadata.DeletedTopic {
+// checkDeleteTopic returns an error entry if the client may not delete a topic. It also rejects topics that don't
+// exist, because one may exist by the time the controller decides.
+func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t metadata.TopicRef) metadata.DeletedTopic {
 	row := metadata.DeletedTopic{Name: t.Name, ID: t.ID}
 	var topic *metadata.TopicInfo
 	if t.Name != nil {

@@ -19,7 +19,7 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 	req := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	rejected := h.initProducerIDRefusal(r, req)
+	rejected := h.authorizeInitProducerID(r, req)
 	switch {
 	case rejected != nil:
 		resp.ErrorCode = rejected.Code
@@ -36,7 +36,7 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 			ID: *req.TransactionalID, TimeoutMillis: req.TransactionTimeoutMillis,
 			Expected: txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 			Reply: func(p txncoord.Producer, code int16) {
-				resp.ProducerID, resp.ProducerEpoch, resp.ErrorCode = p.ID, p.Epoch, beforeFencing(code, r.Version, 4)
+				resp.ProducerID, resp.ProducerEpoch, resp.ErrorCode = p.ID, p.Epoch, downgradeProducerFenced(code, r.Version, 4)
 				r.SetResult(resp.ErrorCode)
 				r.Reply(resp)
 			},
@@ -54,9 +54,9 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// initProducerIDRefusal returns the error for a client that may not get a producer ID, or nil. An idempotent producer
+// authorizeInitProducerID returns the error for a client that may not get a producer ID, or nil. An idempotent producer
 // needs only permission to write to any topic (KIP-679).
-func (h *Handlers) initProducerIDRefusal(r *wire.Request, req *kmsg.InitProducerIDRequest) *kerr.Error {
+func (h *Handlers) authorizeInitProducerID(r *wire.Request, req *kmsg.InitProducerIDRequest) *kerr.Error {
 	if id := req.TransactionalID; id != nil {
 		if !h.mayTransaction(r, kmsg.ACLOperationWrite, *id) {
 			return kerr.TransactionalIDAuthorizationFailed

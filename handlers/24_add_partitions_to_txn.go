@@ -19,16 +19,16 @@ type txnPartitions struct {
 // add adds partitions of a topic. allowed is set if the client is authorized to write to it.
 func (t *txnPartitions) add(img *metadata.Image, topic string, partitions []int32, allowed bool) {
 	for _, n := range partitions {
-		code := addable(img, topic, n, allowed)
+		code := checkTxnPartition(img, topic, n, allowed)
 		t.partitions, t.codes = append(t.partitions, storage.TopicPartition{Topic: topic, Partition: n}),
 			append(t.codes, code)
 		t.refused = t.refused || code != 0
 	}
 }
 
-// settle sets OPERATION_NOT_ATTEMPTED on the partitions without an error, because other partitions were rejected
-// (TXN-09).
-func (t *txnPartitions) settle() {
+// markNotAttempted sets OPERATION_NOT_ATTEMPTED on the partitions without an error, because other partitions were
+// rejected (TXN-09).
+func (t *txnPartitions) markNotAttempted() {
 	for i, code := range t.codes {
 		if code == 0 {
 			t.codes[i] = kerr.OperationNotAttempted.Code
@@ -51,7 +51,7 @@ func (t *txnPartitions) all(code int16) {
 func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 	req := r.Body.(*kmsg.AddPartitionsToTxnRequest)
 	if r.Version >= 4 {
-		h.addPartitionsOfMany(r, req)
+		h.addPartitionsBatched(r, req)
 		return
 	}
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
@@ -70,7 +70,7 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 			topic.Topic = t.Topic
 			for _, n := range t.Partitions {
 				row := kmsg.NewAddPartitionsToTxnResponseTopicPartition()
-				row.Partition, row.ErrorCode = n, beforeFencing(requested.codes[i], r.Version, 2)
+				row.Partition, row.ErrorCode = n, downgradeProducerFenced(requested.codes[i], r.Version, 2)
 				topic.Partitions = append(topic.Partitions, row)
 				i++
 			}
@@ -84,7 +84,7 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 		return
 	}
 	if requested.refused {
-		requested.settle()
+		requested.markNotAttempted()
 		reply()
 		return
 	}
@@ -98,8 +98,8 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 	})
 }
 
-// addPartitionsOfMany handles the batched form of the request, which brokers send.
-func (h *Handlers) addPartitionsOfMany(r *wire.Request, req *kmsg.AddPartitionsToTxnRequest) {
+// addPartitionsBatched handles the batched form of the request, which brokers send.
+func (h *Handlers) addPartitionsBatched(r *wire.Request, req *kmsg.AddPartitionsToTxnRequest) {
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationClusterAction) {
 		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
@@ -137,7 +137,7 @@ func (h *Handlers) addPartitionsOfMany(r *wire.Request, req *kmsg.AddPartitionsT
 		producer := txncoord.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}
 		switch {
 		case a.refused:
-			a.settle()
+			a.markNotAttempted()
 			all.done()
 		case t.VerifyOnly:
 			h.Transactions.VerifyPartitions(&txncoord.VerifyPartitions{ID: t.TransactionalID, Producer: producer,

@@ -15,7 +15,7 @@ func (h *Handlers) addOffsetsToTxn(r *wire.Request) {
 	req := r.Body.(*kmsg.AddOffsetsToTxnRequest)
 	resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
 	tp := storage.TopicPartition{Topic: offsetsTopic, Partition: h.Groups.PartitionFor(req.Group)}
-	rejected := h.txnOffsetsRefusal(r, req.TransactionalID, req.Group)
+	rejected := h.authorizeTxnOffsets(r, req.TransactionalID, req.Group)
 	if rejected == nil && h.Metadata.Image().Partition(tp.Topic, tp.Partition) == nil {
 		rejected = kerr.CoordinatorNotAvailable
 	}
@@ -29,7 +29,7 @@ func (h *Handlers) addOffsetsToTxn(r *wire.Request) {
 		ID: req.TransactionalID, Producer: txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions: []storage.TopicPartition{tp},
 		Reply: func(code int16) {
-			resp.ErrorCode = beforeFencing(h.retriableDuringPromotion(code), r.Version, 2)
+			resp.ErrorCode = downgradeProducerFenced(h.retriableDuringPromotion(code), r.Version, 2)
 			r.SetResult(resp.ErrorCode)
 			r.Reply(resp)
 		},

@@ -15,7 +15,7 @@ func (h *Handlers) endTxn(r *wire.Request) {
 	req := r.Body.(*kmsg.EndTxnRequest)
 	reply := func(p txncoord.Producer, code int16) {
 		resp := req.ResponseKind().(*kmsg.EndTxnResponse)
-		resp.ErrorCode = beforeFencing(h.retriableDuringPromotion(code), r.Version, 2)
+		resp.ErrorCode = downgradeProducerFenced(h.retriableDuringPromotion(code), r.Version, 2)
 		resp.ProducerID, resp.ProducerEpoch = p.ID, p.Epoch
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)

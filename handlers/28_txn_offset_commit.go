@@ -16,8 +16,8 @@ import (
 func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 	req := r.Body.(*kmsg.TxnOffsetCommitRequest)
 	reply := func(resp *kmsg.TxnOffsetCommitResponse) { r.Reply(resp) }
-	if rejected := h.txnOffsetsRefusal(r, req.TransactionalID, req.Group); rejected != nil {
-		refuseTxnOffsets(r, req, rejected.Code, reply)
+	if rejected := h.authorizeTxnOffsets(r, req.TransactionalID, req.Group); rejected != nil {
+		rejectTxnOffsets(r, req, rejected.Code, reply)
 		return
 	}
 	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) bool {
@@ -25,13 +25,13 @@ func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 	})
 	req.Topics = allowed
 	if len(rejected) > 0 {
-		rows, response := refusedTxnOffsets(rejected, kerr.TopicAuthorizationFailed.Code), reply
+		rows, response := txnOffsetErrors(rejected, kerr.TopicAuthorizationFailed.Code), reply
 		reply = func(resp *kmsg.TxnOffsetCommitResponse) {
 			resp.Topics = append(rows, resp.Topics...)
 			response(resp)
 		}
 		if len(allowed) == 0 {
-			refuseTxnOffsets(r, req, kerr.TopicAuthorizationFailed.Code, reply)
+			rejectTxnOffsets(r, req, kerr.TopicAuthorizationFailed.Code, reply)
 			return
 		}
 	}
@@ -45,7 +45,7 @@ func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRequest,
 	reply func(*kmsg.TxnOffsetCommitResponse)) {
 	if req.Group == "" {
-		refuseTxnOffsets(r, req, kerr.InvalidGroupID.Code, reply)
+		rejectTxnOffsets(r, req, kerr.InvalidGroupID.Code, reply)
 		return
 	}
 	tp := storage.TopicPartition{Topic: offsetsTopic, Partition: h.Groups.PartitionFor(req.Group)}
@@ -54,7 +54,7 @@ func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRe
 		err = p.Serving() // only the leader has the producer's current state
 	}
 	if err != nil {
-		refuseTxnOffsets(r, req, kerr.NotCoordinator.Code, reply)
+		rejectTxnOffsets(r, req, kerr.NotCoordinator.Code, reply)
 		return
 	}
 	rules := txncoord.OffsetRules{Version: r.Version, Verify: h.verifies()}
@@ -72,7 +72,7 @@ func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRe
 					code = kerr.CoordinatorLoadInProgress.Code
 				}
 				if code != 0 {
-					refuseTxnOffsets(r, req, code, reply)
+					rejectTxnOffsets(r, req, code, reply)
 					return
 				}
 				admit()
@@ -81,16 +81,16 @@ func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRe
 	admit()
 }
 
-// refuseTxnOffsets responds with the same error code for every partition.
-func refuseTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRequest, code int16,
+// rejectTxnOffsets responds with the same error code for every partition.
+func rejectTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRequest, code int16,
 	reply func(*kmsg.TxnOffsetCommitResponse)) {
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
-	resp.Topics = refusedTxnOffsets(req.Topics, code)
+	resp.Topics = txnOffsetErrors(req.Topics, code)
 	r.SetResult(code)
 	reply(resp)
 }
 
-func refusedTxnOffsets(topics []kmsg.TxnOffsetCommitRequestTopic, code int16) []kmsg.TxnOffsetCommitResponseTopic {
+func txnOffsetErrors(topics []kmsg.TxnOffsetCommitRequestTopic, code int16) []kmsg.TxnOffsetCommitResponseTopic {
 	rows := make([]kmsg.TxnOffsetCommitResponseTopic, len(topics))
 	for i, t := range topics {
 		rows[i].Topic, rows[i].TopicID = t.Topic, t.TopicID

@@ -56,7 +56,7 @@ func (h *Handlers) createACLs(r *wire.Request) {
 		case err != nil:
 			row.ErrorCode, row.ErrorMessage = h.failure(err)
 		case rejected != nil:
-			row.ErrorCode, row.ErrorMessage = refusal(rejected)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(rejected)
 		default:
 			row.ErrorMessage = text("")
 		}

@@ -34,7 +34,7 @@ func (h *Handlers) deleteACLs(r *wire.Request) {
 		if err != nil {
 			row.ErrorCode, row.ErrorMessage = h.failure(err)
 		} else {
-			row.ErrorCode, row.ErrorMessage = refusal(deleted.Refusal)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(deleted.Refusal)
 		}
 		for _, a := range deleted.ACLs {
 			match := kmsg.NewDeleteACLsResponseResultMatchingACL()

@@ -36,7 +36,7 @@ func (h *Handlers) describeConfigs(r *wire.Request) {
 		row := kmsg.NewDescribeConfigsResponseResource()
 		row.ResourceType, row.ResourceName, row.ErrorMessage = res.ResourceType, res.ResourceName, text("")
 		var err error
-		rejected := h.refusedConfigs(r, kmsg.ACLOperationDescribeConfigs, int8(res.ResourceType), res.ResourceName)
+		rejected := h.authorizeConfigs(r, kmsg.ACLOperationDescribeConfigs, int8(res.ResourceType), res.ResourceName)
 		switch {
 		case unknown:
 			err = &metadata.Refusal{Kafka: kerr.InvalidRequest, Message: kerr.InvalidRequest.Description}
@@ -85,7 +85,7 @@ func invalidRequest(message string) error {
 }
 
 func (d *configDescription) resource(kind int8, name string, wanted []string) ([]configRow, error) {
-	want := newWanted(wanted)
+	want := newKeyFilter(wanted)
 	switch kind {
 	case metadata.ResourceTopic:
 		return d.topic(name, want)
@@ -100,23 +100,23 @@ func (d *configDescription) resource(kind int8, name string, wanted []string) ([
 	}
 }
 
-// wanted is the set of requested keys; nil means all.
-type wanted map[string]bool
+// keyFilter is the set of requested keys; nil means all.
+type keyFilter map[string]bool
 
-func newWanted(names []string) wanted {
+func newKeyFilter(names []string) keyFilter {
 	if len(names) == 0 {
 		return nil
 	}
-	w := make(wanted, len(names))
+	w := make(keyFilter, len(names))
 	for _, name := range names {
 		w[name] = true
 	}
 	return w
 }
 
-func (w wanted) has(name string) bool { return w == nil || w[name] }
+func (w keyFilter) has(name string) bool { return w == nil || w[name] }
 
-func (d *configDescription) topic(name string, want wanted) ([]configRow, error) {
+func (d *configDescription) topic(name string, want keyFilter) ([]configRow, error) {
 	if r := metadata.CheckTopicName(name); r != nil {
 		return nil, r
 	}
@@ -127,7 +127,7 @@ func (d *configDescription) topic(name string, want wanted) ([]configRow, error)
 	return d.rows(layers, config.Topic, layers.Topic, want), nil
 }
 
-func (d *configDescription) group(name string, want wanted) ([]configRow, error) {
+func (d *configDescription) group(name string, want keyFilter) ([]configRow, error) {
 	if name == "" {
 		return nil, invalidRequest("Group name must not be empty")
 	}
@@ -135,7 +135,7 @@ func (d *configDescription) group(name string, want wanted) ([]configRow, error)
 	return d.rows(layers, config.Group, layers.Group, want), nil
 }
 
-func (d *configDescription) clientMetrics(name string, want wanted) ([]configRow, error) {
+func (d *configDescription) clientMetrics(name string, want keyFilter) ([]configRow, error) {
 	if name == "" {
 		return nil, invalidRequest("Client metrics subscription name must not be empty")
 	}
@@ -146,7 +146,7 @@ func (d *configDescription) clientMetrics(name string, want wanted) ([]configRow
 
 // rows describes the settings of a scope, sorted by name.
 func (d *configDescription) rows(layers config.Layers, scope config.Scope, set map[string]string,
-	want wanted) []configRow {
+	want keyFilter) []configRow {
 	var rows []configRow
 	for _, k := range d.release.Shown(scope, set) {
 		if want.has(k.Name) {
@@ -157,7 +157,7 @@ func (d *configDescription) rows(layers config.Layers, scope config.Scope, set m
 }
 
 // broker describes this broker or, if name is empty, the cluster's defaults.
-func (d *configDescription) broker(name string, want wanted) ([]configRow, error) {
+func (d *configDescription) broker(name string, want keyFilter) ([]configRow, error) {
 	layers := d.h.layers(d.img, "")
 	if name == "" {
 		var rows []configRow
@@ -251,7 +251,7 @@ func (d *configDescription) row(k *config.Key, entry config.Entry) configRow {
 	return row
 }
 
-func (d *configDescription) loggers(name string, want wanted) ([]configRow, error) {
+func (d *configDescription) loggers(name string, want keyFilter) ([]configRow, error) {
 	if name == "" {
 		return nil, invalidRequest("Broker id must not be empty")
 	}

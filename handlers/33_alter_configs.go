@@ -47,7 +47,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 			if res.Type == metadata.ResourceBrokerLogger {
 				return nil // the operation rejects these for any client
 			}
-			return h.unalterable(r, res.Type, res.Name)
+			return h.authorizeAlterConfigs(r, res.Type, res.Name)
 		})
 	}
 	result, err := h.decideWithin(maxAdminWait, op)
@@ -60,7 +60,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	}
 	after := h.Metadata.Image()
 	for i, rejected := range result.([]*metadata.Refusal) {
-		outcomes[i].code, outcomes[i].message = refusal(rejected)
+		outcomes[i].code, outcomes[i].message = codeAndMessage(rejected)
 		if res := op.Resources[i].Resource; !maps.Equal(before.Configs(res), after.Configs(res)) {
 			h.Log.Info("settings altered", "type", resourceTypeName(res.Type), "name", res.Name, "settings",
 				len(op.Resources[i].Changes))
@@ -69,9 +69,9 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	return outcomes
 }
 
-// unalterable returns the error for a client that may not alter the settings of a resource, or nil.
-func (h *Handlers) unalterable(r *wire.Request, resourceType int8, name string) *metadata.Refusal {
-	rejected := h.refusedConfigs(r, kmsg.ACLOperationAlterConfigs, resourceType, name)
+// authorizeAlterConfigs returns the error for a client that may not alter the settings of a resource, or nil.
+func (h *Handlers) authorizeAlterConfigs(r *wire.Request, resourceType int8, name string) *metadata.Refusal {
+	rejected := h.authorizeConfigs(r, kmsg.ACLOperationAlterConfigs, resourceType, name)
 	if rejected != nil && (resourceType == metadata.ResourceBroker || resourceType == metadata.ResourceBrokerLogger) {
 		rejected.Message = "" // as in Kafka
 	}

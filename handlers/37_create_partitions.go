@@ -17,7 +17,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	op := metadata.CreatePartitions{ValidateOnly: req.ValidateOnly}
 	var names map[string]bool // topics that the client isn't authorized to alter
 	if h.Authorizer != nil {
-		names = h.refusedTopics(r, kmsg.ACLOperationAlter, namesOf(req.Topics))
+		names = h.unauthorizedTopics(r, kmsg.ACLOperationAlter, namesOf(req.Topics))
 	}
 	var rejected []metadata.GrownTopic
 	for _, t := range req.Topics {
@@ -53,7 +53,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	for _, t := range slices.Concat(result.([]metadata.GrownTopic), rejected) {
 		row := kmsg.NewCreatePartitionsResponseTopic()
 		row.Topic = t.Topic
-		row.ErrorCode, row.ErrorMessage = refusal(t.Refusal)
+		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Refusal)
 		resp.Topics = append(resp.Topics, row)
 	}
 	r.Reply(resp)

@@ -18,7 +18,7 @@ func (h *Handlers) createDelegationToken(r *wire.Request) {
 	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = client.Type, client.Name
 	resp.HMAC = []byte{}
 	op := metadata.CreateToken{Owner: owner.String(), Requester: client.String()}
-	if rejected := h.createTokenRefusal(r, owner, req.Renewers); rejected != nil {
+	if rejected := h.authorizeCreateToken(r, owner, req.Renewers); rejected != nil {
 		resp.ErrorCode = rejected.Code
 		resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = -1, -1, -1
 		r.Reply(resp)
@@ -46,8 +46,8 @@ func (h *Handlers) createDelegationToken(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// createTokenRefusal returns the error for a client that may not create a token for owner, or nil.
-func (h *Handlers) createTokenRefusal(r *wire.Request, owner auth.Principal,
+// authorizeCreateToken returns the error for a client that may not create a token for owner, or nil.
+func (h *Handlers) authorizeCreateToken(r *wire.Request, owner auth.Principal,
 	renewers []kmsg.CreateDelegationTokenRequestRenewer) *kerr.Error {
 	if mayUseTokens(r) != nil {
 		return kerr.DelegationTokenRequestNotAllowed

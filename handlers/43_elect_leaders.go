@@ -21,7 +21,7 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 		op.Topics = append(op.Topics, metadata.PartitionsOf{Topic: t.Topic, Partitions: t.Partitions})
 	}
 	if !h.mayCluster(r, kmsg.ACLOperationAlter) {
-		code, message := refuseCluster()
+		code, message := clusterAuthorizationError()
 		rejectElections(r, code, message)
 		return
 	}
@@ -41,7 +41,7 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 		for _, p := range t.Partitions {
 			row := kmsg.NewElectLeadersResponseTopicPartition()
 			row.Partition = p.Partition
-			row.ErrorCode, row.ErrorMessage = refusal(p.Refusal)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(p.Refusal)
 			topic.Partitions = append(topic.Partitions, row)
 		}
 		resp.Topics = append(resp.Topics, topic)

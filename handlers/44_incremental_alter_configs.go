@@ -43,7 +43,7 @@ func (h *Handlers) incrementalAlterConfigs(r *wire.Request) {
 		case loggers[res.ResourceName] > 1:
 			row.ErrorCode, row.ErrorMessage = kerr.InvalidRequest.Code, text("Each resource must appear at most once.")
 		default:
-			row.ErrorCode, row.ErrorMessage = refusal(h.alterLoggers(r, res, req.ValidateOnly))
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(h.alterLoggers(r, res, req.ValidateOnly))
 		}
 		resp.Resources = append(resp.Resources, row)
 	}
@@ -68,7 +68,7 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 			return rejected(kerr.InvalidRequest, "Null value not supported for : "+c.Name)
 		}
 	}
-	if r := h.unalterable(r, metadata.ResourceBrokerLogger, res.ResourceName); r != nil {
+	if r := h.authorizeAlterConfigs(r, metadata.ResourceBrokerLogger, res.ResourceName); r != nil {
 		return r
 	}
 	id, err := strconv.ParseInt(res.ResourceName, 10, 32)

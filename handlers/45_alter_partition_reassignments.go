@@ -14,7 +14,7 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	resp.AllowReplicationFactorChange = r.Version < 1 || req.AllowReplicationFactorChange
 	if !h.mayCluster(r, kmsg.ACLOperationAlter) {
-		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
+		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
 		rejectReassignments(r, resp)
 		return
 	}
@@ -43,7 +43,7 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 		for _, p := range t.Partitions {
 			row := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			row.Partition = p.Partition
-			row.ErrorCode, row.ErrorMessage = refusal(p.Refusal)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(p.Refusal)
 			topic.Partitions = append(topic.Partitions, row)
 		}
 		resp.Topics = append(resp.Topics, topic)

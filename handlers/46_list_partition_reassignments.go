@@ -12,12 +12,12 @@ func (h *Handlers) listPartitionReassignments(r *wire.Request) {
 	req := r.Body.(*kmsg.ListPartitionReassignmentsRequest)
 	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
-		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
+		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
 		for _, t := range req.Topics { // as in Kafka, they are returned without replicas
 			row := kmsg.NewListPartitionReassignmentsResponseTopic()
 			row.Topic = t.Topic
 			for _, n := range t.Partitions {
-				row.Partitions = append(row.Partitions, reassignmentUnderWay(n, &metadata.PartitionInfo{}))
+				row.Partitions = append(row.Partitions, ongoingReassignment(n, &metadata.PartitionInfo{}))
 			}
 			resp.Topics = append(resp.Topics, row)
 		}
@@ -34,7 +34,7 @@ func (h *Handlers) listPartitionReassignments(r *wire.Request) {
 		row.Topic = name
 		for _, n := range partitions {
 			if n >= 0 && int(n) < len(t.Partitions) && t.Partitions[n].Reassigning() {
-				row.Partitions = append(row.Partitions, reassignmentUnderWay(n, t.Partitions[n]))
+				row.Partitions = append(row.Partitions, ongoingReassignment(n, t.Partitions[n]))
 			}
 		}
 		if len(row.Partitions) > 0 {
@@ -60,7 +60,7 @@ func everyPartition(t *metadata.TopicInfo) []int32 {
 	return numbers
 }
 
-func reassignmentUnderWay(n int32, p *metadata.PartitionInfo) kmsg.ListPartitionReassignmentsResponseTopicPartition {
+func ongoingReassignment(n int32, p *metadata.PartitionInfo) kmsg.ListPartitionReassignmentsResponseTopicPartition {
 	row := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
 	row.Partition, row.Replicas, row.AddingReplicas, row.RemovingReplicas = n, p.Replicas, p.Adding, p.Removing
 	return row

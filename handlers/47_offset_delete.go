@@ -21,13 +21,13 @@ func (h *Handlers) offsetDelete(r *wire.Request) {
 	req.Topics = allowed
 	h.Groups.OffsetDelete(groupCaller(r), req, func(resp *kmsg.OffsetDeleteResponse) {
 		if resp.ErrorCode == 0 {
-			resp.Topics = append(resp.Topics, refusedDeletions(rejected)...)
+			resp.Topics = append(resp.Topics, offsetDeleteErrors(rejected)...)
 		}
 		r.Reply(resp)
 	})
 }
 
-func refusedDeletions(topics []kmsg.OffsetDeleteRequestTopic) []kmsg.OffsetDeleteResponseTopic {
+func offsetDeleteErrors(topics []kmsg.OffsetDeleteRequestTopic) []kmsg.OffsetDeleteResponseTopic {
 	rows := make([]kmsg.OffsetDeleteResponseTopic, len(topics))
 	for i, t := range topics {
 		rows[i].Topic = t.Topic

@@ -38,7 +38,7 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 		if err != nil {
 			row.ErrorCode, row.ErrorMessage = h.failure(err)
 		} else {
-			row.ErrorCode, row.ErrorMessage = refusal(rejected[i])
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(rejected[i])
 		}
 		for _, part := range req.Entries[i].Entity {
 			p := kmsg.NewAlterClientQuotasResponseEntryEntity()

@@ -17,7 +17,7 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	var results []metadata.ScramResult
 	var err error
 	if h.mayCluster(r, kmsg.ACLOperationAlter) {
-		others, rejected := h.withoutOwnUsers(op)
+		others, rejected := h.withoutStaticUsers(op)
 		var result any
 		if result, err = h.decideWithin(maxAdminWait, others); err == nil {
 			results = append(result.([]metadata.ScramResult), rejected...)
@@ -46,16 +46,16 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 		if err != nil {
 			row.ErrorCode, row.ErrorMessage = h.failure(err)
 		} else {
-			row.ErrorCode, row.ErrorMessage = refusal(result.Refusal)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(result.Refusal)
 		}
 		resp.Results = append(resp.Results, row)
 	}
 	r.Reply(resp)
 }
 
-// withoutOwnUsers removes the users defined by --user from an operation, and returns one error for each. Otherwise the
-// change would be stored while their old passwords kept working.
-func (h *Handlers) withoutOwnUsers(op metadata.AlterScramCredentials) (others metadata.AlterScramCredentials,
+// withoutStaticUsers removes the users defined by --user from an operation, and returns one error for each. Otherwise
+// the change would be stored while their old passwords kept working.
+func (h *Handlers) withoutStaticUsers(op metadata.AlterScramCredentials) (others metadata.AlterScramCredentials,
 	rejected []metadata.ScramResult) {
 	seen := map[string]bool{}
 	own := func(user string) bool {

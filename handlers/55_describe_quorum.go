@@ -23,7 +23,7 @@ func (h *Handlers) describeQuorum(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeQuorumRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
-		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
+		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
 		r.Reply(resp)
 		return
 	}

@@ -16,7 +16,7 @@ func (h *Handlers) updateFeatures(r *wire.Request) {
 	req := r.Body.(*kmsg.UpdateFeaturesRequest)
 	resp := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationAlter) {
-		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
+		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
 		r.Reply(resp)
 		return
 	}

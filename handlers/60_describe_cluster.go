@@ -15,7 +15,7 @@ func (h *Handlers) describeCluster(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeClusterRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	resp.EndpointType, resp.ControllerID, resp.ClusterAuthorizedOperations = endpointTypeBroker, noController,
-		operationsNotAsked
+		operationsOmitted
 	if r.Version >= 1 {
 		switch req.EndpointType {
 		case endpointTypeBroker:

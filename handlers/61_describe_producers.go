@@ -29,7 +29,7 @@ func (h *Handlers) describeProducers(r *wire.Request) {
 			row := kmsg.NewDescribeProducersResponseTopicPartition()
 			row.Partition = n
 			if rejected != nil {
-				row.ErrorCode, row.ErrorMessage = refusal(rejected)
+				row.ErrorCode, row.ErrorMessage = codeAndMessage(rejected)
 			} else if p, err := h.Partitions.Partition(t.Topic, n); err != nil {
 				row.ErrorCode = h.code(err)
 			} else {

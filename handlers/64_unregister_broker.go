@@ -12,7 +12,7 @@ func (h *Handlers) unregisterBroker(r *wire.Request) {
 	req := r.Body.(*kmsg.UnregisterBrokerRequest)
 	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationAlter) {
-		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
+		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
 		r.Reply(resp)
 		return
 	}

@@ -16,7 +16,7 @@ func (h *Handlers) consumerGroupDescribe(r *wire.Request) {
 	if h.consumerGroupsOff() {
 		resp := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
 		for _, id := range req.Groups {
-			resp.Groups = append(resp.Groups, refusedConsumerGroup(id, kerr.UnsupportedVersion))
+			resp.Groups = append(resp.Groups, consumerGroupError(id, kerr.UnsupportedVersion))
 		}
 		r.Reply(resp)
 		return
@@ -26,7 +26,7 @@ func (h *Handlers) consumerGroupDescribe(r *wire.Request) {
 	h.ConsumerGroups.ConsumerGroupDescribe(groupCaller(r), req, func(resp *kmsg.ConsumerGroupDescribeResponse) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			g.AuthorizedOperations = operationsNotAsked
+			g.AuthorizedOperations = operationsOmitted
 			if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
 				g.AuthorizedOperations = h.groupOperations(r, g.Group)
 			}
@@ -35,7 +35,7 @@ func (h *Handlers) consumerGroupDescribe(r *wire.Request) {
 			h.hideConsumerGroups(r, resp)
 		}
 		for _, id := range rejected {
-			resp.Groups = append(resp.Groups, refusedConsumerGroup(id, kerr.GroupAuthorizationFailed))
+			resp.Groups = append(resp.Groups, consumerGroupError(id, kerr.GroupAuthorizationFailed))
 		}
 		r.Reply(resp)
 	})
@@ -57,13 +57,13 @@ func (h *Handlers) hideConsumerGroups(r *wire.Request, resp *kmsg.ConsumerGroupD
 		if slices.ContainsFunc(g.Members, func(m kmsg.ConsumerGroupDescribeResponseGroupMember) bool {
 			return hidden(m.Assignment) || hidden(m.TargetAssignment)
 		}) {
-			*g = refusedConsumerGroup(g.Group, kerr.TopicAuthorizationFailed)
+			*g = consumerGroupError(g.Group, kerr.TopicAuthorizationFailed)
 			g.ErrorMessage = text(hiddenTopics)
 		}
 	}
 }
 
-func refusedConsumerGroup(id string, err *kerr.Error) kmsg.ConsumerGroupDescribeResponseGroup {
+func consumerGroupError(id string, err *kerr.Error) kmsg.ConsumerGroupDescribeResponseGroup {
 	g := kmsg.NewConsumerGroupDescribeResponseGroup()
 	g.Group, g.ErrorCode = id, err.Code
 	return g

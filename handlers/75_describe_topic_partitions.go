@@ -72,7 +72,7 @@ type topicPages struct {
 func (v *topicPages) rejectTopics(names []string) {
 	for _, name := range names {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()
-		row.Topic, row.ErrorCode, row.AuthorizedOperations = &name, kerr.TopicAuthorizationFailed.Code, operationsNotAsked
+		row.Topic, row.ErrorCode, row.AuthorizedOperations = &name, kerr.TopicAuthorizationFailed.Code, operationsOmitted
 		v.resp.Topics = append(v.resp.Topics, row)
 	}
 }
@@ -80,7 +80,7 @@ func (v *topicPages) rejectTopics(names []string) {
 func (v *topicPages) refuse(topics []kmsg.DescribeTopicPartitionsRequestTopic) {
 	for _, t := range topics {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()
-		row.Topic, row.ErrorCode, row.AuthorizedOperations = &t.Topic, kerr.InvalidRequest.Code, operationsNotAsked
+		row.Topic, row.ErrorCode, row.AuthorizedOperations = &t.Topic, kerr.InvalidRequest.Code, operationsOmitted
 		v.resp.Topics = append(v.resp.Topics, row)
 	}
 	v.r.Reply(v.resp)

@@ -14,7 +14,7 @@ func (h *Handlers) shareGroupDescribe(r *wire.Request) {
 	if !h.hasShareGroups() {
 		resp := req.ResponseKind().(*kmsg.ShareGroupDescribeResponse)
 		for _, id := range req.GroupIDs {
-			resp.Groups = append(resp.Groups, refusedShareGroup(id, kerr.UnsupportedVersion))
+			resp.Groups = append(resp.Groups, shareGroupError(id, kerr.UnsupportedVersion))
 		}
 		r.Reply(resp)
 		return
@@ -24,7 +24,7 @@ func (h *Handlers) shareGroupDescribe(r *wire.Request) {
 	h.ShareGroups.ShareGroupDescribe(groupCaller(r), req, func(resp *kmsg.ShareGroupDescribeResponse) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			g.AuthorizedOperations = operationsNotAsked
+			g.AuthorizedOperations = operationsOmitted
 			if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
 				g.AuthorizedOperations = h.groupOperations(r, g.GroupID)
 			}
@@ -33,7 +33,7 @@ func (h *Handlers) shareGroupDescribe(r *wire.Request) {
 			h.hideShareGroups(r, resp)
 		}
 		for _, id := range rejected {
-			resp.Groups = append(resp.Groups, refusedShareGroup(id, kerr.GroupAuthorizationFailed))
+			resp.Groups = append(resp.Groups, shareGroupError(id, kerr.GroupAuthorizationFailed))
 		}
 		r.Reply(resp)
 	})
@@ -51,13 +51,13 @@ func (h *Handlers) hideShareGroups(r *wire.Request, resp *kmsg.ShareGroupDescrib
 					return !permissions.may(t.Topic)
 				})
 		}) {
-			*g = refusedShareGroup(g.GroupID, kerr.TopicAuthorizationFailed)
+			*g = shareGroupError(g.GroupID, kerr.TopicAuthorizationFailed)
 			g.ErrorMessage = text(hiddenTopics)
 		}
 	}
 }
 
-func refusedShareGroup(id string, err *kerr.Error) kmsg.ShareGroupDescribeResponseGroup {
+func shareGroupError(id string, err *kerr.Error) kmsg.ShareGroupDescribeResponseGroup {
 	g := kmsg.NewShareGroupDescribeResponseGroup()
 	g.GroupID, g.ErrorCode = id, err.Code
 	return g

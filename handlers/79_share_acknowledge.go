@@ -39,11 +39,11 @@ func (h *Handlers) shareAcknowledge(r *wire.Request) {
 		if final {
 			h.SharePartitions.CloseSession(a.group, a.member)
 		}
-		h.answerShareAcknowledge(r, resp, a)
+		h.respondShareAcknowledge(r, resp, a)
 	})
 }
 
-func (h *Handlers) answerShareAcknowledge(r *wire.Request, resp *kmsg.ShareAcknowledgeResponse, a *shareAcks) {
+func (h *Handlers) respondShareAcknowledge(r *wire.Request, resp *kmsg.ShareAcknowledgeResponse, a *shareAcks) {
 	leaders := shareLeaders{img: h.Metadata.Image()}
 	resp.AcquisitionLockTimeoutMillis = int32(h.SharePartitions.Settings(a.group).LockDuration.Milliseconds())
 	result := int16(0)

@@ -22,7 +22,7 @@ func (h *Handlers) addRaftVoter(r *wire.Request) {
 	resp := req.ResponseKind().(*kmsg.AddRaftVoterResponse)
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):
-		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
+		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
 	case h.otherCluster(req.ClusterID):
 		resp.ErrorCode, resp.ErrorMessage = h.inconsistentCluster(*req.ClusterID)
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:

@@ -14,7 +14,7 @@ func (h *Handlers) removeRaftVoter(r *wire.Request) {
 	resp := req.ResponseKind().(*kmsg.RemoveRaftVoterResponse)
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):
-		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
+		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
 	case h.otherCluster(req.ClusterID):
 		resp.ErrorCode, resp.ErrorMessage = h.inconsistentCluster(*req.ClusterID)
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:

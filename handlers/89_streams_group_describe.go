@@ -19,7 +19,7 @@ func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 	if h.streamsOff() {
 		resp := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
 		for _, id := range req.Groups {
-			resp.Groups = append(resp.Groups, refusedStreamsGroup(id, kerr.UnsupportedVersion))
+			resp.Groups = append(resp.Groups, streamsGroupError(id, kerr.UnsupportedVersion))
 		}
 		r.Reply(resp)
 		return
@@ -29,7 +29,7 @@ func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 	h.StreamsGroups.StreamsGroupDescribe(groupCaller(r), req, func(resp *kmsg.StreamsGroupDescribeResponse) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			g.AuthorizedOperations = operationsNotAsked
+			g.AuthorizedOperations = operationsOmitted
 			if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
 				g.AuthorizedOperations = h.groupOperations(r, g.Group)
 			}
@@ -41,7 +41,7 @@ func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 			h.hideStreamsGroups(r, resp)
 		}
 		for _, id := range rejected {
-			resp.Groups = append(resp.Groups, refusedStreamsGroup(id, kerr.GroupAuthorizationFailed))
+			resp.Groups = append(resp.Groups, streamsGroupError(id, kerr.GroupAuthorizationFailed))
 		}
 		r.Reply(resp)
 	})
@@ -61,13 +61,13 @@ func (h *Handlers) hideStreamsGroups(r *wire.Request, resp *kmsg.StreamsGroupDes
 					slices.ContainsFunc(s.RepartitionSourceTopics, hiddenInfo) ||
 					slices.ContainsFunc(s.StateChangelogTopics, hiddenInfo)
 			}) {
-			*g = refusedStreamsGroup(g.Group, kerr.TopicAuthorizationFailed)
+			*g = streamsGroupError(g.Group, kerr.TopicAuthorizationFailed)
 			g.ErrorMessage = text("The described group uses topics that the client is not authorized to describe.")
 		}
 	}
 }
 
-func refusedStreamsGroup(id string, err *kerr.Error) kmsg.StreamsGroupDescribeResponseGroup {
+func streamsGroupError(id string, err *kerr.Error) kmsg.StreamsGroupDescribeResponseGroup {
 	g := kmsg.NewStreamsGroupDescribeResponseGroup()
 	g.Group, g.ErrorCode = id, err.Code
 	return g

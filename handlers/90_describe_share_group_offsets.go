@@ -16,7 +16,7 @@ func (h *Handlers) describeShareGroupOffsets(r *wire.Request) {
 	if !h.hasShareGroups() {
 		resp := req.ResponseKind().(*kmsg.DescribeShareGroupOffsetsResponse)
 		for i := range req.Groups {
-			resp.Groups = append(resp.Groups, refusedShareOffsetsGroup(req.Groups[i].GroupID, kerr.UnsupportedVersion))
+			resp.Groups = append(resp.Groups, shareOffsetsGroupError(req.Groups[i].GroupID, kerr.UnsupportedVersion))
 		}
 		r.Reply(resp)
 		return
@@ -51,17 +51,17 @@ func (h *Handlers) visibleShareOffsets(r *wire.Request, req *kmsg.DescribeShareG
 					return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 				})
 			} else if g.ErrorCode == 0 {
-				g.Topics = append(g.Topics, refusedShareOffsets(rejected[i])...)
+				g.Topics = append(g.Topics, shareOffsetErrors(rejected[i])...)
 			}
 		}
 		for _, requested := range rejectedGroups {
-			resp.Groups = append(resp.Groups, refusedShareOffsetsGroup(requested.GroupID, kerr.GroupAuthorizationFailed))
+			resp.Groups = append(resp.Groups, shareOffsetsGroupError(requested.GroupID, kerr.GroupAuthorizationFailed))
 		}
 		r.Reply(resp)
 	}
 }
 
-func refusedShareOffsets(topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic,
+func shareOffsetErrors(topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic,
 ) []kmsg.DescribeShareGroupOffsetsResponseGroupTopic {
 	rows := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, len(topics))
 	for i, t := range topics {
@@ -76,7 +76,7 @@ func refusedShareOffsets(topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopi
 	return rows
 }
 
-func refusedShareOffsetsGroup(id string, err *kerr.Error) kmsg.DescribeShareGroupOffsetsResponseGroup {
+func shareOffsetsGroupError(id string, err *kerr.Error) kmsg.DescribeShareGroupOffsetsResponseGroup {
 	g := kmsg.NewDescribeShareGroupOffsetsResponseGroup()
 	g.GroupID, g.ErrorCode = id, err.Code
 	return g

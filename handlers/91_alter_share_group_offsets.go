@@ -9,7 +9,7 @@ import (
 // AlterShareGroupOffsets (key 91), version 0 (KIP-932), resets the offsets of an empty share group.
 func (h *Handlers) alterShareGroupOffsets(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterShareGroupOffsetsRequest)
-	if rejected := h.shareOffsetsRefusal(r, kmsg.ACLOperationRead, req.GroupID); rejected != nil {
+	if rejected := h.checkShareOffsetsRequest(r, kmsg.ACLOperationRead, req.GroupID); rejected != nil {
 		resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
 		resp.ErrorCode, resp.ErrorMessage = rejected.Code, text(kafkaMessage(rejected.Code))
 		r.SetResult(resp.ErrorCode)
@@ -22,15 +22,15 @@ func (h *Handlers) alterShareGroupOffsets(r *wire.Request) {
 	req.Topics = allowed
 	h.ShareGroups.AlterShareGroupOffsets(req, func(resp *kmsg.AlterShareGroupOffsetsResponse) {
 		if resp.ErrorCode == 0 {
-			resp.Topics = append(h.refusedShareAlterations(rejected), resp.Topics...)
+			resp.Topics = append(h.shareAlterationErrors(rejected), resp.Topics...)
 		}
 		r.Reply(resp)
 	})
 }
 
-// refusedShareAlterations returns the entries of topics that the client may not read. As in Kafka, they have the
+// shareAlterationErrors returns the entries of topics that the client may not read. As in Kafka, they have the
 // topic IDs.
-func (h *Handlers) refusedShareAlterations(topics []kmsg.AlterShareGroupOffsetsRequestTopic,
+func (h *Handlers) shareAlterationErrors(topics []kmsg.AlterShareGroupOffsetsRequestTopic,
 ) []kmsg.AlterShareGroupOffsetsResponseTopic {
 	rows := make([]kmsg.AlterShareGroupOffsetsResponseTopic, len(topics))
 	for i, t := range topics {

@@ -9,7 +9,7 @@ import (
 // DeleteShareGroupOffsets (key 92), version 0 (KIP-932), deletes an empty share group's offsets for the given topics.
 func (h *Handlers) deleteShareGroupOffsets(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteShareGroupOffsetsRequest)
-	if rejected := h.shareOffsetsRefusal(r, kmsg.ACLOperationDelete, req.GroupID); rejected != nil {
+	if rejected := h.checkShareOffsetsRequest(r, kmsg.ACLOperationDelete, req.GroupID); rejected != nil {
 		resp := req.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
 		resp.ErrorCode, resp.ErrorMessage = rejected.Code, text(kafkaMessage(rejected.Code))
 		r.SetResult(resp.ErrorCode)

@@ -16,7 +16,7 @@ func (h *Handlers) unregisterController(r *wire.Request) {
 	resp := req.ResponseKind().(*kmsg.UnregisterControllerResponse)
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):
-		resp.ErrorCode, resp.ErrorMessage = refuseCluster()
+		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
 	case req.ControllerID == h.Quorum().LeaderID:
 		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code,
 			text("Controller cannot unregister itself while it is active.")

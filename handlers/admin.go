@@ -13,12 +13,12 @@ import (
 const maxAdminWait = 2 * time.Minute
 
 // topicOperations and clusterOperations are the authorized operations if everything is allowed. Each bit is one of
-// Kafka's AclOperation (KIP-430). operationsNotAsked is the value if the client didn't request them.
+// Kafka's AclOperation (KIP-430). operationsOmitted is the value if the client didn't request them.
 const (
 	topicOperations int32 = 3576 // read, write, create, delete, alter, describe, describe and alter configs
 	// create, alter, describe, cluster action, describe and alter configs, idempotent write, tokens
 	clusterOperations      int32 = 8096
-	operationsNotAsked     int32 = -2147483648
+	operationsOmitted      int32 = -2147483648
 	noController           int32 = -1
 	endpointTypeBroker     int8  = 1
 	endpointTypeController int8  = 2
@@ -41,7 +41,7 @@ func (h *Handlers) decideWithin(timeout time.Duration, op metadata.Operation) (a
 }
 
 // rejection converts an entry's error to an error code and message.
-func refusal(r *metadata.Refusal) (code int16, message *string) {
+func codeAndMessage(r *metadata.Refusal) (code int16, message *string) {
 	if r == nil {
 		return 0, nil
 	}
@@ -55,7 +55,7 @@ func refusal(r *metadata.Refusal) (code int16, message *string) {
 func (h *Handlers) failure(err error) (code int16, message *string) {
 	var r *metadata.Refusal
 	if errors.As(err, &r) {
-		return refusal(r)
+		return codeAndMessage(r)
 	}
 	return h.code(err), nil
 }

@@ -26,7 +26,7 @@ type packedRow struct {
 // pack drops the entries after a poll that found too little data. After such a poll, the packed form holds all of their
 // state. A fetch of a few partitions isn't packed: it takes little memory, and must be fast.
 func (p *parkedFetch) pack() {
-	if len(p.all) <= fewPartitions {
+	if len(p.all) <= maxLinearSearch {
 		return
 	}
 	if p.packed == nil {

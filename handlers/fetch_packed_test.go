@@ -14,7 +14,7 @@ import (
 
 // A fetch of many partitions that has waited, and has looked in vain, must be answered like one that didn't wait.
 func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *testing.T) {
-	const partitions = 2 * fewPartitions
+	const partitions = 2 * maxLinearSearch
 	for _, version := range []int16{4, 12, 17} {
 		bubble(t, func(b *dataBroker) {
 			ids := []kmsg.FetchRequestTopic{{TopicID: b.create("t", partitions)}, {TopicID: b.create("u", partitions)}}

@@ -157,7 +157,7 @@ func (b *dataBroker) remove(topic string) {
 
 // unknownPartitions lists, for fetchTopicOf, so many partitions that a fetch of them is packed while it waits.
 func unknownPartitions() (partitionsAndOffsets []int64) {
-	for p := range int64(fewPartitions) {
+	for p := range int64(maxLinearSearch) {
 		partitionsAndOffsets = append(partitionsAndOffsets, 100+p, 0)
 	}
 	return partitionsAndOffsets

@@ -65,7 +65,7 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 					// As in Kafka, a client that fetches with a replica ID always gets the leader.
 					leader = partitionOf(img, ask.topic, ask.id, ask.partition)
 				} else {
-					leader = f.h.hint(img, rows[j].code, ask.topic, ask.id, ask.partition)
+					leader = f.h.leaderHint(img, rows[j].code, ask.topic, ask.id, ask.partition)
 				}
 			}
 			if leader != nil && f.replicaID < 0 && !slices.Contains(leaders, leader.Leader) {

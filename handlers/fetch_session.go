@@ -52,10 +52,10 @@ type fetchSession struct {
 	created time.Time
 
 	// fetchState.mu guards these.
-	size     int // the partition count that is included in fetchState.partitions
-	lastUsed time.Time
-	used     *list.Element
-	settled  bool // at its last use it was older than sessionUnusedTime, so a larger session may evict it
+	size        int // the partition count that is included in fetchState.partitions
+	lastUsed    time.Time
+	used        *list.Element
+	established bool // at its last use it was older than sessionUnusedTime, so a larger session may evict it
 
 	mu    sync.Mutex
 	epoch int32 // expected epoch of the next request
@@ -145,14 +145,14 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	}
 	requested := make([]fetchPartition, 0, n)
 	var places map[sessionKey]int
-	if n > fewPartitions {
+	if n > maxLinearSearch {
 		places = make(map[sessionKey]int, n)
 	}
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
 			ask := askedFor(t, &t.Partitions[j])
-			if at := placeOf(requested, places, &ask); at >= 0 {
+			if at := indexOfPartition(requested, places, &ask); at >= 0 {
 				requested[at] = ask
 				continue
 			}
@@ -165,8 +165,8 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	return requested
 }
 
-// placeOf returns the index of a partition in a list, or -1. It uses the map of indexes, unless that is nil.
-func placeOf(requested []fetchPartition, places map[sessionKey]int, p *fetchPartition) int {
+// indexOfPartition returns the index of a partition in a list, or -1. It uses the map of indexes, unless that is nil.
+func indexOfPartition(requested []fetchPartition, places map[sessionKey]int, p *fetchPartition) int {
 	if places != nil {
 		if at, ok := places[p.key()]; ok {
 			return at
@@ -319,7 +319,7 @@ func (c *fetchState) touch(s *fetchSession, size int, now time.Time) bool {
 		return false
 	}
 	c.partitions += size - s.size
-	s.size, s.lastUsed, s.settled = size, now, now.Sub(s.created) > sessionUnusedTime
+	s.size, s.lastUsed, s.established = size, now, now.Sub(s.created) > sessionUnusedTime
 	c.byUse.MoveToBack(s.used)
 	return true
 }
@@ -367,7 +367,7 @@ func (c *fetchState) evict(s *fetchSession) bool {
 	}
 	var smallest *fetchSession
 	for e := first; e != nil; e = e.Next() {
-		if o := e.Value.(*fetchSession); o.settled && o.size < s.size && (smallest == nil || o.size < smallest.size) {
+		if o := e.Value.(*fetchSession); o.established && o.size < s.size && (smallest == nil || o.size < smallest.size) {
 			smallest = o
 		}
 	}

@@ -7,7 +7,7 @@ import "github.com/kbroker/kbroker/cluster/metadata"
 type sessionPartitions struct {
 	// order has the partitions in the order in which they are read. Removed ones stay in it until sweep.
 	order      []sessionPartition
-	partitions map[sessionPlace]int32 // indexes into order
+	partitions map[sessionPartitionKey]int32 // indexes into order
 
 	topics  []sessionTopic
 	topicAt map[topicKey]int32 // indexes into topics
@@ -19,15 +19,15 @@ type sessionPartitions struct {
 type sessionPartition struct {
 	offset                  int64
 	highWatermark, logStart int64
-	sessionPlace
+	sessionPartitionKey
 	maxBytes           int32
 	currentLeaderEpoch int32
 	lastFetchedEpoch   int32
 	removed            bool
 }
 
-// sessionPlace identifies a partition by its topic's index in sessionPartitions.topics.
-type sessionPlace struct{ topic, partition int32 }
+// sessionPartitionKey identifies a partition by its topic's index in sessionPartitions.topics.
+type sessionPartitionKey struct{ topic, partition int32 }
 
 type sessionTopic struct {
 	topicKey
@@ -41,7 +41,7 @@ type topicKey struct {
 }
 
 func newSessionPartitions(n int) sessionPartitions {
-	return sessionPartitions{order: make([]sessionPartition, 0, n), partitions: make(map[sessionPlace]int32, n),
+	return sessionPartitions{order: make([]sessionPartition, 0, n), partitions: make(map[sessionPartitionKey]int32, n),
 		topicAt: map[topicKey]int32{}}
 }
 
@@ -58,7 +58,7 @@ func (s *sessionPartitions) findTopic(key topicKey) (at int32, ok bool) {
 // find returns a partition's index in order, or -1.
 func (s *sessionPartitions) find(topic string, id metadata.TopicID, partition int32) int {
 	if t, ok := s.findTopic(topicKey{topic, id}); ok {
-		if at, ok := s.partitions[sessionPlace{t, partition}]; ok {
+		if at, ok := s.partitions[sessionPartitionKey{t, partition}]; ok {
 			return int(at)
 		}
 	}
@@ -80,9 +80,9 @@ func (s *sessionPartitions) add(ask *fetchPartition) *sessionPartition {
 		s.topicAt[key], s.latest = t, t
 	}
 	s.topics[t].partitions++
-	place := sessionPlace{t, ask.partition}
+	place := sessionPartitionKey{t, ask.partition}
 	s.partitions[place] = int32(len(s.order))
-	s.order = append(s.order, sessionPartition{sessionPlace: place, highWatermark: -1, logStart: -1})
+	s.order = append(s.order, sessionPartition{sessionPartitionKey: place, highWatermark: -1, logStart: -1})
 	p := &s.order[len(s.order)-1]
 	p.applyRequest(ask)
 	return p
@@ -92,7 +92,7 @@ func (s *sessionPartitions) add(ask *fetchPartition) *sessionPartition {
 func (s *sessionPartitions) remove(at int) {
 	p := &s.order[at]
 	p.removed = true
-	delete(s.partitions, p.sessionPlace)
+	delete(s.partitions, p.sessionPartitionKey)
 	t := &s.topics[p.topic]
 	t.partitions--
 	if t.partitions == 0 {
@@ -106,7 +106,7 @@ func (s *sessionPartitions) remove(at int) {
 func (s *sessionPartitions) moveToEnd(at int) {
 	moved := s.order[at]
 	s.order[at].removed = true
-	s.partitions[moved.sessionPlace] = int32(len(s.order))
+	s.partitions[moved.sessionPartitionKey] = int32(len(s.order))
 	s.order = append(s.order, moved)
 }
 
@@ -118,7 +118,7 @@ func (s *sessionPartitions) sweep() {
 	kept := s.order[:0]
 	for _, p := range s.order {
 		if !p.removed {
-			s.partitions[p.sessionPlace] = int32(len(kept))
+			s.partitions[p.sessionPartitionKey] = int32(len(kept))
 			kept = append(kept, p)
 		}
 	}

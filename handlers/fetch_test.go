@@ -197,11 +197,11 @@ func TestFetch_FETCH_35_CONN_15_rows_come_in_the_order_of_the_request_and_one_fo
 		if got := offsets(t, do[*kmsg.FetchResponse](b.client, 12, fetchOf(0, twice))); got != "0:[1] 1:[0 1] " {
 			t.Errorf("a partition asked for twice: %s", got)
 		}
-		for p := int64(4); p < 4+2*fewPartitions; p++ {
+		for p := int64(4); p < 4+2*maxLinearSearch; p++ {
 			twice.Partitions = append(twice.Partitions, fetchTopicOf("a", p, 0).Partitions[0])
 		}
 		resp = do[*kmsg.FetchResponse](b.client, 12, fetchOf(0, twice))
-		if rows := resp.Topics[0].Partitions; len(rows) != 2+2*fewPartitions ||
+		if rows := resp.Topics[0].Partitions; len(rows) != 2+2*maxLinearSearch ||
 			!slices.Equal(batches(t, rows[0].RecordBatches), []int64{1}) {
 			t.Errorf("%d rows among many", len(rows))
 		}

@@ -33,7 +33,7 @@ func (f *fetchCall) throttled() bool {
 			bytes += float64(row.read.Records.Bytes + encodedFetchRow)
 		}
 	}
-	wait := max(f.h.quotas.Use(quota.Fetched, client, bytes), f.h.useTime(f.r, client))
+	wait := max(f.h.quotas.Use(quota.Fetched, client, bytes), f.h.chargeRequestTime(f.r, client))
 	if wait == 0 {
 		return false
 	}

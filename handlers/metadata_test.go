@@ -212,11 +212,11 @@ func TestMetadata_META_17_18_authorized_operations(t *testing.T) {
 	for v := int16(8); v <= 13; v++ {
 		req := metadataOf("t")
 		plain := ask[*kmsg.MetadataResponse](b, v, req)
-		if plain.Topics[0].AuthorizedOperations != operationsNotAsked || plain.AuthorizedOperations != operationsNotAsked {
+		if plain.Topics[0].AuthorizedOperations != operationsOmitted || plain.AuthorizedOperations != operationsOmitted {
 			t.Errorf("v%d, not asked: %d %d", v, plain.Topics[0].AuthorizedOperations, plain.AuthorizedOperations)
 		}
 		req.IncludeTopicAuthorizedOperations, req.IncludeClusterAuthorizedOperations = true, true
-		wantCluster := operationsNotAsked
+		wantCluster := operationsOmitted
 		if v <= 10 {
 			wantCluster = 8096
 		}
@@ -356,7 +356,7 @@ func TestDescribeTopicPartitions_META_23_bad_cursors(t *testing.T) {
 		req.Cursor = &cursor
 		rows := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, req).Topics
 		if len(rows) != 1 || rows[0].ErrorCode != kerr.InvalidRequest.Code ||
-			rows[0].AuthorizedOperations != operationsNotAsked {
+			rows[0].AuthorizedOperations != operationsOmitted {
 			t.Errorf("cursor %+v: %+v", cursor, rows)
 		}
 	}

@@ -67,8 +67,8 @@ func (m *mutations) take(partitions int) *metadata.Refusal {
 	return metadata.Refuse(kerr.ThrottlingQuotaExceeded, "")
 }
 
-// try returns the result that an operation would have.
-func try[R any](m *mutations, op metadata.Operation) ([]R, error) {
+// dryRun returns the result that an operation would have.
+func dryRun[R any](m *mutations, op metadata.Operation) ([]R, error) {
 	d, err := op.Decide(m.img, m.env)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func try[R any](m *mutations, op metadata.Operation) ([]R, error) {
 }
 
 func (m *mutations) create(op metadata.CreateTopics, do func(metadata.CreateTopics) (any, error)) (any, error) {
-	rows, err := try[metadata.CreatedTopic](m, op)
+	rows, err := dryRun[metadata.CreatedTopic](m, op)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (m *mutations) create(op metadata.CreateTopics, do func(metadata.CreateTopi
 }
 
 func (m *mutations) grow(op metadata.CreatePartitions, do func(metadata.CreatePartitions) (any, error)) (any, error) {
-	rows, err := try[metadata.GrownTopic](m, op)
+	rows, err := dryRun[metadata.GrownTopic](m, op)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (m *mutations) grow(op metadata.CreatePartitions, do func(metadata.CreatePa
 }
 
 func (m *mutations) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopics) (any, error)) (any, error) {
-	rows, err := try[metadata.DeletedTopic](m, op)
+	rows, err := dryRun[metadata.DeletedTopic](m, op)
 	if err != nil {
 		return nil, err
 	}

@@ -43,9 +43,9 @@ func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok 
 	return id, ok
 }
 
-// hint returns the current leader for a client that sent its request to the wrong broker (KIP-951). It returns nil if
-// this broker knows no other leader, because a stale hint makes the client retry in a loop.
-func (h *Handlers) hint(img *metadata.Image, code int16, name string, id metadata.TopicID,
+// leaderHint returns the current leader for a client that sent its request to the wrong broker (KIP-951). It returns
+// nil if this broker knows no other leader, because a stale hint makes the client retry in a loop.
+func (h *Handlers) leaderHint(img *metadata.Image, code int16, name string, id metadata.TopicID,
 	partition int32) *metadata.PartitionInfo {
 	if code != kerr.NotLeaderForPartition.Code && code != kerr.FencedLeaderEpoch.Code {
 		return nil

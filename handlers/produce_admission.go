@@ -16,16 +16,17 @@ type admission struct {
 	txncoord.Verification
 }
 
-// unadmitted is a batch that is awaiting verification. It has no reference to the batch itself, which is on the stack.
-type unadmitted struct {
+// unverifiedBatch is a batch that is awaiting verification. It has no reference to the batch itself, which is on the
+// stack.
+type unverifiedBatch struct {
 	*admission
 	part     Partition
 	producer txncoord.Producer
 	sequence int32
 }
 
-// asks reports whether the batch must be verified with the coordinator, for the first time or again.
-func (u unadmitted) asks() bool {
+// needsVerification reports whether the batch must be verified with the coordinator, for the first time or again.
+func (u unverifiedBatch) needsVerification() bool {
 	return u.Decide(u.part.TxnPoint(u.producer.ID, u.producer.Epoch, u.sequence))
 }
 
@@ -44,7 +45,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 	}
 	result := make([]admission, len(batches))
 	var requested []storage.TopicPartition
-	var open []unadmitted // the batch for each partition in asked
+	var open []unverifiedBatch // the batch for each partition in asked
 	at := -1
 	for i := range req.Topics {
 		topic := name(i)
@@ -66,8 +67,8 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 				continue
 			}
 			a.Verification = rules.Verification()
-			u := unadmitted{a, part, txncoord.Producer{ID: sent.ProducerID, Epoch: sent.ProducerEpoch}, sent.BaseSequence}
-			if !u.asks() {
+			u := unverifiedBatch{a, part, txncoord.Producer{ID: sent.ProducerID, Epoch: sent.ProducerEpoch}, sent.BaseSequence}
+			if !u.needsVerification() {
 				continue
 			}
 			// The coordinator retains these strings, but the request's strings point into its frame, which is reused.
@@ -79,12 +80,12 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 		return result
 	}
 	p.r.FlushAnswers()
-	id, deadline := strings.Clone(*req.TransactionID), p.h.Now().Add(coordinatorPatience)
+	id, deadline := strings.Clone(*req.TransactionID), p.h.Now().Add(coordinatorTimeout)
 	for len(requested) > 0 {
 		// All batches of a request have the same producer (PROD-08).
-		codes := p.h.admit(id, open[0].producer, requested, rules.V2, deadline)
+		codes := p.h.addOrVerifySync(id, open[0].producer, requested, rules.V2, deadline)
 		var retried []storage.TopicPartition // a new slice, because the coordinator may still reference the old one
-		var openAgain []unadmitted
+		var openAgain []unverifiedBatch
 		for i, u := range open {
 			message, err := rules.Refusal(codes[i])
 			if message != "" {
@@ -94,7 +95,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 				err = kerr.NotLeaderForPartition
 			}
 			u.err = err
-			if err == nil && u.asks() {
+			if err == nil && u.needsVerification() {
 				retried, openAgain = append(retried, requested[i]), append(openAgain, u)
 			}
 		}

@@ -23,9 +23,9 @@ type rowAppend struct {
 	batch      batch.Batch
 }
 
-// produceRound holds the state of a group of requests until they are completed or parked. These structs are pooled,
+// produceGroup holds the state of a group of requests until they are completed or parked. These structs are pooled,
 // because one is larger than everything else that a small request allocates.
-type produceRound struct {
+type produceGroup struct {
 	calls    [storage.MaxTogether]produceCall
 	appends  [storage.MaxTogether]rowAppend
 	rows     [storage.MaxTogether]*rowAppend
@@ -33,12 +33,12 @@ type produceRound struct {
 	done     [storage.MaxTogether]storage.Appended
 }
 
-var produceRounds = sync.Pool{New: func() any { return new(produceRound) }}
+var produceGroups = sync.Pool{New: func() any { return new(produceGroup) }}
 
 // producePipelined handles r and the produce requests that are pipelined behind it. It returns a request that must be
 // handled after them, or nil.
 func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
-	round := produceRounds.Get().(*produceRound)
+	round := produceGroups.Get().(*produceGroup)
 	calls, appends, n := &round.calls, round.appends[:0], 0
 	for r != nil {
 		// Verifying a transaction depends on the earlier batches. With acks=0, an error closes the connection, and later
@@ -63,12 +63,12 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 	}
 	clear(calls[:n])
 	clear(round.appends[:min(len(appends), len(round.appends))])
-	produceRounds.Put(round)
+	produceGroups.Put(round)
 	return later
 }
 
 // append appends all batches, preserving the order within each partition.
-func (round *produceRound) append(appends []rowAppend) {
+func (round *produceGroup) append(appends []rowAppend) {
 	singlePartition := true // all are for one partition
 	for i := range appends {
 		singlePartition = singlePartition && appends[i].part == appends[0].part
@@ -80,14 +80,14 @@ func (round *produceRound) append(appends []rowAppend) {
 	}
 }
 
-// searchedAhead is how many subsequent batches are searched for others of the same partition.
-const searchedAhead = 32
+// maxLookahead is how many subsequent batches are searched for others of the same partition.
+const maxLookahead = 32
 
 // appendGroup appends the first batch and the following ones for the same partition.
-func (round *produceRound) appendGroup(appends []rowAppend, singlePartition bool) {
+func (round *produceGroup) appendGroup(appends []rowAppend, singlePartition bool) {
 	rows, requests, done := &round.rows, &round.requests, &round.done
 	part, acks, n := appends[0].part, appends[0].acks(), 0
-	for i := range appends[:min(len(appends), searchedAhead)] {
+	for i := range appends[:min(len(appends), maxLookahead)] {
 		a := &appends[i]
 		if a.part != part {
 			continue

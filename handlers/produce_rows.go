@@ -6,15 +6,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fewPartitions is the number of topics or partitions in a request up to which duplicates are found by linear search
+// maxLinearSearch is the number of topics or partitions in a request up to which duplicates are found by linear search
 // instead of a map.
-const fewPartitions = 16
+const maxLinearSearch = 16
 
-// oneRowEach normalizes a request as Kafka does, so that each topic and partition occurs once. For a repeated
+// dedupPartitions normalizes a request as Kafka does, so that each topic and partition occurs once. For a repeated
 // partition, the last records apply, at the position of the first. Topics without partitions are removed. changed is
 // false in the usual case that there was nothing to do.
-func oneRowEach(req *kmsg.ProduceRequest) (changed bool) {
-	if !repeats(req.Topics) {
+func dedupPartitions(req *kmsg.ProduceRequest) (changed bool) {
+	if !hasDuplicates(req.Topics) {
 		return false
 	}
 	type rowKey struct{ topic, partition int }
@@ -47,9 +47,9 @@ func oneRowEach(req *kmsg.ProduceRequest) (changed bool) {
 	return true
 }
 
-// repeats reports whether a topic or partition is listed twice, or a topic has no partitions.
-func repeats(topics []kmsg.ProduceRequestTopic) bool {
-	var few [4 * fewPartitions]int32 // on the stack
+// hasDuplicates reports whether a topic or partition is listed twice, or a topic has no partitions.
+func hasDuplicates(topics []kmsg.ProduceRequestTopic) bool {
+	var few [4 * maxLinearSearch]int32 // on the stack
 	for i := range topics {
 		partitions := few[:0]
 		for j := range topics[i].Partitions {
@@ -60,7 +60,7 @@ func repeats(topics []kmsg.ProduceRequestTopic) bool {
 			return true
 		}
 	}
-	if len(topics) > fewPartitions {
+	if len(topics) > maxLinearSearch {
 		names := make(map[topicKey]struct{}, len(topics))
 		for i := range topics {
 			names[topicKey{topics[i].Topic, topics[i].TopicID}] = struct{}{}

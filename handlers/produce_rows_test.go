@@ -98,7 +98,7 @@ func TestProduce_PROD_17_18_20_21_rejected_records_are_listed(t *testing.T) {
 // A topic or partition that is named more than once has one row in the response, and a partition's last records count.
 // Measured with Kafka 4.4.0.
 func TestProduce_what_is_named_twice_has_one_row(t *testing.T) {
-	for name, extra := range map[string]int{"few partitions": 0, "many partitions": 2 * fewPartitions} {
+	for name, extra := range map[string]int{"few partitions": 0, "many partitions": 2 * maxLinearSearch} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *dataBroker) {
 				b.create("a", int32(3+extra))

@@ -416,7 +416,7 @@ func TestProduce_PROD_31_pipelined_batches_keep_their_order(t *testing.T) {
 
 func TestProduce_a_partition_named_twice_is_appended_once_with_the_last_records(t *testing.T) {
 	many := func(req *kmsg.ProduceRequest) { // too many to be compared with each other
-		for range fewPartitions {
+		for range maxLinearSearch {
 			req.Topics = append(req.Topics, produceTopicOf("t", 1, values([]byte("many"))))
 		}
 	}

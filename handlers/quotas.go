@@ -56,10 +56,10 @@ func (h *Handlers) charge(r *wire.Request, responseBytes int64) time.Duration {
 	case kmsg.WriteTxnMarkers: // a cluster action (QUOTA-08)
 		return 0
 	}
-	return max(wait, h.useTime(r, client)) // QUOTA-10
+	return max(wait, h.chargeRequestTime(r, client)) // QUOTA-10
 }
 
-// useTime charges the handler's time to the client's request quota, and returns the throttle time.
-func (h *Handlers) useTime(r *wire.Request, client quota.Client) time.Duration {
+// chargeRequestTime charges the handler's time to the client's request quota, and returns the throttle time.
+func (h *Handlers) chargeRequestTime(r *wire.Request, client quota.Client) time.Duration {
 	return h.quotas.Use(quota.Time, client, 100*r.HandlerTime().Seconds())
 }

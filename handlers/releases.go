@@ -84,8 +84,8 @@ var maxVersionChanges = map[kmsg.Key][]maxVersionChange{
 	kmsg.PushTelemetry:                         {{307, 0}},
 }
 
-// in returns the API as a release serves it. ok is false if the release doesn't have it.
-func (a API) in(release config.KafkaVersion) (_ API, ok bool) {
+// forRelease returns the API as a release serves it. ok is false if the release doesn't have it.
+func (a API) forRelease(release config.KafkaVersion) (_ API, ok bool) {
 	if changes, changed := maxVersionChanges[a.Key]; changed {
 		a.Max = absent
 		for _, c := range changes {
@@ -105,7 +105,7 @@ func (a API) in(release config.KafkaVersion) (_ API, ok bool) {
 func APIsOf(release config.KafkaVersion) []API {
 	var apis []API
 	for _, latest := range APIs() {
-		if a, ok := latest.in(release); ok {
+		if a, ok := latest.forRelease(release); ok {
 			apis = append(apis, a)
 		}
 	}
@@ -121,7 +121,7 @@ func VersionHint(release config.KafkaVersion) func(key, version int16) string {
 			return ""
 		}
 		accepting := slices.DeleteFunc(config.KafkaVersions(), func(r config.KafkaVersion) bool {
-			a, ok := apis[i].in(r)
+			a, ok := apis[i].forRelease(r)
 			return !ok || version < a.Min || version > a.Max
 		})
 		if len(accepting) == 0 {

@@ -62,9 +62,9 @@ func (t *topicPermissions) may(topic string) bool {
 	return allowed
 }
 
-// refusedTopics returns the topics on which the client may not perform op. It omits repeated names, which are invalid
-// for any client.
-func (h *Handlers) refusedTopics(r *wire.Request, op kmsg.ACLOperation, names []string) map[string]bool {
+// unauthorizedTopics returns the topics on which the client may not perform op. It omits repeated names, which are
+// invalid for any client.
+func (h *Handlers) unauthorizedTopics(r *wire.Request, op kmsg.ACLOperation, names []string) map[string]bool {
 	times := make(map[string]int, len(names))
 	for _, name := range names {
 		times[name]++
@@ -78,14 +78,14 @@ func (h *Handlers) refusedTopics(r *wire.Request, op kmsg.ACLOperation, names []
 	return rejected
 }
 
-// refuseCluster returns the error for a missing permission on the cluster.
-func refuseCluster() (code int16, message *string) {
-	return refusal(metadata.Refuse(kerr.ClusterAuthorizationFailed, "Cluster authorization failed."))
+// clusterAuthorizationError returns the error for a missing permission on the cluster.
+func clusterAuthorizationError() (code int16, message *string) {
+	return codeAndMessage(metadata.Refuse(kerr.ClusterAuthorizationFailed, "Cluster authorization failed."))
 }
 
-// refusedConfigs returns the error for a client that may not perform op on the settings of a resource, or nil. The
+// authorizeConfigs returns the error for a client that may not perform op on the settings of a resource, or nil. The
 // settings of brokers, loggers and client metrics belong to the cluster resource.
-func (h *Handlers) refusedConfigs(r *wire.Request, op kmsg.ACLOperation, resourceType int8,
+func (h *Handlers) authorizeConfigs(r *wire.Request, op kmsg.ACLOperation, resourceType int8,
 	name string) *metadata.Refusal {
 	kafka, allowed := kerr.ClusterAuthorizationFailed, true
 	switch resourceType {

@@ -28,9 +28,9 @@ func shareGroupAPIs() []API {
 	}
 }
 
-// shareOffsetsRefusal returns why the client can't change a share group's offsets, or nil if it can. op is the required
-// ACL operation on the group.
-func (h *Handlers) shareOffsetsRefusal(r *wire.Request, op kmsg.ACLOperation, group string) *kerr.Error {
+// checkShareOffsetsRequest returns why the client can't change a share group's offsets, or nil if it can. op is the
+// required ACL operation on the group.
+func (h *Handlers) checkShareOffsetsRequest(r *wire.Request, op kmsg.ACLOperation, group string) *kerr.Error {
 	switch {
 	case !h.hasShareGroups():
 		return kerr.UnsupportedVersion

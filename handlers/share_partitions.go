@@ -18,8 +18,8 @@ type SharePartitions = *share.Service
 // sharePartitionAPIs lists ShareFetch and ShareAcknowledge.
 func sharePartitionAPIs() []API {
 	return []API{
-		api(kmsg.ShareFetch, 1, 2, (*Handlers).shareFetch).takes(2 << 10),
-		api(kmsg.ShareAcknowledge, 1, 2, (*Handlers).shareAcknowledge).takes(1 << 10),
+		api(kmsg.ShareFetch, 1, 2, (*Handlers).shareFetch).withElementBytes(2 << 10),
+		api(kmsg.ShareAcknowledge, 1, 2, (*Handlers).shareAcknowledge).withElementBytes(1 << 10),
 	}
 }
 
@@ -181,7 +181,7 @@ type shareLeaders struct {
 // of returns the leader of a partition. As in Kafka, it returns zeros if the error isn't about leadership or there is
 // no leader.
 func (l *shareLeaders) of(h *Handlers, code int16, k share.Key) (leader, epoch int32) {
-	info := h.hint(l.img, code, "", k.Topic, k.Partition)
+	info := h.leaderHint(l.img, code, "", k.Topic, k.Partition)
 	if info == nil {
 		return 0, 0
 	}

@@ -36,10 +36,10 @@ func (h *Handlers) shareCoordinator(r *wire.Request) ShareStates {
 func shareStateAPIs() []API {
 	const rowBytes = 2 << 10
 	return []API{
-		api(kmsg.InitializeShareGroupState, 0, 0, (*Handlers).initializeShareGroupState).takes(rowBytes),
-		api(kmsg.ReadShareGroupState, 0, 0, (*Handlers).readShareGroupState).takes(rowBytes),
-		api(kmsg.WriteShareGroupState, 0, 1, (*Handlers).writeShareGroupState).takes(rowBytes),
-		api(kmsg.DeleteShareGroupState, 0, 0, (*Handlers).deleteShareGroupState).takes(rowBytes),
-		api(kmsg.ReadShareGroupStateSummary, 0, 1, (*Handlers).readShareGroupStateSummary).takes(rowBytes),
+		api(kmsg.InitializeShareGroupState, 0, 0, (*Handlers).initializeShareGroupState).withElementBytes(rowBytes),
+		api(kmsg.ReadShareGroupState, 0, 0, (*Handlers).readShareGroupState).withElementBytes(rowBytes),
+		api(kmsg.WriteShareGroupState, 0, 1, (*Handlers).writeShareGroupState).withElementBytes(rowBytes),
+		api(kmsg.DeleteShareGroupState, 0, 0, (*Handlers).deleteShareGroupState).withElementBytes(rowBytes),
+		api(kmsg.ReadShareGroupStateSummary, 0, 1, (*Handlers).readShareGroupStateSummary).withElementBytes(rowBytes),
 	}
 }

@@ -15,7 +15,7 @@ type StreamsGroups interface {
 // streamsGroupAPIs lists the APIs of streams groups.
 func streamsGroupAPIs() []API {
 	return []API{
-		api(kmsg.StreamsGroupHeartbeat, 0, 1, (*Handlers).streamsGroupHeartbeat).takes(2 << 10),
+		api(kmsg.StreamsGroupHeartbeat, 0, 1, (*Handlers).streamsGroupHeartbeat).withElementBytes(2 << 10),
 		api(kmsg.StreamsGroupDescribe, 0, 1, (*Handlers).streamsGroupDescribe),
 		api(kmsg.StreamsGroupTopologyDescriptionUpdate, 0, 0, (*Handlers).streamsGroupTopologyDescriptionUpdate),
 	}

@@ -21,27 +21,27 @@ type API struct {
 	// a plugin receives them (checklist TELE-06).
 	Unadvertised bool
 
-	// rowBytes is the maximum memory that the handler and its response need for each element of the request's arrays, in
-	// addition to the decoded body.
-	rowBytes int
+	// elementBytes is the maximum memory that the handler and its response need for each element of the request's arrays,
+	// in addition to the decoded body.
+	elementBytes int
 
 	hot    bool // the handler retains nothing of the request, so its frame and struct are reused
 	blocks bool // the handler may wait for the controller before it returns
 	handle func(*Handlers, *wire.Request)
 }
 
-// defaultRowBytes is enough for most APIs, which take 200 to 500 bytes for each element. A test in kbrokertest measures
-// it.
-const defaultRowBytes = 512
+// defaultElementBytes is enough for most APIs, which take 200 to 500 bytes for each element. A test in kbrokertest
+// measures it.
+const defaultElementBytes = 512
 
 func api(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers, *wire.Request)) API {
-	return API{Key: key, Min: minVersion, Max: maxVersion, AdvertisedMin: minVersion, rowBytes: defaultRowBytes,
+	return API{Key: key, Min: minVersion, Max: maxVersion, AdvertisedMin: minVersion, elementBytes: defaultElementBytes,
 		handle: handle}
 }
 
-// takes returns the API with a different elementBytes.
-func (a API) takes(rowBytes int) API {
-	a.rowBytes = rowBytes
+// withElementBytes returns the API with a different elementBytes.
+func (a API) withElementBytes(rowBytes int) API {
+	a.elementBytes = rowBytes
 	return a
 }
 
@@ -67,7 +67,8 @@ func APIs() []API {
 		blocking(kmsg.Metadata, 0, 13, (*Handlers).metadata), // may create topics
 		api(kmsg.OffsetCommit, 2, 10, (*Handlers).offsetCommit),
 		api(kmsg.OffsetFetch, 1, 10, (*Handlers).offsetFetch),
-		blocking(kmsg.FindCoordinator, 0, 6, (*Handlers).findCoordinator).takes(1 << 10), // may create internal topics
+		// May create internal topics.
+		blocking(kmsg.FindCoordinator, 0, 6, (*Handlers).findCoordinator).withElementBytes(1 << 10),
 		api(kmsg.JoinGroup, 0, 9, (*Handlers).joinGroup),
 		api(kmsg.Heartbeat, 0, 4, (*Handlers).heartbeat),
 		api(kmsg.LeaveGroup, 0, 5, (*Handlers).leaveGroup),
@@ -89,7 +90,7 @@ func APIs() []API {
 		api(kmsg.DescribeACLs, 1, 3, (*Handlers).describeACLs),
 		blocking(kmsg.CreateACLs, 1, 3, (*Handlers).createACLs),
 		blocking(kmsg.DeleteACLs, 1, 3, (*Handlers).deleteACLs),
-		api(kmsg.DescribeConfigs, 1, 4, (*Handlers).describeConfigs).takes(2 << 10),
+		api(kmsg.DescribeConfigs, 1, 4, (*Handlers).describeConfigs).withElementBytes(2 << 10),
 		blocking(kmsg.AlterConfigs, 0, 2, (*Handlers).alterConfigs),
 		api(kmsg.AlterReplicaLogDirs, 1, 2, (*Handlers).alterReplicaLogDirs),
 		api(kmsg.DescribeLogDirs, 1, 5, (*Handlers).describeLogDirs),
@@ -107,14 +108,14 @@ func APIs() []API {
 		api(kmsg.OffsetDelete, 0, 0, (*Handlers).offsetDelete),
 		api(kmsg.DescribeClientQuotas, 0, 1, (*Handlers).describeClientQuotas),
 		blocking(kmsg.AlterClientQuotas, 0, 1, (*Handlers).alterClientQuotas),
-		api(kmsg.DescribeUserSCRAMCredentials, 0, 0, (*Handlers).describeUserScramCredentials).takes(1 << 10),
-		blocking(kmsg.AlterUserSCRAMCredentials, 0, 0, (*Handlers).alterUserScramCredentials).takes(1 << 10),
-		blocking(kmsg.DescribeQuorum, 0, 2, (*Handlers).describeQuorum).takes(1 << 10), // may query another broker
+		api(kmsg.DescribeUserSCRAMCredentials, 0, 0, (*Handlers).describeUserScramCredentials).withElementBytes(1 << 10),
+		blocking(kmsg.AlterUserSCRAMCredentials, 0, 0, (*Handlers).alterUserScramCredentials).withElementBytes(1 << 10),
+		blocking(kmsg.DescribeQuorum, 0, 2, (*Handlers).describeQuorum).withElementBytes(1 << 10), // may query another broker
 		blocking(kmsg.UpdateFeatures, 0, 2, (*Handlers).updateFeatures),
 		api(kmsg.DescribeCluster, 0, 2, (*Handlers).describeCluster),
 		api(kmsg.DescribeProducers, 0, 0, (*Handlers).describeProducers),
 		blocking(kmsg.UnregisterBroker, 0, 0, (*Handlers).unregisterBroker),
-		api(kmsg.DescribeTransactions, 0, 0, (*Handlers).describeTransactions).takes(1 << 10),
+		api(kmsg.DescribeTransactions, 0, 0, (*Handlers).describeTransactions).withElementBytes(1 << 10),
 		api(kmsg.ListTransactions, 0, 2, (*Handlers).listTransactions),
 		getTelemetry,
 		pushTelemetry,
@@ -138,7 +139,7 @@ func WireAPIsOf(release config.KafkaVersion) []wire.API {
 	for _, a := range APIsOf(release) {
 		out = append(out, wire.API{
 			Key: int16(a.Key), Name: a.Key.Name(), MinVersion: a.Min, MaxVersion: a.Max,
-			ReusesFrame: a.hot, UnsafeStrings: a.hot, ReusesBody: a.hot, MayBlock: a.blocks, RowBytes: a.rowBytes,
+			ReusesFrame: a.hot, UnsafeStrings: a.hot, ReusesBody: a.hot, MayBlock: a.blocks, RowBytes: a.elementBytes,
 		})
 	}
 	return out

@@ -36,12 +36,12 @@ type Markers interface {
 	WriteMarker(tp storage.TopicPartition, m coord.Marker, done func(error))
 }
 
-// coordinatorPatience is the longest total time that a produce waits for the transaction coordinator.
-const coordinatorPatience = 10 * time.Second
+// coordinatorTimeout is the longest total time that a produce waits for the transaction coordinator.
+const coordinatorTimeout = 10 * time.Second
 
-// beforeFencing replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH for request versions before since
-// (TXN-07).
-func beforeFencing(code, version, since int16) int16 {
+// downgradeProducerFenced replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH for request versions before
+// since (TXN-07).
+func downgradeProducerFenced(code, version, since int16) int16 {
 	if code == kerr.ProducerFenced.Code && version < since {
 		return kerr.InvalidProducerEpoch.Code
 	}
@@ -67,8 +67,8 @@ func (h *Handlers) ask(id string, p txncoord.Producer, partitions []storage.Topi
 	h.Admission.VerifyPartitions(&txncoord.VerifyPartitions{ID: id, Producer: p, Partitions: partitions, Reply: reply})
 }
 
-// admit is like addOrVerify, but blocks until the result arrives or a deadline passes.
-func (h *Handlers) admit(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
+// addOrVerifySync is like addOrVerify, but blocks until the result arrives or a deadline passes.
+func (h *Handlers) addOrVerifySync(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
 	deadline time.Time) []int16 {
 	var response []int16
 	if h.Host.Await(h.Context, deadline.Sub(h.Now()), func(done func()) {
@@ -88,8 +88,8 @@ func (h *Handlers) verifies() bool {
 	return h.settings.verifyTransactions.Load()
 }
 
-// txnOffsetsRefusal returns the error for a client that may not commit a group's offsets in a transaction, or nil.
-func (h *Handlers) txnOffsetsRefusal(r *wire.Request, id, group string) *kerr.Error {
+// authorizeTxnOffsets returns the error for a client that may not commit a group's offsets in a transaction, or nil.
+func (h *Handlers) authorizeTxnOffsets(r *wire.Request, id, group string) *kerr.Error {
 	switch {
 	case !h.mayTransaction(r, kmsg.ACLOperationWrite, id):
 		return kerr.TransactionalIDAuthorizationFailed
@@ -99,9 +99,9 @@ func (h *Handlers) txnOffsetsRefusal(r *wire.Request, id, group string) *kerr.Er
 	return nil
 }
 
-// addable returns the error code for a partition that can't be added to a transaction, or 0. allowed is whether the
-// client may write to the topic.
-func addable(img *metadata.Image, topic string, partition int32, allowed bool) int16 {
+// checkTxnPartition returns the error code for a partition that can't be added to a transaction, or 0. allowed is
+// whether the client may write to the topic.
+func checkTxnPartition(img *metadata.Image, topic string, partition int32, allowed bool) int16 {
 	switch {
 	case !allowed:
 		return kerr.TopicAuthorizationFailed.Code

@@ -31,7 +31,7 @@ func (s *Server) accept(l Listener) error {
 			if s.isStopping() {
 				return nil
 			}
-			if !temporary(err) {
+			if !isTemporary(err) {
 				return err
 			}
 			if pause == 0 {
@@ -44,7 +44,7 @@ func (s *Server) accept(l Listener) error {
 			continue
 		}
 		pause = 0
-		if wait := s.takeRate(l, &own); wait > 0 && !s.sleep(wait) {
+		if wait := s.recordConnection(l, &own); wait > 0 && !s.sleep(wait) {
 			abort(nc)
 			return nil
 		}
@@ -55,7 +55,7 @@ func (s *Server) accept(l Listener) error {
 	return nil
 }
 
-func temporary(err error) bool {
+func isTemporary(err error) bool {
 	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED,
 		syscall.EPROTO} {
 		if errors.Is(err, e) {
@@ -72,15 +72,15 @@ func (s *Server) isStopping() bool {
 }
 
 // recordConnection records a new connection and returns how long to throttle it. own is the listener's creation rate.
-func (s *Server) takeRate(l Listener, own *creationRate) time.Duration {
+func (s *Server) recordConnection(l Listener, own *creationRate) time.Duration {
 	if l.Internal {
 		return 0
 	}
 	limits, now := s.limits.Load(), s.clock()
-	wait := own.take(now, limits.RateWindows, limits.Listeners[l.Name].ConnectionsPerSecond)
+	wait := own.record(now, limits.RateWindows, limits.Listeners[l.Name].ConnectionsPerSecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(wait, s.rate.take(now, limits.RateWindows, limits.ConnectionsPerSecond))
+	return max(wait, s.rate.record(now, limits.RateWindows, limits.ConnectionsPerSecond))
 }
 
 // awaitSlot waits until the listener is below its connection limit. It returns false if the server stops.
@@ -137,8 +137,8 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	if !ok {
 		most = limits.MaxConnectionsPerIP
 	}
-	if s.stopping || s.cut {
-		cause := errCutOff
+	if s.stopping || s.isolated {
+		cause := errIsolated
 		if s.stopping {
 			cause = errShutdown
 		}
@@ -149,7 +149,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	}
 	if !l.Internal && s.perIP[c.ip] >= most {
 		s.mu.Unlock()
-		s.refused.Add(1) // count it before the client can observe the close
+		s.rejected.Add(1) // count it before the client can observe the close
 		c.reportClose(fmt.Errorf("%s already has %d connections (max.connections.per.ip)", c.ip, most))
 		_ = nc.Close()
 		return nil
@@ -184,7 +184,7 @@ const maxDelayedRejections = 1000
 
 // rejectAfter closes a connection after a delay, without responding, to slow down a client that keeps reconnecting.
 func (s *Server) rejectAfter(nc net.Conn, after time.Duration) {
-	s.refused.Add(1) // count it before the client can observe the close
+	s.rejected.Add(1) // count it before the client can observe the close
 	if s.delayedRejections.Add(1) > maxDelayedRejections {
 		s.delayedRejections.Add(-1)
 		abort(nc)
@@ -197,9 +197,9 @@ func (s *Server) rejectAfter(nc net.Conn, after time.Duration) {
 	})
 }
 
-// shed closes the longest-idle connections if max.connections was lowered below the current connection count. s.mu must
-// be held.
-func (s *Server) shed(limits *Limits) {
+// closeExcessConnections closes the longest-idle connections if max.connections was lowered below the current
+// connection count. s.mu must be held.
+func (s *Server) closeExcessConnections(limits *Limits) {
 	held.Check(&s.mu)
 	surplus := len(s.conns) - s.internal - limits.MaxConnections
 	if surplus <= 0 {
@@ -224,9 +224,9 @@ func (s *Server) shed(limits *Limits) {
 // creationRate throttles new connections.
 type creationRate struct{ used rate.Usage }
 
-// take records a new connection and returns its throttle time, which is at most one quota window, as in Kafka. There is
-// no limit if perSecond <= 0.
-func (r *creationRate) take(now time.Time, w rate.Windows, perSecond int) time.Duration {
+// record records a new connection and returns its throttle time, which is at most one quota window, as in Kafka. There
+// is no limit if perSecond <= 0.
+func (r *creationRate) record(now time.Time, w rate.Windows, perSecond int) time.Duration {
 	if perSecond <= 0 || perSecond == math.MaxInt32 { // Kafka's default
 		return 0
 	}

@@ -53,7 +53,7 @@ func TestAccept_CFGB_18_listeners_have_limits_of_their_own(t *testing.T) {
 	limits.MaxConnections, limits.ConnectionsPerSecond = 10, 10
 	limits.Listeners = map[string]ListenerLimits{"A": {MaxConnections: 2, ConnectionsPerSecond: 2}, "B": {},
 		"C": {MaxConnections: None}}
-	l := limits.normal()
+	l := limits.normalized()
 	for _, c := range []struct {
 		listener        string
 		ofListener, all int
@@ -82,7 +82,7 @@ func TestAccept_CFGB_18_listeners_have_limits_of_their_own(t *testing.T) {
 			if i == c.atOnce {
 				want = c.wait
 			}
-			if got := s.takeRate(Listener{Name: c.listener}, c.own); got != want {
+			if got := s.recordConnection(Listener{Name: c.listener}, c.own); got != want {
 				t.Errorf("connection %d of %s waits %v, want %v", i, c.listener, got, want)
 			}
 		}
@@ -95,12 +95,12 @@ func TestAccept_CONN_18_creation_has_a_rate(t *testing.T) {
 	windows := rate.Windows{}.Normal()
 	began := now
 	for range 1000 {
-		now = now.Add(r.take(now, windows, 10))
+		now = now.Add(r.record(now, windows, 10))
 	}
 	if took := now.Sub(began); took < 90*time.Second || took > 110*time.Second {
 		t.Errorf("1000 connections took %v", took)
 	}
-	if w := r.take(now, windows, 0); w != 0 {
+	if w := r.record(now, windows, 0); w != 0 {
 		t.Errorf("unbounded, but waited %v", w)
 	}
 }

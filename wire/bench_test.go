@@ -171,7 +171,7 @@ func BenchmarkIdleConnection(b *testing.B) {
 			clients[i] = s.dial()
 			clients[i].want(clients[i].send(3, apiVersions()))
 		}
-		time.Sleep(2 * quietAfter)
+		time.Sleep(2 * idleAfter)
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		b.ReportMetric(float64(after.StackInuse-before.StackInuse)/conns, "stack-B/conn")

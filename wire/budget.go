@@ -17,30 +17,30 @@ type budget struct {
 	// fullSince is the time (Server.nanos) at which used exceeded max, or 0 while used is within max.
 	fullSince int64
 	growing   []*budgetWaiter // waiters that already hold memory
-	coming    []*budgetWaiter // waiters that hold no memory yet
+	starting  []*budgetWaiter // waiters that hold no memory yet
 
 	queues longQueues
 }
 
 // budgetWaiter is a queued request for memory.
 type budgetWaiter struct {
-	of    *budget
-	share *share
-	n     int64
-	since int64     // when it was queued, in Server.nanos
-	ready chan bool // receives true if granted, false if canceled
+	budget      *budget
+	reservation *reservation
+	n           int64
+	since       int64     // when it was queued, in Server.nanos
+	ready       chan bool // receives true if granted, false if canceled
 }
 
-// share is the part of a budget that is reserved by one holder, such as a buffer.
-type share struct {
+// reservation is the part of a budget that is reserved by one holder, such as a buffer.
+type reservation struct {
 	n    int64
 	over bool // this holder has the overdraft
 }
 
 func newBudget(maxBytes int64) *budget { return &budget{max: maxBytes} }
 
-// try adds n bytes to s if they fit and there are no waiters.
-func (b *budget) try(s *share, n int64) bool {
+// tryReserve adds n bytes to s if they fit and there are no waiters.
+func (b *budget) tryReserve(s *reservation, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.waiting() > 0 {
@@ -49,7 +49,7 @@ func (b *budget) try(s *share, n int64) bool {
 	return b.grant(s, n, false)
 }
 
-func (b *budget) grant(s *share, n int64, overdraw bool) bool {
+func (b *budget) grant(s *reservation, n int64, overdraw bool) bool {
 	switch {
 	case s.over:
 		b.over += n
@@ -66,35 +66,35 @@ func (b *budget) grant(s *share, n int64, overdraw bool) bool {
 	return true
 }
 
-// wait adds n bytes to s and returns nil, or returns a waiter whose channel receives the outcome. now is in
+// reserveOrWait adds n bytes to s and returns nil, or returns a waiter whose channel receives the outcome. now is in
 // Server.nanos.
-func (b *budget) wait(s *share, n, now int64) *budgetWaiter {
+func (b *budget) reserveOrWait(s *reservation, n, now int64) *budgetWaiter {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.over || len(b.growing) == 0 && (s.n > 0 || len(b.coming) == 0) {
+	if s.over || len(b.growing) == 0 && (s.n > 0 || len(b.starting) == 0) {
 		if b.grant(s, n, true) {
 			return nil
 		}
 	}
-	w := &budgetWaiter{of: b, share: s, n: n, since: now, ready: make(chan bool, 1)}
+	w := &budgetWaiter{budget: b, reservation: s, n: n, since: now, ready: make(chan bool, 1)}
 	if s.n > 0 {
 		b.growing = append(b.growing, w)
 	} else {
-		b.coming = append(b.coming, w)
+		b.starting = append(b.starting, w)
 	}
 	return w
 }
 
 // cancel removes w from the queue. It does nothing if w has already been granted.
 func (w *budgetWaiter) cancel() {
-	b := w.of
+	b := w.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, line := range []*[]*budgetWaiter{&b.growing, &b.coming} {
+	for _, line := range []*[]*budgetWaiter{&b.growing, &b.starting} {
 		if i := slices.Index(*line, w); i >= 0 {
 			*line = slices.Delete(*line, i, i+1)
 			w.ready <- false
-			b.serve()
+			b.grantWaiters()
 			return
 		}
 	}
@@ -102,7 +102,7 @@ func (w *budgetWaiter) cancel() {
 
 // charge adds n bytes that are already in use to s, even if they don't fit. Other holders then wait until memory is
 // free again. now is in Server.nanos.
-func (b *budget) charge(s *share, n, now int64) {
+func (b *budget) charge(s *reservation, n, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s.n += n
@@ -117,7 +117,7 @@ func (b *budget) charge(s *share, n, now int64) {
 }
 
 // release returns all of s to the budget.
-func (b *budget) release(s *share) {
+func (b *budget) release(s *reservation) {
 	if s.n == 0 {
 		return
 	}
@@ -128,12 +128,12 @@ func (b *budget) release(s *share) {
 	} else {
 		b.used -= s.n
 	}
-	*s = share{}
-	b.serve()
+	*s = reservation{}
+	b.grantWaiters()
 }
 
 // releasePart returns n bytes of s to the budget.
-func (b *budget) releasePart(s *share, n int64) {
+func (b *budget) releasePart(s *reservation, n int64) {
 	if n >= s.n {
 		b.release(s)
 		return
@@ -146,23 +146,23 @@ func (b *budget) releasePart(s *share, n int64) {
 	} else {
 		b.used -= n
 	}
-	b.serve()
+	b.grantWaiters()
 }
 
-func (b *budget) serve() {
+func (b *budget) grantWaiters() {
 	if b.used <= b.max {
 		b.fullSince = 0
 	}
 	for {
 		line := &b.growing
 		if len(*line) == 0 {
-			line = &b.coming
+			line = &b.starting
 		}
 		if len(*line) == 0 {
 			return
 		}
 		next := (*line)[0]
-		if !b.grant(next.share, next.n, true) {
+		if !b.grant(next.reservation, next.n, true) {
 			return
 		}
 		next.ready <- true
@@ -171,13 +171,13 @@ func (b *budget) serve() {
 	}
 }
 
-func (b *budget) waiting() int { return len(b.growing) + len(b.coming) }
+func (b *budget) waiting() int { return len(b.growing) + len(b.starting) }
 
 func (b *budget) setMax(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.max = n
-	b.serve()
+	b.grantWaiters()
 }
 
 // longestWait returns how long the first waiter has waited or the budget has been exceeded, whichever is longer. ok is
@@ -185,7 +185,7 @@ func (b *budget) setMax(n int64) {
 func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, line := range [][]*budgetWaiter{b.growing, b.coming} {
+	for _, line := range [][]*budgetWaiter{b.growing, b.starting} {
 		if len(line) > 0 {
 			nanos, ok = max(nanos, now-line[0].since), true
 		}

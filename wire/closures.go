@@ -117,7 +117,7 @@ func dropNumbers(r rune) rune {
 // called before the socket is closed, so that the reason is available as soon as the client notices the disconnect.
 func (c *Conn) reportClose(cause error) {
 	s := c.srv
-	if errors.Is(cause, io.EOF) || errors.Is(cause, errDone) {
+	if errors.Is(cause, io.EOF) || errors.Is(cause, errConnectionClosed) {
 		return
 	}
 	if errors.Is(cause, errShutdown) || closedByPeer(cause) {
@@ -155,7 +155,7 @@ func closedByPeer(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok && (op.Op == "read" || op.Op == "write") {
 		return true
 	}
-	return slices.ContainsFunc([]error{errPeerGone, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
+	return slices.ContainsFunc([]error{errPeerDisconnected, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
 		syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ETIMEDOUT, syscall.ENOTCONN},
 		func(target error) bool { return errors.Is(err, target) })
 }

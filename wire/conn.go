@@ -29,23 +29,23 @@ type Conn struct {
 	ip         netip.Addr
 	session    atomic.Pointer[auth.Session] // only the reader replaces it
 
-	in       input
-	clientID string // client ID of the last request, reused to avoid an allocation
-	readFn   func(fd uintptr) bool
-	writeFn  func(fd uintptr) bool
-	turn     share   // memory reserved from workBudget while a large request is handled
-	turnOf   *budget // Server.work or Server.slowWork
-	readErr  error   // why readFn stopped reading
-	pausing  bool    // the next reader goroutine must first wait out the throttle time
+	in              input
+	clientID        string // client ID of the last request, reused to avoid an allocation
+	readFn          func(fd uintptr) bool
+	writeFn         func(fd uintptr) bool
+	workReservation reservation // memory reserved from workBudget while a large request is handled
+	workBudget      *budget     // Server.work or Server.slowWork
+	readErr         error       // why readFn stopped reading
+	throttlePending bool        // the next reader goroutine must first wait out the throttle time
 
 	// The sweeper reads these fields. Times are in Server.nanos; 0 means not set.
-	lastRead      atomic.Int64
-	frameSince    atomic.Int64 // when the incomplete frame in the buffer started to arrive
-	frameMoved    atomic.Int64 // when that frame started, or last grew by steadyBytes
-	writeSince    atomic.Int64 // when the current write started waiting for the peer
-	quiet         atomic.Bool  // the sweeper has woken the reader because there was no input
-	readerBlocked atomic.Bool  // the reader is waiting for capacity in the queue or the output
-	holdsShare    atomic.Bool  // the incomplete frame holds memory from the budget
+	lastRead         atomic.Int64
+	frameSince       atomic.Int64 // when the incomplete frame in the buffer started to arrive
+	frameProgressAt  atomic.Int64 // when that frame started, or last grew by minProgressBytes
+	writeSince       atomic.Int64 // when the current write started waiting for the peer
+	idle             atomic.Bool  // the sweeper has woken the reader because there was no input
+	readerBlocked    atomic.Bool  // the reader is waiting for capacity in the queue or the output
+	holdsReservation atomic.Bool  // the incomplete frame holds memory from the budget
 
 	responseBytesHeld atomic.Int64 // bytes of the budget held by responses that are waiting for the peer
 	responseSince     atomic.Int64 // when writing those responses started
@@ -61,18 +61,18 @@ type Conn struct {
 	changed sync.Cond // uses mu; signals a shorter queue or output, a finished handler, or a dead connection
 	// The queue of requests, in the order of arrival.
 	head, tail       *Request
-	current          *Request // the request that the reader handled last, until the next flush
-	call             uint32   // counts handler calls, each of which may handle several requests
-	queued           int      // requests in the queue
-	queuedBytes      int64    // bytes of these requests and of their ready responses
-	kept             int64    // the part of queuedBytes that is frames and decoded bodies
-	out              *batch   // responses to be sent next
-	writing          bool     // a goroutine is sending responses
-	sendScheduled    bool     // sendSoon is about to run
-	served           bool     // a response other than ApiVersions was added to out
-	sent             bool     // sending such a response has started
-	draining         bool     // the connection closes after the responses to all requests
-	closeAfterOutput bool     // accept no more responses, and close the connection once out is sent
+	current          *Request       // the request that the reader handled last, until the next flush
+	call             uint32         // counts handler calls, each of which may handle several requests
+	queued           int            // requests in the queue
+	queuedBytes      int64          // bytes of these requests and of their ready responses
+	retainedBytes    int64          // the part of queuedBytes that is frames and decoded bodies
+	out              *responseBatch // responses to be sent next
+	writing          bool           // a goroutine is sending responses
+	sendScheduled    bool           // sendSoon is about to run
+	served           bool           // a response other than ApiVersions was added to out
+	sent             bool           // sending such a response has started
+	draining         bool           // the connection closes after the responses to all requests
+	closeAfterOutput bool           // accept no more responses, and close the connection once out is sent
 	dead             bool
 	watchers         int // goroutines waiting for the connection's handlers and responses
 	cause            error
@@ -81,7 +81,7 @@ type Conn struct {
 	onCloseNext      uint64
 
 	// Owned by the goroutine that has set writing.
-	writeBatch *batch
+	writeBatch *responseBatch
 	writeWaits bool
 	writeErr   error
 }
@@ -93,9 +93,9 @@ var (
 	errStalledFrame       = errors.New("an incomplete request stalled while others were waiting for its memory")
 	errSlowPeer           = errors.New("timed out writing a response: the client isn't reading")
 	errShutdown           = errors.New("the server is shutting down")
-	errDone               = errors.New("the connection is closed")
-	errPeerGone           = errors.New("the peer has disconnected")
-	errNoReason           = errors.New("closed by the request handler")
+	errConnectionClosed   = errors.New("the connection is closed")
+	errPeerDisconnected   = errors.New("the peer has disconnected")
+	errClosedByHandler    = errors.New("closed by the request handler")
 	errWithheld           = fmt.Errorf("a response was withheld: %w", ErrInjected)
 	errTooManyConnections = errors.New("max.connections was lowered, and this connection has been idle the longest")
 )
@@ -152,14 +152,14 @@ func (c *Conn) run() {
 		err = c.readPlain()
 	}
 	if errors.Is(err, errMuted) {
-		c.pausing = true
-		c.shrink()
+		c.throttlePending = true
+		c.shrinkBuffer()
 		go c.run()
 		return
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		if err = c.nc.SetReadDeadline(time.Time{}); err == nil && !c.isDead() {
-			c.shrink()
+			c.shrinkBuffer()
 			go c.run()
 			return
 		}
@@ -170,12 +170,12 @@ func (c *Conn) run() {
 
 // resume handles the buffered requests of a throttled client when the throttle time is over.
 func (c *Conn) resume() error {
-	if !c.pausing {
+	if !c.throttlePending {
 		return nil
 	}
-	c.pausing = false
+	c.throttlePending = false
 	c.awaitUnmuted()
-	if !c.received(0, false) {
+	if !c.onBytesRead(0, false) {
 		return c.readErr
 	}
 	return nil
@@ -184,13 +184,13 @@ func (c *Conn) resume() error {
 // readPlain is the reader of connections that have no file descriptor of their own (TLS, in-memory pipes).
 func (c *Conn) readPlain() error {
 	for {
-		space, err := c.space()
+		space, err := c.readSpace()
 		if err != nil {
 			return err
 		}
 		n, err := c.nc.Read(space)
 		if n > 0 {
-			if !c.received(n, n == len(space)) {
+			if !c.onBytesRead(n, n == len(space)) {
 				return c.readErr
 			}
 		}
@@ -200,9 +200,9 @@ func (c *Conn) readPlain() error {
 	}
 }
 
-// received is called after n bytes were read. It handles all complete frames, and sends the ready responses. full
+// onBytesRead is called after n bytes were read. It handles all complete frames, and sends the ready responses. full
 // indicates that the read filled its buffer. It returns false if reading must stop, with the reason in readErr.
-func (c *Conn) received(n int, full bool) bool {
+func (c *Conn) onBytesRead(n int, full bool) bool {
 	in := &c.in
 	in.w += n
 	if begin := bufferClasses[in.class]; full && begin < busyBufferBytes && len(in.buf.b) >= begin {
@@ -210,8 +210,8 @@ func (c *Conn) received(n int, full bool) bool {
 	}
 	now := c.srv.clock()
 	c.lastRead.Store(c.srv.nanosOf(now))
-	if c.quiet.Load() {
-		c.quiet.Store(false)
+	if c.idle.Load() {
+		c.idle.Store(false)
 	}
 	handled, flushed := false, now
 	pausing := false
@@ -220,7 +220,7 @@ func (c *Conn) received(n int, full bool) bool {
 		if pausing {
 			break
 		}
-		frame, err := c.next()
+		frame, err := c.nextFrame()
 		if err == nil && frame == nil {
 			break
 		}
@@ -233,7 +233,7 @@ func (c *Conn) received(n int, full bool) bool {
 		handled = true
 		c.frameCompleted()
 		if err == nil {
-			err = c.handle(frame, now)
+			err = c.handleFrame(frame, now)
 		}
 		if err != nil {
 			c.reject(err)
@@ -248,16 +248,16 @@ func (c *Conn) received(n int, full bool) bool {
 	case handled || c.frameSince.Load() == 0:
 		c.frameStarted(c.srv.nanos()) // now is stale, because handlers have run since
 	default:
-		if in.w-in.r-in.steady >= steadyBytes {
-			in.steady = in.w - in.r
-			c.frameMoved.Store(c.srv.nanosOf(now))
+		if in.w-in.r-in.bytesAtProgress >= minProgressBytes {
+			in.bytesAtProgress = in.w - in.r
+			c.frameProgressAt.Store(c.srv.nanosOf(now))
 		}
-		c.holdsShare.Store(in.share.n > 0)
+		c.holdsReservation.Store(in.reservation.n > 0)
 	}
 	c.flush()
 	switch {
 	case c.isDead():
-		c.readErr = errDone
+		c.readErr = errConnectionClosed
 	case pausing:
 		c.readErr = errMuted
 	default:
@@ -268,17 +268,17 @@ func (c *Conn) received(n int, full bool) bool {
 
 // frameStarted restarts the timeouts of the frame that is arriving.
 func (c *Conn) frameStarted(now int64) {
-	c.in.steady = c.in.w - c.in.r
-	c.frameMoved.Store(now)
+	c.in.bytesAtProgress = c.in.w - c.in.r
+	c.frameProgressAt.Store(now)
 	c.frameSince.Store(now)
-	c.holdsShare.Store(c.in.share.n > 0)
+	c.holdsReservation.Store(c.in.reservation.n > 0)
 }
 
 // frameCompleted stops the frame timeouts, which don't apply while the handler runs.
 func (c *Conn) frameCompleted() {
 	if c.frameSince.Load() != 0 {
 		c.frameSince.Store(0)
-		c.holdsShare.Store(false)
+		c.holdsReservation.Store(false)
 	}
 }
 
@@ -374,18 +374,18 @@ func (c *Conn) teardown() {
 	c.head, c.tail, c.out, c.onClose = nil, nil, nil, nil
 	var gone []func()
 	for r := head; r != nil; r = r.state.next {
-		if !r.state.completed && r.state.onGone != nil {
-			gone = append(gone, r.state.onGone)
+		if !r.state.completed && r.state.onDisconnect != nil {
+			gone = append(gone, r.state.onDisconnect)
 		}
-		if tap := r.state.tap; tap != nil && !tap.seen {
+		if tap := r.state.interception; tap != nil && !tap.seen {
 			tap.seen = true
 			gone = append(gone, func() { (&Answer{Outcome: Gone, Err: cause, r: r}).runHooks(tap) })
 		}
-		r.state.onGone = nil
+		r.state.onDisconnect = nil
 	}
 	c.mu.Unlock()
 	c.reportClose(cause)
-	if !sent && errors.Is(cause, errShutdown) || errors.Is(cause, errCutOff) {
+	if !sent && errors.Is(cause, errShutdown) || errors.Is(cause, errIsolated) {
 		abort(c.nc)
 	} else {
 		_ = c.nc.Close()
@@ -406,10 +406,10 @@ func (c *Conn) teardown() {
 	}
 	c.dropBuffer()
 	for _, f := range gone {
-		c.guarded(f)
+		c.callRecovering(f)
 	}
 	for _, f := range callbacks {
-		c.guarded(f)
+		c.callRecovering(f)
 	}
 	c.srv.remove(c)
 }

@@ -18,10 +18,10 @@ import (
 const apiVersionsKey = 18
 
 var (
-	errHeader      = errors.New("malformed request header")
-	errUnsupported = errors.New("unsupported request")
-	errTooMuchWork = errors.New("the response would need too much memory")
-	errPanic       = errors.New("the request handler panicked")
+	errHeader           = errors.New("malformed request header")
+	errUnsupported      = errors.New("unsupported request")
+	errResponseTooLarge = errors.New("the response would need too much memory")
+	errPanic            = errors.New("the request handler panicked")
 )
 
 // servedAPI is an entry of Config.APIs, with precomputed values.
@@ -146,8 +146,8 @@ func (s *Server) api(key int16) *servedAPI {
 	return s.apis[key]
 }
 
-// unsupported returns the reason for rejecting a request whose API key or version isn't supported.
-func (s *Server) unsupported(key, version int16) error {
+// unsupportedError returns the reason for rejecting a request whose API key or version isn't supported.
+func (s *Server) unsupportedError(key, version int16) error {
 	err := fmt.Errorf("%w: %s version %d", errUnsupported, apiName(key), version)
 	if a := s.api(key); a != nil {
 		err = fmt.Errorf("%w, this broker supports versions %d to %d", err, a.MinVersion, a.MaxVersion)
@@ -174,12 +174,12 @@ func (s *Server) flexibleRequest(key, version int16) bool {
 	return a != nil && version >= a.requestFlexibleFrom
 }
 
-// handle handles a frame. An error is a protocol error, and closes the connection.
-func (c *Conn) handle(frame []byte, now time.Time) error {
+// handleFrame handles a frame. An error is a protocol error, and closes the connection.
+func (c *Conn) handleFrame(frame []byte, now time.Time) error {
 	if c.in.sasl != nil {
 		return c.in.sasl.handle(frame, now)
 	}
-	return c.request(frame, now, c.srv.handler)
+	return c.handleRequest(frame, now, c.srv.handler)
 }
 
 // parseRequest parses the header of a frame. It returns the request without its body, the API, and the encoded body.
@@ -193,7 +193,7 @@ func (c *Conn) parseRequest(frame []byte, now time.Time) (*Request, *servedAPI, 
 	}
 	a := c.srv.api(h.key)
 	if a == nil {
-		return nil, nil, nil, c.srv.unsupported(h.key, h.version)
+		return nil, nil, nil, c.srv.unsupportedError(h.key, h.version)
 	}
 	r := &Request{
 		Conn: c, Key: h.key, Version: h.version, CorrelationID: h.correlationID, ClientID: c.clientID,
@@ -203,8 +203,8 @@ func (c *Conn) parseRequest(frame []byte, now time.Time) (*Request, *servedAPI, 
 	return r, a, body, nil
 }
 
-// request decodes a request and calls its handler.
-func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) error {
+// handleRequest decodes a request and calls its handler.
+func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)) error {
 	s := c.srv
 	r, a, body, err := c.parseRequest(frame, now)
 	if err != nil {
@@ -218,37 +218,37 @@ func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) erro
 			return fmt.Errorf("%s version %d: %w", a.Name, r.Version, err)
 		}
 		if !a.ReusesBody {
-			if checked, err = c.keepRequest(r, a, frame, checked, size); err != nil {
+			if checked, err = c.retainRequest(r, a, frame, checked, size); err != nil {
 				return err
 			}
 		}
 	case r.Key == apiVersionsKey:
 		r.UnsupportedVersion, r.state.flexible = true, false
 	default:
-		return s.unsupported(r.Key, r.Version)
+		return s.unsupportedError(r.Key, r.Version)
 	}
 	work := int64(size.Bytes) + int64(size.Elements)*int64(a.RowBytes)
 	light := work <= freeWorkBytes || c.internal // client load must not delay requests between brokers
 	if !light {
 		if work > max(maxRequestWork, workFactor*int64(len(frame))) {
-			s.budget.release(&r.state.share)
-			return fmt.Errorf("%s version %d: %w (%d elements)", a.Name, r.Version, errTooMuchWork, size.Elements)
+			s.budget.release(&r.state.reservation)
+			return fmt.Errorf("%s version %d: %w (%d elements)", a.Name, r.Version, errResponseTooLarge, size.Elements)
 		}
-		if err := c.awaitTurn(a, work); err != nil {
-			s.budget.release(&r.state.share)
+		if err := c.reserveWorkMemory(a, work); err != nil {
+			s.budget.release(&r.state.reservation)
 			return err
 		}
 	}
 	if !r.UnsupportedVersion {
 		if err := r.decode(a, checked); err != nil {
-			c.endTurn()
-			s.budget.release(&r.state.share)
+			c.releaseWorkMemory()
+			s.budget.release(&r.state.reservation)
 			return err
 		}
 	}
 	if !c.enqueue(r) {
-		c.endTurn()
-		s.budget.release(&r.state.share)
+		c.releaseWorkMemory()
+		s.budget.release(&r.state.reservation)
 		return nil
 	}
 	if a.MayBlock && light {
@@ -257,11 +257,11 @@ func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) erro
 	decoded := r.Body
 	var ok bool
 	if i := c.interceptor(r.Key); i == nil {
-		ok = c.guarded(func() { handler(r) })
+		ok = c.callRecovering(func() { handler(r) })
 	} else {
-		ok = c.guarded(func() { i(r, handler) })
+		ok = c.callRecovering(func() { i(r, handler) })
 	}
-	c.endTurn()
+	c.releaseWorkMemory()
 	if !ok {
 		for ; r != nil; r = r.pipelined {
 			r.Close(errPanic)
@@ -280,50 +280,50 @@ func (c *Conn) request(frame []byte, now time.Time, handler func(*Request)) erro
 	return nil
 }
 
-// keepRequest reserves memory for the parts of a request that the handler may retain: the decoded body, and the frame
+// retainRequest reserves memory for the parts of a request that the handler may retain: the decoded body, and the frame
 // if the body references it. A connection's retained bytes beyond freeRetainedBytes count towards the budget. It
 // returns the body to decode.
-func (c *Conn) keepRequest(r *Request, a *servedAPI, frame, body []byte, size guard.Size) ([]byte, error) {
+func (c *Conn) retainRequest(r *Request, a *servedAPI, frame, body []byte, size guard.Size) ([]byte, error) {
 	if a.hasBytes && len(body) > 0 {
-		kept, s, err := c.keep(frame)
+		kept, s, err := c.retainFrame(frame)
 		if err != nil {
 			return nil, err
 		}
-		r.state.share, r.state.kept = s, int64(len(kept))
+		r.state.reservation, r.state.retainedBytes = s, int64(len(kept))
 		if &body[len(body)-1] == &frame[len(frame)-1] { // otherwise guard.Check has copied it
 			body = kept[len(frame)-len(body):]
 		}
 	}
 	c.mu.Lock()
-	all := c.kept + int64(size.Bytes)
+	all := c.retainedBytes + int64(size.Bytes)
 	c.mu.Unlock()
-	if all > freeKeptBytes {
-		if err := c.await(c.srv.budget, &r.state.share, int64(size.Bytes)); err != nil {
-			c.srv.budget.release(&r.state.share)
+	if all > freeRetainedBytes {
+		if err := c.awaitMemory(c.srv.budget, &r.state.reservation, int64(size.Bytes)); err != nil {
+			c.srv.budget.release(&r.state.reservation)
 			return nil, err
 		}
 	}
-	r.state.kept += int64(size.Bytes)
+	r.state.retainedBytes += int64(size.Bytes)
 	return body, nil
 }
 
-// awaitTurn waits for the memory that is needed to handle a large request. The reader must not wait for a peer until it
-// has called releaseWorkMemory.
-func (c *Conn) awaitTurn(a *servedAPI, bytes int64) error {
+// reserveWorkMemory waits for the memory that is needed to handle a large request. The reader must not wait for a peer
+// until it has called releaseWorkMemory.
+func (c *Conn) reserveWorkMemory(a *servedAPI, bytes int64) error {
 	c.flush()
 	c.mu.Lock()
 	c.awaitCapacity()
 	c.mu.Unlock()
-	c.turnOf = &c.srv.work
+	c.workBudget = &c.srv.work
 	if a.MayBlock {
-		c.turnOf = &c.srv.slowWork
+		c.workBudget = &c.srv.slowWork
 	}
-	return c.await(c.turnOf, &c.turn, bytes)
+	return c.awaitMemory(c.workBudget, &c.workReservation, bytes)
 }
 
-func (c *Conn) endTurn() {
-	if c.turn.n > 0 {
-		c.turnOf.release(&c.turn)
+func (c *Conn) releaseWorkMemory() {
+	if c.workReservation.n > 0 {
+		c.workBudget.release(&c.workReservation)
 	}
 }
 

@@ -14,13 +14,13 @@ func (s *Server) DisconnectAll() {
 	defer s.mu.Unlock()
 	for c := range s.conns {
 		c.kill(errDiskStalled)
-		shutDown(c.nc)
+		shutDownSocket(c.nc)
 	}
 }
 
-// shutDown shuts down the socket, so that the peer sees EOF even if the reader, which normally closes the connection,
-// is blocked in a handler.
-func shutDown(nc net.Conn) {
+// shutDownSocket shuts down the socket, so that the peer sees EOF even if the reader, which normally closes the
+// connection, is blocked in a handler.
+func shutDownSocket(nc net.Conn) {
 	for {
 		wrapper, ok := nc.(interface{ NetConn() net.Conn })
 		if !ok {

@@ -86,7 +86,7 @@ func TestHostile_CONN_22_stalled_frames_give_their_memory_to_those_who_wait(t *t
 
 // The same with a fake clock. Many frames wait in line that will all stand still, more than the memory has room for at
 // a time. Whoever comes last must not wait stalledAfter for each group of them. How many groups there are depends on
-// the order in which they get memory, so the test asks that one ends after each stalledAtLeast.
+// the order in which they get memory, so the test asks that one ends after each minStallTime.
 func TestHostile_CONN_22_the_line_gets_on_though_all_before_stand_still(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -121,7 +121,7 @@ func TestHostile_CONN_22_the_line_gets_on_though_all_before_stand_still(t *testi
 				go large.send(7, produceOf(2<<20))
 				for synctest.Wait(); s.Stats().FramesWaiting > 0; {
 					open := s.Stats().Connections
-					time.Sleep(stalledAtLeast + limits.sweepEvery())
+					time.Sleep(minStallTime + limits.sweepInterval())
 					if synctest.Wait(); s.Stats().Connections == open {
 						t.Fatalf("after %v there are still %d connections", time.Since(began), open)
 					}
@@ -165,25 +165,25 @@ func TestBudget_CONN_22_frames_beyond_it_wait_and_are_not_dropped(t *testing.T) 
 
 func TestBudget_serves_in_order_and_overdraws_for_one(t *testing.T) {
 	b := newBudget(100)
-	var a, c, d, e share
-	if !b.try(&a, 60) || b.try(&c, 60) {
+	var a, c, d, e reservation
+	if !b.tryReserve(&a, 60) || b.tryReserve(&c, 60) {
 		t.Fatal("try")
 	}
-	if b.wait(&c, 60, 1) != nil || !c.over {
+	if b.reserveOrWait(&c, 60, 1) != nil || !c.over {
 		t.Fatal("the overdraft was free")
 	}
-	w := b.wait(&d, 60, 5)
+	w := b.reserveOrWait(&d, 60, 5)
 	if w == nil {
 		t.Fatal("only one may overdraw")
 	}
-	if b.try(&e, 1) {
+	if b.tryReserve(&e, 1) {
 		t.Error("passed one who waits")
 	}
-	we := b.wait(&e, 10, 9)
+	we := b.reserveOrWait(&e, 10, 9)
 	if we == nil {
 		t.Fatal("passed one who waits")
 	}
-	if b.wait(&c, 1000, 9) != nil {
+	if b.reserveOrWait(&c, 1000, 9) != nil {
 		t.Fatal("who overdraws goes on")
 	}
 	if nanos, ok := b.longestWait(12); !ok || nanos != 7 {
@@ -199,7 +199,7 @@ func TestBudget_serves_in_order_and_overdraws_for_one(t *testing.T) {
 	if ok := <-we.ready; !ok || e.n != 10 {
 		t.Error("not served", e)
 	}
-	w = b.wait(&a, 90, 10)
+	w = b.reserveOrWait(&a, 90, 10)
 	w.cancel()
 	if ok := <-w.ready; ok || a.n != 0 {
 		t.Error("given up")
@@ -215,16 +215,16 @@ func TestBudget_serves_in_order_and_overdraws_for_one(t *testing.T) {
 
 func TestBudget_CONN_22_started_frames_have_priority(t *testing.T) {
 	b := newBudget(100)
-	shares := make([]share, 4)
+	shares := make([]reservation, 4)
 	for i, ok := range []bool{true, true, true, false} {
-		if b.try(&shares[i], 30) != ok {
+		if b.tryReserve(&shares[i], 30) != ok {
 			t.Fatalf("share %d", i)
 		}
 	}
-	if b.wait(&shares[1], 25, 2) != nil || !shares[1].over {
+	if b.reserveOrWait(&shares[1], 25, 2) != nil || !shares[1].over {
 		t.Fatal("the overdraft was free")
 	}
-	comes, grows := b.wait(&shares[3], 50, 3), b.wait(&shares[2], 60, 4)
+	comes, grows := b.reserveOrWait(&shares[3], 50, 3), b.reserveOrWait(&shares[2], 60, 4)
 	if comes == nil || grows == nil {
 		t.Fatal("there is no room")
 	}
@@ -423,7 +423,7 @@ func TestQuiet_connections_continue_after_their_reader_was_renewed(t *testing.T)
 		defer s.mu.Unlock()
 		n := 0
 		for c := range s.conns {
-			if c.quiet.Load() {
+			if c.idle.Load() {
 				n++
 			}
 		}

@@ -19,8 +19,8 @@ const (
 	busyBufferBytes = 64 << 10
 )
 
-// freeKeptBytes is the number of bytes of parked requests per connection that don't count towards the budget.
-const freeKeptBytes = 64 << 10
+// freeRetainedBytes is the number of bytes of parked requests per connection that don't count towards the budget.
+const freeRetainedBytes = 64 << 10
 
 // buffers are pools of read buffers, one per class.
 type buffers struct {
@@ -67,10 +67,10 @@ type input struct {
 	// class is the size class of the initial buffer. It is based on recently received frames, never on the size prefix
 	// alone.
 	class int
-	// share is the budget memory that buf holds.
-	share share
-	// steady is the number of bytes of the frame at r that had arrived at Conn.frameProgressAt.
-	steady int
+	// reservation is the budget memory that buf holds.
+	reservation reservation
+	// bytesAtProgress is the number of bytes of the frame at r that had arrived at Conn.frameProgressAt.
+	bytesAtProgress int
 	// reads counts the reads since the connection was last idle.
 	reads int
 	// sasl handles the frames until the client has authenticated, and afterwards if its session expires. Otherwise it is
@@ -89,7 +89,7 @@ var (
 
 // it returns the unused part of the buffer. The buffer grows if an incomplete frame fills it. For a large frame, space
 // returns no more than the frame needs, so that the next frame starts in a new buffer and doesn't have to be moved.
-func (c *Conn) space() ([]byte, error) {
+func (c *Conn) readSpace() ([]byte, error) {
 	in := &c.in
 	if in.buf == nil {
 		c.takeBuffer(in.class)
@@ -102,12 +102,12 @@ func (c *Conn) space() ([]byte, error) {
 		in.r, in.w = 0, in.w-in.r
 	}
 	if in.w == len(in.buf.b) {
-		if err := c.grow(); err != nil {
+		if err := c.growBuffer(); err != nil {
 			return nil, err
 		}
 	}
 	end := len(in.buf.b)
-	if in.need > keepFrameBytes {
+	if in.need > retainFrameBytes {
 		end = min(end, in.r+in.need)
 	}
 	return in.buf.b[in.w:end], nil
@@ -116,15 +116,15 @@ func (c *Conn) space() ([]byte, error) {
 // takeBuffer gets a buffer of the given size class, or a smaller one if the budget is too low.
 func (c *Conn) takeBuffer(class int) {
 	for ; bufferClasses[class] > freeBufferBytes; class-- {
-		if c.srv.budget.try(&c.in.share, int64(bufferClasses[class])) {
+		if c.srv.budget.tryReserve(&c.in.reservation, int64(bufferClasses[class])) {
 			break
 		}
 	}
 	c.in.buf = c.srv.buffers.get(class)
 }
 
-// grow replaces a full buffer by a larger one, and waits for its memory if necessary.
-func (c *Conn) grow() error {
+// growBuffer replaces a full buffer by a larger one, and waits for its memory if necessary.
+func (c *Conn) growBuffer() error {
 	in := &c.in
 	old := in.buf
 	size := min(max(in.need, 1), 4*len(old.b))
@@ -137,9 +137,9 @@ func (c *Conn) grow() error {
 	if size <= len(old.b) {
 		return errNoProgress // unreachable: a full buffer holds less than the frame
 	}
-	had := in.share.n
+	had := in.reservation.n
 	if size > freeBufferBytes {
-		if err := c.await(c.srv.budget, &in.share, int64(size)); err != nil {
+		if err := c.awaitMemory(c.srv.budget, &in.reservation, int64(size)); err != nil {
 			return err
 		}
 	}
@@ -154,14 +154,14 @@ func (c *Conn) grow() error {
 	in.buf = grown
 	c.srv.buffers.put(old)
 	if had > 0 {
-		c.srv.budget.releasePart(&in.share, had)
+		c.srv.budget.releasePart(&in.reservation, had)
 	}
 	return nil
 }
 
-// await reserves n bytes of budget b for s. If it has to wait, it first sends the ready responses.
-func (c *Conn) await(b *budget, s *share, n int64) error {
-	w := b.wait(s, n, c.srv.nanos())
+// awaitMemory reserves n bytes of budget b for s. If it has to wait, it first sends the ready responses.
+func (c *Conn) awaitMemory(b *budget, s *reservation, n int64) error {
+	w := b.reserveOrWait(s, n, c.srv.nanos())
 	if w != nil {
 		c.flush()
 		c.mu.Lock()
@@ -181,12 +181,12 @@ func (c *Conn) await(b *budget, s *share, n int64) error {
 		}
 		now := c.srv.nanos()
 		c.lastRead.Store(now)
-		if s == &c.in.share { // otherwise the frame is complete
+		if s == &c.in.reservation { // otherwise the frame is complete
 			c.frameStarted(now)
 		}
 	}
-	if s == &c.in.share {
-		c.holdsShare.Store(true) // onBytesRead would not set it unless more bytes arrive
+	if s == &c.in.reservation {
+		c.holdsReservation.Store(true) // onBytesRead would not set it unless more bytes arrive
 	}
 	return nil
 }
@@ -204,11 +204,11 @@ func (c *Conn) dropBuffer() {
 	in := &c.in
 	c.srv.buffers.put(in.buf)
 	in.buf, in.r, in.w = nil, 0, 0
-	c.srv.budget.release(&in.share)
+	c.srv.budget.release(&in.reservation)
 }
 
-// shrink moves an incomplete frame into a buffer that is just large enough, because its peer is idle.
-func (c *Conn) shrink() {
+// shrinkBuffer moves an incomplete frame into a buffer that is just large enough, because its peer is idle.
+func (c *Conn) shrinkBuffer() {
 	in := &c.in
 	in.class, in.reads = 0, 0
 	if in.buf == nil {
@@ -225,13 +225,13 @@ func (c *Conn) shrink() {
 	}
 	small := &buffer{b: make([]byte, bufferClasses[class]), class: class}
 	copy(small.b, in.buf.b[in.r:in.w])
-	old := in.share.n
+	old := in.reservation.n
 	c.srv.buffers.put(in.buf)
 	in.buf, in.r, in.w = small, 0, n
 	if bufferClasses[class] > freeBufferBytes {
-		c.srv.budget.releasePart(&in.share, old-int64(bufferClasses[class]))
+		c.srv.budget.releasePart(&in.reservation, old-int64(bufferClasses[class]))
 	} else {
-		c.srv.budget.release(&in.share)
+		c.srv.budget.release(&in.reservation)
 	}
 }
 
@@ -248,9 +248,9 @@ func invalidFrame(input []byte, err error) error {
 	return err
 }
 
-// next returns the next complete frame in the buffer, without its size prefix, or nil. It may block while the request
-// queues of all connections exceed their memory limit.
-func (c *Conn) next() ([]byte, error) {
+// nextFrame returns the next complete frame in the buffer, without its size prefix, or nil. It may block while the
+// request queues of all connections exceed their memory limit.
+func (c *Conn) nextFrame() ([]byte, error) {
 	in := &c.in
 	have := in.w - in.r
 	in.need = 0
@@ -267,7 +267,7 @@ func (c *Conn) next() ([]byte, error) {
 			return nil, invalidFrame(b, in.sasl.frameTooLarge(size))
 		}
 		if in.sasl == nil && c.srv.cannotBeRequest(b) {
-			return nil, invalidFrame(b, c.srv.unsupported(keyOf(b[4:]), versionOf(b[4:])))
+			return nil, invalidFrame(b, c.srv.unsupportedError(frameAPIKey(b[4:]), frameAPIVersion(b[4:])))
 		}
 		in.need = 4 + size
 		return nil, nil
@@ -287,25 +287,25 @@ func (s *Server) cannotBeRequest(b []byte) bool {
 	return len(b) >= 6 && (s.api(int16(binary.BigEndian.Uint16(b[4:]))) == nil || b[0] == 22 && b[1] == 3 && b[5] == 1)
 }
 
-// keep returns a version of the frame last returned by nextFrame that the handler may retain. If the frame is large and
-// fills most of the buffer, the buffer and its reservation are handed over. Otherwise the frame is copied. A
+// retainFrame returns a version of the frame last returned by nextFrame that the handler may retain. If the frame is
+// large and fills most of the buffer, the buffer and its reservation are handed over. Otherwise the frame is copied. A
 // connection's retained bytes beyond freeRetainedBytes count towards the budget.
-func (c *Conn) keep(frame []byte) (kept []byte, s share, err error) {
+func (c *Conn) retainFrame(frame []byte) (kept []byte, s reservation, err error) {
 	in := &c.in
-	if len(frame) < keepFrameBytes || 2*len(frame) < len(in.buf.b) {
+	if len(frame) < retainFrameBytes || 2*len(frame) < len(in.buf.b) {
 		c.mu.Lock()
-		all := c.kept + int64(len(frame))
+		all := c.retainedBytes + int64(len(frame))
 		c.mu.Unlock()
-		if all > freeKeptBytes {
-			if err := c.await(c.srv.budget, &s, int64(len(frame))); err != nil {
+		if all > freeRetainedBytes {
+			if err := c.awaitMemory(c.srv.budget, &s, int64(len(frame))); err != nil {
 				return nil, s, err
 			}
 		}
 		return append([]byte(nil), frame...), s, nil
 	}
-	old, taken := in.buf, in.share
+	old, taken := in.buf, in.reservation
 	left := old.b[in.r:in.w]
-	in.buf, in.share, in.r, in.w = nil, share{}, 0, 0
+	in.buf, in.reservation, in.r, in.w = nil, reservation{}, 0, 0
 	if len(left) > 0 {
 		size := bufferClasses[classFor(min(len(left), freeBufferBytes))]
 		in.buf = &buffer{b: make([]byte, max(len(left), size)), class: -1}

@@ -32,11 +32,11 @@ const (
 	ClientSide Place = iota
 	// HandlerSide is between ClientSide and the handler.
 	HandlerSide
-	places
+	numPositions
 )
 
-// placedInterceptor is an interceptor with its API filter.
-type placedInterceptor struct {
+// filteredInterceptor is an interceptor with its API filter.
+type filteredInterceptor struct {
 	call  Interceptor          // nil if no interceptor is set
 	wants func(key int16) bool // nil matches all APIs
 }
@@ -50,11 +50,11 @@ func (s *Server) SetInterceptor(at Place, i Interceptor) { s.Intercept(at, i, ni
 func (s *Server) Intercept(at Place, i Interceptor, wants func(key int16) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var placed [places]placedInterceptor
+	var placed [numPositions]filteredInterceptor
 	if old := s.interceptors.Load(); old != nil {
 		placed = *old
 	}
-	placed[at] = placedInterceptor{i, wants}
+	placed[at] = filteredInterceptor{i, wants}
 	if placed[ClientSide].call == nil && placed[HandlerSide].call == nil {
 		s.interceptors.Store(nil)
 		return
@@ -68,7 +68,7 @@ func (c *Conn) interceptor(key int16) Interceptor {
 	if placed == nil {
 		return nil
 	}
-	outer, inner := placed[ClientSide].of(key), placed[HandlerSide].of(key)
+	outer, inner := placed[ClientSide].forKey(key), placed[HandlerSide].forKey(key)
 	switch {
 	case outer == nil:
 		return inner
@@ -80,7 +80,7 @@ func (c *Conn) interceptor(key int16) Interceptor {
 	}
 }
 
-func (p *placedInterceptor) of(key int16) Interceptor {
+func (p *filteredInterceptor) forKey(key int16) Interceptor {
 	if p.call == nil || p.wants != nil && !p.wants(key) {
 		return nil
 	}
@@ -94,20 +94,20 @@ type interception struct {
 	held  bool // the response is ready but held back
 	timer *time.Timer
 	// unregister, if set, removes the callback from the context that was passed to ReleaseWhenDone.
-	withdraw func() bool
-	free     bool // the response must not be held back, even if interceptors request it
+	unregister func() bool
+	released   bool // the response must not be held back, even if interceptors request it
 }
 
 // OnAnswer calls f once, on the responding goroutine, before the response is encoded. It is also called if the
 // connection closes first (Disconnected). Functions are called in reverse order of registration. f must not block. Only
 // interceptors may call OnAnswer, before they call handle.
 func (r *Request) OnAnswer(f func(*Answer)) {
-	if r.state.tap == nil {
+	if r.state.interception == nil {
 		r.Conn.mu.Lock() // the request is queued already
-		r.state.tap = new(interception)
+		r.state.interception = new(interception)
 		r.Conn.mu.Unlock()
 	}
-	r.state.tap.hooks = append(r.state.tap.hooks, f)
+	r.state.interception.hooks = append(r.state.interception.hooks, f)
 }
 
 // hold delays the request until ctx is done. Meanwhile the connection isn't read. It returns false, and completes the
@@ -139,9 +139,9 @@ func (r *Request) hold(ctx context.Context) bool {
 	return !ends
 }
 
-// intercepted passes a response through the interceptors and sends the result.
-func (r *Request) intercepted(a *Answer) {
-	c, tap := r.Conn, r.state.tap
+// intercept passes a response through the interceptors and sends the result.
+func (r *Request) intercept(a *Answer) {
+	c, tap := r.Conn, r.state.interception
 	c.mu.Lock()
 	if tap.seen || r.state.completed {
 		c.mu.Unlock()
@@ -149,13 +149,13 @@ func (r *Request) intercepted(a *Answer) {
 		return
 	}
 	tap.seen = true
-	r.state.onGone = nil
+	r.state.onDisconnect = nil
 	c.mu.Unlock()
-	if !c.guarded(func() { a.runHooks(tap) }) {
+	if !c.callRecovering(func() { a.runHooks(tap) }) {
 		a.Close(errPanic)
 	}
 	c.mu.Lock()
-	tap.held = (a.withheld || a.delay > 0) && !tap.free && !c.draining && !c.dead
+	tap.held = (a.withheld || a.delay > 0) && !tap.released && !c.draining && !c.dead
 	c.mu.Unlock()
 	switch {
 	case a.withheld:
@@ -174,7 +174,7 @@ func (r *Request) intercepted(a *Answer) {
 			tap.timer = time.AfterFunc(a.delay, r.releaseHeld)
 		}
 		if a.until != nil {
-			tap.withdraw = context.AfterFunc(a.until, r.releaseHeld)
+			tap.unregister = context.AfterFunc(a.until, r.releaseHeld)
 		}
 	}
 	c.mu.Unlock()
@@ -185,8 +185,8 @@ func (tap *interception) stopWaiting() {
 	if tap.timer != nil {
 		tap.timer.Stop()
 	}
-	if tap.withdraw != nil {
-		tap.withdraw()
+	if tap.unregister != nil {
+		tap.unregister()
 	}
 }
 
@@ -204,8 +204,8 @@ func (a *Answer) runHooks(tap *interception) {
 func (r *Request) releaseHeld() {
 	c := r.Conn
 	c.mu.Lock()
-	r.state.tap.held = false
-	r.state.tap.stopWaiting()
+	r.state.interception.held = false
+	r.state.interception.stopWaiting()
 	if c.dead {
 		c.mu.Unlock()
 		return
@@ -229,10 +229,10 @@ func (s *Server) LetGo() {
 func (c *Conn) releaseHeld() {
 	held.Check(&c.mu)
 	for r := c.head; r != nil; r = r.state.next {
-		if r.state.tap == nil {
+		if r.state.interception == nil {
 			continue
 		}
-		r.state.tap.free = true
+		r.state.interception.released = true
 		if r.isHeld() {
 			go r.releaseHeld()
 		}
@@ -241,7 +241,7 @@ func (c *Conn) releaseHeld() {
 
 // isHeld reports whether the response is held back. Conn.mu must be held.
 func (r *Request) isHeld() bool {
-	return r.state.tap != nil && r.state.tap.held || r.Conn.srv.suspended.Load()
+	return r.state.interception != nil && r.state.interception.held || r.Conn.srv.suspended.Load()
 }
 
 // drop releases a response that won't be sent.

@@ -315,7 +315,7 @@ func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 	})
 	c := s.dial()
 	first, second := c.send(1, metadata()), c.send(2, apiVersions())
-	if r := <-responded; r.state.tap.hooks != nil {
+	if r := <-responded; r.state.interception.hooks != nil {
 		t.Error("the answer still has the interceptor's function")
 	}
 	answerEmpty(park.next(t))

@@ -15,27 +15,27 @@ func (c *Conn) attach() {
 		return
 	}
 	s.conn = c
-	c.quiet.Store(true) // otherwise the sweeper would interrupt the handshake
+	c.idle.Store(true) // otherwise the sweeper would interrupt the handshake
 }
 
 // writePlain writes queued responses through net.Conn, without zero-copy. Files are read into a buffer first.
-func (c *Conn) writePlain(b *batch) error {
+func (c *Conn) writePlain(b *responseBatch) error {
 	b.mark()
 	if s, encrypted := c.nc.(*secureConn); encrypted {
 		return s.writeBatch(b)
 	}
-	for _, run := range b.runs[b.sent:] {
+	for _, run := range b.chunks[b.sent:] {
 		if run.Bytes != nil {
 			if err := c.writeAll(run.Bytes); err != nil {
 				return err
 			}
 			continue
 		}
-		if cap(b.scratch) < maxKeptBatch {
-			b.scratch = make([]byte, maxKeptBatch)
+		if cap(b.scratch) < maxPooledBatchBytes {
+			b.scratch = make([]byte, maxPooledBatchBytes)
 		}
 		for run.N > 0 {
-			p := b.scratch[:min(run.N, maxKeptBatch)]
+			p := b.scratch[:min(run.N, maxPooledBatchBytes)]
 			if n, err := run.File.ReadAt(p, run.Off); n < len(p) {
 				return fmt.Errorf("reading %d bytes of a response: %w", len(p), err)
 			}
@@ -46,7 +46,7 @@ func (c *Conn) writePlain(b *batch) error {
 			run.N -= int64(len(p))
 		}
 	}
-	b.sent = len(b.runs)
+	b.sent = len(b.chunks)
 	return nil
 }
 
@@ -55,7 +55,7 @@ func (c *Conn) writeAll(p []byte) error {
 	defer c.writeSince.Store(0)
 	for len(p) > 0 {
 		c.writeSince.Store(c.srv.nanos())
-		n, err := c.nc.Write(p[:min(len(p), maxKeptBatch)])
+		n, err := c.nc.Write(p[:min(len(p), maxPooledBatchBytes)])
 		if err != nil {
 			return err
 		}
@@ -68,7 +68,7 @@ func (c *Conn) writeAll(p []byte) error {
 }
 
 // load reads a small file range of the batch into memory.
-func (b *batch) load(run *vfs.Chunk) error {
+func (b *responseBatch) load(run *vfs.Chunk) error {
 	n := int(run.N)
 	if cap(b.scratch)-len(b.scratch) < n {
 		b.scratch = make([]byte, 0, max(4*n, smallFileBytes))
@@ -84,9 +84,9 @@ func (b *batch) load(run *vfs.Chunk) error {
 }
 
 // advance records that n bytes were sent.
-func (b *batch) advance(n int) {
+func (b *responseBatch) advance(n int) {
 	for n > 0 {
-		run := &b.runs[b.sent]
+		run := &b.chunks[b.sent]
 		size := int(run.Len())
 		if n < size {
 			if run.Bytes != nil {
@@ -103,9 +103,9 @@ func (b *batch) advance(n int) {
 }
 
 // pending estimates the number of unsent bytes. b may be nil.
-func (b *batch) pending() int {
+func (b *responseBatch) pending() int {
 	if b == nil {
 		return 0
 	}
-	return len(b.buf) + len(b.runs)*copyBytes
+	return len(b.buf) + len(b.chunks)*copyBytes
 }

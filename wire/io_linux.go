@@ -30,7 +30,7 @@ func (c *Conn) attachSocket() {
 // therefore omitted only on busy connections.
 func (c *Conn) readable(fd uintptr) bool {
 	for {
-		space, err := c.space()
+		space, err := c.readSpace()
 		if err != nil {
 			c.readErr = err
 			return true
@@ -39,11 +39,11 @@ func (c *Conn) readable(fd uintptr) bool {
 		switch {
 		case n > 0:
 			full := n == len(space)
-			if !c.received(n, full) {
+			if !c.onBytesRead(n, full) {
 				return true
 			}
 			c.in.reads++
-			if c.in.reads > steadyReads && !full && c.in.r == c.in.w {
+			if c.in.reads > busyReads && !full && c.in.r == c.in.w {
 				c.releaseEmptyBuffer()
 				return false
 			}
@@ -62,7 +62,7 @@ func (c *Conn) readable(fd uintptr) bool {
 }
 
 // write sends a batch of responses. If wait is false and the socket's buffer is full, it returns false and no error.
-func (c *Conn) write(b *batch, wait bool) (done bool, err error) {
+func (c *Conn) write(b *responseBatch, wait bool) (done bool, err error) {
 	if c.raw == nil {
 		return true, c.writePlain(b)
 	}
@@ -76,7 +76,7 @@ func (c *Conn) write(b *batch, wait bool) (done bool, err error) {
 	if c.writeSince.Load() != 0 {
 		c.writeSince.Store(0)
 	}
-	if err == nil && b.sent < len(b.runs) {
+	if err == nil && b.sent < len(b.chunks) {
 		return false, nil
 	}
 	return true, err
@@ -85,7 +85,7 @@ func (c *Conn) write(b *batch, wait bool) (done bool, err error) {
 func (c *Conn) writable(fd uintptr) bool {
 	b := c.writeBatch
 	progress := false
-	for b.sent < len(b.runs) {
+	for b.sent < len(b.chunks) {
 		n, err := b.sendSome(int(fd))
 		if n > 0 {
 			progress = true
@@ -113,8 +113,8 @@ func (c *Conn) writable(fd uintptr) bool {
 const maxVectors = 64
 
 // sendSome makes one system call for the next chunks of the batch, and returns how many bytes it sent.
-func (b *batch) sendSome(fd int) (int, error) {
-	if run := b.runs[b.sent]; run.Bytes == nil && run.N > smallFileBytes {
+func (b *responseBatch) sendSome(fd int) (int, error) {
+	if run := b.chunks[b.sent]; run.Bytes == nil && run.N > smallFileBytes {
 		off := run.Off
 		n, err := unix.Sendfile(fd, int(run.File.Fd()), &off, int(min(run.N, 1<<30)))
 		if n == 0 && err == nil {
@@ -124,8 +124,8 @@ func (b *batch) sendSome(fd int) (int, error) {
 	}
 	vectors := b.vectors[:0]
 	i := b.sent
-	for ; i < len(b.runs) && len(vectors) < maxVectors; i++ {
-		run := &b.runs[i]
+	for ; i < len(b.chunks) && len(vectors) < maxVectors; i++ {
+		run := &b.chunks[i]
 		if run.Bytes == nil {
 			if run.N > smallFileBytes {
 				break
@@ -138,7 +138,7 @@ func (b *batch) sendSome(fd int) (int, error) {
 	}
 	b.vectors = vectors
 	flags := 0
-	if i < len(b.runs) {
+	if i < len(b.chunks) {
 		flags = unix.MSG_MORE
 	}
 	switch {
@@ -166,8 +166,8 @@ func (c *Conn) socket() syscall.RawConn {
 	return nil
 }
 
-// peerGone reports whether the peer has closed the connection, even if there are still bytes to read.
-func (c *Conn) peerGone() bool {
+// peerDisconnected reports whether the peer has closed the connection, even if there are still bytes to read.
+func (c *Conn) peerDisconnected() bool {
 	socket := c.socket()
 	if socket == nil {
 		return false

@@ -5,8 +5,8 @@ package wire
 // attachSocket does nothing: connections are read and written through net.Conn.
 func (c *Conn) attachSocket() {}
 
-func (c *Conn) write(b *batch, _ bool) (done bool, err error) { return true, c.writePlain(b) }
+func (c *Conn) write(b *responseBatch, _ bool) (done bool, err error) { return true, c.writePlain(b) }
 
-func (c *Conn) peerGone() bool { return false }
+func (c *Conn) peerDisconnected() bool { return false }
 
 func (c *Conn) hasUnreadInput() bool { return false }

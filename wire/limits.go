@@ -74,8 +74,8 @@ func DefaultLimits() Limits {
 	}
 }
 
-// normal returns l with defaults filled in, and with unlimited values replaced by the largest possible value.
-func (l Limits) normal() *Limits {
+// normalized returns l with defaults filled in, and with unlimited values replaced by the largest possible value.
+func (l Limits) normalized() *Limits {
 	d := DefaultLimits()
 	orDefault(&l.MaxRequestBytes, d.MaxRequestBytes)
 	orDefault(&l.FrameMemory, d.FrameMemory)
@@ -85,11 +85,11 @@ func (l Limits) normal() *Limits {
 	orDefault(&l.IdleTimeout, math.MaxInt64)
 	orDefault(&l.WriteTimeout, math.MaxInt64)
 	l.RateWindows = l.RateWindows.Normal()
-	connections(&l.MaxConnections)
-	connections(&l.MaxConnectionsPerIP)
+	normalizeConnectionLimit(&l.MaxConnections)
+	normalizeConnectionLimit(&l.MaxConnectionsPerIP)
 	listeners := make(map[string]ListenerLimits, len(l.Listeners))
 	for name, own := range l.Listeners {
-		connections(&own.MaxConnections)
+		normalizeConnectionLimit(&own.MaxConnections)
 		listeners[name] = own
 	}
 	l.Listeners = listeners
@@ -102,8 +102,8 @@ func (l *Limits) queueMemory() int64 { return min(max(l.FrameMemory/queueShare, 
 
 func (l *Limits) workMemory() int64 { return min(max(l.FrameMemory/workShare, minWork), maxWork) }
 
-// connections normalizes a connection limit: None becomes 0, and unlimited becomes the largest int.
-func connections(n *int) {
+// normalizeConnectionLimit normalizes a connection limit: None becomes 0, and unlimited becomes the largest int.
+func normalizeConnectionLimit(n *int) {
 	if *n == None {
 		*n = 0
 	} else {
@@ -126,26 +126,26 @@ func orDefault[T int | int64 | time.Duration](v *T, def T) {
 	}
 }
 
-// sweepEvery returns how often connections are checked for timeouts. It depends on the shortest timeout.
-func (l *Limits) sweepEvery() time.Duration {
-	shortest := min(l.FrameTimeout, l.IdleTimeout, l.WriteTimeout, quietAfter)
+// sweepInterval returns how often connections are checked for timeouts. It depends on the shortest timeout.
+func (l *Limits) sweepInterval() time.Duration {
+	shortest := min(l.FrameTimeout, l.IdleTimeout, l.WriteTimeout, idleAfter)
 	return max(shortest/4, 5*time.Millisecond)
 }
 
 const (
-	// quietAfter is how long a connection must be idle before it releases its stack and the unused part of its buffer. It
+	// idleAfter is how long a connection must be idle before it releases its stack and the unused part of its buffer. It
 	// is also the longest delay in noticing that a peer closed right after its last bytes (see readable).
-	quietAfter = time.Second
-	// steadyReads is the number of reads without an idle period after which a connection counts as busy.
-	steadyReads = 8
+	idleAfter = time.Second
+	// busyReads is the number of reads without an idle period after which a connection counts as busy.
+	busyReads = 8
 	// stalledAfter is how long a frame that holds memory may stall while other connections wait for memory. It is reduced
-	// by the time that they have waited, but not below stalledAtLeast: a packet retransmission or an overloaded machine
+	// by the time that they have waited, but not below minStallTime: a packet retransmission or an overloaded machine
 	// can take that long.
-	stalledAfter   = 2 * time.Second
-	stalledAtLeast = time.Second
-	// steadyBytes is the number of bytes of a frame that must arrive within each FrameTimeout. No usable network is slower
-	// than that.
-	steadyBytes = 1 << 10
+	stalledAfter = 2 * time.Second
+	minStallTime = time.Second
+	// minProgressBytes is the number of bytes of a frame that must arrive within each FrameTimeout. No usable network is
+	// slower than that.
+	minProgressBytes = 1 << 10
 	// freeWorkBytes is the estimated handling memory up to which a request is handled without a reservation.
 	freeWorkBytes = 128 << 10
 	// Large requests may use 1/workShare of FrameMemory while they are handled, but at least minWork and at most
@@ -172,9 +172,9 @@ const (
 	// flushAfter is how long ready responses wait for further requests in the read buffer to be handled. It is checked
 	// between requests.
 	flushAfter = 500 * time.Microsecond
-	// keepFrameBytes is the size at which a frame that its handler retains is handed over with its buffer instead of
+	// retainFrameBytes is the size at which a frame that its handler retains is handed over with its buffer instead of
 	// being copied.
-	keepFrameBytes = 32 << 10
+	retainFrameBytes = 32 << 10
 	// smallFileBytes is the size up to which a file range is read into memory, to be sent together with its neighbours.
 	smallFileBytes = 16 << 10
 	// copyBytes is the size up to which memory is copied next to its neighbours instead of being sent from where it is.

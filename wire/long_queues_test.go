@@ -33,7 +33,7 @@ func TestQueue_CONN_22_long_queues_of_all_connections_have_a_bound(t *testing.T)
 			go func() { _, _ = c.nc.Write(frames) }()
 		}
 		synctest.Wait()
-		most := limits.normal().queueMemory()/queuedRequestBytes + conns*(shortQueueBytes/queuedRequestBytes+1)
+		most := limits.normalized().queueMemory()/queuedRequestBytes + conns*(shortQueueBytes/queuedRequestBytes+1)
 		if n := handled.Load(); n > most || n < most/2 {
 			t.Errorf("%d requests are queued, the bound is %d", n, most)
 		}
@@ -110,7 +110,7 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 			go func() { _, _ = c.nc.Write(frames) }()
 			synctest.Wait()
 		}
-		most := limits.normal().queueMemory() / responseBytes
+		most := limits.normalized().queueMemory() / responseBytes
 		if n := responded.Load(); n > most+1 || n < most/2 {
 			t.Errorf("%d answers wait, the bound is %d", n, most)
 		}

@@ -102,7 +102,7 @@ func (c *Conn) unmute() {
 // awaitUnmuted waits until the connection is unmuted, dead or draining. Only the reader calls it.
 func (c *Conn) awaitUnmuted() {
 	c.frameSince.Store(0) // stop the frame timeout: the server is the one that isn't reading
-	c.holdsShare.Store(c.in.share.n > 0)
+	c.holdsReservation.Store(c.in.reservation.n > 0)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.readerBlocked.Store(true)
@@ -116,6 +116,6 @@ func (c *Conn) awaitUnmuted() {
 		wake.Stop()
 	}
 	c.readerBlocked.Store(false)
-	c.holdsShare.Store(false)
+	c.holdsReservation.Store(false)
 	c.lastRead.Store(c.srv.nanos())
 }

@@ -2,8 +2,8 @@ package wire
 
 import "fmt"
 
-// errCutOff is the reason for resetting the connections of an isolated server.
-var errCutOff = fmt.Errorf("the broker is isolated from its clients: %w", ErrInjected)
+// errIsolated is the reason for resetting the connections of an isolated server.
+var errIsolated = fmt.Errorf("the broker is isolated from its clients: %w", ErrInjected)
 
 // SetSuspended suspends or resumes the server, like SIGSTOP and SIGCONT. While it is suspended, no request is handled
 // and no response is sent. Connections stay open.
@@ -30,10 +30,10 @@ func (s *Server) SetSuspended(suspended bool) {
 func (s *Server) SetCutOff(cut bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cut = cut
+	s.isolated = cut
 	if cut {
 		for c := range s.conns {
-			c.kill(errCutOff)
+			c.kill(errIsolated)
 		}
 	}
 }

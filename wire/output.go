@@ -8,34 +8,34 @@ import (
 )
 
 // output returns the batch that responses are added to. c.mu must be held.
-func (c *Conn) output() *batch {
+func (c *Conn) output() *responseBatch {
 	held.Check(&c.mu)
 	if c.out == nil {
-		c.out = c.srv.batches.Get().(*batch)
+		c.out = c.srv.batches.Get().(*responseBatch)
 	}
 	return c.out
 }
 
-// batch holds the responses for one write: the chunks, followed by the unmarked tail of buf. A chunk is either memory,
-// possibly a part of buf, or a file range.
-type batch struct {
-	buf      []byte
-	marked   int // the prefix of buf that chunks already covers
-	runs     []vfs.Chunk
-	sent     int // number of chunks that were sent completely
-	releases []func()
-	made     int      // bytes that were allocated for these responses only
-	share    share    // budget memory held by these responses
-	vectors  [][]byte // reused for each system call
-	scratch  []byte   // file ranges that were read into memory
+// responseBatch holds the responses for one write: the chunks, followed by the unmarked tail of buf. A chunk is either
+// memory, possibly a part of buf, or a file range.
+type responseBatch struct {
+	buf            []byte
+	marked         int // the prefix of buf that chunks already covers
+	chunks         []vfs.Chunk
+	sent           int // number of chunks that were sent completely
+	releases       []func()
+	allocatedBytes int         // bytes that were allocated for these responses only
+	reservation    reservation // budget memory held by these responses
+	vectors        [][]byte    // reused for each system call
+	scratch        []byte      // file ranges that were read into memory
 }
 
-// maxKeptBatch is the size of the largest buffer that is returned to the pool.
-const maxKeptBatch = 64 << 10
+// maxPooledBatchBytes is the size of the largest buffer that is returned to the pool.
+const maxPooledBatchBytes = 64 << 10
 
-func newBatchPool() sync.Pool { return sync.Pool{New: func() any { return new(batch) }} }
+func newBatchPool() sync.Pool { return sync.Pool{New: func() any { return new(responseBatch) }} }
 
-func (b *batch) add(body Body) {
+func (b *responseBatch) add(body Body) {
 	for _, chunk := range body.Chunks {
 		switch {
 		case chunk.Len() == 0:
@@ -46,48 +46,49 @@ func (b *batch) add(body Body) {
 				chunk.N = 0
 			}
 			b.mark()
-			b.runs = append(b.runs, chunk)
+			b.chunks = append(b.chunks, chunk)
 		}
 	}
-	b.made += body.Made
+	b.allocatedBytes += body.Made
 	if body.Release != nil {
 		b.releases = append(b.releases, body.Release)
 	}
 }
 
-func (b *batch) addBytes(p []byte) {
+func (b *responseBatch) addBytes(p []byte) {
 	if len(p) <= copyBytes {
 		b.buf = append(b.buf, p...)
 		return
 	}
 	b.mark()
-	b.runs = append(b.runs, vfs.Chunk{Bytes: p})
-	b.made += len(p)
+	b.chunks = append(b.chunks, vfs.Chunk{Bytes: p})
+	b.allocatedBytes += len(p)
 }
 
 // mark adds a chunk for the bytes that were appended to buf since the last chunk.
-func (b *batch) mark() {
+func (b *responseBatch) mark() {
 	if len(b.buf) > b.marked {
-		b.runs = append(b.runs, vfs.Chunk{Bytes: b.buf[b.marked:len(b.buf):len(b.buf)]})
+		b.chunks = append(b.chunks, vfs.Chunk{Bytes: b.buf[b.marked:len(b.buf):len(b.buf)]})
 		b.marked = len(b.buf)
 	}
 }
 
 // release frees what a batch holds, whether it was sent or not.
-func (b *batch) release(c *Conn) {
-	if b.share.n > 0 {
-		c.responseBytesHeld.Add(-b.share.n)
-		c.srv.budget.release(&b.share)
+func (b *responseBatch) release(c *Conn) {
+	if b.reservation.n > 0 {
+		c.responseBytesHeld.Add(-b.reservation.n)
+		c.srv.budget.release(&b.reservation)
 	}
 	for i, f := range b.releases {
 		f()
 		b.releases[i] = nil
 	}
-	clear(b.runs)
+	clear(b.chunks)
 	clear(b.vectors)
-	if cap(b.buf) > maxKeptBatch || cap(b.scratch) > maxKeptBatch {
+	if cap(b.buf) > maxPooledBatchBytes || cap(b.scratch) > maxPooledBatchBytes {
 		return
 	}
-	*b = batch{buf: b.buf[:0], runs: b.runs[:0], releases: b.releases[:0], vectors: b.vectors[:0], scratch: b.scratch[:0]}
+	*b = responseBatch{buf: b.buf[:0], chunks: b.chunks[:0], releases: b.releases[:0], vectors: b.vectors[:0],
+		scratch: b.scratch[:0]}
 	c.srv.batches.Put(b)
 }

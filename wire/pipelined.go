@@ -15,7 +15,7 @@ func (r *Request) NextPipelined() *Request {
 		return nil
 	}
 	begin := in.r
-	frame, err := c.next()
+	frame, err := c.nextFrame()
 	if err != nil || frame == nil {
 		return nil
 	}

@@ -15,25 +15,25 @@ import (
 
 // replyState is a request's place in its connection's queue, and its response. Conn.mu guards it.
 type replyState struct {
-	next      *Request
-	call      uint32 // Conn.call when it was queued
-	completed bool
-	flexible  bool // the response's header has tags
-	closes    bool // the connection closes instead of responding
-	silent    bool // no response is sent
-	err       error
-	result    int16  // the error code, for the metrics
-	head      []byte // an encoded response that is waiting for earlier ones: size, header and body
-	body      Body
-	hasBody   bool
-	onGone    func()
-	// share is the budget's memory for what the handler retains of the request, and for the waiting response.
-	share share
-	kept  int64 // bytes of the request that the handler may retain
-	ready int64 // bytes of the ready response
-	quota Quota // nil if no quota applies
-	// tap is the interceptors' state for the response, or nil.
-	tap *interception
+	next         *Request
+	call         uint32 // Conn.call when it was queued
+	completed    bool
+	flexible     bool // the response's header has tags
+	closes       bool // the connection closes instead of responding
+	noResponse   bool // no response is sent
+	err          error
+	result       int16  // the error code, for the metrics
+	head         []byte // an encoded response that is waiting for earlier ones: size, header and body
+	body         Body
+	hasBody      bool
+	onDisconnect func()
+	// reservation is the budget's memory for what the handler retains of the request, and for the waiting response.
+	reservation   reservation
+	retainedBytes int64 // bytes of the request that the handler may retain
+	ready         int64 // bytes of the ready response
+	quota         Quota // nil if no quota applies
+	// interception is the interceptors' state for the response, or nil.
+	interception *interception
 	// throttle is the throttle time that the handler has requested.
 	throttle time.Duration
 	// handling is the time (Server.nanos) at which the handler was called. After the handler returns, it is the negated
@@ -48,8 +48,8 @@ func (r *Request) Reply(resp kmsg.Response) {
 	} else {
 		resp.SetVersion(r.Version)
 	}
-	if r.state.tap != nil {
-		r.intercepted(&Answer{r: r, resp: resp})
+	if r.state.interception != nil {
+		r.intercept(&Answer{r: r, resp: resp})
 		return
 	}
 	r.respond(resp, Body{})
@@ -58,8 +58,8 @@ func (r *Request) Reply(resp kmsg.Response) {
 // ReplyBody responds with an encoded body. b.Release is called after the last byte was passed to the kernel, or the
 // connection was closed. Until then b.Chunks must not change.
 func (r *Request) ReplyBody(b Body) {
-	if r.state.tap != nil {
-		r.intercepted(&Answer{r: r, body: b})
+	if r.state.interception != nil {
+		r.intercept(&Answer{r: r, body: b})
 		return
 	}
 	r.respond(nil, b)
@@ -71,8 +71,8 @@ func (r *Request) FlushAnswers() { r.Conn.flush() }
 
 // NoReply completes the request without a response (Produce with acks=0).
 func (r *Request) NoReply() {
-	if r.state.tap != nil {
-		r.intercepted(&Answer{r: r, Outcome: Silent})
+	if r.state.interception != nil {
+		r.intercept(&Answer{r: r, Outcome: Silent})
 		return
 	}
 	r.noReply()
@@ -81,11 +81,11 @@ func (r *Request) NoReply() {
 func (r *Request) noReply() {
 	c := r.Conn
 	c.mu.Lock()
-	if !r.claim() {
+	if !r.markCompleted() {
 		c.mu.Unlock()
 		return
 	}
-	r.state.silent = true
+	r.state.noResponse = true
 	r.applyThrottle(nil, nil)
 	c.advanceQueue(r)
 }
@@ -93,8 +93,8 @@ func (r *Request) noReply() {
 // Close closes the connection after the responses to earlier requests are sent, and logs err as the reason. Later
 // requests are dropped.
 func (r *Request) Close(err error) {
-	if r.state.tap != nil {
-		r.intercepted(&Answer{r: r, Outcome: Closed, Err: err})
+	if r.state.interception != nil {
+		r.intercept(&Answer{r: r, Outcome: Closed, Err: err})
 		return
 	}
 	r.closeConn(err, true)
@@ -104,7 +104,7 @@ func (r *Request) Close(err error) {
 func (r *Request) closeConn(err error, discardInput bool) {
 	c := r.Conn
 	c.mu.Lock()
-	if !r.claim() {
+	if !r.markCompleted() {
 		c.mu.Unlock()
 		return
 	}
@@ -129,26 +129,26 @@ func (r *Request) OnGone(f func()) {
 		return
 	}
 	if !r.state.completed {
-		r.state.onGone = f
+		r.state.onDisconnect = f
 	}
 	c.mu.Unlock()
 }
 
-// claim marks the request as completed. It returns false if it already was. Conn.mu must be held.
-func (r *Request) claim() bool {
+// markCompleted marks the request as completed. It returns false if it already was. Conn.mu must be held.
+func (r *Request) markCompleted() bool {
 	held.Check(&r.Conn.mu)
 	if r.state.completed {
 		return false
 	}
 	r.state.completed = true
-	r.state.onGone = nil
+	r.state.onDisconnect = nil
 	return true
 }
 
 func (r *Request) respond(resp kmsg.Response, b Body) {
 	c := r.Conn
 	c.mu.Lock()
-	if !r.claim() || c.dead {
+	if !r.markCompleted() || c.dead {
 		c.mu.Unlock()
 		if b.Release != nil {
 			b.Release()
@@ -205,7 +205,7 @@ func (r *Request) trackResponse(bytes int) {
 		a.recordResponseSize(r.state.ready)
 	}
 	if bytes > freeResponseBytes && c.head != r {
-		c.srv.budget.charge(&r.state.share, r.state.ready, c.srv.nanos())
+		c.srv.budget.charge(&r.state.reservation, r.state.ready, c.srv.nanos())
 	}
 }
 
@@ -215,8 +215,8 @@ func (c *Conn) chargeOutput() {
 	if c.out == nil {
 		return
 	}
-	if n := int64(len(c.out.buf)+c.out.made) - c.out.share.n; n > freeResponseBytes {
-		c.srv.budget.charge(&c.out.share, n, c.srv.nanos())
+	if n := int64(len(c.out.buf)+c.out.allocatedBytes) - c.out.reservation.n; n > freeResponseBytes {
+		c.srv.budget.charge(&c.out.reservation, n, c.srv.nanos())
 		c.responseBytesHeld.Add(n)
 	}
 }
@@ -265,7 +265,7 @@ func (c *Conn) enqueue(r *Request) bool {
 func (c *Conn) enqueueNow(r *Request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.dead || c.draining || c.full() {
+	if c.dead || c.draining || c.queueFull() {
 		return false
 	}
 	c.append(r)
@@ -282,13 +282,13 @@ func (c *Conn) append(r *Request) {
 	}
 	c.tail = r
 	c.queued++
-	c.kept += r.state.kept
-	c.queuedBytes += r.state.kept
+	c.retainedBytes += r.state.retainedBytes
+	c.queuedBytes += r.state.retainedBytes
 	c.current = r
 }
 
-// full reports whether the queue is full. A suspended server's queues always are. c.mu must be held.
-func (c *Conn) full() bool {
+// queueFull reports whether the queue is full. A suspended server's queues always are. c.mu must be held.
+func (c *Conn) queueFull() bool {
 	limits := c.srv.limits.Load()
 	return c.queued >= limits.MaxParked || c.queuedBytes >= limits.MaxQueuedBytes || c.srv.suspended.Load()
 }
@@ -297,15 +297,15 @@ func (c *Conn) full() bool {
 // while it waits.
 func (c *Conn) awaitCapacity() {
 	held.Check(&c.mu)
-	if !c.full() {
+	if !c.queueFull() {
 		return
 	}
 	c.readerBlocked.Store(true)
-	for !c.dead && c.full() {
+	for !c.dead && c.queueFull() {
 		c.mu.Unlock()
 		c.flush()
 		c.mu.Lock()
-		if c.dead || !c.full() {
+		if c.dead || !c.queueFull() {
 			break
 		}
 		c.changed.Wait()
@@ -323,11 +323,11 @@ func (c *Conn) pop() {
 		c.tail = nil
 	}
 	r.state.next = nil
-	c.served = c.served || r.Key != apiVersionsKey && !r.state.silent && !r.state.closes
+	c.served = c.served || r.Key != apiVersionsKey && !r.state.noResponse && !r.state.closes
 	c.queued--
-	c.kept -= r.state.kept
-	c.queuedBytes -= r.state.kept + r.state.ready
-	c.srv.budget.release(&r.state.share)
+	c.retainedBytes -= r.state.retainedBytes
+	c.queuedBytes -= r.state.retainedBytes + r.state.ready
+	c.srv.budget.release(&r.state.reservation)
 	if c.readerBlocked.Load() || c.watchers > 0 {
 		c.changed.Broadcast()
 	}
@@ -343,11 +343,11 @@ func (c *Conn) advanceQueue(r *Request) {
 		case h.state.closes:
 			c.closeAfterOutput, c.cause = true, h.state.err
 			if c.cause == nil {
-				c.cause = errNoReason
+				c.cause = errClosedByHandler
 			}
 			h.observe(0)
 			c.pop()
-		case h.state.silent:
+		case h.state.noResponse:
 			h.observe(0)
 			c.pop()
 		case h.state.hasBody:
@@ -406,7 +406,7 @@ func (c *Conn) sendSoon() {
 
 // flush sends the ready responses, and waits for the peer if necessary. Only the reader calls it.
 func (c *Conn) flush() {
-	c.endTurn() // release the memory that other requests need before waiting for the peer
+	c.releaseWorkMemory() // release the memory that other requests need before waiting for the peer
 	c.mu.Lock()
 	c.current = nil
 	if c.draining || c.watchers > 0 {
@@ -436,7 +436,7 @@ func (c *Conn) send(wait bool) {
 	for !c.dead && c.out != nil {
 		b := c.out
 		c.out, c.sent = nil, c.served
-		if b.share.n > 0 {
+		if b.reservation.n > 0 {
 			c.responseSince.Store(c.srv.nanos())
 		}
 		if c.readerBlocked.Load() || c.watchers > 0 {
@@ -469,7 +469,7 @@ func (c *Conn) send(wait bool) {
 }
 
 // sendRest finishes a write that has to wait for the peer, then sends what has become ready since.
-func (c *Conn) sendRest(b *batch) {
+func (c *Conn) sendRest(b *responseBatch) {
 	_, err := c.write(b, true)
 	b.release(c)
 	c.mu.Lock()
@@ -485,18 +485,18 @@ func (r *Request) drop() {
 	c.mu.Lock()
 	b := r.state.body
 	r.state.body = Body{}
-	if r.state.tap != nil {
-		r.state.tap.stopWaiting()
+	if r.state.interception != nil {
+		r.state.interception.stopWaiting()
 	}
-	c.srv.budget.release(&r.state.share)
+	c.srv.budget.release(&r.state.reservation)
 	c.mu.Unlock()
 	if b.Release != nil {
-		c.guarded(b.Release)
+		c.callRecovering(b.Release)
 	}
 }
 
-// guarded calls f. If f panics, it logs the panic and returns false.
-func (c *Conn) guarded(f func()) (ok bool) {
+// callRecovering calls f. If f panics, it logs the panic and returns false.
+func (c *Conn) callRecovering(f func()) (ok bool) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.srv.log.Error("request handler panicked, closing the connection", "panic", fmt.Sprint(p), "remote",

@@ -93,21 +93,21 @@ func (l *saslSession) handle(frame []byte, now time.Time) error {
 // request handles a frame of an authenticated client.
 func (l *saslSession) request(frame []byte, now time.Time) error {
 	c := l.conn
-	if keyOf(frame) == saslHandshakeKey &&
+	if frameAPIKey(frame) == saslHandshakeKey &&
 		(l.reauthenticatedAt.IsZero() || now.Sub(l.reauthenticatedAt) >= minReauthenticationInterval) {
 		l.reauthenticatedAt = now
-		return c.request(frame, now, l.handshake)
+		return c.handleRequest(frame, now, l.handshake)
 	}
 	if now.After(c.Session().Ends) {
 		l.sasl.Expired.Add(1)
 		return errSessionExpired
 	}
-	return c.request(frame, now, c.srv.handler)
+	return c.handleRequest(frame, now, c.srv.handler)
 }
 
 // step handles a frame during authentication.
 func (l *saslSession) step(frame []byte, now time.Time) error {
-	c, key := l.conn, keyOf(frame)
+	c, key := l.conn, frameAPIKey(frame)
 	switch {
 	case len(frame) > l.sasl.MaxFrameBytes:
 		return l.frameTooLarge(len(frame))
@@ -116,15 +116,15 @@ func (l *saslSession) step(frame []byte, now time.Time) error {
 	case l.state == exchanging && l.rawTokens:
 		return l.rawToken(frame, now)
 	case l.state == exchanging && key == saslAuthenticateKey:
-		return c.request(frame, now, l.authenticate)
+		return c.handleRequest(frame, now, l.authenticate)
 	case l.state == exchanging:
-		return c.request(frame, now, func(r *Request) {
+		return c.handleRequest(frame, now, func(r *Request) {
 			l.fail(r, errorResponse(r.Body, kerr.IllegalSaslState), fmt.Errorf("%w (%s)", errUnauthenticated, apiName(key)))
 		})
 	case key == saslHandshakeKey:
-		return c.request(frame, now, l.handshake)
+		return c.handleRequest(frame, now, l.handshake)
 	case key == apiVersionsKey && !l.hasVersions:
-		return c.request(frame, now, func(r *Request) {
+		return c.handleRequest(frame, now, func(r *Request) {
 			c.srv.handler(r)
 			l.hasVersions = !r.UnsupportedVersion && r.state.result == 0
 		})
@@ -132,16 +132,16 @@ func (l *saslSession) step(frame []byte, now time.Time) error {
 	return fmt.Errorf("%w (%s)", errUnauthenticated, apiName(key))
 }
 
-// keyOf returns the key of a request's API, or -1.
-func keyOf(frame []byte) int16 {
+// frameAPIKey returns the key of a request's API, or -1.
+func frameAPIKey(frame []byte) int16 {
 	if len(frame) < 2 {
 		return -1
 	}
 	return int16(binary.BigEndian.Uint16(frame))
 }
 
-// versionOf returns the version of a request, or -1.
-func versionOf(frame []byte) int16 { return keyOf(frame[min(2, len(frame)):]) }
+// frameAPIVersion returns the version of a request, or -1.
+func frameAPIVersion(frame []byte) int16 { return frameAPIKey(frame[min(2, len(frame)):]) }
 
 // handshake starts authentication with the mechanism that the client has selected.
 func (l *saslSession) handshake(r *Request) {
@@ -192,7 +192,7 @@ func (l *saslSession) rawToken(token []byte, now time.Time) error {
 		return nil
 	}
 	c.mu.Lock()
-	r.claim()
+	r.markCompleted()
 	r.state.head = append(binary.BigEndian.AppendUint32(nil, uint32(len(challenge))), challenge...)
 	c.advanceQueue(r)
 	return nil
@@ -208,8 +208,9 @@ func (l *saslSession) token(token []byte, now time.Time) (challenge []byte, life
 	}
 	before := c.Session()
 	if before.Mechanism != "" && before.Principal != done.Principal {
-		return nil, 0, sasl.Refuse("Cannot change principals during re-authentication from %s: %s", dotted(before.Principal),
-			dotted(done.Principal))
+		return nil, 0, sasl.Refuse("Cannot change principals during re-authentication from %s: %s",
+			dottedPrincipal(before.Principal),
+			dottedPrincipal(done.Principal))
 	}
 	session := *before
 	session.Principal, session.Mechanism, session.Token = done.Principal, l.mechanism, done.Token
@@ -232,8 +233,8 @@ func (l *saslSession) authenticationFailed(err error) error {
 	return fmt.Errorf("SASL %s authentication failed: %w", l.mechanism, err)
 }
 
-// dotted formats a principal as Type.Name, as Kafka does in its re-authentication error.
-func dotted(p auth.Principal) string { return p.Type + "." + p.Name }
+// dottedPrincipal formats a principal as Type.Name, as Kafka does in its re-authentication error.
+func dottedPrincipal(p auth.Principal) string { return p.Type + "." + p.Name }
 
 // fail closes the connection after connection.failed.authentication.delay.ms. If resp is set, it is first sent as the
 // response to r. Further input is discarded.

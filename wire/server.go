@@ -91,7 +91,7 @@ type Server struct {
 	start    time.Time
 	flexible func(key, version int16) bool
 	// interceptors is nil if there are none. It is replaced with mu held.
-	interceptors atomic.Pointer[[places]placedInterceptor]
+	interceptors atomic.Pointer[[numPositions]filteredInterceptor]
 	ctx          context.Context // for the logger
 
 	mu        sync.Mutex
@@ -105,14 +105,14 @@ type Server struct {
 	nextID    uint64
 	stopping  bool
 	served    bool
-	cut       bool // all connections are reset (SetIsolated)
+	isolated  bool // all connections are reset (SetIsolated)
 
-	suspended         atomic.Bool
-	accepted, refused atomic.Uint64
-	delayedRejections atomic.Int32  // connections that are waiting to be closed (rejectAfter)
-	stop              chan struct{} // closed when stopping is set
-	inUse             chan struct{} // signals the first connection after an idle period; capacity 1
-	goroutines        sync.WaitGroup
+	suspended          atomic.Bool
+	accepted, rejected atomic.Uint64
+	delayedRejections  atomic.Int32  // connections that are waiting to be closed (rejectAfter)
+	stop               chan struct{} // closed when stopping is set
+	inUse              chan struct{} // signals the first connection after an idle period; capacity 1
+	goroutines         sync.WaitGroup
 }
 
 // ErrServed is returned by Serve if it was already called, or the server was already stopped.
@@ -147,7 +147,7 @@ func New(cfg Config) *Server {
 		}
 		s.apis[a.Key] = served
 	}
-	limits := cfg.Limits.normal()
+	limits := cfg.Limits.normalized()
 	s.limits.Store(limits)
 	s.budget = newBudget(limits.FrameMemory)
 	s.work.max, s.slowWork.max = limits.workMemory(), limits.workMemory()
@@ -156,7 +156,7 @@ func New(cfg Config) *Server {
 
 // SetLimits changes the limits. Open connections stay open, except for those beyond MaxConnections.
 func (s *Server) SetLimits(l Limits) {
-	limits := l.normal()
+	limits := l.normalized()
 	s.limits.Store(limits)
 	s.budget.setMax(limits.FrameMemory)
 	s.work.setMax(limits.workMemory())
@@ -181,7 +181,7 @@ type Stats struct {
 
 // Stats returns the current counters.
 func (s *Server) Stats() Stats {
-	st := Stats{ConnectionsTotal: s.accepted.Load(), ConnectionsRefused: s.refused.Load()}
+	st := Stats{ConnectionsTotal: s.accepted.Load(), ConnectionsRefused: s.rejected.Load()}
 	st.FrameMemoryInUse, st.FrameMemory, st.FramesWaiting = s.budget.state()
 	s.mu.Lock()
 	st.Connections = len(s.conns)

@@ -22,20 +22,20 @@ func (s *Server) Attach(l Listener, nc net.Conn) *Socketless {
 // Receive adds bytes to the input, handles all complete requests, and sends the ready responses.
 func (s *Socketless) Receive(bytes []byte) {
 	for c := s.c; len(bytes) > 0 && !c.isDead(); {
-		space, err := c.space()
+		space, err := c.readSpace()
 		if err != nil {
 			c.kill(err)
 			return
 		}
 		n := copy(space, bytes)
 		bytes = bytes[n:]
-		c.received(n, n == len(space))
+		c.onBytesRead(n, n == len(space))
 		c.releaseEmptyBuffer()
 	}
 }
 
 // Close closes the connection. It is called once, and not during Receive.
 func (s *Socketless) Close() {
-	s.c.kill(errPeerGone)
+	s.c.kill(errPeerDisconnected)
 	s.c.teardown()
 }

@@ -8,7 +8,7 @@ import (
 // sweep periodically checks the timeouts of all connections until done is closed. It sleeps while there are no
 // connections.
 func (s *Server) sweep(done <-chan struct{}) {
-	every := s.limits.Load().sweepEvery()
+	every := s.limits.Load().sweepInterval()
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
 	for {
@@ -17,7 +17,7 @@ func (s *Server) sweep(done <-chan struct{}) {
 		case <-done:
 			return
 		}
-		if now := s.limits.Load().sweepEvery(); now != every {
+		if now := s.limits.Load().sweepInterval(); now != every {
 			every = now
 			ticker.Reset(every)
 		}
@@ -48,7 +48,7 @@ func (s *Server) sweepOnce() bool {
 		c.sweep(now, limits, allowed)
 	}
 	s.budget.queues.refresh()
-	s.shed(limits)
+	s.closeExcessConnections(limits)
 	return len(s.conns) > 0
 }
 
@@ -58,7 +58,7 @@ type stallLimits struct{ stall, whole time.Duration }
 // stallLimitsAfter returns the limits that apply when a connection has waited this long for memory.
 func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 	p := stallLimits{stallLimitFor(waited), math.MaxInt64}
-	if waited >= stalledAtLeast { // a short wait is no reason to disconnect a slow peer
+	if waited >= minStallTime { // a short wait is no reason to disconnect a slow peer
 		p.whole = limits.FrameTimeout
 	}
 	return p
@@ -68,7 +68,7 @@ func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 // memory. The limit shrinks as the wait grows. With a fixed limit, each group of stalled frames would get the full
 // time, and the last waiter would wait for all groups in turn.
 func stallLimitFor(waited time.Duration) time.Duration {
-	return max(stalledAfter-waited, stalledAtLeast)
+	return max(stalledAfter-waited, minStallTime)
 }
 
 // sweep closes a connection that has timed out, and wakes the reader of one that has become idle.
@@ -83,20 +83,20 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		}
 	}
 	if since := c.frameSince.Load(); since != 0 {
-		if time.Duration(now-c.frameMoved.Load()) > limits.FrameTimeout || time.Duration(now-since) > allowed.whole &&
-			c.holdsShare.Load() {
+		if time.Duration(now-c.frameProgressAt.Load()) > limits.FrameTimeout || time.Duration(now-since) > allowed.whole &&
+			c.holdsReservation.Load() {
 			c.kill(errSlowFrame)
 			return
 		}
-		if silent > allowed.stall && c.holdsShare.Load() && (c.readerBlocked.Load() || !c.hasUnreadInput()) {
+		if silent > allowed.stall && c.holdsReservation.Load() && (c.readerBlocked.Load() || !c.hasUnreadInput()) {
 			c.kill(errStalledFrame)
 			return
 		}
 	}
 	if c.readerBlocked.Load() {
-		if c.peerGone() {
-			c.kill(errPeerGone)
-		} else if allowed.stall != math.MaxInt64 && c.holdsShare.Load() && c.muted() {
+		if c.peerDisconnected() {
+			c.kill(errPeerDisconnected)
+		} else if allowed.stall != math.MaxInt64 && c.holdsReservation.Load() && c.muted() {
 			c.unmute() // other connections are waiting for its memory
 		}
 		return
@@ -105,8 +105,8 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		c.kill(errIdle)
 		return
 	}
-	if silent > quietAfter && !c.quiet.Load() {
-		c.quiet.Store(true)
+	if silent > idleAfter && !c.idle.Load() {
+		c.idle.Store(true)
 		c.wakeReader()
 	}
 }

@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// handshakeTime is the default timeout of a TLS handshake.
-	handshakeTime = 10 * time.Second
-	// alertTime is how long a connection stays half open after a failed handshake. Closing it immediately with unread
+	// defaultHandshakeTimeout is the default timeout of a TLS handshake.
+	defaultHandshakeTimeout = 10 * time.Second
+	// alertLinger is how long a connection stays half open after a failed handshake. Closing it immediately with unread
 	// input would make the kernel discard the alert that gives the client the reason.
-	alertTime = time.Second
+	alertLinger = time.Second
 	// alertInput is how many bytes of input are discarded during that time.
 	alertInput = 64 << 10
 	// closeNotifyTimeout is how long closing a TLS connection may wait for a peer that isn't reading.
 	closeNotifyTimeout = 100 * time.Millisecond
-	// recordBytes is the maximum payload of a TLS record.
-	recordBytes = 16 << 10
+	// tlsRecordBytes is the maximum payload of a TLS record.
+	tlsRecordBytes = 16 << 10
 )
 
 // TLS configures the encryption of a listener.
@@ -56,22 +56,22 @@ func (l *encryptedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &secureConn{Conn: nc, tls: l.tls, records: records{Conn: nc}}, nil
+	return &secureConn{Conn: nc, tls: l.tls, records: recordCoalescer{Conn: nc}}, nil
 }
 
 // secureConn is a TLS connection. Deadlines are those of the underlying connection.
 type secureConn struct {
 	net.Conn // the underlying connection
 	tls      *TLS
-	records  records
+	records  recordCoalescer
 	// session is nil until the handshake is complete. Only the reader sets it.
 	session atomic.Pointer[tls.Conn]
 	conn    *Conn
 }
 
 var (
-	errHandshakeTime = errors.New("the TLS handshake timed out")
-	errNotTLS        = errors.New("the listener requires TLS, but the client sent plaintext")
+	errHandshakeTimeout = errors.New("the TLS handshake timed out")
+	errNotTLS           = errors.New("the listener requires TLS, but the client sent plaintext")
 )
 
 // Read reads decrypted bytes. The first call performs the handshake.
@@ -90,7 +90,7 @@ func (s *secureConn) Read(p []byte) (int, error) {
 func (s *secureConn) handshake() (*tls.Conn, error) {
 	limit := s.tls.HandshakeTime
 	if limit <= 0 {
-		limit = handshakeTime
+		limit = defaultHandshakeTimeout
 	}
 	session := tls.Server(&s.records, s.tls.Config())
 	if err := s.SetDeadline(time.Now().Add(limit)); err != nil {
@@ -101,14 +101,14 @@ func (s *secureConn) handshake() (*tls.Conn, error) {
 		err = s.SetDeadline(time.Time{})
 	}
 	if s.conn.isDead() { // SetDeadline may have overwritten the deadline set by kill
-		return nil, errDone
+		return nil, errConnectionClosed
 	}
 	if err != nil {
 		if header := (tls.RecordHeaderError{}); errors.As(err, &header) {
 			return nil, errNotTLS
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return nil, errHandshakeTime
+			return nil, errHandshakeTimeout
 		}
 		s.awaitAlert(err)
 		return nil, fmt.Errorf("TLS handshake: %w", err)
@@ -131,7 +131,7 @@ func (s *secureConn) handshake() (*tls.Conn, error) {
 // awaitAlert lets the client read why its handshake failed.
 func (s *secureConn) awaitAlert(err error) {
 	half, ok := s.Conn.(interface{ CloseWrite() error })
-	if !ok || errors.Is(err, io.EOF) || half.CloseWrite() != nil || s.SetReadDeadline(time.Now().Add(alertTime)) != nil {
+	if !ok || errors.Is(err, io.EOF) || half.CloseWrite() != nil || s.SetReadDeadline(time.Now().Add(alertLinger)) != nil {
 		return
 	}
 	_, _ = io.CopyN(io.Discard, s.Conn, alertInput)
@@ -158,13 +158,13 @@ func (s *secureConn) Close() error {
 func (s *secureConn) NetConn() net.Conn { return s.Conn }
 
 // writeBatch sends responses in full-size TLS records, several records per system call.
-func (s *secureConn) writeBatch(b *batch) error {
+func (s *secureConn) writeBatch(b *responseBatch) error {
 	out := responseBuffers.Get().(*[responseBuffer]byte)
 	defer responseBuffers.Put(out)
 	n := 0 // bytes used in out
 	write := func(p []byte) error {
 		s.conn.writeSince.Store(s.conn.srv.nanos())
-		if len(p) <= recordBytes {
+		if len(p) <= tlsRecordBytes {
 			_, err := s.Write(p)
 			return err
 		}
@@ -173,10 +173,10 @@ func (s *secureConn) writeBatch(b *batch) error {
 		return errors.Join(err, s.records.flush())
 	}
 	defer s.conn.writeSince.Store(0)
-	for _, run := range b.runs[b.sent:] {
+	for _, run := range b.chunks[b.sent:] {
 		for run.N > 0 || len(run.Bytes) > 0 {
-			if n == 0 && len(run.Bytes) >= recordBytes { // no need to copy whole records
-				direct := min(len(run.Bytes)/recordBytes*recordBytes, responseBuffer)
+			if n == 0 && len(run.Bytes) >= tlsRecordBytes { // no need to copy whole records
+				direct := min(len(run.Bytes)/tlsRecordBytes*tlsRecordBytes, responseBuffer)
 				if err := write(run.Bytes[:direct]); err != nil {
 					return err
 				}
@@ -185,13 +185,13 @@ func (s *secureConn) writeBatch(b *batch) error {
 			}
 			free := out[n:]
 			if run.Bytes != nil {
-				if len(run.Bytes) >= recordBytes { // fill the current record; the next ones are written directly
-					free = out[n : (n/recordBytes+1)*recordBytes]
+				if len(run.Bytes) >= tlsRecordBytes { // fill the current record; the next ones are written directly
+					free = out[n : (n/tlsRecordBytes+1)*tlsRecordBytes]
 				}
 				copied := copy(free, run.Bytes)
 				run.Bytes = run.Bytes[copied:]
 				n += copied
-				if len(run.Bytes) < recordBytes && n < responseBuffer {
+				if len(run.Bytes) < tlsRecordBytes && n < responseBuffer {
 					continue
 				}
 			} else {
@@ -212,7 +212,7 @@ func (s *secureConn) writeBatch(b *batch) error {
 			n = 0
 		}
 	}
-	b.sent = len(b.runs)
+	b.sent = len(b.chunks)
 	if n == 0 {
 		return nil
 	}
@@ -220,14 +220,14 @@ func (s *secureConn) writeBatch(b *batch) error {
 }
 
 // responseBuffer is how many bytes of a response are encrypted and sent at a time.
-const responseBuffer = 4 * recordBytes
+const responseBuffer = 4 * tlsRecordBytes
 
 // responseBuffers pools the buffers in which responses are assembled. An idle connection holds none.
 var responseBuffers = sync.Pool{New: func() any { return new([responseBuffer]byte) }}
 
-// records is the connection that a tls.Conn writes to. It coalesces the TLS records of a response, each of which would
-// otherwise need a system call.
-type records struct {
+// recordCoalescer is the connection that a tls.Conn writes to. It coalesces the TLS records of a response, each of
+// which would otherwise need a system call.
+type recordCoalescer struct {
 	net.Conn
 	mu       sync.Mutex
 	gathered *[gatheredBytes]byte // nil unless records are being coalesced
@@ -235,18 +235,18 @@ type records struct {
 }
 
 // gatheredBytes is enough for the records of one responseBuffer.
-const gatheredBytes = responseBuffer + responseBuffer/recordBytes*128
+const gatheredBytes = responseBuffer + responseBuffer/tlsRecordBytes*128
 
 var gatheredBuffers = sync.Pool{New: func() any { return new([gatheredBytes]byte) }}
 
-func (r *records) gather() {
+func (r *recordCoalescer) gather() {
 	r.mu.Lock()
 	r.gathered = gatheredBuffers.Get().(*[gatheredBytes]byte)
 	r.mu.Unlock()
 }
 
 // flush writes the coalesced records.
-func (r *records) flush() error {
+func (r *recordCoalescer) flush() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.gathered == nil {
@@ -258,7 +258,7 @@ func (r *records) flush() error {
 	return err
 }
 
-func (r *records) send() error {
+func (r *recordCoalescer) send() error {
 	if r.n == 0 {
 		return nil
 	}
@@ -268,7 +268,7 @@ func (r *records) send() error {
 }
 
 // Write writes a record, or buffers it until flush.
-func (r *records) Write(p []byte) (int, error) {
+func (r *recordCoalescer) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.gathered == nil {
@@ -288,7 +288,7 @@ func (r *records) Write(p []byte) (int, error) {
 
 // SetWriteDeadline is called by tls.Conn before it sends close_notify. Its own timeout of five seconds would delay the
 // server's shutdown.
-func (r *records) SetWriteDeadline(t time.Time) error {
+func (r *recordCoalescer) SetWriteDeadline(t time.Time) error {
 	if soon := time.Now().Add(closeNotifyTimeout); t.After(soon) {
 		t = soon
 	}

@@ -166,7 +166,7 @@ func TestTLS_a_connection_that_was_quiet_continues(t *testing.T) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			for c := range s.conns {
-				return c.quiet.Load()
+				return c.idle.Load()
 			}
 			return false
 		})

@@ -22,14 +22,14 @@ const (
 	proposalBackoffMillis = 1_000
 	// decisionTimeoutMillis is how long a member waits for its proposer's decision before it queries the proposer.
 	decisionTimeoutMillis = 1_500
-	// goneMillis is how long the proposer must have been unreachable before members may drop their promises.
-	goneMillis = 10_000
+	// proposerLostMillis is how long the proposer must have been unreachable before members may drop their promises.
+	proposerLostMillis = 10_000
 	// joinMillis is the backoff between two join requests; it doubles up to maxJoinMillis.
 	joinMillis    = 200
 	maxJoinMillis = 3_000
-	// refusedMillis is how long a node keeps retrying a rejected join, because the cluster may not know yet that the
+	// rejectedRetryMillis is how long a node keeps retrying a rejected join, because the cluster may not know yet that the
 	// previous owner of the node ID has stopped.
-	refusedMillis = 6_000
+	rejectedRetryMillis = 6_000
 	// foreignMillis is how long a node with data waits for its own cluster if it discovers only other clusters.
 	foreignMillis = 3_000
 	// duplicateWaitMillis is how long a node with data continues discovery after it has found its own cluster, because a
@@ -74,8 +74,8 @@ type coreConfig struct {
 	withData bool
 	// listens is set if the node waits for listenMillis before it proposes a cluster.
 	listens bool
-	// ranBefore is set if the node has lost its metadata log. It may then only join an existing cluster.
-	ranBefore bool
+	// lostLog is set if the node has lost its metadata log. It may then only join an existing cluster.
+	lostLog bool
 	// newClusterID returns a random ID for a new cluster.
 	newClusterID func() string
 }
@@ -88,25 +88,25 @@ type core struct {
 
 	out     output
 	lastID  uint64
-	open    map[uint64]sent
+	open    map[uint64]pendingRequest
 	decided bool
 
 	// Proposer state: the members that have promised, accepted the decision, or rejected the proposal.
 	promised, accepted, vetoed map[DirectoryID]bool
-	// began is when this node made its promise for the current proposal.
-	began           int64
+	// promisedAt is when this node made its promise for the current proposal.
+	promisedAt      int64
 	notBefore       int64 // earliest time of this node's next proposal
 	candidates      []DirectoryID
 	candidatesSince int64
 	// Member state: when this node last heard from the proposer, and which members will never accept the proposal.
-	heard int64
-	never map[DirectoryID]bool
-	// nextAsk is the earliest time of the next request to each node.
-	nextAsk map[DirectoryID]int64
+	lastHeardAt int64
+	never       map[DirectoryID]bool
+	// nextRequestAt is the earliest time of the next request to each node.
+	nextRequestAt map[DirectoryID]int64
 
 	joinAt, joinBackoff int64
 	joinTurn            int
-	refusedSince        int64 // when the cluster first rejected this node, or 0
+	rejectedSince       int64 // when the cluster first rejected this node, or 0
 	started             int64
 	tried               bool
 	loggedAt            int64
@@ -116,8 +116,8 @@ type core struct {
 	checked map[DirectoryID]bool
 }
 
-// sent is a request that is waiting for its response.
-type sent struct {
+// pendingRequest is a request that is waiting for its response.
+type pendingRequest struct {
 	kind     Kind
 	to       peer
 	ballot   Ballot
@@ -139,13 +139,14 @@ type output struct {
 	// wakeAt is when step must be called next, in milliseconds.
 	wakeAt int64
 	// done is this node's identity, once it is determined. rejected is the reason why the node cannot start.
-	done    *Formed
-	refused string
+	done     *Formed
+	rejected string
 }
 
 func newCore(cfg coreConfig, now int64) *core {
-	c := &core{cfg: cfg, state: cfg.state, open: map[uint64]sent{}, started: now, joinBackoff: joinMillis, heard: now,
-		began: now, checked: map[DirectoryID]bool{}}
+	c := &core{cfg: cfg, state: cfg.state, open: map[uint64]pendingRequest{}, started: now, joinBackoff: joinMillis,
+		lastHeardAt: now,
+		promisedAt:  now, checked: map[DirectoryID]bool{}}
 	c.resetProposalState()
 	return c
 }
@@ -154,11 +155,11 @@ func newCore(cfg coreConfig, now int64) *core {
 func (c *core) resetProposalState() {
 	c.promised, c.accepted, c.vetoed, c.never = map[DirectoryID]bool{}, map[DirectoryID]bool{}, map[DirectoryID]bool{},
 		map[DirectoryID]bool{}
-	c.nextAsk = map[DirectoryID]int64{}
+	c.nextRequestAt = map[DirectoryID]int64{}
 }
 
-// take returns the output and resets it.
-func (c *core) take() output {
+// takeOutput returns the output and resets it.
+func (c *core) takeOutput() output {
 	o := c.out
 	c.out = output{}
 	return o
@@ -170,8 +171,8 @@ func (c *core) logf(format string, args ...any) {
 	c.out.lines = append(c.out.lines, fmt.Sprintf(format, args...))
 }
 
-// waiting logs what the node is waiting for, whenever that changes and every logIntervalMillis.
-func (c *core) waiting(now int64, format string, args ...any) {
+// logWaiting logs what the node is waiting for, whenever that changes and every logIntervalMillis.
+func (c *core) logWaiting(now int64, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	c.logThrottled(now, text, text)
 }
@@ -192,8 +193,8 @@ func (c *core) wake(at int64) {
 	}
 }
 
-// members updates the nodes that are known from gossip. tried is true if every seed address has been tried once.
-func (c *core) members(now int64, peers []peer, tried bool) {
+// setMembers updates the nodes that are known from gossip. tried is true if every seed address has been tried once.
+func (c *core) setMembers(now int64, peers []peer, tried bool) {
 	c.peers = slices.Clone(peers)
 	slices.SortStableFunc(c.peers, func(a, b peer) int { return cmp.Compare(a.Directory, b.Directory) })
 	c.tried = c.tried || tried
@@ -203,7 +204,7 @@ func (c *core) members(now int64, peers []peer, tried bool) {
 // step performs the actions that are due.
 func (c *core) step(now int64) {
 	switch {
-	case c.decided || c.out.refused != "":
+	case c.decided || c.out.rejected != "":
 	case c.cfg.withData:
 		c.resume(now)
 	case c.state.Formed != nil:
@@ -226,8 +227,8 @@ func (c *core) form(f *Formed) {
 	c.finish()
 }
 
-func (c *core) refuse(format string, args ...any) {
-	c.out.refused = fmt.Sprintf(format, args...)
+func (c *core) reject(format string, args ...any) {
+	c.out.rejected = fmt.Sprintf(format, args...)
 }
 
 // sendRequest sends a request to a node, unless another one to that node is outstanding or completed less than
@@ -238,12 +239,12 @@ func (c *core) sendRequest(now int64, to peer, r request) {
 			return
 		}
 	}
-	if at := c.nextAsk[to.Directory]; now < at {
+	if at := c.nextRequestAt[to.Directory]; now < at {
 		c.wake(at)
 		return
 	}
 	c.lastID++
-	s := sent{kind: r.kind, to: to, releases: r.Release}
+	s := pendingRequest{kind: r.kind, to: to, releases: r.Release}
 	if r.Proposal != nil {
 		s.ballot = r.Proposal.Ballot
 	}
@@ -255,15 +256,15 @@ func (c *core) sendRequest(now int64, to peer, r request) {
 func (c *core) onResponse(now int64, id uint64, a response, failed bool) {
 	s, ok := c.open[id]
 	delete(c.open, id)
-	if !ok || c.decided || c.out.refused != "" {
+	if !ok || c.decided || c.out.rejected != "" {
 		return
 	}
-	c.nextAsk[s.to.Directory] = now + retryMillis
+	c.nextRequestAt[s.to.Directory] = now + retryMillis
 	switch s.kind {
 	case kindJoin:
 		c.onJoinResponse(now, s, a, failed)
-	case kindWho:
-		c.onWhoResponse(s, a, failed)
+	case kindIdentify:
+		c.onIdentifyResponse(s, a, failed)
 	default:
 		// Responses about an earlier proposal are ignored.
 		if p := c.state.Promised; p != nil && p.Ballot == s.ballot && !failed {
@@ -273,8 +274,8 @@ func (c *core) onResponse(now int64, id uint64, a response, failed bool) {
 	c.step(now)
 }
 
-// others returns the other bootstrap nodes, with their current addresses from gossip.
-func (c *core) others(p *Proposal) (list []peer) {
+// otherFounders returns the other bootstrap nodes, with their current addresses from gossip.
+func (c *core) otherFounders(p *Proposal) (list []peer) {
 	for _, f := range p.Founders {
 		if f.Directory == c.self() {
 			continue

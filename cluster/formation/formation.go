@@ -81,24 +81,25 @@ type Formation struct {
 	cfg Config
 	log *slog.Logger
 
-	mu         sync.Mutex // guards the fields below; held while the state is persisted, so that no message is sent earlier
-	core       *core
-	failed     error
-	joiner     Joiner
-	answers    chan struct{} // semaphore that limits concurrent requests
-	wake       chan struct{}
-	pending    output // actions that Run hasn't performed yet
-	hasLog     bool
-	lastLogged string // the last line that was logged
+	// Guards the fields below; held while the state is persisted, so that no message is sent earlier.
+	mu           sync.Mutex
+	core         *core
+	failed       error
+	joiner       Joiner
+	requestSlots chan struct{} // semaphore that limits concurrent requests
+	wake         chan struct{}
+	pending      output // actions that Run hasn't performed yet
+	hasLog       bool
+	lastLogged   string // the last line that was logged
 }
 
 // Open reads the node identity from the directories. It returns ErrRejected if that doesn't match the configuration.
 func Open(cfg Config) (*Formation, error) {
-	f := &Formation{cfg: cfg, log: cfg.Logger, answers: make(chan struct{}, maxCalls), wake: make(chan struct{}, 1)}
+	f := &Formation{cfg: cfg, log: cfg.Logger, requestSlots: make(chan struct{}, maxCalls), wake: make(chan struct{}, 1)}
 	for range maxCalls {
-		f.answers <- struct{}{}
+		f.requestSlots <- struct{}{}
 	}
-	c, err := f.begin()
+	c, err := f.loadCoreConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -109,8 +110,8 @@ func Open(cfg Config) (*Formation, error) {
 
 func nowMillis() int64 { return time.Now().UnixMilli() }
 
-// begin builds the state machine's configuration from the data on disk.
-func (f *Formation) begin() (coreConfig, error) {
+// loadCoreConfig builds the state machine's configuration from the data on disk.
+func (f *Formation) loadCoreConfig() (coreConfig, error) {
 	c := coreConfig{nodeID: f.cfg.NodeID, clusterID: f.cfg.ClusterID, internal: f.cfg.Internal, expect: f.cfg.Expect,
 		newClusterID: NewClusterID, listens: f.cfg.Expect == 1 || f.cfg.Controller}
 	found, err := f.identity()
@@ -172,7 +173,7 @@ func (f *Formation) begin() (coreConfig, error) {
 			c.nodeID = before.NodeID
 		}
 		c.state = state{Version: stateVersion, Directory: c.state.Directory, Seen: c.state.Seen}
-		c.expect, c.ranBefore = 0, true
+		c.expect, c.lostLog = 0, true
 	case c.state.Formed != nil:
 		// The node was formed, but has no metadata log yet: it creates one, unless a different node ID is configured.
 		if c.nodeID >= 0 && c.nodeID != c.state.Formed.NodeID {
@@ -307,7 +308,7 @@ func (f *Formation) applyOutput() error {
 	if f.failed != nil {
 		return f.failed
 	}
-	o := f.core.take()
+	o := f.core.takeOutput()
 	if o.store {
 		if err := f.store(f.core.state); err != nil {
 			f.failed = err
@@ -326,8 +327,8 @@ func (f *Formation) applyOutput() error {
 	if o.done != nil {
 		p.done = o.done
 	}
-	if o.refused != "" {
-		p.refused = o.refused
+	if o.rejected != "" {
+		p.rejected = o.rejected
 	}
 	return nil
 }
@@ -349,7 +350,7 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 	isTried := false
 	for {
 		f.mu.Lock()
-		f.core.members(nowMillis(), f.peersOf(members.All()), isTried)
+		f.core.setMembers(nowMillis(), f.peersOf(members.All()), isTried)
 		err := f.applyOutput()
 		p := f.pending
 		f.pending = output{}
@@ -357,8 +358,8 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case p.refused != "":
-			return nil, fmt.Errorf("%w: %s", ErrRefused, p.refused)
+		case p.rejected != "":
+			return nil, fmt.Errorf("%w: %s", ErrRefused, p.rejected)
 		case p.done != nil:
 			return p.done, f.writeIdentity(p.done)
 		}
@@ -448,13 +449,13 @@ func (f *Formation) Answer(ctx context.Context, b []byte) []byte {
 		return nil
 	}
 	select {
-	case <-f.answers:
-		defer func() { f.answers <- struct{}{} }()
+	case <-f.requestSlots:
+		defer func() { f.requestSlots <- struct{}{} }()
 	case <-ctx.Done():
 		return nil
 	}
 	if r.kind == kindJoin {
-		return f.admit(ctx, r).encode()
+		return f.handleJoin(ctx, r).encode()
 	}
 	f.mu.Lock()
 	a := f.core.handleRequest(nowMillis(), r)
@@ -468,36 +469,36 @@ func (f *Formation) Answer(ctx context.Context, b []byte) []byte {
 	return a.encode()
 }
 
-// admit forwards a join request to the controller.
-func (f *Formation) admit(ctx context.Context, r request) response {
+// handleJoin forwards a join request to the controller.
+func (f *Formation) handleJoin(ctx context.Context, r request) response {
 	f.mu.Lock()
 	joiner, formed := f.joiner, f.core.state.Formed
 	f.mu.Unlock()
 	if joiner == nil || formed == nil {
-		return response{Said: saidLater, Reason: "the broker is not ready"}
+		return response{Result: resultRetry, Reason: "the broker is not ready"}
 	}
 	if r.ClusterID != "" && formed.ClusterID != "" && r.ClusterID != formed.ClusterID {
-		return response{Said: saidLater, Reason: "the broker belongs to cluster " + formed.ClusterID}
+		return response{Result: resultRetry, Reason: "the broker belongs to cluster " + formed.ClusterID}
 	}
 	joined, err := joiner(ctx, cluster.JoinRequest{NodeID: r.Join.NodeID, Directory: r.Join.Directory.Bytes(),
 		Internal: r.Join.Internal, New: true})
 	if err != nil {
 		return rejection(err)
 	}
-	return response{Said: saidJoined, Joined: &Formed{ClusterID: joined.ClusterID, NodeID: joined.NodeID,
+	return response{Result: resultJoined, Joined: &Formed{ClusterID: joined.ClusterID, NodeID: joined.NodeID,
 		Voters: joined.Voters}}
 }
 
 // rejection converts an error to a response: a permanent rejection, or a request to retry.
 func rejection(err error) response {
 	if errors.Is(err, cluster.ErrNodeIDTaken) {
-		return response{Said: saidRefused, Reason: err.Error() + ". Use another --node-id, or omit it"}
+		return response{Result: resultRejected, Reason: err.Error() + ". Use another --node-id, or omit it"}
 	}
 	var refusal *metadata.Refusal
 	if errors.As(err, &refusal) && refusal.Kafka != nil && !kerr.IsRetriable(refusal.Kafka) {
-		return response{Said: saidRefused, Reason: or(refusal.Message, refusal.Kafka.Message)}
+		return response{Result: resultRejected, Reason: or(refusal.Message, refusal.Kafka.Message)}
 	}
-	return response{Said: saidLater, Reason: err.Error()}
+	return response{Result: resultRetry, Reason: err.Error()}
 }
 
 // Waiting returns what this node is waiting for, or "" once it knows its identity.

@@ -222,17 +222,17 @@ func TestFormation_a_promise_is_on_disk_before_the_response(t *testing.T) {
 	said := func(f *Formation, k Kind) verdict {
 		a, err := decodeResponse(f.Answer(t.Context(), request{kind: k, Proposal: p}.encode()))
 		testkit.Check(t, err)
-		return a.Said
+		return a.Result
 	}
-	if got := said(s.Formation, kindPromise); got != saidPromised {
+	if got := said(s.Formation, kindPromise); got != resultPromised {
 		t.Fatalf("it says %s", got)
 	}
 	crashed, err := open(t, n, fs.Crash(vfs.CrashOptions{}), "a:1", expect(2))
 	testkit.Check(t, err)
-	if got := said(crashed.Formation, kindQuery); got != saidPromised {
+	if got := said(crashed.Formation, kindQuery); got != resultPromised {
 		t.Errorf("after a crash it says %s", got)
 	}
-	if got := said(crashed.Formation, kindCommit); got != saidFormed {
+	if got := said(crashed.Formation, kindCommit); got != resultFormed {
 		t.Errorf("it says %s to the decision", got)
 	}
 }
@@ -317,12 +317,12 @@ func TestFormation_join_requests(t *testing.T) {
 		testkit.Check(t, err)
 		return a
 	}
-	if got := ask(""); got.Said != saidLater {
+	if got := ask(""); got.Result != resultRetry {
 		t.Errorf("without a cluster it says %+v", got)
 	}
 	formed, err := s.Run(t.Context(), s.members)
 	testkit.Check(t, err)
-	if got := ask(""); got.Said != saidLater {
+	if got := ask(""); got.Result != resultRetry {
 		t.Errorf("without a node it says %+v", got)
 	}
 	var answerErr error
@@ -332,24 +332,24 @@ func TestFormation_join_requests(t *testing.T) {
 		}
 		return cluster.JoinAnswer{NodeID: 2, ClusterID: formed.ClusterID, Voters: []int32{1}}, answerErr
 	})
-	if got := ask(formed.ClusterID); got.Said != saidJoined || got.Joined.NodeID != 2 ||
+	if got := ask(formed.ClusterID); got.Result != resultJoined || got.Joined.NodeID != 2 ||
 		got.Joined.ClusterID != formed.ClusterID {
 		t.Errorf("it says %+v", got)
 	}
-	if got := ask("another"); got.Said != saidLater {
+	if got := ask("another"); got.Result != resultRetry {
 		t.Errorf("for another cluster it says %+v", got)
 	}
 	for _, tc := range []struct {
 		err  error
 		want verdict
 	}{
-		{errors.New("no controller"), saidLater},
-		{cluster.ErrNodeIDTaken, saidRefused},
-		{&metadata.Refusal{Kafka: kerr.NotController}, saidLater},
-		{&metadata.Refusal{Kafka: kerr.DuplicateBrokerRegistration, Message: "no"}, saidRefused},
+		{errors.New("no controller"), resultRetry},
+		{cluster.ErrNodeIDTaken, resultRejected},
+		{&metadata.Refusal{Kafka: kerr.NotController}, resultRetry},
+		{&metadata.Refusal{Kafka: kerr.DuplicateBrokerRegistration, Message: "no"}, resultRejected},
 	} {
 		answerErr = tc.err
-		if got := ask(""); got.Said != tc.want || got.Reason == "" {
+		if got := ask(""); got.Result != tc.want || got.Reason == "" {
 			t.Errorf("%v: it says %+v", tc.err, got)
 		}
 	}
@@ -385,7 +385,7 @@ func FuzzResponse(f *testing.F) {
 		Founders: []Founder{{dir("a"), 1, "a:1"}, {dir("b"), 2, "b:1"}}}
 	for _, r := range []request{{kind: kindPromise, Proposal: p}, {kind: kindCommit, Proposal: p},
 		{kind: kindQuery, Proposal: p, Release: true}, {kind: kindJoin, Join: &joinRequest{-1, dir("c"), "c:1"}},
-		{kind: kindWho}} {
+		{kind: kindIdentify}} {
 		f.Add(r.encode())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

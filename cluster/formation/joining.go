@@ -24,7 +24,7 @@ func (c *core) join(now int64) bool {
 	}
 	for _, m := range members {
 		if m.ClusterID != members[0].ClusterID {
-			c.waiting(now, "found brokers of two clusters, %s at %s and %s at %s; choose one with CLUSTER_ID",
+			c.logWaiting(now, "found brokers of two clusters, %s at %s and %s at %s; choose one with CLUSTER_ID",
 				members[0].ClusterID, members[0].Internal, m.ClusterID, m.Internal)
 			return true
 		}
@@ -39,24 +39,24 @@ func (c *core) join(now int64) bool {
 		return true
 	}
 	to := members[c.joinTurn%len(members)]
-	c.nextAsk[to.Directory] = 0
+	c.nextRequestAt[to.Directory] = 0
 	c.sendRequest(now, to, request{kind: kindJoin, ClusterID: to.ClusterID,
 		Join: &joinRequest{NodeID: c.cfg.nodeID, Directory: c.self(), Internal: c.cfg.internal}})
 	return true
 }
 
-func (c *core) onJoinResponse(now int64, s sent, a response, failed bool) {
+func (c *core) onJoinResponse(now int64, s pendingRequest, a response, failed bool) {
 	switch {
-	case !failed && a.Said == saidJoined && a.Joined != nil && a.Joined.ClusterID != "" && a.Joined.NodeID >= 0 &&
+	case !failed && a.Result == resultJoined && a.Joined != nil && a.Joined.ClusterID != "" && a.Joined.NodeID >= 0 &&
 		len(a.Joined.Voters) > 0 &&
 		(c.cfg.clusterID == "" || c.cfg.clusterID == a.Joined.ClusterID) &&
 		(c.cfg.nodeID < 0 || c.cfg.nodeID == a.Joined.NodeID):
 		c.form(a.Joined)
 		return
-	case !failed && a.Said == saidRefused && c.refusedSince == 0:
-		c.refusedSince = now // the current owner of the node ID may have just stopped
-	case !failed && a.Said == saidRefused && now >= c.refusedSince+refusedMillis:
-		c.refuse("cluster %s rejected this broker: %s", s.to.ClusterID, a.Reason)
+	case !failed && a.Result == resultRejected && c.rejectedSince == 0:
+		c.rejectedSince = now // the current owner of the node ID may have just stopped
+	case !failed && a.Result == resultRejected && now >= c.rejectedSince+rejectedRetryMillis:
+		c.reject("cluster %s rejected this broker: %s", s.to.ClusterID, a.Reason)
 		return
 	}
 	reason := a.Reason
@@ -87,7 +87,7 @@ func (c *core) resume(now int64) {
 		double := p.Directory == c.self() || p.NodeID == c.state.Formed.NodeID
 		if double && !c.checked[p.Directory] && p.Internal != c.cfg.internal {
 			// Query it directly: it may have stopped, and gossip detects that with a delay.
-			c.sendRequest(now, p, request{kind: kindWho})
+			c.sendRequest(now, p, request{kind: kindIdentify})
 			return
 		}
 		own = own || !double
@@ -97,7 +97,7 @@ func (c *core) resume(now int64) {
 			c.wake(c.started + foreignMillis)
 			return
 		}
-		c.refuse(
+		c.reject(
 			"the data belongs to cluster %s, but the broker at %s belongs to cluster %s. Use another data directory, or "+
 				"join the data's own cluster",
 			c.state.Formed.ClusterID, foreign.Internal, foreign.ClusterID)
@@ -117,19 +117,19 @@ func (c *core) resume(now int64) {
 	c.finish()
 }
 
-// onWhoResponse processes the response of a node that has this node's identity according to gossip.
-func (c *core) onWhoResponse(s sent, a response, failed bool) {
+// onIdentifyResponse processes the response of a node that has this node's identity according to gossip.
+func (c *core) onIdentifyResponse(s pendingRequest, a response, failed bool) {
 	f := c.state.Formed
 	c.checked[s.to.Directory] = true
-	if failed || a.Said != saidHere || a.ClusterID != f.ClusterID || a.NodeID != f.NodeID {
+	if failed || a.Result != resultIdentity || a.ClusterID != f.ClusterID || a.NodeID != f.NodeID {
 		return
 	}
 	if a.Directory == c.self() {
-		c.refuse("node %d is already running at %s with a copy of this data. Run only one of them",
+		c.reject("node %d is already running at %s with a copy of this data. Run only one of them",
 			f.NodeID, s.to.Internal)
 		return
 	}
-	c.refuse(
+	c.reject(
 		"node %s of cluster %s is already running at %s with different data. Use an empty data directory and another "+
 			"--node-id, or omit it",
 		strconv.Itoa(int(f.NodeID)), f.ClusterID, s.to.Internal)

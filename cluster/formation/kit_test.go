@@ -115,14 +115,14 @@ func (w *world) gossip() {
 			}
 			peers = append(peers, p)
 		}
-		n.core.members(w.now, peers, true)
+		n.core.setMembers(w.now, peers, true)
 		w.settle(n)
 	}
 }
 
 // settle carries out the output of a node's core.
 func (w *world) settle(n *testNode) {
-	o := n.core.take()
+	o := n.core.takeOutput()
 	if o.store {
 		n.disk = n.core.state
 	}
@@ -130,8 +130,8 @@ func (w *world) settle(n *testNode) {
 	if o.wakeAt != 0 {
 		n.wakeAt = o.wakeAt
 	}
-	if o.refused != "" {
-		n.refused = o.refused
+	if o.rejected != "" {
+		n.refused = o.rejected
 	}
 	if o.done != nil {
 		n.formed = o.done
@@ -196,15 +196,15 @@ func (w *world) answer(n *testNode, r request) (a response) {
 func (w *world) admit(to *testNode, r request) response {
 	f := to.core.state.Formed
 	if f == nil {
-		return response{Said: saidLater, Reason: "it is not ready"}
+		return response{Result: resultRetry, Reason: "it is not ready"}
 	}
 	if r.Join.NodeID == f.NodeID {
-		return response{Said: saidRefused, Reason: "the node id is taken"}
+		return response{Result: resultRejected, Reason: "the node id is taken"}
 	}
 	if len(f.Voters) == 0 {
 		f = &Formed{ClusterID: f.ClusterID, Voters: []int32{f.NodeID}}
 	} else if !w.works(f) {
-		return response{Said: saidLater, Reason: "there is no controller"}
+		return response{Result: resultRetry, Reason: "there is no controller"}
 	}
 	id := r.Join.NodeID
 	for _, founder := range f.Founders {
@@ -215,7 +215,7 @@ func (w *world) admit(to *testNode, r request) response {
 	if id < 0 {
 		id = 100 + int32(slices.Index(w.names, r.Join.Internal))
 	}
-	return response{Said: saidJoined, Joined: &Formed{ClusterID: f.ClusterID, NodeID: id, Voters: f.Voters}}
+	return response{Result: resultJoined, Joined: &Formed{ClusterID: f.ClusterID, NodeID: id, Voters: f.Voters}}
 }
 
 // works reports whether a quorum of a cluster's first voters is running and formed.

@@ -105,11 +105,11 @@ const (
 	FirstKind Kind = 64
 	LastKind  Kind = 127
 
-	kindPromise Kind = 64 // phase 1: requests a promise to support a proposal
-	kindCommit  Kind = 65 // phase 2: announces that all members have promised
-	kindQuery   Kind = 66 // requests the receiver's state for a proposal
-	kindJoin    Kind = 67 // requests to join the receiver's cluster
-	kindWho     Kind = 68 // requests the receiver's identity
+	kindPromise  Kind = 64 // phase 1: requests a promise to support a proposal
+	kindCommit   Kind = 65 // phase 2: announces that all members have promised
+	kindQuery    Kind = 66 // requests the receiver's state for a proposal
+	kindJoin     Kind = 67 // requests to join the receiver's cluster
+	kindIdentify Kind = 68 // requests the receiver's identity
 )
 
 // request is a formation request from one node to another.
@@ -133,21 +133,21 @@ type joinRequest struct {
 type verdict string
 
 const (
-	saidPromised verdict = "promised" // the node has promised, or its promise still holds
-	saidBusy     verdict = "busy"     // the node has promised to support another proposal (Held)
-	saidNever    verdict = "never"    // the node isn't formed by this proposal and never will be
-	saidGone     verdict = "gone"     // the node has made no promise for this proposal and never will
-	saidUnfit    verdict = "unfit"    // like resultNever, with a Reason for the operator
-	saidFormed   verdict = "formed"   // the node is in a cluster; for commit and query, the proposed one
-	saidJoined   verdict = "joined"   // the join succeeded; Joined is the new node's identity
-	saidLater    verdict = "later"    // the join should be retried; see Reason
-	saidRefused  verdict = "refused"  // the join was rejected; see Reason
-	saidHere     verdict = "here"     // Directory, NodeID and ClusterID hold the node's identity
+	resultPromised   verdict = "promised" // the node has promised, or its promise still holds
+	resultBusy       verdict = "busy"     // the node has promised to support another proposal (Held)
+	resultNever      verdict = "never"    // the node isn't formed by this proposal and never will be
+	resultNoPromise  verdict = "gone"     // the node has made no promise for this proposal and never will
+	resultIneligible verdict = "unfit"    // like resultNever, with a Reason for the operator
+	resultFormed     verdict = "formed"   // the node is in a cluster; for commit and query, the proposed one
+	resultJoined     verdict = "joined"   // the join succeeded; Joined is the new node's identity
+	resultRetry      verdict = "later"    // the join should be retried; see Reason
+	resultRejected   verdict = "refused"  // the join was rejected; see Reason
+	resultIdentity   verdict = "here"     // Directory, NodeID and ClusterID hold the node's identity
 )
 
 // response is the result of a request.
 type response struct {
-	Said      verdict     `json:"said"`
+	Result    verdict     `json:"said"`
 	Seen      Ballot      `json:"seen,omitzero"`
 	Held      *Proposal   `json:"held,omitempty"`
 	Joined    *Formed     `json:"joined,omitempty"`
@@ -198,7 +198,7 @@ func decodeRequest(b []byte) (r request, err error) {
 		if r.Join == nil || r.Join.NodeID < -1 || r.Join.Directory.Bytes() == (metadata.TopicID{}) {
 			return r, errBadMessage
 		}
-	case kindWho:
+	case kindIdentify:
 	default:
 		return r, errBadMessage
 	}

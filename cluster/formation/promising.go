@@ -14,7 +14,7 @@ func (c *core) handleRequest(now int64, r request) response {
 	case kindQuery:
 		a = c.handleQuery(now, p, r.Release)
 	default:
-		a = response{Said: saidHere}
+		a = response{Result: resultIdentity}
 	}
 	a.Directory = c.self()
 	a.NodeID = c.cfg.nodeID
@@ -28,34 +28,34 @@ func (c *core) handleRequest(now int64, r request) response {
 // handlePromise decides whether this node promises to support a proposal.
 func (c *core) handlePromise(now int64, p *Proposal) response {
 	if f := c.state.Formed; f != nil {
-		return response{Said: saidFormed}
+		return response{Result: resultFormed}
 	}
 	held := c.state.Promised
 	if held != nil && held.Ballot == p.Ballot {
 		if c.state.Released {
-			return response{Said: saidNever, Seen: c.state.Seen}
+			return response{Result: resultNever, Seen: c.state.Seen}
 		}
-		c.heard = now
-		return response{Said: saidPromised}
+		c.lastHeardAt = now
+		return response{Result: resultPromised}
 	}
 	if p.Ballot.compare(c.state.Seen) <= 0 {
-		return response{Said: saidNever, Seen: c.state.Seen}
+		return response{Result: resultNever, Seen: c.state.Seen}
 	}
-	if reason := c.unfit(p); reason != "" {
+	if reason := c.ineligibleReason(p); reason != "" {
 		c.recordBallot(p.Ballot)
-		return response{Said: saidUnfit, Seen: c.state.Seen, Reason: reason}
+		return response{Result: resultIneligible, Seen: c.state.Seen, Reason: reason}
 	}
 	if held != nil {
 		own := held.Ballot.Proposer == c.self() && !c.state.Decided
 		if !own || p.Ballot.Proposer > c.self() {
-			c.nextAsk[held.Ballot.Proposer] = 0 // check soon whether that proposal is still active
-			c.heard = min(c.heard, now-decisionTimeoutMillis)
-			return response{Said: saidBusy, Held: held, Seen: c.state.Seen}
+			c.nextRequestAt[held.Ballot.Proposer] = 0 // check soon whether that proposal is still active
+			c.lastHeardAt = min(c.lastHeardAt, now-decisionTimeoutMillis)
+			return response{Result: resultBusy, Held: held, Seen: c.state.Seen}
 		}
 		c.abandonProposal(now, "a candidate with higher priority is also proposing")
 	}
 	c.promise(now, p)
-	return response{Said: saidPromised}
+	return response{Result: resultPromised}
 }
 
 // recordBallot remembers a ballot, so that this node never makes a promise for it or an earlier ballot.
@@ -70,7 +70,7 @@ func (c *core) promise(now int64, p *Proposal) {
 	c.state.Seen = later(c.state.Seen, p.Ballot)
 	c.out.store = true
 	c.resetProposalState()
-	c.heard, c.began = now, now
+	c.lastHeardAt, c.promisedAt = now, now
 }
 
 // dropPromise withdraws this node's promise.
@@ -80,8 +80,8 @@ func (c *core) dropPromise() {
 	c.resetProposalState()
 }
 
-// unfit returns why this node can't be an initial voter as proposed, or "" if it can.
-func (c *core) unfit(p *Proposal) string {
+// ineligibleReason returns why this node can't be an initial voter as proposed, or "" if it can.
+func (c *core) ineligibleReason(p *Proposal) string {
 	f, ok := p.founder(c.self())
 	switch {
 	case !ok:
@@ -100,35 +100,35 @@ func (c *core) unfit(p *Proposal) string {
 func (c *core) handleCommit(p *Proposal) response {
 	switch held := c.state.Promised; {
 	case c.state.Formed != nil && c.state.Formed.ClusterID == p.ClusterID:
-		return response{Said: saidFormed}
+		return response{Result: resultFormed}
 	case c.state.Formed == nil && held != nil && held.Ballot == p.Ballot && !c.state.Released:
 		c.form(held.formed(c.self()))
-		return response{Said: saidFormed}
+		return response{Result: resultFormed}
 	}
 	c.recordBallot(p.Ballot)
-	return response{Said: saidNever, Seen: c.state.Seen}
+	return response{Result: resultNever, Seen: c.state.Seen}
 }
 
 func (c *core) handleQuery(now int64, p *Proposal, release bool) response {
 	if f := c.state.Formed; f != nil && f.ClusterID == p.ClusterID {
-		return response{Said: saidFormed}
+		return response{Result: resultFormed}
 	}
 	held := c.state.Promised
 	if c.state.Formed != nil {
 		// It may have promised and then joined another cluster; the other members may have been formed without it.
-		return response{Said: saidNever, Seen: c.state.Seen}
+		return response{Result: resultNever, Seen: c.state.Seen}
 	}
 	if held == nil || held.Ballot != p.Ballot {
 		c.recordBallot(p.Ballot)
-		return response{Said: saidGone, Seen: c.state.Seen}
+		return response{Result: resultNoPromise, Seen: c.state.Seen}
 	}
-	if release && !c.state.Released && p.Ballot.Proposer != c.self() && now >= c.heard+goneMillis {
+	if release && !c.state.Released && p.Ballot.Proposer != c.self() && now >= c.lastHeardAt+proposerLostMillis {
 		c.state.Released, c.out.store = true, true
 	}
 	if c.state.Released {
-		return response{Said: saidNever, Seen: c.state.Seen}
+		return response{Result: resultNever, Seen: c.state.Seen}
 	}
-	return response{Said: saidPromised}
+	return response{Result: resultPromised}
 }
 
 // stepPromised performs the actions that are due while this node has an outstanding promise.
@@ -138,15 +138,15 @@ func (c *core) stepPromised(now int64) {
 		if c.state.Decided {
 			c.sendDecision(now)
 		} else {
-			c.collect(now)
+			c.collectPromises(now)
 		}
 		return
 	}
-	c.await(now)
+	c.awaitDecision(now)
 }
 
-// await waits for the proposer's decision, and queries it after a timeout.
-func (c *core) await(now int64) {
+// awaitDecision waits for the proposer's decision, and queries it after a timeout.
+func (c *core) awaitDecision(now int64) {
 	p := c.state.Promised
 	if c.state.Released {
 		for _, other := range c.peers {
@@ -163,22 +163,22 @@ func (c *core) await(now int64) {
 			return
 		}
 	}
-	if now < c.heard+decisionTimeoutMillis {
-		c.wake(c.heard + decisionTimeoutMillis)
+	if now < c.lastHeardAt+decisionTimeoutMillis {
+		c.wake(c.lastHeardAt + decisionTimeoutMillis)
 		return
 	}
-	gone := now >= c.heard+goneMillis
+	gone := now >= c.lastHeardAt+proposerLostMillis
 	if gone && !c.state.Released {
 		c.state.Released, c.out.store = true, true
 		c.logf("the broker that proposed cluster %s is unreachable; asking the others to abandon the proposal", p.ClusterID)
-		c.await(now)
+		c.awaitDecision(now)
 		return
 	}
 	if !gone {
-		c.wake(c.heard + goneMillis)
+		c.wake(c.lastHeardAt + proposerLostMillis)
 	}
-	c.waiting(now, "waiting for the outcome of the proposal for cluster %s", p.ClusterID)
-	for _, other := range c.others(p) {
+	c.logWaiting(now, "waiting for the outcome of the proposal for cluster %s", p.ClusterID)
+	for _, other := range c.otherFounders(p) {
 		if !c.never[other.Directory] {
 			c.sendRequest(now, other, request{kind: kindQuery, Proposal: p, Release: gone})
 		}

@@ -12,13 +12,15 @@ func (c *core) joinOrPropose(now int64) {
 	}
 	alive := slices.IndexFunc(c.peers, func(p peer) bool { return p.Formed && p.Directory != c.self() })
 	switch {
-	case c.cfg.ranBefore:
-		c.waiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. Restore its "+
+	case c.cfg.lostLog:
+		c.logWaiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. Restore "+
+			"its "+
 			"directories or start the other nodes; to form a new cluster, use empty directories")
 	case c.cfg.expect == 0:
-		c.waiting(now, "waiting to join an existing cluster")
+		c.logWaiting(now, "waiting to join an existing cluster")
 	case alive >= 0:
-		c.waiting(now, "the broker at %s belongs to cluster %s, so this broker will not bootstrap a new cluster. Use that "+
+		c.logWaiting(now, "the broker at %s belongs to cluster %s, so this broker will not bootstrap a new cluster. Use "+
+			"that "+
 			"CLUSTER_ID, or "+
 			"other --join addresses", c.peers[alive].Internal, or(c.peers[alive].ClusterID, "unknown"))
 	default:
@@ -36,7 +38,7 @@ func (c *core) propose(now int64) {
 			continue
 		}
 		if p.Expect != c.cfg.expect {
-			c.waiting(now, "the broker at %s expects %d brokers to form a cluster, but this one expects %d; they must agree",
+			c.logWaiting(now, "the broker at %s expects %d brokers to form a cluster, but this one expects %d; they must agree",
 				p.Internal, p.Expect, c.cfg.expect)
 			return
 		}
@@ -51,7 +53,7 @@ func (c *core) propose(now int64) {
 		c.candidates, c.candidatesSince = names, now
 	}
 	if len(candidates) < c.cfg.expect {
-		c.waiting(now, "waiting for brokers to form a cluster: %d of %d found", len(candidates), c.cfg.expect)
+		c.logWaiting(now, "waiting for brokers to form a cluster: %d of %d found", len(candidates), c.cfg.expect)
 		return
 	}
 	candidates = candidates[:c.cfg.expect]
@@ -70,7 +72,7 @@ func (c *core) propose(now int64) {
 		return
 	}
 	if candidates[0].Directory != c.self() {
-		c.waiting(now, "waiting for the broker at %s to form a cluster of %d", candidates[0].Internal, c.cfg.expect)
+		c.logWaiting(now, "waiting for the broker at %s to form a cluster of %d", candidates[0].Internal, c.cfg.expect)
 		return
 	}
 	p := c.proposal(now, candidates)
@@ -78,7 +80,7 @@ func (c *core) propose(now int64) {
 		return
 	}
 	c.promise(now, p)
-	c.collect(now)
+	c.collectPromises(now)
 }
 
 // proposal creates a proposal with these candidates. It returns nil if their configurations conflict.
@@ -88,7 +90,7 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 	for _, f := range candidates {
 		if f.ClusterID != "" {
 			if p.ClusterID != "" && p.ClusterID != f.ClusterID {
-				c.waiting(now, "the candidates have different cluster IDs, %s and %s; they must agree", p.ClusterID, f.ClusterID)
+				c.logWaiting(now, "the candidates have different cluster IDs, %s and %s; they must agree", p.ClusterID, f.ClusterID)
 				return nil
 			}
 			p.ClusterID = f.ClusterID
@@ -97,7 +99,7 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 			continue
 		}
 		if other, twice := taken[f.NodeID]; twice {
-			c.waiting(now, "the brokers at %s and %s both have node ID %d; give each its own --node-id, or omit it", other,
+			c.logWaiting(now, "the brokers at %s and %s both have node ID %d; give each its own --node-id, or omit it", other,
 				f.Internal, f.NodeID)
 			return nil
 		}
@@ -121,8 +123,8 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 	return p
 }
 
-// collect requests promises from the members, and decides once all have promised.
-func (c *core) collect(now int64) {
+// collectPromises requests promises from the members, and decides once all have promised.
+func (c *core) collectPromises(now int64) {
 	p := c.state.Promised
 	if len(c.clusterMembers()) > 0 {
 		c.abandonProposal(now, "a cluster already exists")
@@ -131,19 +133,19 @@ func (c *core) collect(now int64) {
 	}
 	if len(c.promised) == len(p.Founders)-1 {
 		c.state.Decided, c.out.store = true, true
-		c.nextAsk = map[DirectoryID]int64{}
+		c.nextRequestAt = map[DirectoryID]int64{}
 		c.sendDecision(now)
 		return
 	}
-	if now >= c.began+collectMillis {
+	if now >= c.promisedAt+collectMillis {
 		c.abandonProposal(now, "not all candidates responded")
 		c.joinOrPropose(now)
 		return
 	}
-	c.wake(c.began + collectMillis)
-	c.waiting(now, "proposing cluster %s: %d of %d candidates have promised", p.ClusterID, len(c.promised)+1,
+	c.wake(c.promisedAt + collectMillis)
+	c.logWaiting(now, "proposing cluster %s: %d of %d candidates have promised", p.ClusterID, len(c.promised)+1,
 		len(p.Founders))
-	for _, other := range c.others(p) {
+	for _, other := range c.otherFounders(p) {
 		if !c.promised[other.Directory] {
 			c.sendRequest(now, other, request{kind: kindPromise, Proposal: p})
 		}
@@ -151,7 +153,7 @@ func (c *core) collect(now int64) {
 }
 
 // onProposalResponse processes the response to a promise, commit or query about the current proposal.
-func (c *core) onProposalResponse(now int64, s sent, a response) {
+func (c *core) onProposalResponse(now int64, s pendingRequest, a response) {
 	p := c.state.Promised
 	from := s.to.Directory
 	if a.Directory != "" && a.Directory != from {
@@ -164,36 +166,36 @@ func (c *core) onProposalResponse(now int64, s sent, a response) {
 	proposer := p.Ballot.Proposer == from
 	switch {
 	case s.kind == kindPromise && c.state.Decided:
-	case s.kind == kindPromise && a.Said == saidPromised:
+	case s.kind == kindPromise && a.Result == resultPromised:
 		c.promised[from] = true
-	case s.kind == kindPromise && a.Said == saidBusy:
+	case s.kind == kindPromise && a.Result == resultBusy:
 		if a.Held != nil && a.Held.Ballot.Proposer < c.self() {
 			c.abandonProposal(now, "a candidate with higher priority is also proposing")
 		}
-	case s.kind == kindPromise && (a.Said == saidNever || a.Said == saidUnfit || a.Said == saidFormed):
+	case s.kind == kindPromise && (a.Result == resultNever || a.Result == resultIneligible || a.Result == resultFormed):
 		c.recordBallot(a.Seen)
 		why := "a candidate has received another proposal"
-		if a.Said == saidFormed {
+		if a.Result == resultFormed {
 			why = "the broker at " + s.to.Internal + " already belongs to a cluster"
-		} else if a.Said == saidUnfit {
+		} else if a.Result == resultIneligible {
 			why = "the broker at " + s.to.Internal + " reports: " + a.Reason
 		}
 		c.abandonProposal(now, why)
-	case s.kind == kindCommit && a.Said == saidFormed:
+	case s.kind == kindCommit && a.Result == resultFormed:
 		c.accepted[from] = true
-	case s.kind == kindCommit && a.Said == saidNever:
+	case s.kind == kindCommit && a.Result == resultNever:
 		c.vetoed[from] = true
-	case s.kind == kindQuery && a.Said == saidFormed && !c.state.Released:
+	case s.kind == kindQuery && a.Result == resultFormed && !c.state.Released:
 		c.form(p.formed(c.self()))
-	case s.kind == kindQuery && a.Said == saidGone:
+	case s.kind == kindQuery && a.Result == resultNoPromise:
 		// The member never promised, or has legitimately withdrawn its promise. So the proposal isn't decided and never will
 		// be.
 		c.dropPromise()
-	case s.kind == kindQuery && a.Said == saidNever:
+	case s.kind == kindQuery && a.Result == resultNever:
 		// This is final: a member that might still be formed responds that it has promised.
 		c.never[from] = true
-	case s.kind == kindQuery && proposer && a.Said == saidPromised:
-		c.heard = now
+	case s.kind == kindQuery && proposer && a.Result == resultPromised:
+		c.lastHeardAt = now
 	}
 }
 
@@ -218,8 +220,9 @@ func (c *core) sendDecision(now int64) {
 		c.joinOrPropose(now)
 		return
 	}
-	c.waiting(now, "forming cluster %s: %d of %d brokers have accepted", p.ClusterID, len(c.accepted)+1, len(p.Founders))
-	for _, other := range c.others(p) {
+	c.logWaiting(now, "forming cluster %s: %d of %d brokers have accepted", p.ClusterID, len(c.accepted)+1,
+		len(p.Founders))
+	for _, other := range c.otherFounders(p) {
 		if !c.accepted[other.Directory] && !c.vetoed[other.Directory] {
 			c.sendRequest(now, other, request{kind: kindCommit, Proposal: p})
 		}

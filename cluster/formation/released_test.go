@@ -46,7 +46,7 @@ func TestReleased_requests(t *testing.T) {
 	var all []any
 	for _, r := range []request{
 		{kind: kindPromise, Proposal: p}, {kind: kindCommit, Proposal: p}, {kind: kindQuery, Proposal: p, Release: true},
-		{kind: kindJoin, Join: join, ClusterID: p.ClusterID}, {kind: kindWho},
+		{kind: kindJoin, Join: join, ClusterID: p.ClusterID}, {kind: kindIdentify},
 	} {
 		b := r.encode()
 		name := fmt.Sprintf("request-%d.txt", r.kind)
@@ -66,13 +66,13 @@ func TestReleased_responses(t *testing.T) {
 	p := releasedProposal()
 	var all []any
 	for _, a := range []response{
-		{Said: "promised"}, {Said: "busy", Seen: p.Ballot, Held: p}, {Said: "never", Seen: p.Ballot}, {Said: "gone"},
-		{Said: "unfit", Reason: "another cluster's"},
-		{Said: "formed", Joined: p.formed(dir("a"))}, {Said: "joined", Joined: p.formed(dir("a"))},
-		{Said: "later", Reason: "busy"}, {Said: "refused", Reason: "taken"},
-		{Said: "here", Directory: dir("a"), NodeID: 1, ClusterID: p.ClusterID},
+		{Result: "promised"}, {Result: "busy", Seen: p.Ballot, Held: p}, {Result: "never", Seen: p.Ballot}, {Result: "gone"},
+		{Result: "unfit", Reason: "another cluster's"},
+		{Result: "formed", Joined: p.formed(dir("a"))}, {Result: "joined", Joined: p.formed(dir("a"))},
+		{Result: "later", Reason: "busy"}, {Result: "refused", Reason: "taken"},
+		{Result: "here", Directory: dir("a"), NodeID: 1, ClusterID: p.ClusterID},
 	} {
-		name := "answer-" + string(a.Said) + ".txt"
+		name := "answer-" + string(a.Result) + ".txt"
 		got, err := decodeResponse(released.Form(t, name, append(a.encode(), '\n')))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -81,10 +81,11 @@ func TestReleased_responses(t *testing.T) {
 		all = append(all, a)
 	}
 	released.Filled(t, all...)
-	said := [...]verdict{saidPromised, saidBusy, saidNever, saidGone, saidUnfit, saidFormed, saidJoined, saidLater,
-		saidRefused, saidHere}
+	said := [...]verdict{resultPromised, resultBusy, resultNever, resultNoPromise, resultIneligible, resultFormed,
+		resultJoined, resultRetry,
+		resultRejected, resultIdentity}
 	for i, v := range said {
-		if want := all[i].(response).Said; v != want {
+		if want := all[i].(response).Result; v != want {
 			t.Errorf("%q is what released versions say, %q this one", want, v)
 		}
 	}

@@ -44,7 +44,7 @@ type exchange struct {
 }
 
 var kindNames = map[Kind]string{kindPromise: "promise", kindCommit: "commit", kindQuery: "query", kindJoin: "join",
-	kindWho: "who"}
+	kindIdentify: "who"}
 
 func (d *driver) command(line string) (events []string) {
 	switch c := scenario.Parse(d.t, line); c.Verb {
@@ -112,7 +112,7 @@ func (d *driver) note(c *testCall) {
 	if p := c.r.Proposal; p != nil {
 		text += " " + p.ClusterID
 	}
-	text += ": " + string(cmp.Or(c.answer, &response{Said: "no answer"}).Said)
+	text += ": " + string(cmp.Or(c.answer, &response{Result: "no answer"}).Result)
 	if d.last[c.from+c.to] == text {
 		return
 	}

@@ -79,17 +79,17 @@ type Gossip struct {
 	log  *slog.Logger
 	name string
 
-	changed chan struct{}
-	tried   chan struct{}
-	kick    chan struct{} // signals that a member has left, so that the joiner retries soon
-	updated chan struct{} // signals that this member's metadata must be broadcast
-	untold  atomic.Bool   // Run returns without broadcasting a leave message
+	changed    chan struct{}
+	tried      chan struct{}
+	memberLeft chan struct{} // signals that a member has left, so that the joiner retries soon
+	updated    chan struct{} // signals that this member's metadata must be broadcast
+	skipLeave  atomic.Bool   // Run returns without broadcasting a leave message
 
-	mu      sync.Mutex
-	self    Member
-	members map[string]Member    // keyed by memberlist node name
-	former  map[string]time.Time // addresses of departed members, with the time of departure
-	foreign map[string]bool      // IDs of other clusters that were already logged
+	mu       sync.Mutex
+	self     Member
+	members  map[string]Member    // keyed by memberlist node name
+	departed map[string]time.Time // addresses of departed members, with the time of departure
+	foreign  map[string]bool      // IDs of other clusters that were already logged
 }
 
 // New creates a Gossip without starting it.
@@ -101,9 +101,9 @@ func New(cfg Config) *Gossip {
 	_, _ = rand.Read(name[:]) // it never fails
 	return &Gossip{
 		cfg: cfg, log: cfg.Logger, name: base64.RawURLEncoding.EncodeToString(name[:]),
-		changed: make(chan struct{}, 1), tried: make(chan struct{}), kick: make(chan struct{}, 1),
+		changed: make(chan struct{}, 1), tried: make(chan struct{}), memberLeft: make(chan struct{}, 1),
 		updated: make(chan struct{}, 1),
-		self:    cfg.Self, members: map[string]Member{}, former: map[string]time.Time{}, foreign: map[string]bool{},
+		self:    cfg.Self, members: map[string]Member{}, departed: map[string]time.Time{}, foreign: map[string]bool{},
 	}
 }
 
@@ -134,10 +134,10 @@ func (g *Gossip) Run(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("gossip: %w", err), t.Shutdown())
 	}
 	var announcing sync.WaitGroup
-	announcing.Go(func() { g.announce(ctx, list) })
+	announcing.Go(func() { g.broadcastUpdates(ctx, list) })
 	g.joinOthers(ctx, list)
 	announcing.Wait()
-	if g.untold.Load() {
+	if g.skipLeave.Load() {
 		return list.Shutdown()
 	}
 	if err := list.Leave(leaveTimeout); err != nil {
@@ -148,7 +148,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 
 // LeaveUntold makes Run return without broadcasting a leave message, which would take a few gossip rounds. Use it when
 // all other members are stopping too.
-func (g *Gossip) LeaveUntold() { g.untold.Store(true) }
+func (g *Gossip) LeaveUntold() { g.skipLeave.Store(true) }
 
 // Changed returns a channel that is signaled when the member list or this member's metadata changes.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed }
@@ -185,8 +185,8 @@ func (g *Gossip) Self() Member {
 	return g.self
 }
 
-// announce broadcasts changes to this member's metadata until ctx is done.
-func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
+// broadcastUpdates broadcasts changes to this member's metadata until ctx is done.
+func (g *Gossip) broadcastUpdates(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -205,7 +205,7 @@ func (g *Gossip) Update(change func(*Member)) {
 	before := g.self
 	change(&g.self)
 	for _, m := range g.members {
-		g.noteForeign(m)
+		g.logForeignCluster(m)
 	}
 	same := before == g.self
 	g.mu.Unlock()
@@ -216,8 +216,8 @@ func (g *Gossip) Update(change func(*Member)) {
 	wake.Signal(g.updated)
 }
 
-// noteForeign logs, once per cluster ID, that the members of another cluster are ignored. mu is held.
-func (g *Gossip) noteForeign(m Member) {
+// logForeignCluster logs, once per cluster ID, that the members of another cluster are ignored. mu is held.
+func (g *Gossip) logForeignCluster(m Member) {
 	own := g.self.ClusterID
 	if own == "" || m.ClusterID == "" || m.ClusterID == own || g.foreign[m.ClusterID] || len(g.foreign) >= maxMembers {
 		return
@@ -279,8 +279,8 @@ func (d delegate) updateMember(n *memberlist.Node, joined bool) {
 	m.Gossip = n.Address()
 	g.mu.Lock()
 	g.members[n.Name] = m
-	delete(g.former, m.Gossip)
-	g.noteForeign(m)
+	delete(g.departed, m.Gossip)
+	g.logForeignCluster(m)
 	g.mu.Unlock()
 	if joined {
 		g.log.Info("member joined", "address", m.Gossip, "node", m.NodeID, "cluster", m.ClusterID)
@@ -298,8 +298,8 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	for _, other := range g.members {
 		back = back || other.Directory == m.Directory
 	}
-	if known && !back && len(g.former) < maxMembers {
-		g.former[m.Gossip] = time.Now()
+	if known && !back && len(g.departed) < maxMembers {
+		g.departed[m.Gossip] = time.Now()
 	}
 	g.mu.Unlock()
 	if !known || back {
@@ -308,5 +308,5 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	// memberlist doesn't distinguish the two cases.
 	g.log.Info("member left or is unresponsive", "address", m.Gossip, "node", m.NodeID)
 	wake.Signal(g.changed)
-	wake.Signal(g.kick)
+	wake.Signal(g.memberLeft)
 }

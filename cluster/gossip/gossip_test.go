@@ -287,7 +287,7 @@ func TestLogBridge_logs_unreadable_messages_once_per_interval(t *testing.T) {
 	if got := strings.Count(log.String(), "\n"); got != 1 {
 		t.Errorf("%d lines:\n%s", got, log)
 	}
-	now = now.Add(2 * strangerInterval)
+	now = now.Add(2 * unreadableLogInterval)
 	fmt.Fprintln(l, "[ERR] memberlist: Decrypt packet failed: no key from=127.0.0.1:1")
 	if got := log.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "more_since_last_told=4") {
 		t.Errorf("%s", got)

@@ -19,21 +19,21 @@ const (
 	// Backoff of join attempts. While no other member is known, it starts at initialBackoff and doubles up to maxBackoff.
 	// While a known member is missing, it starts at missingBackoff. When no member is missing, the seed addresses are
 	// resolved again every resolveInterval.
-	firstRetry      = 200 * time.Millisecond
-	missingRetry    = 2 * time.Second
-	lastRetry       = 10 * time.Second
+	initialBackoff  = 200 * time.Millisecond
+	missingBackoff  = 2 * time.Second
+	maxBackoff      = 10 * time.Second
 	resolveInterval = 30 * time.Second
-	// seedRetry is the maximum backoff while a cluster member can't reach any seed address. It is short because an empty
-	// node that starts at a seed address must discover the existing cluster before it bootstraps a new one.
-	seedRetry = 400 * time.Millisecond
+	// maxSeedBackoff is the maximum backoff while a cluster member can't reach any seed address. It is short because an
+	// empty node that starts at a seed address must discover the existing cluster before it bootstraps a new one.
+	maxSeedBackoff = 400 * time.Millisecond
 	// resolveTimeout is the timeout of a DNS lookup.
 	resolveTimeout = 3 * time.Second
 	// maxTargets is the maximum number of addresses per round. maxConcurrentJoins is how many of them are tried
 	// concurrently.
 	maxTargets         = 128
 	maxConcurrentJoins = 8
-	// formerTime is how long the address of a departed member is retried.
-	formerTime = time.Hour
+	// departedRetention is how long the address of a departed member is retried.
+	departedRetention = time.Hour
 	// logInterval is the minimum interval between log messages about the same unreachable name or address.
 	logInterval = time.Minute
 )
@@ -43,8 +43,8 @@ type joiner struct {
 	g        *Gossip
 	list     *memberlist.Memberlist
 	loggedAt map[string]time.Time // when an error was last logged, by name or address
-	// seedless is true if seed addresses are configured and none of them had a member in the last round.
-	seedless bool
+	// seedsUnreachable is true if seed addresses are configured and none of them had a member in the last round.
+	seedsUnreachable bool
 }
 
 // joinOthers joins other members and retries missing ones until ctx is done.
@@ -52,7 +52,7 @@ func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
 	j := &joiner{g: g, list: list, loggedAt: map[string]time.Time{}}
 	tried := sync.OnceFunc(func() { close(g.tried) })
 	defer tried()
-	pause := firstRetry
+	pause := initialBackoff
 	for {
 		missing := j.round(ctx)
 		tried()
@@ -60,15 +60,15 @@ func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
 		wait := resolveInterval
 		switch {
 		case alone && len(g.cfg.Join) > 0:
-			wait, pause = pause, min(2*pause, lastRetry)
+			wait, pause = pause, min(2*pause, maxBackoff)
 		case missing:
-			pause = max(pause, missingRetry)
-			wait, pause = pause, min(2*pause, lastRetry)
+			pause = max(pause, missingBackoff)
+			wait, pause = pause, min(2*pause, maxBackoff)
 		default:
-			pause = firstRetry
+			pause = initialBackoff
 		}
-		if j.seedless && g.Self().Formed {
-			wait = min(wait, seedRetry)
+		if j.seedsUnreachable && g.Self().Formed {
+			wait = min(wait, maxSeedBackoff)
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -76,10 +76,10 @@ func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
 			timer.Stop()
 			return
 		case <-timer.C:
-		case <-g.kick:
+		case <-g.memberLeft:
 			timer.Stop()
-			pause = missingRetry
-			timer.Reset(seedRetry)
+			pause = missingBackoff
+			timer.Reset(maxSeedBackoff)
 			select {
 			case <-ctx.Done():
 				timer.Stop()
@@ -142,13 +142,13 @@ func (j *joiner) targets(ctx context.Context) (addresses []string, unresolved bo
 	}
 	g := j.g
 	g.mu.Lock()
-	j.seedless = len(g.cfg.Join) > 0 && !found[g.cfg.Advertise.String()]
+	j.seedsUnreachable = len(g.cfg.Join) > 0 && !found[g.cfg.Advertise.String()]
 	for _, m := range g.members {
-		j.seedless = j.seedless && !found[m.Gossip]
+		j.seedsUnreachable = j.seedsUnreachable && !found[m.Gossip]
 	}
-	for address, since := range g.former {
-		if time.Since(since) > formerTime {
-			delete(g.former, address)
+	for address, since := range g.departed {
+		if time.Since(since) > departedRetention {
+			delete(g.departed, address)
 			continue
 		}
 		found[address] = true
@@ -193,7 +193,7 @@ func (j *joiner) resolve(ctx context.Context, name string) ([]string, error) {
 // logJoinFailure logs why an address can't be joined. A refused connection is logged only at debug level.
 func (j *joiner) logJoinFailure(address string, err error) {
 	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), "*", "")), " ")
-	if isStranger(text) || strings.Contains(text, "EOF") {
+	if isUnreadable(text) || strings.Contains(text, "EOF") {
 		if j.shouldLog(address) {
 			j.g.log.Warn("cannot join a broker: its cluster key is different or missing, or the address is not a kbroker "+
 				"gossip port", "address",

@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// strangerInterval is the minimum interval between warnings about unreadable gossip.
-const strangerInterval = time.Minute
+// unreadableLogInterval is the minimum interval between warnings about unreadable gossip.
+const unreadableLogInterval = time.Minute
 
-// strangerWords are substrings of memberlist's log lines about packets and streams that it can't decode, because the
-// sender uses a different key or protocol.
-var strangerWords = []string{
+// unreadableMarkers are substrings of memberlist's log lines about packets and streams that it can't decode, because
+// the sender uses a different key or protocol.
+var unreadableMarkers = []string{
 	"decrypt", "label", "failed to receive", "not supported", "invalid", "decode", "checksum", "missing message type",
 	"truncated messages",
 	"encrypt", "remote state",
@@ -26,9 +26,9 @@ type logBridge struct {
 	log *slog.Logger
 	now func() time.Time
 
-	mu      sync.Mutex
-	told    time.Time
-	dropped int // warnings suppressed since the last one
+	mu       sync.Mutex
+	loggedAt time.Time
+	dropped  int // warnings suppressed since the last one
 }
 
 func newLogBridge(log *slog.Logger) *logBridge { return &logBridge{log: log, now: time.Now} }
@@ -40,30 +40,30 @@ func (l *logBridge) Write(p []byte) (int, error) {
 		level, line, _ = strings.Cut(rest, "] ")
 	}
 	line = strings.TrimPrefix(line, "memberlist: ")
-	if level != "DEBUG" && isStranger(line) {
-		l.stranger(line)
+	if level != "DEBUG" && isUnreadable(line) {
+		l.logUnreadable(line)
 	} else {
 		l.log.Debug("memberlist", "level", level, "says", line)
 	}
 	return len(p), nil
 }
 
-func isStranger(line string) bool {
+func isUnreadable(line string) bool {
 	lower := strings.ToLower(line)
-	return slices.ContainsFunc(strangerWords, func(w string) bool { return strings.Contains(lower, w) })
+	return slices.ContainsFunc(unreadableMarkers, func(w string) bool { return strings.Contains(lower, w) })
 }
 
-func (l *logBridge) stranger(line string) {
+func (l *logBridge) logUnreadable(line string) {
 	cause, from, _ := strings.Cut(line, " from=")
 	l.mu.Lock()
 	now := l.now()
-	if !l.told.IsZero() && now.Sub(l.told) < strangerInterval {
+	if !l.loggedAt.IsZero() && now.Sub(l.loggedAt) < unreadableLogInterval {
 		l.dropped++
 		l.mu.Unlock()
 		return
 	}
 	before := l.dropped
-	l.told, l.dropped = now, 0
+	l.loggedAt, l.dropped = now, 0
 	l.mu.Unlock()
 	attrs := []slog.Attr{slog.String("from", from), slog.String("cause", cause)}
 	if before > 0 {

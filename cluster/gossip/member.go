@@ -89,7 +89,7 @@ type memberDecoder struct {
 	bad bool
 }
 
-func (d *memberDecoder) took(n int) bool {
+func (d *memberDecoder) advance(n int) bool {
 	if n <= 0 {
 		d.bad, d.b = true, nil
 		return false
@@ -100,13 +100,13 @@ func (d *memberDecoder) took(n int) bool {
 
 func (d *memberDecoder) varint() int64 {
 	v, n := binary.Varint(d.b)
-	d.took(n)
+	d.advance(n)
 	return v
 }
 
 func (d *memberDecoder) uvarint() uint64 {
 	v, n := binary.Uvarint(d.b)
-	d.took(n)
+	d.advance(n)
 	return v
 }
 

@@ -19,12 +19,12 @@ const (
 // stream is a connection from which at most maxStreamBytes are read.
 type stream struct {
 	net.Conn
-	left  int // how many bytes may still be read; used by the reader only
-	among *openStreams
+	left    int // how many bytes may still be read; used by the reader only
+	tracker *openStreams
 }
 
 func newStream(conn net.Conn, among *openStreams) *stream {
-	return &stream{Conn: conn, left: maxStreamBytes, among: among}
+	return &stream{Conn: conn, left: maxStreamBytes, tracker: among}
 }
 
 func (s *stream) Read(b []byte) (int, error) {
@@ -37,8 +37,8 @@ func (s *stream) Read(b []byte) (int, error) {
 }
 
 func (s *stream) Close() error {
-	if s.among != nil {
-		s.among.remove(s)
+	if s.tracker != nil {
+		s.tracker.remove(s)
 	}
 	return s.Conn.Close()
 }

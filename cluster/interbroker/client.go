@@ -90,7 +90,7 @@ func (c *Client) Request(node int32, r kmsg.Request, done func(kmsg.Response, er
 		done(nil, errClosed)
 		return
 	}
-	taken := c.linkTo(node).take(x)
+	taken := c.linkTo(node).tryAdd(x)
 	c.mu.Unlock()
 	if !taken {
 		done(nil, brokerError(node, ErrBusy))
@@ -124,8 +124,8 @@ func (c *Client) Close() {
 	c.links.Wait()
 }
 
-// forget removes a link, so that the next request reconnects.
-func (c *Client) forget(l *link) {
+// removeLink removes a link, so that the next request reconnects.
+func (c *Client) removeLink(l *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	left := slices.DeleteFunc(c.byNode[l.node], func(other *link) bool { return other == l })

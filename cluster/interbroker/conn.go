@@ -32,12 +32,13 @@ type Conn struct {
 }
 
 const (
-	// keptBytes is the largest buffer that a connection keeps between messages.
-	keptBytes = 256 << 10
-	// firstBytes is the initial size of a read buffer. The buffer grows as bytes arrive, not according to the size prefix.
-	firstBytes = 4 << 10
-	// droppedBytes is the size of the read buffer that replaces one larger than keptBytes.
-	droppedBytes = 64 << 10
+	// maxKeptBufferBytes is the largest buffer that a connection keeps between messages.
+	maxKeptBufferBytes = 256 << 10
+	// initialBufferBytes is the initial size of a read buffer. The buffer grows as bytes arrive, not according to the size
+	// prefix.
+	initialBufferBytes = 4 << 10
+	// shrunkBufferBytes is the size of the read buffer that replaces one larger than maxKeptBufferBytes.
+	shrunkBufferBytes = 64 << 10
 )
 
 var (
@@ -73,7 +74,7 @@ func (c *Conn) Add(r kmsg.Request) {
 func (c *Conn) Flush(timeout time.Duration) error {
 	b := c.out
 	c.out = b[:0]
-	if cap(b) > keptBytes {
+	if cap(b) > maxKeptBufferBytes {
 		c.out = nil
 	}
 	if err := c.nc.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
@@ -113,14 +114,14 @@ func (c *Conn) Next() ([]byte, error) {
 // drop discards the last response, and releases the buffer if it is too large to keep.
 func (c *Conn) drop() {
 	left := c.in[c.used:]
-	if c.used > keptBytes {
+	if c.used > maxKeptBufferBytes {
 		c.smallResponses = 0
 	} else {
 		c.smallResponses++
 	}
 	c.used = 0
-	if cap(c.in) > keptBytes && len(left) <= keptBytes && c.smallResponses >= c.KeepLargeBuffer {
-		c.in = append(make([]byte, 0, max(len(left), droppedBytes)), left...)
+	if cap(c.in) > maxKeptBufferBytes && len(left) <= maxKeptBufferBytes && c.smallResponses >= c.KeepLargeBuffer {
+		c.in = append(make([]byte, 0, max(len(left), shrunkBufferBytes)), left...)
 		return
 	}
 	c.in = c.in[:copy(c.in[:len(left)], left)]
@@ -130,7 +131,7 @@ func (c *Conn) drop() {
 func (c *Conn) fill(n int) error {
 	for len(c.in) < n {
 		if len(c.in) == cap(c.in) {
-			grown := make([]byte, len(c.in), max(min(4*cap(c.in), n), firstBytes))
+			grown := make([]byte, len(c.in), max(min(4*cap(c.in), n), initialBufferBytes))
 			copy(grown, c.in)
 			c.in = grown
 		}

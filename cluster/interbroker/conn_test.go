@@ -68,7 +68,7 @@ func TestConn_buffers_are_given_back(t *testing.T) {
 	if body, err := conn.Next(); err != nil || !bytes.Equal(body, []byte{7}) {
 		t.Fatal(body, err)
 	}
-	if cap(conn.in) > keptBytes {
+	if cap(conn.in) > maxKeptBufferBytes {
 		t.Errorf("%d bytes are kept", cap(conn.in))
 	}
 }
@@ -90,7 +90,7 @@ func TestConn_keeps_a_large_buffer_while_large_responses_recur(t *testing.T) {
 		if _, err := conn.Next(); err != nil {
 			t.Fatal(err)
 		}
-		if kept, want := cap(conn.in) > keptBytes, i < len(sizes)-1; kept != want {
+		if kept, want := cap(conn.in) > maxKeptBufferBytes, i < len(sizes)-1; kept != want {
 			t.Errorf("after response %d the buffer has %d bytes", i, cap(conn.in))
 		}
 	}

@@ -26,16 +26,16 @@ type link struct {
 	node int32
 	// more signals that there are requests to write.
 	more chan struct{}
-	// served holds the broker's supported versions by API key. It is nil if the client doesn't check versions.
-	served map[int16]kmsg.ApiVersionsResponseApiKey
+	// supportedVersions holds the broker's supported versions by API key. It is nil if the client doesn't check versions.
+	supportedVersions map[int16]kmsg.ApiVersionsResponseApiKey
 
 	mu      sync.Mutex
 	calls   []call // calls awaiting a response, in order
 	written int    // number of calls that were written
 }
 
-// take adds a call. It returns false if the link is full.
-func (l *link) take(x call) bool {
+// tryAdd adds a call. It returns false if the link is full.
+func (l *link) tryAdd(x call) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.calls) >= l.c.cfg.MaxRequests {
@@ -56,7 +56,7 @@ func (l *link) inFlight() int {
 // run connects, and sends requests until the connection closes. Then it fails the remaining calls.
 func (l *link) run() {
 	err := l.serve()
-	l.c.forget(l) // no more calls are added
+	l.c.removeLink(l) // no more calls are added
 	if l.c.ctx.Err() != nil {
 		err = errClosed
 	}
@@ -79,7 +79,7 @@ func (l *link) serve() error {
 	conn := NewConn(nc, l.c.cfg.ClientID, maxResponseBytes)
 	defer context.AfterFunc(l.c.ctx, conn.Close)()
 	if l.c.cfg.ChecksVersions {
-		if err := l.askVersions(conn); err != nil {
+		if err := l.fetchAPIVersions(conn); err != nil {
 			conn.Close()
 			return timeoutOr(err)
 		}
@@ -119,10 +119,10 @@ func (l *link) write(conn *Conn, ended chan error) error {
 			return nil
 		}
 		l.mu.Lock()
-		rejected := l.refuse()
+		rejected := l.removeUnsupported()
 		calls := slices.Clone(l.calls[l.written:]) // the reader removes the completed ones
 		l.written = len(l.calls)
-		l.expectAnswer(conn)
+		l.updateReadDeadline(conn)
 		l.mu.Unlock()
 		for _, x := range rejected {
 			x.done(nil, brokerError(l.node, ErrNotServed))
@@ -139,8 +139,8 @@ func (l *link) write(conn *Conn, ended chan error) error {
 	}
 }
 
-// expectAnswer sets the read deadline to the deadline of the oldest request. mu is held.
-func (l *link) expectAnswer(conn *Conn) {
+// updateReadDeadline sets the read deadline to the deadline of the oldest request. mu is held.
+func (l *link) updateReadDeadline(conn *Conn) {
 	var deadline time.Time
 	if l.written > 0 {
 		deadline = l.calls[0].deadline
@@ -170,7 +170,7 @@ func (l *link) read(conn *Conn) error {
 		l.calls[0] = call{} // release the references held by the backing array
 		l.calls = l.calls[1:]
 		l.written--
-		l.expectAnswer(conn)
+		l.updateReadDeadline(conn)
 		l.mu.Unlock()
 		x.done(resp, nil)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// askVersions sends ApiVersions and stores the versions that the broker supports.
-func (l *link) askVersions(conn *Conn) error {
+// fetchAPIVersions sends ApiVersions and stores the versions that the broker supports.
+func (l *link) fetchAPIVersions(conn *Conn) error {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 3, "kbroker", "broker"
 	if err := conn.nc.SetReadDeadline(time.Now().Add(l.c.cfg.Timeout)); err != nil {
@@ -28,22 +28,22 @@ func (l *link) askVersions(conn *Conn) error {
 	if err := resp.ReadFrom(append([]byte{0}, body...)); err != nil {
 		return fmt.Errorf("decoding the ApiVersions response: %w", err)
 	}
-	l.served = map[int16]kmsg.ApiVersionsResponseApiKey{}
+	l.supportedVersions = map[int16]kmsg.ApiVersionsResponseApiKey{}
 	for _, k := range resp.ApiKeys {
-		l.served[k.ApiKey] = k
+		l.supportedVersions[k.ApiKey] = k
 	}
 	return nil
 }
 
 // reject removes and returns the unsent calls that the broker does not support. mu is held.
-func (l *link) refuse() (rejected []call) {
-	if l.served == nil {
+func (l *link) removeUnsupported() (rejected []call) {
+	if l.supportedVersions == nil {
 		return nil
 	}
 	left := l.calls[:l.written]
 	for _, x := range l.calls[l.written:] {
 		version := x.request.GetVersion()
-		if k, ok := l.served[x.request.Key()]; ok && version >= k.MinVersion && version <= k.MaxVersion {
+		if k, ok := l.supportedVersions[x.request.Key()]; ok && version >= k.MinVersion && version <= k.MaxVersion {
 			left = append(left, x)
 		} else {
 			rejected = append(rejected, x)

@@ -51,12 +51,12 @@ func Refuse(kafka *kerr.Error, format string, args ...any) *Refusal {
 
 // MarshalJSON encodes the error for another node.
 func (r *Refusal) MarshalJSON() ([]byte, error) {
-	return json.Marshal(refusalJSON{Kafka: r.Kafka.Code, Message: r.Message})
+	return json.Marshal(apiErrorJSON{Kafka: r.Kafka.Code, Message: r.Message})
 }
 
 // UnmarshalJSON is the inverse of MarshalJSON.
 func (r *Refusal) UnmarshalJSON(b []byte) error {
-	var j refusalJSON
+	var j apiErrorJSON
 	if err := json.Unmarshal(b, &j); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (r *Refusal) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-type refusalJSON struct {
+type apiErrorJSON struct {
 	Kafka   int16
 	Message string `json:",omitempty"`
 }

@@ -98,10 +98,10 @@ type losses struct {
 
 func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker} }
 
-// settle returns the final state of a partition that changes from old to next. The caller has changed Replicas, ISR,
+// resolve returns the final state of a partition that changes from old to next. The caller has changed Replicas, ISR,
 // Offline, Adding, Removing or Recovering in next. This function completes a reassignment, elects a leader, and sets
 // all other fields. If changed is false, the partition remains old.
-func (e *elections) settle(t *TopicInfo, old *PartitionInfo, next PartitionInfo, kind electionKind,
+func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo, kind electionKind,
 	lost losses) (settled PartitionInfo, changed bool) {
 	e.settings(t)
 	completeReassignment(&next)
@@ -156,14 +156,14 @@ func (e *elections) full(id int32) bool {
 	return b != nil && b.Full
 }
 
-// hasRoomFor reports whether a broker may lead the partition and its disk isn't full.
-func (e *elections) hasRoomFor(p *PartitionInfo, id int32) bool {
+// mayLeadWithSpace reports whether a broker may lead the partition and its disk isn't full.
+func (e *elections) mayLeadWithSpace(p *PartitionInfo, id int32) bool {
 	return e.mayLead(p, id) && !e.full(id)
 }
 
-// strands reports whether changing old to next would remove every replica that has the partition's records, or all such
-// replicas that are live.
-func (e *elections) strands(old, next *PartitionInfo) bool {
+// losesAllCopies reports whether changing old to next would remove every replica that has the partition's records, or
+// all such replicas that are live.
+func (e *elections) losesAllCopies(old, next *PartitionInfo) bool {
 	return len(next.ISR)+len(next.ELR) == 0 ||
 		old.Leader != noBroker && !slices.ContainsFunc(next.Replicas, func(id int32) bool { return e.mayLead(next, id) })
 }
@@ -188,7 +188,7 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 			return first(next.Replicas, ok)
 		}
 	}
-	leader, unclean := pick(func(id int32) bool { return e.hasRoomFor(next, id) }), false
+	leader, unclean := pick(func(id int32) bool { return e.mayLeadWithSpace(next, id) }), false
 	if leader == noBroker {
 		leader = pick(may)
 	}
@@ -269,7 +269,7 @@ func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind
 	old := t.Partitions[partition]
 	next := *old
 	edit(&next)
-	if settled, changed := e.settle(t, old, next, kind, lost); changed {
+	if settled, changed := e.resolve(t, old, next, kind, lost); changed {
 		return append(records, PartitionRecord{TopicID: t.ID, Partition: partition, PartitionInfo: settled})
 	}
 	return records

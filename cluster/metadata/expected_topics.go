@@ -55,7 +55,7 @@ func expectTopic(name string, e ExpectedTopic) Record {
 	return ConfigRecord{Resource: ConfigResource{resourceExpectedTopic, name}, Key: expectedTopicKey, Value: &value}
 }
 
-// topicCame returns the record that removes a topic from the expected topics.
-func topicCame(name string) Record {
+// removeExpectedTopic returns the record that removes a topic from the expected topics.
+func removeExpectedTopic(name string) Record {
 	return ConfigRecord{Resource: ConfigResource{resourceExpectedTopic, name}, Key: expectedTopicKey}
 }

@@ -23,7 +23,8 @@ type Renewal struct {
 func (i *Image) Renewed(r Renewal) (*Image, error) {
 	old := i.Brokers()
 	if len(old) != len(r.Brokers) {
-		return nil, fmt.Errorf("it was taken from %s, but this is %s", clusterOf(len(old)), clusterOf(len(r.Brokers)))
+		return nil, fmt.Errorf("it was taken from %s, but this is %s", describeClusterSize(len(old)),
+			describeClusterSize(len(r.Brokers)))
 	}
 	successor := map[int32]int32{}
 	for n, b := range old {
@@ -49,7 +50,7 @@ func (i *Image) Renewed(r Renewal) (*Image, error) {
 		case TopicRecord:
 			topic = old.Name
 		case PartitionRecord:
-			old.PartitionInfo = old.handedOn(successor, r.Brokers[0].ID)
+			old.PartitionInfo = old.withSuccessors(successor, r.Brokers[0].ID)
 			old.LeaderEpoch = max(old.LeaderEpoch, r.LeaderEpoch(topic))
 			record = old
 		}
@@ -66,16 +67,16 @@ func (i *Image) Renewed(r Renewal) (*Image, error) {
 	return renewed, err
 }
 
-func clusterOf(brokers int) string {
+func describeClusterSize(brokers int) string {
 	if brokers == 1 {
 		return "a standalone broker"
 	}
 	return fmt.Sprintf("a cluster of %d brokers", brokers)
 }
 
-// handedOn returns the partition with each broker replaced by its successor. Brokers without a successor are dropped.
-// If no replica is left, the partition is assigned to the broker first.
-func (p PartitionInfo) handedOn(successor map[int32]int32, first int32) PartitionInfo {
+// withSuccessors returns the partition with each broker replaced by its successor. Brokers without a successor are
+// dropped. If no replica is left, the partition is assigned to the broker first.
+func (p PartitionInfo) withSuccessors(successor map[int32]int32, first int32) PartitionInfo {
 	to := func(ids []int32) (others []int32) {
 		for _, id := range ids {
 			if other, ok := successor[id]; ok {

@@ -63,7 +63,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 		made++
 		d.Records = append(d.Records, t.records(env.NodeID)...)
 		if _, expected := img.ExpectedTopic(t.Name); expected {
-			d.Records = append(d.Records, topicCame(t.Name))
+			d.Records = append(d.Records, removeExpectedTopic(t.Name))
 		}
 	}
 	if len(op.Expected) > 0 {

@@ -42,7 +42,7 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 	}
 	if a.resource.Name != "" && a.started != nil {
 		for _, name := range sortedKeys(next) {
-			if value := next[name]; keptFromStart(name) && !a.has(name, value) && !a.atStart(name, value) {
+			if value := next[name]; requiresRestart(name) && !a.has(name, value) && !a.isStartupValue(name, value) {
 				return Refuse(kerr.InvalidRequest, "%s cannot be changed dynamically; restart the broker with the new value",
 					name)
 			}
@@ -60,7 +60,7 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 		return Refuse(kerr.InvalidRequest,
 			"Cannot update these configs at default cluster level, broker id must be specified: [%s]", joined(perBroker, ", "))
 	}
-	if r := a.checkBrokerTogether(next); r != nil {
+	if r := a.checkBrokerConsistency(next); r != nil {
 		return r
 	}
 	// With eligible leader replicas, one value has to apply everywhere (KIP-966).
@@ -78,21 +78,21 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 	return nil
 }
 
-// listening are settings that Kafka applies to a running broker by opening and closing listeners. kbroker can't do
+// listenerKeys are settings that Kafka applies to a running broker by opening and closing listeners. kbroker can't do
 // that, so they keep the values that the broker was started with.
-var listening = []string{"listeners", "listener.security.protocol.map"}
+var listenerKeys = []string{"listeners", "listener.security.protocol.map"}
 
-// loginKeys are the SASL configs of a listener. Kafka accepts new values for them, but keeps using the old users.
-var loginKeys = []string{"sasl.enabled.mechanisms", "sasl.jaas.config"}
+// saslKeys are the SASL configs of a listener. Kafka accepts new values for them, but keeps using the old users.
+var saslKeys = []string{"sasl.enabled.mechanisms", "sasl.jaas.config"}
 
-// keptFromStart reports whether a config only takes effect at startup.
-func keptFromStart(name string) bool {
+// requiresRestart reports whether a config only takes effect at startup.
+func requiresRestart(name string) bool {
 	listener, base := config.SplitListenerName(name)
-	return slices.Contains(listening, name) || listener != "" && slices.Contains(loginKeys, base)
+	return slices.Contains(listenerKeys, name) || listener != "" && slices.Contains(saslKeys, base)
 }
 
-// atStart reports whether the broker was started with this value.
-func (a *alteration) atStart(name, value string) bool {
+// isStartupValue reports whether the broker was started with this value.
+func (a *alteration) isStartupValue(name, value string) bool {
 	v, _ := a.started.Get(name)
 	return v == value
 }
@@ -107,28 +107,29 @@ var storeKeys = []string{
 	"ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type",
 }
 
-// checkBrokerTogether rejects configs that conflict with the broker's other configs, or that aren't a valid transition
-// from the current values.
-func (a *alteration) checkBrokerTogether(next map[string]string) *Refusal {
+// checkBrokerConsistency rejects configs that conflict with the broker's other configs, or that aren't a valid
+// transition from the current values.
+func (a *alteration) checkBrokerConsistency(next map[string]string) *Refusal {
 	if a.started == nil || len(next) == 0 && len(a.current) == 0 {
 		return nil
 	}
-	after, err := a.whole(next)
+	after, err := a.effectiveConfig(next)
 	if err == nil {
 		err = after.CheckTogether()
 	}
 	if err != nil {
 		return Refuse(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), config.Origin{}.String()+": "))
 	}
-	before, err := a.whole(a.current)
+	before, err := a.effectiveConfig(a.current)
 	if err != nil { // invalid configs that an older version accepted must not block valid changes
 		before = a.started
 	}
 	return brokerChange{before: before, after: after}.check()
 }
 
-// whole returns the broker's effective configuration if the resource had the given configs. Unknown keys are omitted.
-func (a *alteration) whole(own map[string]string) (*config.Static, error) {
+// effectiveConfig returns the broker's effective configuration if the resource had the given configs. Unknown keys are
+// omitted.
+func (a *alteration) effectiveConfig(own map[string]string) (*config.Static, error) {
 	layers := []map[string]string{a.img.Configs(ConfigResource{Type: ResourceBroker}), own}
 	if a.resource.Name == "" {
 		layers = []map[string]string{own,

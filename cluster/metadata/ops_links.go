@@ -159,15 +159,15 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 		}
 		keys[key] = t.Name
 		if img.Topic(t.Name) == nil {
-			rejections[i] = c.createCopy(op.Link, t)
+			rejections[i] = c.createMirror(op.Link, t)
 		} else {
-			rejections[i] = c.updateCopy(op.Link, t)
+			rejections[i] = c.updateMirror(op.Link, t)
 		}
 	}
 	return Decision{Records: c.records, Result: rejections}, nil
 }
 
-func (c *topicCreation) createCopy(link string, t SourceTopic) *Refusal {
+func (c *topicCreation) createMirror(link string, t SourceTopic) *Refusal {
 	if other := c.img.TopicByID(t.ID); other != nil {
 		return Refuse(kerr.TopicAlreadyExists, "local topic %s has the same topic ID", other.Name)
 	}
@@ -201,7 +201,7 @@ func raiseEpochs(records []Record, epochs []int32) {
 	}
 }
 
-func (c *topicCreation) updateCopy(link string, t SourceTopic) *Refusal {
+func (c *topicCreation) updateMirror(link string, t SourceTopic) *Refusal {
 	f, followed := c.img.Followed(t.Name)
 	switch {
 	case !followed || f.Link != link:
@@ -226,7 +226,7 @@ func (c *topicCreation) updateCopy(link string, t SourceTopic) *Refusal {
 	}
 	for n, p := range topic.Partitions {
 		if n < len(t.LeaderEpochs) && t.LeaderEpochs[n] > p.LeaderEpoch {
-			c.records = append(c.records, inEpoch(topic, n, t.LeaderEpochs[n]))
+			c.records = append(c.records, withLeaderEpoch(topic, n, t.LeaderEpochs[n]))
 		}
 	}
 	if t.Configs != nil {
@@ -255,8 +255,8 @@ func ChangedSettings(img *Image, topic string, wanted map[string]string) (record
 	return records
 }
 
-// inEpoch returns a record that only raises a partition's leader epoch.
-func inEpoch(t *TopicInfo, partition int, epoch int32) Record {
+// withLeaderEpoch returns a record that only raises a partition's leader epoch.
+func withLeaderEpoch(t *TopicInfo, partition int, epoch int32) Record {
 	p := *t.Partitions[partition]
 	p.LeaderEpoch, p.PartitionEpoch = epoch, p.PartitionEpoch+1
 	return PartitionRecord{TopicID: t.ID, Partition: int32(partition), PartitionInfo: p}
@@ -305,7 +305,7 @@ func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {
 		if op.To == Sealed {
 			f.Ends, f.SealedMillis = t.Ends, env.NowMillis
 			for n, p := range topic.Partitions {
-				d.Records = append(d.Records, inEpoch(topic, n, p.LeaderEpoch+1))
+				d.Records = append(d.Records, withLeaderEpoch(topic, n, p.LeaderEpoch+1))
 			}
 		}
 		d.Records = append(d.Records, f.records(t.Name)...)

@@ -67,7 +67,7 @@ func (op AlterReassignments) reassign(e *elections, topic *TopicInfo, name strin
 		if next, r = e.cancelled(topic, to.Partition); r != nil {
 			return next, false, r
 		}
-		next, differs = e.settle(topic, p, next, electAny, noLosses())
+		next, differs = e.resolve(topic, p, next, electAny, noLosses())
 		return next, differs, nil
 	}
 	if r := checkAssignment(e.img, to.Replicas, 0); r != nil {
@@ -77,7 +77,7 @@ func (op AlterReassignments) reassign(e *elections, topic *TopicInfo, name strin
 		return next, false, Refuse(kerr.InvalidReplicationFactor, "The replication factor is changed from %d to %d", factor,
 			len(to.Replicas))
 	}
-	next, differs = e.settle(topic, p, e.reassigned(p, to.Replicas), electAny, noLosses())
+	next, differs = e.resolve(topic, p, e.reassigned(p, to.Replicas), electAny, noLosses())
 	return next, differs, nil
 }
 
@@ -98,7 +98,7 @@ func (e *elections) reassigned(p *PartitionInfo, target []int32) PartitionInfo {
 	next.Removing = keepIDs(original, func(id int32) bool { return !slices.Contains(target, id) })
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
-	if e.strands(p, &next) {
+	if e.losesAllCopies(p, &next) {
 		// The only live replicas with the records were added by the previous reassignment. Keep them until others have caught
 		// up.
 		next.Replicas = unionIDs(next.Replicas, p.Replicas)
@@ -122,7 +122,7 @@ func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *Re
 	next.Adding, next.Removing = nil, nil
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
-	if e.strands(p, &next) {
+	if e.losesAllCopies(p, &next) {
 		e.settings(t)
 		if !e.unclean {
 			return next, Refuse(kerr.InvalidReplicaAssignment,

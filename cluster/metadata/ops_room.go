@@ -34,7 +34,7 @@ func (op SetBrokerFull) Decide(img *Image, env Env) (Decision, error) {
 		return d, nil
 	}
 	e := newElections(img, env)
-	for t, n := range img.partitionsWhere(e.needsRoom(op.BrokerID)) {
+	for t, n := range img.partitionsWhere(e.movableFromFullBroker(op.BrokerID)) {
 		if len(d.Records) >= maxElectionsAtATime {
 			break
 		}
@@ -43,17 +43,17 @@ func (op SetBrokerFull) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// needsRoom returns a predicate for the partitions that this full broker leads and that a broker with free space could
-// lead.
-func (e *elections) needsRoom(broker int32) func(p *PartitionInfo) bool {
+// movableFromFullBroker returns a predicate for the partitions that this full broker leads and that a broker with free
+// space could lead.
+func (e *elections) movableFromFullBroker(broker int32) func(p *PartitionInfo) bool {
 	return func(p *PartitionInfo) bool {
-		return p.Leader == broker && slices.ContainsFunc(p.ISR, func(id int32) bool { return e.hasRoomFor(p, id) })
+		return p.Leader == broker && slices.ContainsFunc(p.ISR, func(id int32) bool { return e.mayLeadWithSpace(p, id) })
 	}
 }
 
 // OthersHaveRoom reports whether SetBrokerFull could move any leadership from this broker to one with free space.
 func OthersHaveRoom(img *Image, broker int32) bool {
-	for range img.partitionsWhere(newElections(img, Env{}).needsRoom(broker)) {
+	for range img.partitionsWhere(newElections(img, Env{}).movableFromFullBroker(broker)) {
 		return true
 	}
 	return false

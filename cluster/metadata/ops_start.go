@@ -127,7 +127,7 @@ func (s StartNode) concerns(p *PartitionInfo) bool {
 // started returns the partition after this broker's startup.
 func (s StartNode) started(e *elections, t *TopicInfo, old *PartitionInfo, next PartitionInfo,
 	lost losses) (_ PartitionInfo, changed bool) {
-	next, changed = e.settle(t, old, next, electAny, lost)
+	next, changed = e.resolve(t, old, next, electAny, lost)
 	if id := s.Broker.ID; (s.Unclean || lost.wiped == id) && old.Leader == id && next.Leader == id {
 		if lost.wiped == id { // the topic allows unclean elections, so the partition is re-created immediately
 			next.ISR, next.ELR = []int32{id}, nil

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// certificatesEvery is the interval at which the certificate files are checked for changes.
-	certificatesEvery = 10 * time.Second
+	// certificateCheckInterval is the interval at which the certificate files are checked for changes.
+	certificateCheckInterval = 10 * time.Second
 	// certificateWarning is how long before its expiry a certificate causes a warning. The warning is repeated every
 	// certificateWarnInterval.
-	certificateWarning   = 14 * 24 * time.Hour
-	certificateWarnEvery = 24 * time.Hour
+	certificateWarning      = 14 * 24 * time.Hour
+	certificateWarnInterval = 24 * time.Hour
 )
 
 var (
-	errForeignProtocol = errors.New("the certificate is from a public CA and for a different domain")
-	errRefused         = errors.New("the peer rejected this broker's certificate")
+	errForeignDomain       = errors.New("the certificate is from a public CA and for a different domain")
+	errCertificateRejected = errors.New("the peer rejected this broker's certificate")
 )
 
 // verifyPeer verifies the certificate of another node. It must chain to the roots; host names aren't verified. A
@@ -46,7 +46,7 @@ func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.Ce
 	if invalid := (x509.CertificateInvalidError{}); errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage {
 		options.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 		if _, err = leaf.Verify(options); err == nil && !sameOwner(own, leaf) {
-			err = errForeignProtocol
+			err = errForeignDomain
 		}
 	}
 	if err == nil && state.NegotiatedProtocol != alpn {
@@ -89,8 +89,8 @@ func certificateProblem(err error) string {
 		return "the certificate was not issued by this cluster's CA; check that the cluster key and --internal-ca match"
 	case errors.As(err, &notABrokerError{}):
 		return "the certificate does not identify a broker"
-	case errors.Is(err, errForeignProtocol):
-		return errForeignProtocol.Error()
+	case errors.Is(err, errForeignDomain):
+		return errForeignDomain.Error()
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Sprintf("the certificate is only valid from %s to %s; renew it, or check the clocks",
 			invalid.Cert.NotBefore.UTC().Format(time.DateTime), invalid.Cert.NotAfter.UTC().Format(time.DateTime))
@@ -110,7 +110,7 @@ func (p *Peers) watchCertificates() {
 	for {
 		now := time.Now()
 		if leaf := p.creds.Load().own; leaf.NotAfter.Sub(now) < certificateWarning &&
-			now.Sub(warned) >= certificateWarnEvery {
+			now.Sub(warned) >= certificateWarnInterval {
 			warned = now
 			if left := leaf.NotAfter.Sub(now); left <= 0 {
 				p.log.Error("inter-broker certificate has expired; other brokers will reject connections with this broker", "file",
@@ -122,7 +122,7 @@ func (p *Peers) watchCertificates() {
 					"ends", leaf.NotAfter.UTC())
 			}
 		}
-		if !p.pause(certificatesEvery, nil) {
+		if !p.sleep(certificateCheckInterval, nil) {
 			return
 		}
 		changed := certificateFiles(p.cfg)
@@ -155,8 +155,8 @@ func sameFile(a, b os.FileInfo) bool {
 	return a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && os.SameFile(a, b)
 }
 
-// isRefusal reports whether the peer aborted a handshake because of this node's certificate.
-func isRefusal(err error) bool {
+// isCertificateRejection reports whether the peer aborted a handshake because of this node's certificate.
+func isCertificateRejection(err error) bool {
 	op := (*net.OpError)(nil)
 	return errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate")
 }

@@ -84,7 +84,7 @@ func TestCertificates_renewed_files_are_read_and_expiry_is_logged(t *testing.T) 
 			t.Errorf("14 days before the end: %s", &log)
 		}
 		second := save(time.Now().Add(300 * 24 * time.Hour))
-		time.Sleep(2 * certificatesEvery)
+		time.Sleep(2 * certificateCheckInterval)
 		synctest.Wait()
 		if !p.creds.Load().own.Equal(second) {
 			t.Errorf("the renewed certificate isn't used: %s", &log)

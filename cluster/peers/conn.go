@@ -17,11 +17,11 @@ import (
 )
 
 var (
-	errIdle     = errors.New("idle timeout")
-	errForgot   = errors.New("the node is no longer known")
-	errNoFrame  = errors.New("the peer sent a malformed frame")
-	errReplaced = errors.New("superseded by newer connections from the node")
-	errCrowded  = errors.New("too many connections")
+	errIdle               = errors.New("idle timeout")
+	errUnknownNode        = errors.New("the node is no longer known")
+	errMalformedFrame     = errors.New("the peer sent a malformed frame")
+	errReplaced           = errors.New("superseded by newer connections from the node")
+	errTooManyConnections = errors.New("too many connections")
 )
 
 func errTwoProcesses(id int32) error { return fmt.Errorf("two processes have node ID %d", id) }
@@ -49,40 +49,40 @@ type conn struct {
 
 	lastRead, lastWrite atomic.Int64 // in Peers.nanos; lastRead is busy while a frame is being handled
 
-	wake  chan struct{} // signals that frames are queued
-	ended chan struct{}
+	wake   chan struct{} // signals that frames are queued
+	closed chan struct{}
 
-	mu    sync.Mutex
-	room  sync.Cond // uses mu; signals that the queue was emptied or the connection closed
-	queue []frame
-	bytes int
-	done  bool
-	cause error
+	mu          sync.Mutex
+	hasCapacity sync.Cond // uses mu; signals that the queue was emptied or the connection closed
+	queue       []frame
+	bytes       int
+	done        bool
+	cause       error
 }
 
 // busy is the value of lastRead while a frame is being handled: meanwhile the peer does not count as idle.
 const busy = math.MaxInt64
 
 // newConn returns a conn, which must be passed to register.
-func (p *Peers) newConn(made *connected, service service, dialed bool) *conn {
+func (p *Peers) newConn(made *establishedConn, service service, dialed bool) *conn {
 	c := &conn{
 		p: p, raw: made.raw, nc: made.nc, node: made.node, instance: made.instance, directory: made.directory,
-		service: service, dialed: dialed, number: p.made.Add(1),
-		wake: make(chan struct{}, 1), ended: make(chan struct{}),
+		service: service, dialed: dialed, number: p.connCount.Add(1),
+		wake: make(chan struct{}, 1), closed: make(chan struct{}),
 	}
 	c.serving, c.stop = context.WithCancel(p.ctx)
-	c.room.L = &c.mu
+	c.hasCapacity.L = &c.mu
 	now := p.nanos()
 	c.lastRead.Store(now)
 	c.lastWrite.Store(now)
 	return c
 }
 
-// adopt adds a connection to the tables if the limits allow it. If read isn't nil, it also starts the writer and the
+// register adds a connection to the tables if the limits allow it. If read isn't nil, it also starts the writer and the
 // reader. After an error, the caller has to close the connection.
-func (p *Peers) adopt(c *conn, read func()) error {
+func (p *Peers) register(c *conn, read func()) error {
 	p.mu.Lock()
-	err := p.adoptLocked(c)
+	err := p.registerLocked(c)
 	var oldest *conn
 	if err == nil && !c.dialed && c.node >= 0 {
 		oldest = p.excessLocked(c)
@@ -96,23 +96,23 @@ func (p *Peers) adopt(c *conn, read func()) error {
 		return err
 	}
 	if oldest != nil {
-		oldest.end(errReplaced, true)
+		oldest.close(errReplaced, true)
 	}
 	p.sweepOnce.Do(func() { p.background(p.sweep) })
 	return nil
 }
 
-func (p *Peers) adoptLocked(c *conn) error {
+func (p *Peers) registerLocked(c *conn) error {
 	if p.closed {
 		return errClosed
 	}
 	if len(p.conns) >= maxConnections {
-		return fmt.Errorf("%w: %w", errNotSent, errCrowded)
+		return fmt.Errorf("%w: %w", errNotSent, errTooManyConnections)
 	}
 	if c.node >= 0 {
 		n := p.nodeLocked(c.node)
 		if n == nil {
-			return fmt.Errorf("%w: %w", errNotSent, errCrowded)
+			return fmt.Errorf("%w: %w", errNotSent, errTooManyConnections)
 		}
 		n.conns[c] = struct{}{}
 	}
@@ -133,14 +133,14 @@ func (p *Peers) excessLocked(c *conn) (oldest *conn) {
 			oldest = other
 		}
 	}
-	if count <= maxConnectionsOfNode || oldest == c {
+	if count <= maxConnectionsPerNode || oldest == c {
 		return nil
 	}
 	return oldest
 }
 
-// end closes the connection. byUs is set if this side closes it, not the peer or the network.
-func (c *conn) end(cause error, byUs bool) {
+// close closes the connection. byUs is set if this side closes it, not the peer or the network.
+func (c *conn) close(cause error, byUs bool) {
 	c.mu.Lock()
 	if c.done {
 		c.mu.Unlock()
@@ -148,7 +148,7 @@ func (c *conn) end(cause error, byUs bool) {
 	}
 	c.done, c.cause = true, cause
 	c.queue, c.bytes = nil, 0
-	c.room.Broadcast()
+	c.hasCapacity.Broadcast()
 	c.mu.Unlock()
 	_ = c.raw.Close()
 	p := c.p
@@ -158,7 +158,7 @@ func (c *conn) end(cause error, byUs bool) {
 		delete(n.conns, c)
 	}
 	p.mu.Unlock()
-	close(c.ended)
+	close(c.closed)
 	if c.calls != nil {
 		c.calls.fail()
 	}
@@ -166,7 +166,7 @@ func (c *conn) end(cause error, byUs bool) {
 	p.log.Debug("inter-broker connection closed", "node", c.node, "service", c.service.String(), "dialed", c.dialed,
 		"reason", cause)
 	if !byUs && c.node >= 0 {
-		p.ended(c.node)
+		p.onConnectionLost(c.node)
 	}
 }
 
@@ -192,7 +192,7 @@ func (c *conn) putWait(f frame) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.done && !c.fits(f) {
-		c.room.Wait()
+		c.hasCapacity.Wait()
 	}
 	if c.done {
 		return false
@@ -221,17 +221,17 @@ func (c *conn) writeLoop() {
 	for {
 		select {
 		case <-c.wake:
-		case <-c.ended:
+		case <-c.closed:
 			return
 		}
 		c.mu.Lock()
 		queue := c.queue
 		c.queue, c.bytes = spare[:0], 0
-		c.room.Broadcast()
+		c.hasCapacity.Broadcast()
 		c.mu.Unlock()
 		if len(queue) > 0 {
 			if err := c.write(queue); err != nil {
-				c.end(err, false)
+				c.close(err, false)
 				return
 			}
 			c.lastWrite.Store(c.p.nanos())
@@ -286,12 +286,12 @@ func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 		}
 		switch {
 		case err == nil:
-		case errors.Is(err, errFrameSize), errors.Is(err, errNoFrame):
-			c.p.refusals.note(kindFrame, c.raw.RemoteAddr(), fmt.Errorf("node %d: %w", c.node, err))
-			c.end(err, true)
+		case errors.Is(err, errFrameSize), errors.Is(err, errMalformedFrame):
+			c.p.rejections.record(kindFrame, c.raw.RemoteAddr(), fmt.Errorf("node %d: %w", c.node, err))
+			c.close(err, true)
 			return
 		default:
-			c.end(err, false)
+			c.close(err, false)
 			return
 		}
 	}
@@ -300,7 +300,7 @@ func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 // sweep checks all connections until Close. It closes those that are idle or whose node was replaced or is no longer
 // known, and sends a keepalive on those that haven't sent anything recently.
 func (p *Peers) sweep() {
-	for p.pause(sweepEvery, nil) {
+	for p.sleep(sweepInterval, nil) {
 		p.mu.Lock()
 		conns := slices.Collect(maps.Keys(p.conns))
 		p.mu.Unlock()
@@ -308,24 +308,24 @@ func (p *Peers) sweep() {
 		for _, c := range conns {
 			c.sweep(now)
 		}
-		p.forgetCallers()
+		p.evictCallers()
 	}
 }
 
 func (c *conn) sweep(now int64) {
 	if now-c.lastRead.Load() > int64(idleTimeout) {
-		c.end(errIdle, false)
+		c.close(errIdle, false)
 		return
 	}
 	if c.node >= 0 && c.p.cfg.Replaced(c.node, c.directory) {
-		c.end(errReplacedNode(c.node), true)
+		c.close(errReplacedNode(c.node), true)
 		return
 	}
 	if c.kept && c.p.cfg.Address(c.node) == "" {
-		c.end(errForgot, true)
+		c.close(errUnknownNode, true)
 		return
 	}
-	if now-c.lastWrite.Load() >= int64(pingEvery) {
+	if now-c.lastWrite.Load() >= int64(keepaliveInterval) {
 		c.mu.Lock()
 		if !c.done && len(c.queue) == 0 {
 			c.putLocked(messageFrame(nil))

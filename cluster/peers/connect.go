@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// connected is a connection whose hello was accepted.
-type connected struct {
+// establishedConn is a connection whose hello was accepted.
+type establishedConn struct {
 	raw       net.Conn // the TCP connection; closing it never waits, unlike TLS
 	nc        net.Conn
 	node      int32
@@ -20,12 +20,12 @@ type connected struct {
 	address   string // the address that was dialed; "" for an incoming connection
 }
 
-// refusedError holds the response of a node that rejected a hello.
-type refusedError struct {
-	answer answer
+// rejectedError holds the response of a node that rejected a hello.
+type rejectedError struct {
+	response helloResponse
 }
 
-func (e *refusedError) Error() string { return e.answer.Text }
+func (e *rejectedError) Error() string { return e.response.Text }
 
 // secureServer and secureClient do the TLS handshake if TLS is used. The caller sets the deadline.
 func (p *Peers) secureServer(ctx context.Context, raw net.Conn) (net.Conn, error) {
@@ -47,8 +47,8 @@ func (p *Peers) secureClient(ctx context.Context, raw net.Conn) (net.Conn, error
 }
 
 // connect opens a connection for a service. Its errors wrap errNotSent. If the port is closed, connectionRefused is
-// true for the error; if the hello was rejected, it wraps a *refusedError.
-func (p *Peers) connect(ctx context.Context, address string, service service, to int32) (*connected, error) {
+// true for the error; if the hello was rejected, it wraps a *rejectedError.
+func (p *Peers) connect(ctx context.Context, address string, service service, to int32) (*establishedConn, error) {
 	if p.ctx.Err() != nil {
 		return nil, errClosed
 	}
@@ -56,25 +56,26 @@ func (p *Peers) connect(ctx context.Context, address string, service service, to
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 	made, err := p.tryConnect(ctx, address, service, to)
-	switch refused := (*refusedError)(nil); {
+	switch refused := (*rejectedError)(nil); {
 	case err == nil:
 		return made, nil
 	case p.ctx.Err() != nil:
 		return nil, errClosed
-	case errors.As(err, &refused) && refused.answer.Status == oneself:
+	case errors.As(err, &refused) && refused.response.Status == sameProcess:
 		return nil, errSelf
 	default:
 		return nil, fmt.Errorf("%w to %s: %w", errNotSent, address, err)
 	}
 }
 
-func (p *Peers) tryConnect(ctx context.Context, address string, service service, to int32) (_ *connected, err error) {
-	dialing, cancel := context.WithTimeout(ctx, dialTime)
+func (p *Peers) tryConnect(ctx context.Context, address string, service service, to int32) (_ *establishedConn,
+	err error) {
+	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	raw, err := p.cfg.Dial(dialing, "tcp", address)
 	cancel()
 	if err != nil {
 		if to >= 0 && connectionRefused(err) {
-			p.refusedAt(to, address)
+			p.onConnectionRefused(to, address)
 		}
 		return nil, err
 	}
@@ -83,30 +84,30 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 			_ = raw.Close()
 		}
 	}()
-	_ = raw.SetDeadline(time.Now().Add(handshakeTime))
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	interrupt := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	defer interrupt()
 	nc, err := p.secureClient(ctx, raw)
 	if err != nil {
-		return nil, explain(err)
+		return nil, explainHandshakeError(err)
 	}
 	h := hello{Service: service, From: p.cfg.NodeID(), To: to, Instance: p.instance, Directory: p.cfg.Directory,
 		ClusterID: p.cfg.ClusterID()}
 	if _, err := nc.Write(h.append()); err != nil {
-		return nil, explain(err)
+		return nil, explainHandshakeError(err)
 	}
-	a, err := readAnswer(nc)
+	a, err := readHelloResponse(nc)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		return nil, explain(err)
+		return nil, explainHandshakeError(err)
 	}
 	if a.Status != accepted {
 		if to >= 0 {
-			p.goneFrom(to, address, a.Instance)
+			p.onOtherProcess(to, address, a.Instance)
 		}
-		return nil, &refusedError{answer: a}
+		return nil, &rejectedError{response: a}
 	}
 	if to >= 0 && a.Node != to {
 		return nil, fmt.Errorf("reached node %d instead of node %d", a.Node, to)
@@ -123,13 +124,14 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 	_ = raw.SetDeadline(time.Time{})
 	if a.Node >= 0 {
 		p.recordInstance(a.Node, a.Instance)
-		p.reached(a.Node, a.Instance, address)
+		p.recordAddress(a.Node, a.Instance, address)
 	}
-	return &connected{raw: raw, nc: nc, node: a.Node, instance: a.Instance, directory: a.Directory, address: address}, nil
+	return &establishedConn{raw: raw, nc: nc, node: a.Node, instance: a.Instance, directory: a.Directory,
+		address: address}, nil
 }
 
-// explain adds the likely cause to a handshake error.
-func explain(err error) error {
+// explainHandshakeError adds the likely cause to a handshake error.
+func explainHandshakeError(err error) error {
 	k, ok := kindOf(err)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
@@ -138,9 +140,9 @@ func explain(err error) error {
 			err)
 	case ok && k == kindNoTLS:
 		return fmt.Errorf("the peer does not use TLS; check that it has the cluster key: %w", err)
-	case ok && k == kindRefused:
+	case ok && k == kindOwnCertificate:
 		return fmt.Errorf("%w; check that it has not expired, and that the cluster key and --internal-ca match: %w",
-			errRefused,
+			errCertificateRejected,
 			err)
 	case ok && k == kindCertificate:
 		return fmt.Errorf("invalid peer certificate: %s (%w)", certificateProblem(err), err)

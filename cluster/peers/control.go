@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// errEnded wraps errNotSent: the connection closed before the request was sent. A retry on a new connection may
-// succeed.
-var errEnded = fmt.Errorf("%w: the connection is closed", errNotSent)
+// errConnectionClosed wraps errNotSent: the connection closed before the request was sent. A retry on a new connection
+// may succeed.
+var errConnectionClosed = fmt.Errorf("%w: the connection is closed", errNotSent)
 
 // caller sends Control requests to one node, over a connection that it opens on demand.
 type caller struct {
@@ -51,8 +51,8 @@ func (p *Peers) callerOf(to int32) (*caller, error) {
 	return c, nil
 }
 
-// forgetCallers removes the callers that have no connection and whose node has no address.
-func (p *Peers) forgetCallers() {
+// evictCallers removes the callers that have no connection and whose node has no address.
+func (p *Peers) evictCallers() {
 	p.mu.Lock()
 	callers := slices.Collect(maps.Values(p.callers))
 	p.mu.Unlock()
@@ -76,7 +76,7 @@ func (c *caller) call(ctx context.Context, request []byte) ([]byte, error) {
 			return nil, err
 		}
 		response, err := conn.request(ctx, request)
-		if n == attempts || !errors.Is(err, errEnded) {
+		if n == attempts || !errors.Is(err, errConnectionClosed) {
 			return response, err
 		}
 	}
@@ -114,7 +114,7 @@ func (c *caller) connection(ctx context.Context) (*conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.conn == nil {
-		return nil, errEnded
+		return nil, errConnectionClosed
 	}
 	return c.conn, nil
 }
@@ -143,7 +143,7 @@ func (c *caller) dial() (*conn, error) {
 	}
 	conn := c.p.newConn(made, control, true)
 	conn.kept, conn.calls = true, newPendingCalls()
-	if err := c.p.adopt(conn, func() { c.p.readResponses(conn) }); err != nil {
+	if err := c.p.register(conn, func() { c.p.readResponses(conn) }); err != nil {
 		_ = conn.raw.Close()
 		return nil, err
 	}
@@ -155,12 +155,12 @@ type pendingCalls struct {
 	mu      sync.Mutex
 	last    uint64
 	waiting map[uint64]chan callResult
-	over    bool
+	closed  bool
 }
 
 type callResult struct {
-	answer []byte
-	err    error
+	response []byte
+	err      error
 }
 
 func newPendingCalls() *pendingCalls { return &pendingCalls{waiting: map[uint64]chan callResult{}} }
@@ -169,8 +169,8 @@ func (w *pendingCalls) add() (uint64, chan callResult, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case w.over:
-		return 0, nil, errEnded
+	case w.closed:
+		return 0, nil, errConnectionClosed
 	case len(w.waiting) >= maxCalls:
 		return 0, nil, errBusy
 	}
@@ -186,20 +186,20 @@ func (w *pendingCalls) remove(id uint64) {
 	delete(w.waiting, id)
 }
 
-// answer passes a response to its call, unless the caller has stopped waiting.
-func (w *pendingCalls) answer(id uint64, b []byte) {
+// complete passes a response to its call, unless the caller has stopped waiting.
+func (w *pendingCalls) complete(id uint64, b []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if result := w.waiting[id]; result != nil {
 		delete(w.waiting, id)
-		result <- callResult{answer: b}
+		result <- callResult{response: b}
 	}
 }
 
 func (w *pendingCalls) fail() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.over = true
+	w.closed = true
 	for id, result := range w.waiting {
 		delete(w.waiting, id)
 		result <- callResult{err: errInterrupted}
@@ -208,7 +208,7 @@ func (w *pendingCalls) fail() {
 
 // request sends a request and waits for its response.
 func (c *conn) request(ctx context.Context, request []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	ctx, cancel := context.WithTimeout(ctx, maxCallTimeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	id, result, err := c.calls.add()
@@ -219,13 +219,13 @@ func (c *conn) request(ctx context.Context, request []byte) ([]byte, error) {
 	if !c.put(requestFrame(id, uint32(millis), request)) {
 		c.calls.remove(id)
 		if c.isDone() {
-			return nil, errEnded
+			return nil, errConnectionClosed
 		}
 		return nil, errBusy
 	}
 	select {
 	case r := <-result:
-		return r.answer, r.err
+		return r.response, r.err
 	case <-ctx.Done():
 		c.calls.remove(id)
 		return nil, fmt.Errorf("%w: %w", errInterrupted, ctx.Err())
@@ -236,32 +236,32 @@ func (c *conn) request(ctx context.Context, request []byte) ([]byte, error) {
 func (p *Peers) readResponses(c *conn) {
 	c.readFrames(maxControlMessage, func(b []byte) error {
 		if len(b) < responseHead {
-			return errNoFrame
+			return errMalformedFrame
 		}
-		c.calls.answer(binary.BigEndian.Uint64(b), b[responseHead:])
+		c.calls.complete(binary.BigEndian.Uint64(b), b[responseHead:])
 		return nil
 	})
 }
 
-// served counts the inbound requests of a connection that are being handled.
-type served struct {
-	mu    sync.Mutex
-	room  sync.Cond // uses mu; signals that a request has completed
-	calls int
-	bytes int
+// inboundCalls counts the inbound requests of a connection that are being handled.
+type inboundCalls struct {
+	mu          sync.Mutex
+	hasCapacity sync.Cond // uses mu; signals that a request has completed
+	calls       int
+	bytes       int
 }
 
 // readRequests passes a connection's requests to the handler, which handles them concurrently.
 func (p *Peers) readRequests(c *conn) {
-	s := &served{}
-	s.room.L = &s.mu
+	s := &inboundCalls{}
+	s.hasCapacity.L = &s.mu
 	c.readFrames(maxControlMessage, func(b []byte) error {
 		if len(b) < requestHead {
-			return errNoFrame
+			return errMalformedFrame
 		}
 		s.mu.Lock()
 		for s.calls >= maxServedCalls || s.calls > 0 && s.bytes+len(b) > maxServedBytes {
-			s.room.Wait()
+			s.hasCapacity.Wait()
 		}
 		s.calls++
 		s.bytes += len(b)
@@ -271,7 +271,7 @@ func (p *Peers) readRequests(c *conn) {
 			s.mu.Lock()
 			s.calls--
 			s.bytes -= len(b)
-			s.room.Signal()
+			s.hasCapacity.Signal()
 			s.mu.Unlock()
 		}()
 		return nil
@@ -284,16 +284,16 @@ func (p *Peers) serveCall(c *conn, b []byte) {
 		if r := recover(); r != nil {
 			p.log.Error("panic while handling a request from another broker", "node", c.node, "panic", r,
 				"stack", string(debug.Stack()))
-			c.end(fmt.Errorf("panic: %v", r), true)
+			c.close(fmt.Errorf("panic: %v", r), true)
 		}
 	}()
 	id, millis := binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:])
-	ctx, cancel := context.WithTimeout(c.serving, min(time.Duration(millis)*time.Millisecond, maxCallTime))
+	ctx, cancel := context.WithTimeout(c.serving, min(time.Duration(millis)*time.Millisecond, maxCallTimeout))
 	defer cancel()
 	response := (*p.handler.Load()).Call(ctx, c.node, b[requestHead:])
 	if len(response) > maxControlMessage-responseHead {
 		p.log.Error("response to another broker is too large", "node", c.node, "bytes", len(response))
-		c.end(errTooLarge, true)
+		c.close(errTooLarge, true)
 		return
 	}
 	c.putWait(responseFrame(id, response))

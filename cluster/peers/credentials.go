@@ -50,13 +50,13 @@ func newCredentials(cfg Config) (*credentials, error) {
 		if !roots.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("%s contains no certificate", cfg.CAFile)
 		}
-		return mutual(certificate, roots).onlyBrokers(cfg.IsBroker), nil
+		return mutualTLS(certificate, roots).onlyBrokers(cfg.IsBroker), nil
 	case len(cfg.Key) > 0:
-		certificate, roots, err := mint(cfg.Key)
+		certificate, roots, err := issueCertificate(cfg.Key)
 		if err != nil {
 			return nil, err
 		}
-		return mutual(certificate, roots), nil
+		return mutualTLS(certificate, roots), nil
 	default:
 		return nil, nil
 	}
@@ -84,9 +84,9 @@ func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return tls.X509KeyPair(certificate, key)
 }
 
-// mint creates a node certificate, signed by the CA that is derived from the cluster key. Certificates never expire:
-// the clocks of nodes may differ, and a certificate lives only as long as its process.
-func mint(key []byte) (tls.Certificate, *x509.CertPool, error) {
+// issueCertificate creates a node certificate, signed by the CA that is derived from the cluster key. Certificates
+// never expire: the clocks of nodes may differ, and a certificate lives only as long as its process.
+func issueCertificate(key []byte) (tls.Certificate, *x509.CertPool, error) {
 	if len(key) < minKeyBytes {
 		return tls.Certificate{}, nil, fmt.Errorf("the cluster key must have at least %d bytes, but has %d", minKeyBytes,
 			len(key))
@@ -133,9 +133,9 @@ func mint(key []byte) (tls.Certificate, *x509.CertPool, error) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: leaf}, roots, nil
 }
 
-// mutual configures mutual TLS: both sides must present a certificate that chains to the roots. Host names aren't
+// mutualTLS configures mutual TLS: both sides must present a certificate that chains to the roots. Host names aren't
 // verified.
-func mutual(certificate tls.Certificate, roots *x509.CertPool) *credentials {
+func mutualTLS(certificate tls.Certificate, roots *x509.CertPool) *credentials {
 	own := certificate.Leaf
 	base := tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{certificate}, NextProtos: []string{alpn},

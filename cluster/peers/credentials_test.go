@@ -50,9 +50,9 @@ func TestKey_is_long_enough_or_rejected(t *testing.T) {
 	if _, err := New(Config{Key: []byte("short")}); err == nil || !strings.Contains(err.Error(), "16 bytes") {
 		t.Error(err)
 	}
-	a, rootsA, err := mint(testKey)
+	a, rootsA, err := issueCertificate(testKey)
 	testkit.Check(t, err)
-	b, rootsB, err := mint(testKey)
+	b, rootsB, err := issueCertificate(testKey)
 	testkit.Check(t, err)
 	if !rootsA.Equal(rootsB) {
 		t.Error("two nodes with the same key trust different CAs")

@@ -39,7 +39,7 @@
 //	text        uint16 length and bytes: the reason for a rejection
 //
 // A dialer that doesn't begin with the magic gets no response. The whole handshake, TLS included, has to be done within
-// handshakeTime.
+// handshakeTimeout.
 //
 // If a process is suspended for a long time, another broker may take over its node ID. From then on, the process may
 // not act as that node; Config.Replaced distinguishes the two by their directories. Its Raft and Kafka connections are
@@ -48,11 +48,11 @@
 // # Frames
 //
 // After the hello, a Kafka connection carries Kafka's protocol. On the others, both sides send frames: a uint32 length
-// and that many bytes. An empty frame is a keepalive. A side sends one when it has sent nothing else for pingEvery, and
-// closes the connection when it has received nothing for idleTimeout. This detects a broken connection much sooner than
-// TCP would. Raft: each frame from the dialer is a message. Control: a request is a uint64 ID that the dialer chooses,
-// its timeout in milliseconds as a uint32, and the body. A response is the ID and the body; responses come in any
-// order.
+// and that many bytes. An empty frame is a keepalive. A side sends one when it has sent nothing else for
+// keepaliveInterval, and closes the connection when it has received nothing for idleTimeout. This detects a broken
+// connection much sooner than TCP would. Raft: each frame from the dialer is a message. Control: a request is a uint64
+// ID that the dialer chooses, its timeout in milliseconds as a uint32, and the body. A response is the ID and the body;
+// responses come in any order.
 //
 // # Process exits
 //

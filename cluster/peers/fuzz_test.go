@@ -36,15 +36,15 @@ func FuzzHello(f *testing.F) {
 
 // FuzzResponse is FuzzHello for answers.
 func FuzzResponse(f *testing.F) {
-	f.Add((answer{Status: accepted, Node: 1, Instance: 2}).append())
-	f.Add((answer{Status: otherNode, Node: -1, Instance: 2, Text: "this is node 1, and not node 4"}).append())
+	f.Add((helloResponse{Status: accepted, Node: 1, Instance: 2}).append())
+	f.Add((helloResponse{Status: wrongNode, Node: -1, Instance: 2, Text: "this is node 1, and not node 4"}).append())
 	f.Add([]byte("KBPR\x00\x01\x00\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		a, err := readAnswer(bytes.NewReader(b))
+		a, err := readHelloResponse(bytes.NewReader(b))
 		if err != nil {
 			return
 		}
-		again, err := readAnswer(bytes.NewReader(a.append()))
+		again, err := readHelloResponse(bytes.NewReader(a.append()))
 		if err != nil || again.Status != a.Status || again.Node != a.Node || again.Instance != a.Instance ||
 			again.Directory != a.Directory || len(a.Text) <= maxText && again.Text != a.Text {
 			t.Errorf("%+v became %+v, %v", a, again, err)

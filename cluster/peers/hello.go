@@ -38,15 +38,15 @@ func (s service) String() string {
 type status byte
 
 const (
-	accepted     status = 0
-	otherVersion status = 1
-	otherCluster status = 2
-	otherNode    status = 3 // the receiver isn't the node that the dialer expected
-	sameNode     status = 4 // another process has the dialer's node ID
-	oneself      status = 5 // the dialer has reached itself
-	notReady     status = 6 // the service isn't available yet, or no longer
-	tooMany      status = 7
-	badHello     status = 8
+	accepted        status = 0
+	wrongVersion    status = 1
+	wrongCluster    status = 2
+	wrongNode       status = 3 // the receiver isn't the node that the dialer expected
+	duplicateNodeID status = 4 // another process has the dialer's node ID
+	sameProcess     status = 5 // the dialer has reached itself
+	notReady        status = 6 // the service isn't available yet, or no longer
+	tooMany         status = 7
+	badHello        status = 8
 )
 
 const (
@@ -65,8 +65,8 @@ type hello struct {
 	ClusterID string
 }
 
-// answer is the response to a hello.
-type answer struct {
+// helloResponse is the response to a hello.
+type helloResponse struct {
 	Status    status
 	Node      int32
 	Instance  uint64
@@ -145,7 +145,7 @@ func readHello(r io.Reader) (hello, error) {
 	return h, nil
 }
 
-func (a answer) append() []byte {
+func (a helloResponse) append() []byte {
 	b := []byte{byte(a.Status)}
 	b = binary.BigEndian.AppendUint32(b, uint32(a.Node))
 	b = binary.BigEndian.AppendUint64(b, a.Instance)
@@ -161,22 +161,22 @@ func (a answer) append() []byte {
 	return withPrefix(append(b, text...))
 }
 
-func readAnswer(r io.Reader) (answer, error) {
+func readHelloResponse(r io.Reader) (helloResponse, error) {
 	const fixed = 1 + 4 + 8 + 16 + 2
 	v, b, err := readPrefixed(r)
 	if err != nil {
-		return answer{}, err
+		return helloResponse{}, err
 	}
 	if v != version {
-		return answer{}, errVersion
+		return helloResponse{}, errVersion
 	}
 	if len(b) < fixed || len(b) != fixed+int(binary.BigEndian.Uint16(b[fixed-2:])) {
-		return answer{}, errHello
+		return helloResponse{}, errHello
 	}
-	a := answer{Status: status(b[0]), Node: int32(binary.BigEndian.Uint32(b[1:])),
+	a := helloResponse{Status: status(b[0]), Node: int32(binary.BigEndian.Uint32(b[1:])),
 		Instance: binary.BigEndian.Uint64(b[5:]), Directory: [16]byte(b[13:]), Text: string(b[fixed:])}
 	if a.Status > badHello || a.Node < -1 || a.Instance == 0 || !printable(a.Text) {
-		return answer{}, errHello
+		return helloResponse{}, errHello
 	}
 	return a, nil
 }

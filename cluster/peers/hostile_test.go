@@ -80,7 +80,7 @@ func TestHostile_unauthenticated_peers_learn_nothing_and_are_logged_once_a_minut
 			t.Errorf("logged %d times: %v", n, a.log)
 		}
 		before := a.log.count("rejected a connection")
-		time.Sleep(refusalEvery)
+		time.Sleep(rejectionLogInterval)
 		knock(t, c, a, says["HTTP"])
 		synctest.Wait()
 		if n := a.log.count("rejected a connection"); n != before+1 || a.log.count("more=") != 1 {
@@ -130,9 +130,9 @@ func TestHostile_certificates_that_the_key_has_not_signed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, net: newNetwork(), key: testKey}
 		a, b := c.start(1), c.start(2)
-		certificate, _, err := mint(otherKey)
+		certificate, _, err := issueCertificate(otherKey)
 		testkit.Check(t, err)
-		own, _, err := mint(testKey)
+		own, _, err := issueCertificate(testKey)
 		testkit.Check(t, err)
 		for name, cfg := range map[string]*tls.Config{
 			"of another key": {InsecureSkipVerify: true, Certificates: []tls.Certificate{certificate},
@@ -180,7 +180,7 @@ func TestHostile_nodes_in_the_wrong_place(t *testing.T) {
 		wantRefused("a node of the same id", "this node also has ID 1", err)
 		settle(30 * time.Second)
 		unmoved(t, a, b)
-		for _, k := range []kind{kindCluster, kindNode, kindSameNode} {
+		for _, k := range []rejectionKind{kindCluster, kindNode, kindSameNode} {
 			if n := a.log.count(k.String()); n != 1 {
 				t.Errorf("%v: logged %d times", k, n)
 			}
@@ -200,8 +200,9 @@ func TestHostile_responses_from_the_wrong_node_are_rejected(t *testing.T) {
 		l := c.net.listen(addressOf(2))
 		defer l.Close()
 		for _, said := range [][]byte{
-			answer{Status: accepted, Node: 3, Instance: 7}.append(), answer{Status: accepted, Node: -1, Instance: 7}.append(),
-			answer{Status: accepted, Node: 2}.append(), []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), nil,
+			helloResponse{Status: accepted, Node: 3, Instance: 7}.append(), helloResponse{Status: accepted, Node: -1,
+				Instance: 7}.append(),
+			helloResponse{Status: accepted, Node: 2}.append(), []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), nil,
 		} {
 			go func() {
 				nc, err := l.Accept()
@@ -233,7 +234,7 @@ func shaken(t *testing.T, c *cluster, m *member, service service) net.Conn {
 	if _, err := nc.Write(greeting.append()); err != nil {
 		t.Fatal(err)
 	}
-	if a, err := readAnswer(nc); err != nil || a.Status != accepted {
+	if a, err := readHelloResponse(nc); err != nil || a.Status != accepted {
 		t.Fatalf("%+v, %v", a, err)
 	}
 	return nc
@@ -299,7 +300,7 @@ func TestHostile_slow_and_many_handshakes_do_not_lock_out_other_nodes(t *testing
 			}
 		}()
 		_, _ = io.ReadAll(slow)
-		if took := time.Since(began); took > handshakeTime {
+		if took := time.Since(began); took > handshakeTimeout {
 			t.Errorf("it was given %v", took)
 		}
 		_ = slow.Close()
@@ -334,12 +335,12 @@ func TestHostile_connections_of_a_node_have_a_bound(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a := c.start(1)
 		var all []net.Conn
-		for range 3 * maxConnectionsOfNode {
+		for range 3 * maxConnectionsPerNode {
 			all = append(all, shaken(t, c, a, raft))
 		}
 		synctest.Wait()
 		a.Peers.mu.Lock()
-		if n := len(a.Peers.conns); n != maxConnectionsOfNode {
+		if n := len(a.Peers.conns); n != maxConnectionsPerNode {
 			t.Errorf("%d connections", n)
 		}
 		a.Peers.mu.Unlock()

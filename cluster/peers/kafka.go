@@ -39,9 +39,9 @@ func (l *kafkaListener) open() bool {
 	}
 }
 
-// hand passes a connection to Accept, or closes it if it isn't accepted in time.
-func (l *kafkaListener) hand(ctx context.Context, nc net.Conn) {
-	t := time.NewTimer(handshakeTime)
+// deliver passes a connection to Accept, or closes it if it isn't accepted in time.
+func (l *kafkaListener) deliver(ctx context.Context, nc net.Conn) {
+	t := time.NewTimer(handshakeTimeout)
 	defer t.Stop()
 	select {
 	case l.conns <- nc:

@@ -31,37 +31,37 @@ const (
 	maxHandshakes = 256
 	// maxConnections is the maximum number of connections, excluding Kafka protocol connections.
 	maxConnections = 2048
-	// maxConnectionsOfNode is the maximum number of connections per node and service. Above it, the node's oldest
+	// maxConnectionsPerNode is the maximum number of connections per node and service. Above it, the node's oldest
 	// connection is closed.
-	maxConnectionsOfNode = 4
+	maxConnectionsPerNode = 4
 	// maxNodes is the maximum number of known nodes.
 	maxNodes = 1024
 	// maxWaitingKafka is how many Kafka connections may wait for Accept.
 	maxWaitingKafka = 64
 
-	// dialTime is the timeout for establishing a TCP connection.
-	dialTime = time.Second
-	// handshakeTime is the timeout for the TLS handshake and the hello combined.
-	handshakeTime = 3 * time.Second
-	// pingEvery is the idle time after which a keepalive (an empty frame) is sent.
-	pingEvery = 500 * time.Millisecond
+	// dialTimeout is the timeout for establishing a TCP connection.
+	dialTimeout = time.Second
+	// handshakeTimeout is the timeout for the TLS handshake and the hello combined.
+	handshakeTimeout = 3 * time.Second
+	// keepaliveInterval is the idle time after which a keepalive (an empty frame) is sent.
+	keepaliveInterval = 500 * time.Millisecond
 	// idleTimeout is the idle timeout of a connection.
 	idleTimeout = 3 * time.Second
-	// sweepEvery is the interval at which connections are checked for timeouts.
-	sweepEvery = 250 * time.Millisecond
+	// sweepInterval is the interval at which connections are checked for timeouts.
+	sweepInterval = 250 * time.Millisecond
 	// minBackoff and maxBackoff bound the reconnect backoff.
 	minBackoff = 10 * time.Millisecond
 	maxBackoff = 500 * time.Millisecond
-	// steadyAfter is how long a connection must stay open before the reconnect backoff is reset.
-	steadyAfter = time.Second
-	// forgetAfter is how long a link is kept after its node has lost its address.
-	forgetAfter = time.Minute
-	// maxCallTime is the maximum timeout of a call and of its handler.
-	maxCallTime = time.Minute
+	// backoffResetAfter is how long a connection must stay open before the reconnect backoff is reset.
+	backoffResetAfter = time.Second
+	// linkExpiry is how long a link is kept after its node has lost its address.
+	linkExpiry = time.Minute
+	// maxCallTimeout is the maximum timeout of a call and of its handler.
+	maxCallTimeout = time.Minute
 	// replacedWait is how long a node's new process waits for the previous process's connections to close.
 	replacedWait = 200 * time.Millisecond
-	// refusalEvery is the minimum interval between log messages about rejected connections, per reason.
-	refusalEvery = time.Minute
+	// rejectionLogInterval is the minimum interval between log messages about rejected connections, per reason.
+	rejectionLogInterval = time.Minute
 
 	// chunkBytes is the initial buffer size for a frame. The buffer grows as more bytes arrive.
 	chunkBytes = 1 << 20
@@ -69,9 +69,9 @@ const (
 	bufferBytes = 32 << 10
 )
 
-// probePauses are the delays before each probe of a node whose connection has closed. More than one may be needed: an
+// probeDelays are the delays before each probe of a node whose connection has closed. More than one may be needed: an
 // exiting process closes its connections one by one, and may close its listener last.
-func probePauses() []time.Duration {
+func probeDelays() []time.Duration {
 	const ms = time.Millisecond
 	return []time.Duration{0, ms, 2 * ms, 5 * ms, 10 * ms, 20 * ms, 50 * ms, 100 * ms, 200 * ms}
 }

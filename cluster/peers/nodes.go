@@ -8,12 +8,12 @@ import (
 
 // node is the known state of another node's process.
 type node struct {
-	instance  uint64
-	gone      bool   // the exit of this instance was already reported
-	reachedAt string // address at which it last responded
-	conns     map[*conn]struct{}
-	probing   bool // a probe is running
-	again     bool // another connection closed during the probe, so probe again
+	instance   uint64
+	exited     bool   // the exit of this instance was already reported
+	reachedAt  string // address at which it last responded
+	conns      map[*conn]struct{}
+	probing    bool // a probe is running
+	probeAgain bool // another connection closed during the probe, so probe again
 }
 
 // connectionsOf returns the number of open connections of a process instance.
@@ -62,26 +62,26 @@ func (p *Peers) recordInstance(id int32, instance uint64) bool {
 		}
 		old := n.instance
 		if old == 0 || old == instance {
-			n.instance, n.gone = instance, false
+			n.instance, n.exited = instance, false
 			p.mu.Unlock()
 			return true
 		}
 		if left := n.connectionsOf(old); left > 0 && waited < replacedWait {
 			p.mu.Unlock()
-			if !p.pause(time.Millisecond, nil) {
+			if !p.sleep(time.Millisecond, nil) {
 				return true
 			}
 			continue
 		} else if left > 0 {
 			p.mu.Unlock()
-			p.refusals.note(kindSameNode, nil, errTwoProcesses(id))
+			p.rejections.record(kindSameNode, nil, errTwoProcesses(id))
 			p.mu.Lock()
-			n.instance, n.gone = instance, false
+			n.instance, n.exited = instance, false
 			p.mu.Unlock()
 			return true
 		}
-		report := !n.gone
-		n.instance, n.gone, n.reachedAt = instance, false, ""
+		report := !n.exited
+		n.instance, n.exited, n.reachedAt = instance, false, ""
 		p.mu.Unlock()
 		if report {
 			p.reportLost(Exit{Node: id, Instance: old, Replaced: true}, "another process has its node ID")
@@ -90,8 +90,8 @@ func (p *Peers) recordInstance(id int32, instance uint64) bool {
 	}
 }
 
-// reached records the address at which a node responded.
-func (p *Peers) reached(id int32, instance uint64, address string) {
+// recordAddress records the address at which a node responded.
+func (p *Peers) recordAddress(id int32, instance uint64, address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := p.nodes[id]; n != nil && n.instance == instance {
@@ -99,26 +99,26 @@ func (p *Peers) reached(id int32, instance uint64, address string) {
 	}
 }
 
-// refusedAt records that a node's address refuses connections.
-func (p *Peers) refusedAt(id int32, address string) {
-	p.gone(id, address, 0, "connection refused")
+// onConnectionRefused records that a node's address refuses connections.
+func (p *Peers) onConnectionRefused(id int32, address string) {
+	p.maybeReportExit(id, address, 0, "connection refused")
 }
 
-// goneFrom records that another process responded at a node's address.
-func (p *Peers) goneFrom(id int32, address string, instance uint64) {
-	p.gone(id, address, instance, "another process is at its address")
+// onOtherProcess records that another process responded at a node's address.
+func (p *Peers) onOtherProcess(id int32, address string, instance uint64) {
+	p.maybeReportExit(id, address, instance, "another process is at its address")
 }
 
 // gone reports a node's exit because its address refuses connections or now belongs to another process. It does so only
 // if the node last responded at that address and has no connections left.
-func (p *Peers) gone(id int32, address string, instance uint64, reason string) {
+func (p *Peers) maybeReportExit(id int32, address string, instance uint64, reason string) {
 	p.mu.Lock()
 	n := p.nodes[id]
-	lost := !p.closed && n != nil && n.instance != 0 && n.instance != instance && !n.gone && n.reachedAt == address &&
+	lost := !p.closed && n != nil && n.instance != 0 && n.instance != instance && !n.exited && n.reachedAt == address &&
 		n.connectionsOf(n.instance) == 0
 	exit := Exit{Node: id, Replaced: instance != 0}
 	if lost {
-		n.gone, exit.Instance = true, n.instance
+		n.exited, exit.Instance = true, n.instance
 	}
 	p.mu.Unlock()
 	if lost {
@@ -133,17 +133,17 @@ func (p *Peers) reportLost(exit Exit, reason string) {
 	}
 }
 
-// ended is called when a node's connection has closed and this side did not close it. It checks whether the process has
-// exited.
-func (p *Peers) ended(id int32) {
+// onConnectionLost is called when a node's connection has closed and this side did not close it. It checks whether the
+// process has exited.
+func (p *Peers) onConnectionLost(id int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := p.nodes[id]
-	if n == nil || n.gone || n.reachedAt == "" {
+	if n == nil || n.exited || n.reachedAt == "" {
 		return
 	}
 	if n.probing {
-		n.again = true
+		n.probeAgain = true
 		return
 	}
 	n.probing = p.backgroundLocked(func() { p.probe(id, n) })
@@ -154,11 +154,11 @@ func (p *Peers) ended(id int32) {
 func (p *Peers) probe(id int32, n *node) {
 	for {
 		p.mu.Lock()
-		n.again = false
-		address, done := n.reachedAt, n.gone
+		n.probeAgain = false
+		address, done := n.reachedAt, n.exited
 		p.mu.Unlock()
-		for _, wait := range probePauses() {
-			if done || wait > 0 && !p.pause(wait, nil) {
+		for _, wait := range probeDelays() {
+			if done || wait > 0 && !p.sleep(wait, nil) {
 				break
 			}
 			made, err := p.connect(p.ctx, address, probe, id)
@@ -168,7 +168,7 @@ func (p *Peers) probe(id int32, n *node) {
 			done = !inconclusive(err)
 		}
 		p.mu.Lock()
-		if !n.again || n.gone || p.closed {
+		if !n.probeAgain || n.exited || p.closed {
 			n.probing = false
 			p.mu.Unlock()
 			return
@@ -180,7 +180,7 @@ func (p *Peers) probe(id int32, n *node) {
 // inconclusive reports whether a probe failed in a way that is typical of an exiting process: the port accepted the
 // connection, and no response followed.
 func inconclusive(err error) bool {
-	var refused *refusedError
+	var refused *rejectedError
 	switch {
 	case err == nil, errors.As(err, &refused), connectionRefused(err), errors.Is(err, errClosed), errors.Is(err, errSelf),
 		errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

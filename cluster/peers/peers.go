@@ -98,21 +98,21 @@ var (
 
 // Peers connects this node to the other nodes of the cluster.
 type Peers struct {
-	cfg       Config
-	log       *slog.Logger
-	creds     atomic.Pointer[credentials] // replaced when the certificate files change
-	instance  uint64
-	start     time.Time
-	ctx       context.Context
-	stop      context.CancelFunc
-	handler   atomic.Pointer[Handler]
-	kafka     *kafkaListener
-	refusals  refusals
-	writers   sync.Pool // of *bufio.Writer
-	readers   sync.Pool // of *bufio.Reader
-	work      sync.WaitGroup
-	sweepOnce sync.Once
-	made      atomic.Uint64 // number of connections created so far
+	cfg        Config
+	log        *slog.Logger
+	creds      atomic.Pointer[credentials] // replaced when the certificate files change
+	instance   uint64
+	start      time.Time
+	ctx        context.Context
+	stop       context.CancelFunc
+	handler    atomic.Pointer[Handler]
+	kafka      *kafkaListener
+	rejections rejectionLog
+	writers    sync.Pool // of *bufio.Writer
+	readers    sync.Pool // of *bufio.Reader
+	work       sync.WaitGroup
+	sweepOnce  sync.Once
+	connCount  atomic.Uint64 // number of connections created so far
 
 	mu         sync.Mutex
 	closed     bool
@@ -146,9 +146,9 @@ func New(cfg Config) (*Peers, error) {
 	}
 	p := &Peers{
 		cfg: cfg, log: log, instance: cmp.Or(cfg.Instance, binary.BigEndian.Uint64(instance[:])|1), start: time.Now(),
-		kafka:    newKafkaListener(),
-		refusals: refusals{log: log},
-		nodes:    map[int32]*node{}, links: map[int32]*link{}, callers: map[int32]*caller{}, conns: map[*conn]struct{}{},
+		kafka:      newKafkaListener(),
+		rejections: rejectionLog{log: log},
+		nodes:      map[int32]*node{}, links: map[int32]*link{}, callers: map[int32]*caller{}, conns: map[*conn]struct{}{},
 	}
 	p.creds.Store(creds)
 	p.writers.New = func() any { return bufio.NewWriterSize(nil, bufferBytes) }
@@ -185,7 +185,7 @@ func (p *Peers) Close() {
 		_ = h.raw.Close()
 	}
 	for _, c := range conns {
-		c.end(errClosed, true)
+		c.close(errClosed, true)
 	}
 	p.work.Wait()
 }
@@ -208,8 +208,8 @@ func (p *Peers) backgroundLocked(f func()) bool {
 // nanos returns the time since the start in nanoseconds, never 0.
 func (p *Peers) nanos() int64 { return int64(time.Since(p.start)) + 1 }
 
-// pause waits for d or for a signal on kick. It returns false once Close was called.
-func (p *Peers) pause(d time.Duration, kick <-chan struct{}) bool {
+// sleep waits for d or for a signal on kick. It returns false once Close was called.
+func (p *Peers) sleep(d time.Duration, kick <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -234,8 +234,9 @@ func (p *Peers) Send(to int32, message []byte) {
 	}
 }
 
-// Call sends a request to a node's Handler and returns the response. It waits until ctx is done, at most maxCallTime.
-// The caller must not modify the request until Call returns, and not at all after errInterrupted or a context error.
+// Call sends a request to a node's Handler and returns the response. It waits until ctx is done, at most
+// maxCallTimeout. The caller must not modify the request until Call returns, and not at all after errInterrupted or a
+// context error.
 func (p *Peers) Call(ctx context.Context, to int32, request []byte) ([]byte, error) {
 	if to < 0 || to == p.cfg.NodeID() {
 		return nil, errSelf
@@ -262,11 +263,11 @@ func (p *Peers) CallAddress(ctx context.Context, address string, request []byte)
 	}
 	c := p.newConn(made, control, true)
 	c.calls = newPendingCalls()
-	if err := p.adopt(c, func() { p.readResponses(c) }); err != nil {
+	if err := p.register(c, func() { p.readResponses(c) }); err != nil {
 		_ = c.raw.Close()
 		return nil, err
 	}
-	defer c.end(nil, true)
+	defer c.close(nil, true)
 	return c.request(ctx, request)
 }
 

@@ -197,7 +197,7 @@ func TestControl_errors_show_whether_a_request_may_have_run(t *testing.T) {
 		}
 		began = time.Now()
 		if _, err := a.Call(ctx, 2, []byte("x")); !errors.Is(err, context.DeadlineExceeded) ||
-			time.Since(began) != maxCallTime {
+			time.Since(began) != maxCallTimeout {
 			t.Error(time.Since(began), err)
 		}
 		a.Peers.mu.Lock()
@@ -356,7 +356,7 @@ func TestIdleTimeout_a_broken_link_is_replaced(t *testing.T) {
 			t.Error(err)
 		}
 		c.net.setCut(a.addr, b.addr, false)
-		settle(dialTime + maxBackoff + 10*time.Millisecond)
+		settle(dialTimeout + maxBackoff + 10*time.Millisecond)
 		a.Send(2, []byte("2"))
 		b.Send(1, []byte("2"))
 		if _, err := a.Call(context.Background(), 2, []byte("x")); err != nil {
@@ -382,7 +382,7 @@ func TestNodes_that_are_no_longer_known_are_not_contacted(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.look(2, "")
-		settle(2 * forgetAfter)
+		settle(2 * linkExpiry)
 		a.Peers.mu.Lock()
 		defer a.Peers.mu.Unlock()
 		if len(a.links)+len(a.callers)+len(a.Peers.conns) != 0 {

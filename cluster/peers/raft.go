@@ -60,13 +60,13 @@ func (l *link) send(message []byte) {
 	}
 }
 
-// run keeps the connection open until Close, or until the node has had no address for forgetAfter.
+// run keeps the connection open until Close, or until the node has had no address for linkExpiry.
 func (l *link) run() {
 	p := l.p
 	pause := time.Duration(0)
 	unknown := time.Time{} // when the node lost its address
 	for {
-		if pause > 0 && !p.pause(pause, l.kick) {
+		if pause > 0 && !p.sleep(pause, l.kick) {
 			return
 		}
 		if p.ctx.Err() != nil {
@@ -77,7 +77,7 @@ func (l *link) run() {
 			l.drop()
 			if unknown.IsZero() {
 				unknown = time.Now()
-			} else if time.Since(unknown) > forgetAfter {
+			} else if time.Since(unknown) > linkExpiry {
 				p.mu.Lock()
 				delete(p.links, l.to)
 				p.mu.Unlock()
@@ -96,11 +96,11 @@ func (l *link) run() {
 			continue
 		}
 		began := time.Now()
-		<-c.ended
+		<-c.closed
 		l.mu.Lock()
 		l.conn = nil
 		l.mu.Unlock()
-		if time.Since(began) < steadyAfter {
+		if time.Since(began) < backoffResetAfter {
 			pause = min(max(2*pause, minBackoff), maxBackoff)
 		} else {
 			pause = 0
@@ -125,7 +125,7 @@ func (l *link) connect(address string) (*conn, error) {
 	again := l.lastError != ""
 	l.lastError = ""
 	l.mu.Unlock()
-	if err := l.p.adopt(c, func() { c.readFrames(0, nil) }); err != nil {
+	if err := l.p.register(c, func() { c.readFrames(0, nil) }); err != nil {
 		l.mu.Lock()
 		l.conn = nil
 		l.mu.Unlock()
@@ -153,14 +153,14 @@ func (l *link) open() {
 	l.paused = false
 }
 
-// logFailure logs why a node can't be reached. The same reason is logged at most once per refusalEvery.
+// logFailure logs why a node can't be reached. The same reason is logged at most once per rejectionLogInterval.
 func (l *link) logFailure(address string, err error) {
 	if errors.Is(err, errClosed) {
 		return
 	}
 	text, now := err.Error(), time.Now()
 	l.mu.Lock()
-	same := l.lastError == text && now.Sub(l.lastErrorAt) < refusalEvery
+	same := l.lastError == text && now.Sub(l.lastErrorAt) < rejectionLogInterval
 	if !same {
 		l.lastError, l.lastErrorAt = text, now
 	}
@@ -168,7 +168,7 @@ func (l *link) logFailure(address string, err error) {
 	if same {
 		return
 	}
-	if refused := (*refusedError)(nil); errors.As(err, &refused) && refused.answer.Status != notReady {
+	if refused := (*rejectedError)(nil); errors.As(err, &refused) && refused.response.Status != notReady {
 		l.p.log.Warn("an unexpected node responded at a broker's address", "node", l.to, "address", address, "error", err)
 		return
 	}

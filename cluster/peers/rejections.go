@@ -11,13 +11,14 @@ import (
 	"time"
 )
 
-// kind is the reason why an incoming connection was rejected, or why the node at an address is not the expected one.
-type kind int
+// rejectionKind is the reason why an incoming connection was rejected, or why the node at an address is not the
+// expected one.
+type rejectionKind int
 
 const (
-	kindNoTLS kind = iota
+	kindNoTLS rejectionKind = iota
 	kindCertificate
-	kindRefused
+	kindOwnCertificate
 	kindHandshake
 	kindNoHello
 	kindMalformed
@@ -25,13 +26,13 @@ const (
 	kindCluster
 	kindNode
 	kindSameNode
-	kindSlow
+	kindTimeout
 	kindTooMany
 	kindFrame
 	kinds // number of kinds
 )
 
-func (k kind) String() string {
+func (k rejectionKind) String() string {
 	return [...]string{
 		"the peer does not use TLS, which the cluster key requires",
 		"invalid peer certificate", "the peer rejected this broker's certificate", "the TLS handshake failed",
@@ -43,24 +44,24 @@ func (k kind) String() string {
 	}[k]
 }
 
-// refusals logs rejected connections, at most once per refusalEvery for each kind.
-type refusals struct {
-	log  *slog.Logger
-	mu   sync.Mutex
-	last [kinds]time.Time
-	more [kinds]int // messages suppressed since the last one
+// rejectionLog logs rejected connections, at most once per rejectionLogInterval for each kind.
+type rejectionLog struct {
+	log        *slog.Logger
+	mu         sync.Mutex
+	last       [kinds]time.Time
+	suppressed [kinds]int // messages suppressed since the last one
 }
 
-func (r *refusals) note(k kind, remote net.Addr, detail error) {
+func (r *rejectionLog) record(k rejectionKind, remote net.Addr, detail error) {
 	now := time.Now()
 	r.mu.Lock()
-	if last := r.last[k]; !last.IsZero() && now.Sub(last) < refusalEvery {
-		r.more[k]++
+	if last := r.last[k]; !last.IsZero() && now.Sub(last) < rejectionLogInterval {
+		r.suppressed[k]++
 		r.mu.Unlock()
 		return
 	}
-	more := r.more[k]
-	r.last[k], r.more[k] = now, 0
+	more := r.suppressed[k]
+	r.last[k], r.suppressed[k] = now, 0
 	r.mu.Unlock()
 	reason := k.String()
 	if k == kindCertificate {
@@ -78,7 +79,7 @@ func (r *refusals) note(k kind, remote net.Addr, detail error) {
 
 // kindOf classifies an error that occurred in the TLS handshake or before the hello. ok is false if the peer just
 // disconnected.
-func kindOf(err error) (k kind, ok bool) {
+func kindOf(err error) (k rejectionKind, ok bool) {
 	var record tls.RecordHeaderError
 	var timeout net.Error
 	switch {
@@ -86,8 +87,8 @@ func kindOf(err error) (k kind, ok bool) {
 		return kindNoTLS, true
 	case certificateProblem(err) != "":
 		return kindCertificate, true
-	case isRefusal(err):
-		return kindRefused, true
+	case isCertificateRejection(err):
+		return kindOwnCertificate, true
 	case errors.Is(err, errNoMagic):
 		return kindNoHello, true
 	case errors.Is(err, errHello):
@@ -95,7 +96,7 @@ func kindOf(err error) (k kind, ok bool) {
 	case errors.Is(err, errVersion):
 		return kindVersion, true
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return kindSlow, true
+		return kindTimeout, true
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &timeout):
 		return 0, false
 	default:

@@ -19,9 +19,10 @@ func TestReleased_hello(t *testing.T) {
 	testkit.Check(t, err)
 	released.Same(t, "hello.bin", got, h)
 	released.Filled(t, h)
-	a := answer{Status: sameNode, Node: 1, Instance: 0x1112131415161718, Directory: [16]byte{1, 2, 4, 15: 16},
+	a := helloResponse{Status: duplicateNodeID, Node: 1, Instance: 0x1112131415161718, Directory: [16]byte{1, 2, 4,
+		15: 16},
 		Text: "another broker is node 2"}
-	told, err := readAnswer(bytes.NewReader(released.Form(t, "answer.bin", a.append())))
+	told, err := readHelloResponse(bytes.NewReader(released.Form(t, "answer.bin", a.append())))
 	testkit.Check(t, err)
 	released.Same(t, "answer.bin", told, a)
 	released.Filled(t, a)
@@ -44,7 +45,7 @@ func TestReleased_frames(t *testing.T) {
 
 // Brokers of all versions have to derive the same CA from a cluster key, and use the same name for the protocol.
 func TestReleased_credentials(t *testing.T) {
-	certificate, roots, err := mint([]byte("a cluster key of enough bytes, for tests only"))
+	certificate, roots, err := issueCertificate([]byte("a cluster key of enough bytes, for tests only"))
 	testkit.Check(t, err)
 	leaf, err := x509.ParseCertificate(certificate.Certificate[0])
 	testkit.Check(t, err)
@@ -52,6 +53,6 @@ func TestReleased_credentials(t *testing.T) {
 	testkit.Check(t, err)
 	ca := chains[0][1]
 	released.Form(t, "credentials.txt",
-		[]byte(mutual(certificate, roots).client.NextProtos[0]+"\n"+ca.Subject.CommonName+"\n"+
+		[]byte(mutualTLS(certificate, roots).client.NextProtos[0]+"\n"+ca.Subject.CommonName+"\n"+
 			hex.EncodeToString(ca.PublicKey.(ed25519.PublicKey))+"\n"))
 }

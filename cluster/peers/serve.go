@@ -56,7 +56,7 @@ func (p *Peers) accept(l net.Listener) error {
 				p.log.Warn("cannot accept connections from other brokers", "error", err)
 			}
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-			if !p.pause(pause, nil) {
+			if !p.sleep(pause, nil) {
 				return err
 			}
 			continue
@@ -69,7 +69,7 @@ func (p *Peers) accept(l net.Listener) error {
 			p.handshakes = slices.Delete(p.handshakes, 0, 1)
 			p.mu.Unlock()
 			_ = oldest.raw.Close()
-			p.refusals.note(kindTooMany, oldest.raw.RemoteAddr(), nil)
+			p.rejections.record(kindTooMany, oldest.raw.RemoteAddr(), nil)
 			p.mu.Lock()
 		}
 		ok := p.backgroundLocked(func() { p.handleIncoming(h) })
@@ -112,7 +112,7 @@ func (p *Peers) handleIncoming(h *handshake) {
 // nil if it was rejected or is complete.
 func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 	raw := h.raw
-	_ = raw.SetDeadline(time.Now().Add(handshakeTime))
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	nc, err := p.secureServer(p.ctx, raw)
 	if err != nil {
 		p.logFailedHandshake(raw, err)
@@ -121,7 +121,7 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 	hi, err := readHello(nc)
 	if errors.Is(err, errVersion) {
 		p.logFailedHandshake(raw, err)
-		p.respond(nc, otherVersion, fmt.Sprintf("this node uses version %d of the inter-broker protocol", version))
+		p.respond(nc, wrongVersion, fmt.Sprintf("this node uses version %d of the inter-broker protocol", version))
 		return nil
 	}
 	if err != nil {
@@ -137,12 +137,12 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 	}
 	if st != accepted {
 		if k >= 0 {
-			p.refusals.note(k, raw.RemoteAddr(), fmt.Errorf("node %d: %s", hi.From, text))
+			p.rejections.record(k, raw.RemoteAddr(), fmt.Errorf("node %d: %s", hi.From, text))
 		}
 		p.respond(nc, st, text)
 		return nil
 	}
-	made := &connected{raw: raw, nc: nc, node: hi.From, instance: hi.Instance, directory: hi.Directory}
+	made := &establishedConn{raw: raw, nc: nc, node: hi.From, instance: hi.Instance, directory: hi.Directory}
 	switch hi.Service {
 	case raft, control:
 		c := p.newConn(made, hi.Service, false)
@@ -150,12 +150,12 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 		if hi.Service == control {
 			serve = func() { p.readRequests(c) }
 		}
-		if err := p.adopt(c, nil); err != nil {
+		if err := p.register(c, nil); err != nil {
 			p.respond(nc, tooMany, err.Error())
 			return nil
 		}
 		if !p.respond(nc, accepted, "") {
-			c.end(errors.New("cannot send the handshake response"), true)
+			c.close(errors.New("cannot send the handshake response"), true)
 			return nil
 		}
 		_ = raw.SetDeadline(time.Time{})
@@ -167,7 +167,7 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 			return nil
 		}
 		_ = raw.SetDeadline(time.Time{})
-		return func() { p.kafka.hand(p.ctx, nc) }
+		return func() { p.kafka.deliver(p.ctx, nc) }
 	default: // a probe needs only the response
 		p.respond(nc, accepted, "")
 		return nil
@@ -175,22 +175,22 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 }
 
 // checkHello decides whether to accept a hello. The kind is -1 for a rejection that isn't logged.
-func (p *Peers) checkHello(h hello) (status, kind, string) {
+func (p *Peers) checkHello(h hello) (status, rejectionKind, string) {
 	own, cluster := p.cfg.NodeID(), p.cfg.ClusterID()
 	switch {
 	case h.Instance == p.instance:
-		return oneself, -1, "the node connected to itself"
+		return sameProcess, -1, "the node connected to itself"
 	case h.ClusterID != "" && cluster != "" && h.ClusterID != cluster:
-		return otherCluster, kindCluster, fmt.Sprintf("this node belongs to cluster %q, not %q", cluster,
+		return wrongCluster, kindCluster, fmt.Sprintf("this node belongs to cluster %q, not %q", cluster,
 			h.ClusterID)
 	case h.To >= 0 && h.To != own && own < 0:
 		return notReady, -1, "this node has no ID yet"
 	case h.To >= 0 && h.To != own:
-		return otherNode, kindNode, fmt.Sprintf("this is node %d, not node %d", own, h.To)
+		return wrongNode, kindNode, fmt.Sprintf("this is node %d, not node %d", own, h.To)
 	case h.From >= 0 && h.From == own:
-		return sameNode, kindSameNode, fmt.Sprintf("this node also has ID %d", own)
+		return duplicateNodeID, kindSameNode, fmt.Sprintf("this node also has ID %d", own)
 	case (h.Service == raft || h.Service == kafka) && p.cfg.Replaced(h.From, h.Directory):
-		return sameNode, kindSameNode, errReplacedNode(h.From).Error()
+		return duplicateNodeID, kindSameNode, errReplacedNode(h.From).Error()
 	case h.Service == kafka && !p.kafka.open():
 		return notReady, -1, "this node does not accept Kafka connections yet"
 	case (h.Service == raft || h.Service == control) && p.handler.Load() == nil:
@@ -204,7 +204,7 @@ func (p *Peers) checkHello(h hello) (status, kind, string) {
 
 // respond responds to a hello and reports whether that was sent.
 func (p *Peers) respond(nc net.Conn, st status, text string) bool {
-	_, err := nc.Write(answer{Status: st, Node: p.cfg.NodeID(), Instance: p.instance, Directory: p.cfg.Directory,
+	_, err := nc.Write(helloResponse{Status: st, Node: p.cfg.NodeID(), Instance: p.instance, Directory: p.cfg.Directory,
 		Text: text}.append())
 	return err == nil
 }
@@ -212,7 +212,7 @@ func (p *Peers) respond(nc net.Conn, st status, text string) bool {
 // logFailedHandshake logs a connection that failed before its hello.
 func (p *Peers) logFailedHandshake(raw net.Conn, err error) {
 	if k, ok := kindOf(err); ok && p.ctx.Err() == nil {
-		p.refusals.note(k, raw.RemoteAddr(), err)
+		p.rejections.record(k, raw.RemoteAddr(), err)
 	} else {
 		p.log.Debug("connection closed during the handshake", "remote", raw.RemoteAddr(), "error", err)
 	}

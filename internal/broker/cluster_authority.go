@@ -14,19 +14,19 @@ import (
 // becomes the cluster's CA, and the other brokers adopt it before clients can connect.
 
 const (
-	// controllerFirst is how long a broker waits for the controller's CA before it offers its own. When a single broker
+	// controllerCAWait is how long a broker waits for the controller's CA before it offers its own. When a single broker
 	// grows into a cluster, it is the controller, and existing clients already trust its CA.
-	controllerFirst = 3 * time.Second
-	// shareTime is the timeout for the controller's response.
-	shareTime = 10 * time.Second
+	controllerCAWait = 3 * time.Second
+	// shareCATimeout is the timeout for the controller's response.
+	shareCATimeout = 10 * time.Second
 )
 
 // sharesAuthority reports whether the broker's certificate is issued by the cluster's shared CA.
-func (e *encryption) sharesAuthority() bool { return e.made != nil && e.cfg.Cluster != nil }
+func (e *encryption) sharesAuthority() bool { return e.generated != nil && e.cfg.Cluster != nil }
 
 // awaitAuthority gives the controller time to store its CA.
 func awaitAuthority(ctx context.Context, node *cluster.Node) {
-	ctx, cancel := context.WithTimeout(ctx, controllerFirst)
+	ctx, cancel := context.WithTimeout(ctx, controllerCAWait)
 	defer cancel()
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
@@ -41,12 +41,12 @@ func awaitAuthority(ctx context.Context, node *cluster.Node) {
 // shareAuthority adopts the cluster's CA, or stores this broker's CA as the cluster's. If that fails, for example
 // because the controller runs an older version, the broker keeps its own CA and retries later. Calls must not overlap.
 func (e *encryption) shareAuthority(ctx context.Context, node *cluster.Node) {
-	ctx, cancel := context.WithTimeout(ctx, shareTime)
+	ctx, cancel := context.WithTimeout(ctx, shareCATimeout)
 	defer cancel()
 	err := e.agreeOnAuthority(ctx, node)
 	if err != nil && !e.sharingFailed && !errors.Is(ctx.Err(), context.Canceled) {
 		e.log.Warn("cannot share a CA with the other brokers yet; using this broker's own CA",
-			"file", e.made.Authority, "error", err)
+			"file", e.generated.Authority, "error", err)
 	}
 	e.sharingFailed = err != nil
 }
@@ -59,7 +59,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 	clusterKey := string(e.cfg.Cluster.Key)
 	// offer stores this broker's CA key, with the cluster's stored certificate if there is one.
 	offer := func(certificate string) error {
-		own, err := e.made.Share(clusterKey)
+		own, err := e.generated.Share(clusterKey)
 		if err != nil {
 			return err
 		}
@@ -77,13 +77,13 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 	if restored := stored(); node.Image().AuthorityRestored() {
 		// Keep the backup's CA if this broker can use it. Otherwise the first broker to get here replaces it.
 		certificate := restored.Certificate
-		replaced, err := e.made.Adopt(restored, clusterKey)
+		replaced, err := e.generated.Adopt(restored, clusterKey)
 		switch {
 		case replaced:
 			e.useAdoptedAuthority()
-		case errors.Is(err, tlskeys.ErrSealed) && !e.made.Has(restored):
+		case errors.Is(err, tlskeys.ErrSealed) && !e.generated.Has(restored):
 			e.log.Warn("the CA in the backup was encrypted with another cluster key, so the cluster gets a new CA; "+
-				"clients must trust it", "file", e.made.Authority)
+				"clients must trust it", "file", e.generated.Authority)
 			certificate = ""
 		case err != nil && !errors.Is(err, tlskeys.ErrSealed):
 			return err
@@ -96,8 +96,8 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 	if shared == e.shared {
 		return nil
 	}
-	replaced, err := e.made.Adopt(shared, clusterKey)
-	if errors.Is(err, tlskeys.ErrSealed) && e.made.Has(shared) {
+	replaced, err := e.generated.Adopt(shared, clusterKey)
+	if errors.Is(err, tlskeys.ErrSealed) && e.generated.Has(shared) {
 		return offer(shared.Certificate)
 	}
 	if err != nil {
@@ -112,7 +112,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 
 // useAdoptedAuthority replaces the broker's certificate with one issued by the CA that it has just adopted.
 func (e *encryption) useAdoptedAuthority() {
-	e.log.Info("adopted the cluster's CA", "file", e.made.Authority)
+	e.log.Info("adopted the cluster's CA", "file", e.generated.Authority)
 	e.renewed = time.Time{}
 	e.renew(time.Now())
 	e.refresh(time.Now())

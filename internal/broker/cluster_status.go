@@ -18,8 +18,8 @@ import (
 // maxUnresponsive is how long a node of the metadata quorum may be unresponsive before it is reported as a problem.
 const maxUnresponsive = 5 * time.Second
 
-// statusMaker builds the cluster status from the metadata.
-type statusMaker struct {
+// statusBuilder builds the cluster status from the metadata.
+type statusBuilder struct {
 	img    *metadata.Image
 	quorum quorum.Quorum
 	static *config.Static
@@ -30,16 +30,16 @@ type statusMaker struct {
 	// memorySpent is like full, for the memory budget of an in-memory broker.
 	memorySpent bool
 	nowMillis   int64
-	// most is the maximum number of unhealthy partitions to list.
-	most     int
-	versions map[int32]string // versions of the other running nodes; nil if unknown
+	// maxListed is the maximum number of unhealthy partitions to list.
+	maxListed int
+	versions  map[int32]string // versions of the other running nodes; nil if unknown
 }
 
 // partitionState holds the health problems of a partition.
 type partitionState struct{ underReplicated, underMinISR, offline bool }
 
 // each calls fn for every partition, sorted by topic and number.
-func (m statusMaker) each(fn func(topic string, number int, p *metadata.PartitionInfo, s partitionState)) {
+func (m statusBuilder) each(fn func(topic string, number int, p *metadata.PartitionInfo, s partitionState)) {
 	for _, name := range m.img.TopicNames() {
 		topic := m.img.Topic(name)
 		minISR := m.img.Layers(m.static, m.self, name).Int(config.Topic, "min.insync.replicas")
@@ -54,7 +54,7 @@ func (m statusMaker) each(fn func(topic string, number int, p *metadata.Partitio
 	}
 }
 
-func (m statusMaker) status() httpapi.ClusterStatus {
+func (m statusBuilder) status() httpapi.ClusterStatus {
 	s := httpapi.ClusterStatus{
 		ClusterID: m.img.ClusterID, Node: m.self, Problems: []string{}, Controller: m.quorum.LeaderID,
 		Nodes: []httpapi.NodeStatus{}, Troubled: []httpapi.PartitionStatus{},
@@ -77,7 +77,7 @@ func (m statusMaker) status() httpapi.ClusterStatus {
 		if state == (partitionState{}) {
 			return
 		}
-		if len(s.Troubled) == m.most {
+		if len(s.Troubled) == m.maxListed {
 			s.TroubledLeftOut++
 			return
 		}
@@ -142,7 +142,7 @@ func (m statusMaker) status() httpapi.ClusterStatus {
 }
 
 // problems lists the cluster's problems, with the most serious one last.
-func (m statusMaker) problems(s *httpapi.ClusterStatus) (all []string) {
+func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
 	for _, n := range s.Nodes {
 		switch n.State {
 		case httpapi.NodeFenced:
@@ -189,7 +189,7 @@ func (m statusMaker) problems(s *httpapi.ClusterStatus) (all []string) {
 
 // behind returns why this node has not caught up, or "" if it has: every replica that it should have is in sync, and it
 // votes unless the quorum is complete without it. A replica that a reassignment adds or removes does not count.
-func (m statusMaker) behind() string {
+func (m statusBuilder) behind() string {
 	if m.quorum.LeaderID < 0 {
 		return noController
 	}
@@ -222,14 +222,14 @@ func (m statusMaker) behind() string {
 }
 
 // nonMembers returns the nodes that gossip reports, but that are neither registered nor in the quorum.
-func (m statusMaker) nonMembers() []int32 {
+func (m statusBuilder) nonMembers() []int32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.versions)), func(id int32) bool {
 		return m.img.Broker(id) != nil || m.img.Controller(id) != nil || m.role(id) != httpapi.RoleNone
 	})
 }
 
 // lastBackup returns the consistent point of the latest backup, or the zero time.
-func (m statusMaker) lastBackup() time.Time {
+func (m statusBuilder) lastBackup() time.Time {
 	if millis, ok := m.img.LastBackupMillis(); ok {
 		return time.UnixMilli(millis).UTC()
 	}
@@ -245,7 +245,7 @@ func kindOf(n httpapi.NodeStatus) string {
 
 // wantedVoters returns how many voters the nodes that are up should have. A node that came back without its data
 // becomes a voter again only after a while. Until then, the quorum may lose its majority if one more node fails.
-func (m statusMaker) wantedVoters(nodes []httpapi.NodeStatus) int {
+func (m statusBuilder) wantedVoters(nodes []httpapi.NodeStatus) int {
 	var up []int32
 	for _, n := range nodes {
 		if n.State != httpapi.NodeFenced && (!n.ControllerOnly || n.State != httpapi.NodeMissing) {
@@ -255,7 +255,7 @@ func (m statusMaker) wantedVoters(nodes []httpapi.NodeStatus) int {
 	return max(1, quorum.WantedVotersOf(m.img, up))
 }
 
-func (m statusMaker) role(id int32) string {
+func (m statusBuilder) role(id int32) string {
 	switch {
 	case id == m.quorum.LeaderID:
 		return httpapi.RoleController
@@ -268,7 +268,7 @@ func (m statusMaker) role(id int32) string {
 }
 
 // members describes nodes of the quorum. Only the controller knows how far behind each one is.
-func (m statusMaker) members(ids []int32) []httpapi.QuorumReplica {
+func (m statusBuilder) members(ids []int32) []httpapi.QuorumReplica {
 	all := make([]httpapi.QuorumReplica, 0, len(ids))
 	for _, id := range slices.Sorted(slices.Values(ids)) {
 		r := httpapi.QuorumReplica{ID: id}
@@ -290,7 +290,7 @@ func (m statusMaker) members(ids []int32) []httpapi.QuorumReplica {
 	return all
 }
 
-func (m statusMaker) stats() httpapi.ClusterStats {
+func (m statusBuilder) stats() httpapi.ClusterStats {
 	s := httpapi.ClusterStats{
 		ActiveController: m.quorum.LeaderID == m.self, Term: m.quorum.LeaderEpoch, CommittedOffset: m.quorum.HighWatermark,
 		AppliedOffset: int64(m.img.Index),
@@ -325,7 +325,7 @@ func (m statusMaker) stats() httpapi.ClusterStats {
 
 // hasSeveralRacks reports whether the brokers are in more than one rack. Otherwise no choice of voters would help them
 // survive the loss of one.
-func (m statusMaker) hasSeveralRacks() bool {
+func (m statusBuilder) hasSeveralRacks() bool {
 	racks := map[string]bool{}
 	for _, b := range m.img.Brokers() {
 		if b.Rack != nil {

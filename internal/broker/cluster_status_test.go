@@ -50,9 +50,9 @@ func madeImage(t *testing.T,
 	return img
 }
 
-func statusOf(t *testing.T, img *metadata.Image, q quorum.Quorum) statusMaker {
+func statusOf(t *testing.T, img *metadata.Image, q quorum.Quorum) statusBuilder {
 	t.Helper()
-	return statusMaker{img: img, quorum: q, static: &config.Static{}, self: 1, nowMillis: 100_000, most: 10,
+	return statusBuilder{img: img, quorum: q, static: &config.Static{}, self: 1, nowMillis: 100_000, maxListed: 10,
 		versions: map[int32]string{2: "1.0"}}
 }
 
@@ -172,7 +172,7 @@ func TestClusterStatus_lists_a_bounded_number_of_partitions(t *testing.T) {
 		}
 	})
 	m := statusOf(t, img, goodQuorum())
-	m.most = 2
+	m.maxListed = 2
 	if s := m.status(); len(s.Troubled) != 2 || s.TroubledLeftOut != 1 || s.Partitions.Offline != 3 {
 		t.Errorf("%d told, %d left out of %d", len(s.Troubled), s.TroubledLeftOut, s.Partitions.Offline)
 	}

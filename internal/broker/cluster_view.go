@@ -13,9 +13,9 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// quorumTime is the timeout for fetching the controller's view of the quorum. After it, the broker reports its own
-// view.
-const quorumTime = time.Second
+// describeQuorumTimeout is the timeout for fetching the controller's view of the quorum. After it, the broker reports
+// its own view.
+const describeQuorumTimeout = time.Second
 
 // clusterView provides the cluster state for the HTTP API, from the latest metadata and from the controller.
 type clusterView struct {
@@ -74,7 +74,7 @@ func (v *clusterView) Behind() string {
 	if !ok {
 		return noController
 	}
-	return statusMaker{img: n.Image(), quorum: n.Quorum(), self: n.NodeID()}.behind()
+	return statusBuilder{img: n.Image(), quorum: n.Quorum(), self: n.NodeID()}.behind()
 }
 
 // hasPeers reports whether more than one broker is registered.
@@ -89,10 +89,10 @@ func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStat
 	if !ok {
 		return httpapi.ClusterStatus{}, false
 	}
-	s := statusMaker{quorum: n.Quorum(), static: v.cfg.Static, self: n.NodeID(), full: n.DiskStats().Full,
-		memorySpent: v.memorySpent(), nowMillis: n.Clock().NowMillis(), most: most}
+	s := statusBuilder{quorum: n.Quorum(), static: v.cfg.Static, self: n.NodeID(), full: n.DiskStats().Full,
+		memorySpent: v.memorySpent(), nowMillis: n.Clock().NowMillis(), maxListed: most}
 	if s.quorum.LeaderID >= 0 {
-		ctx, cancel := context.WithTimeout(ctx, quorumTime)
+		ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
 		defer cancel()
 		if q, err := n.DescribeQuorum(ctx); err == nil {
 			s.quorum = q
@@ -120,9 +120,9 @@ func (v *clusterView) Stats(ctx context.Context) (httpapi.ClusterStats, bool) {
 	if !ok {
 		return httpapi.ClusterStats{}, false
 	}
-	s := statusMaker{img: n.Image(), quorum: n.Quorum(), static: v.cfg.Static, self: n.NodeID()}
+	s := statusBuilder{img: n.Image(), quorum: n.Quorum(), static: v.cfg.Static, self: n.NodeID()}
 	if s.quorum.LeaderID == s.self { // only the controller knows the progress of the others
-		ctx, cancel := context.WithTimeout(ctx, quorumTime)
+		ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
 		defer cancel()
 		if q, err := n.DescribeQuorum(ctx); err == nil {
 			s.quorum = q

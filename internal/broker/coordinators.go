@@ -28,8 +28,8 @@ type coordinators struct {
 	local *txncoord.LocalMarkers
 	// admission contacts a transaction's coordinator, on whichever broker it is.
 	admission *txncoord.Admission
-	// questions sends the requests that other brokers respond to immediately, without waiting for a commit.
-	questions interbroker.Requester
+	// queries sends the requests that other brokers respond to immediately, without waiting for a commit.
+	queries interbroker.Requester
 	// dial opens a Kafka protocol connection to another broker. It is nil for a standalone broker.
 	dial func(ctx context.Context, node int32) (net.Conn, error)
 	// clients holds the clients that newPeerClient has created.
@@ -75,7 +75,7 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 		Own:         own,
 		Host:        host,
 	})
-	c.questions = b.peers(interbroker.Config{})
+	c.queries = b.peers(interbroker.Config{})
 	var coordinator txncoord.Coordinator = c.transactions
 	if b.past != nil {
 		b.returning = reset.NewReturning(b.past, b.node, c.transactions, b.log)
@@ -83,7 +83,7 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}
 	c.admission = txncoord.NewAdmission(b.cfg.NodeID, coordinator, func(partition int32) (int32, bool) {
 		return b.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})
-	}, c.questions, coord.Host{})
+	}, c.queries, coord.Host{})
 }
 
 // peers creates a client for requests to other brokers. It is closed with the coordinators. Responses arrive in request
@@ -127,7 +127,7 @@ func (b *state) startCoordinators() {
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.Follow(c.groups.Runtime(), offsets, d, fresh)
 		coord.Follow(c.transactions.Runtime(), transactions, d, fresh)
-		c.forgetOffsets(d)
+		c.deleteOffsetsOfDeletedTopics(d)
 		fresh = true
 	})
 	b.node.OnLeaseEnd(c.groups.LeaseEnded)
@@ -152,8 +152,8 @@ func (b *state) coordinatorTopic(name string) *coord.Topic {
 	}
 }
 
-// forgetOffsets deletes the committed offsets of deleted topics.
-func (c *coordinators) forgetOffsets(d metadata.Delta) {
+// deleteOffsetsOfDeletedTopics deletes the committed offsets of deleted topics.
+func (c *coordinators) deleteOffsetsOfDeletedTopics(d metadata.Delta) {
 	var gone []string
 	for _, t := range d.DeletedTopics {
 		gone = append(gone, t.Name)

@@ -29,15 +29,15 @@ type discovery interface {
 	members() []gossip.Member
 	// reportLoad reports how many partitions this broker leads until ctx is done.
 	reportLoad(ctx context.Context, n *cluster.Node) error
-	// leaveUntold makes this broker leave without notifying the others.
-	leaveUntold()
+	// skipLeaveBroadcast makes this broker leave without notifying the others.
+	skipLeaveBroadcast()
 	close()
 }
 
-// givenFounders is the discovery for in-process brokers, which know each other in advance.
-type givenFounders struct{ *Cluster }
+// staticDiscovery is the discovery for in-process brokers, which know each other in advance.
+type staticDiscovery struct{ *Cluster }
 
-func (d givenFounders) locate(_ context.Context, c *formation.Config) error {
+func (d staticDiscovery) locate(_ context.Context, c *formation.Config) error {
 	c.ClusterID, c.Founders = d.ID, d.Founders
 	for _, f := range d.Founders {
 		if f.NodeID == c.NodeID {
@@ -47,15 +47,15 @@ func (d givenFounders) locate(_ context.Context, c *formation.Config) error {
 	return nil
 }
 
-func (givenFounders) form(ctx context.Context, b *state) (*formation.Formed, error) {
+func (staticDiscovery) form(ctx context.Context, b *state) (*formation.Formed, error) {
 	return b.membership.formation.Run(ctx, nil)
 }
 
-func (givenFounders) start(context.Context, *state)                   {}
-func (givenFounders) members() []gossip.Member                        { return nil }
-func (givenFounders) reportLoad(context.Context, *cluster.Node) error { return nil }
-func (givenFounders) leaveUntold()                                    {}
-func (givenFounders) close()                                          {}
+func (staticDiscovery) start(context.Context, *state)                   {}
+func (staticDiscovery) members() []gossip.Member                        { return nil }
+func (staticDiscovery) reportLoad(context.Context, *cluster.Node) error { return nil }
+func (staticDiscovery) skipLeaveBroadcast()                             {}
+func (staticDiscovery) close()                                          {}
 
 // gossipDiscovery is the discovery for brokers in separate processes.
 type gossipDiscovery struct {
@@ -151,5 +151,5 @@ func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error
 }
 
 func (d *gossipDiscovery) members() []gossip.Member { return d.gossip.Members() }
-func (d *gossipDiscovery) leaveUntold()             { d.gossip.LeaveUntold() }
+func (d *gossipDiscovery) skipLeaveBroadcast()      { d.gossip.LeaveUntold() }
 func (d *gossipDiscovery) close()                   { _ = d.sockets.Close() } // gossip has closed them if it ran

@@ -40,7 +40,7 @@ type encryption struct {
 	http    *tlskeys.Keeper            // nil if HTTP isn't encrypted
 
 	// These fields are used by startup, and afterwards only by the run method.
-	made          *tlskeys.Made  // nil unless the broker generated its certificate
+	generated     *tlskeys.Made  // nil unless the broker generated its certificate
 	renewed       time.Time      // when it was last checked for renewal
 	shared        tlskeys.Shared // the cluster's CA, once it is adopted
 	sharingFailed bool

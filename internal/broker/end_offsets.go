@@ -10,16 +10,16 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// endsElsewhere queries other brokers for the end offsets of partitions that they lead, as consumers see them, to
+// remoteEndOffsets queries other brokers for the end offsets of partitions that they lead, as consumers see them, to
 // compute the lag of this broker's groups. Partitions whose leader doesn't respond in time are omitted.
-func (b *state) endsElsewhere(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
-	return b.offsetsElsewhere(partitions, atEnd)
+func (b *state) remoteEndOffsets(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
+	return b.remoteOffsets(partitions, atEnd)
 }
 
 // The ListOffsets timestamps for the end and the start of a log.
 const atEnd, atStart = -1, -2
 
-func (b *state) offsetsElsewhere(partitions []httpapi.PartitionID, at int64) map[httpapi.PartitionID]int64 {
+func (b *state) remoteOffsets(partitions []httpapi.PartitionID, at int64) map[httpapi.PartitionID]int64 {
 	found := map[httpapi.PartitionID]int64{}
 	if !b.up.Load() || b.membership == nil {
 		return found
@@ -35,7 +35,7 @@ func (b *state) offsetsElsewhere(partitions []httpapi.PartitionID, at int64) map
 	var responses sync.WaitGroup
 	for leader, ids := range byLeader {
 		responses.Add(1)
-		b.questions.Request(leader, listRemoteOffsets(ids, at), func(r kmsg.Response, err error) {
+		b.queries.Request(leader, listRemoteOffsets(ids, at), func(r kmsg.Response, err error) {
 			defer responses.Done()
 			if resp, ok := r.(*kmsg.ListOffsetsResponse); ok && err == nil {
 				mu.Lock()

@@ -36,7 +36,7 @@ func (e *encryption) generateCertificate() error {
 	if err != nil {
 		return err
 	}
-	e.own.CertFile, e.own.KeyFile, e.made, e.renewed = made.Certificate, made.Key, &made, time.Now()
+	e.own.CertFile, e.own.KeyFile, e.generated, e.renewed = made.Certificate, made.Key, &made, time.Now()
 	e.log.Info("clients must trust this broker's generated CA", "file", made.Authority)
 	return nil
 }
@@ -46,11 +46,11 @@ const renewalCheckInterval = time.Hour
 
 // renew generates a new certificate if one is needed. refresh then loads it.
 func (e *encryption) renew(now time.Time) {
-	if e.made == nil || now.Sub(e.renewed) < renewalCheckInterval {
+	if e.generated == nil || now.Sub(e.renewed) < renewalCheckInterval {
 		return
 	}
 	e.renewed = now
-	if err := e.made.Renew(ownNames(e.cfg), now); err != nil {
+	if err := e.generated.Renew(ownNames(e.cfg), now); err != nil {
 		e.log.Warn("failed to renew this broker's certificate; keeping the current one", "error", err)
 	}
 }

@@ -83,6 +83,6 @@ func (b *state) logStarts(partitions map[httpapi.PartitionID]bool) map[httpapi.P
 			elsewhere = append(elsewhere, id)
 		}
 	}
-	maps.Copy(starts, b.offsetsElsewhere(elsewhere, atStart))
+	maps.Copy(starts, b.remoteOffsets(elsewhere, atStart))
 	return starts
 }

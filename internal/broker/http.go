@@ -29,12 +29,12 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 	if b.cfg.Control {
 		steering = b.Control().Handler()
 	}
-	door := b.newDoor()
+	door := b.newHTTPAuth()
 	b.newRegistry(door)
 	b.http = httpapi.New(httpapi.Deps{
 		Version: b.cfg.Version, Ready: b.serving, Topics: topicMetrics{b}, Groups: groupMetrics{b},
 		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
-			return b.current.Load().endsElsewhere(p)
+			return b.current.Load().remoteEndOffsets(p)
 		}, Connections: connectionMetrics{b}, Disk: diskMetrics{b}, Cleaner: cleanerMetrics{b},
 		Transactions: transactionMetrics{b}, Cluster: b.view,
 		Budgets: budgets, Advertised: b.endpoints, AdvertisedAtRunTime: b.cfg.AdvertisedAtRunTime,

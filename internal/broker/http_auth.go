@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/door"
 )
 
-// newDoor creates the authentication and authorization for all HTTP routes.
-func (b *Broker) newDoor() *door.Door {
+// newHTTPAuth creates the authentication and authorization for all HTTP routes.
+func (b *Broker) newHTTPAuth() *door.Door {
 	cfg := door.Config{Names: browserNames(b.cfg), Password: httpUsers(b.cfg)}
 	if b.cfg.Static.Authorizer() != nil {
 		cfg.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {

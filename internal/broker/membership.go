@@ -62,7 +62,7 @@ func (b *state) bindMembership(ctx context.Context) error {
 	m := &membership{cfg: b.cfg.Cluster, log: b.loggers.Logger("cluster"), started: make(chan struct{}),
 		stopDiscovery: func() {}, stopPeers: func() {}}
 	if c := b.options.Cluster; c != nil {
-		m.discovery, m.internal, m.dial = givenFounders{c}, c.Listener, c.Dial
+		m.discovery, m.internal, m.dial = staticDiscovery{c}, c.Listener, c.Dial
 	} else {
 		d := &gossipDiscovery{cfg: m.cfg, log: m.log, resolver: b.options.Resolver}
 		internal, err := d.bind(ctx)
@@ -224,7 +224,7 @@ func (m *membership) dialer() func(ctx context.Context, node int32) (net.Conn, e
 func (m *membership) leave() {
 	if m != nil {
 		if n := m.node.Load(); n != nil && n.StopsAlone() {
-			m.discovery.leaveUntold()
+			m.discovery.skipLeaveBroadcast()
 		}
 		m.stopDiscovery()
 	}

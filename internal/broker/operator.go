@@ -18,7 +18,7 @@ type operator struct {
 	mu          sync.Mutex // held while the broker's run state changes
 	paused, cut bool
 	down        *outage // nil while the broker is running
-	ends        bool    // the process is exiting
+	exiting     bool    // the process is exiting
 }
 
 // outage is the period between stopping one state and starting the next. The replacement waits for wake.
@@ -68,7 +68,7 @@ func (o *operator) States() []control.BrokerState {
 func (o *operator) change(do func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.ends || o.down == nil && !o.b.ready.Load() {
+	if o.exiting || o.down == nil && !o.b.ready.Load() {
 		return errStopped
 	}
 	err := do()
@@ -188,7 +188,7 @@ func (o *operator) leave() {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.ends = true
+	o.exiting = true
 	if o.paused {
 		o.b.Disturb(false, o.cut)
 	}

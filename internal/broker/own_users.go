@@ -23,8 +23,8 @@ func saltKey(img *metadata.Image) []byte {
 	return sasl.NewSaltKey(img.ClusterID + string(id[:]))
 }
 
-// ownUsers are the users defined by --user, who can also authenticate with SCRAM.
-type ownUsers struct {
+// staticUsers are the users defined by --user, who can also authenticate with SCRAM.
+type staticUsers struct {
 	passwords map[string]config.Secret
 	// run runs a function in the background.
 	run func(func() error)
@@ -38,17 +38,18 @@ type hashedUsers struct {
 	credentials map[string]map[string]sasl.Credential // by mechanism and user
 }
 
-// newOwnUsers returns nil if --user defines no users.
-func newOwnUsers(passwords map[string]config.Secret, img *metadata.Image, run func(func() error)) (*ownUsers, error) {
+// newStaticUsers returns nil if --user defines no users.
+func newStaticUsers(passwords map[string]config.Secret, img *metadata.Image, run func(func() error)) (*staticUsers,
+	error) {
 	if len(passwords) == 0 {
 		return nil, nil
 	}
-	o := &ownUsers{passwords: passwords, run: run}
+	o := &staticUsers{passwords: passwords, run: run}
 	return o, o.hash(saltKey(img))
 }
 
 // hash derives the credentials. That takes about a millisecond for each user and mechanism.
-func (o *ownUsers) hash(key []byte) error {
+func (o *staticUsers) hash(key []byte) error {
 	h := &hashedUsers{key: key, credentials: map[string]map[string]sasl.Credential{}}
 	for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
 		h.credentials[mechanism] = map[string]sasl.Credential{}
@@ -66,7 +67,7 @@ func (o *ownUsers) hash(key []byte) error {
 
 // current returns the credentials and their salt key. If the key has changed, new credentials are derived in the
 // background. Until then the old ones and the old key apply, so that salts don't reveal which users exist.
-func (o *ownUsers) current(img *metadata.Image) *hashedUsers {
+func (o *staticUsers) current(img *metadata.Image) *hashedUsers {
 	h := o.hashed.Load()
 	if key := saltKey(img); !bytes.Equal(key, h.key) && o.hashing.CompareAndSwap(false, true) {
 		o.run(func() error {

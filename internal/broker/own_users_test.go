@@ -35,7 +35,7 @@ func TestSaltKey_is_derived_from_data_that_clients_cannot_read(t *testing.T) {
 
 func TestStaticUsers_have_salts_like_those_that_are_not_there(t *testing.T) {
 	var later []func() error
-	o, err := newOwnUsers(map[string]config.Secret{"alice": "xyzzy"}, imageWith(t, 7), func(f func() error) {
+	o, err := newStaticUsers(map[string]config.Secret{"alice": "xyzzy"}, imageWith(t, 7), func(f func() error) {
 		later = append(later, f)
 	})
 	testkit.Check(t, err)

@@ -10,7 +10,7 @@ import (
 
 // scramUsers looks up SCRAM credentials: first those of --user, then those in this broker's latest metadata.
 type scramUsers struct {
-	own *ownUsers // nil if there are none
+	own *staticUsers // nil if there are none
 	// state returns the broker's current state.
 	state func() *state
 }

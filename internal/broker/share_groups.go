@@ -29,7 +29,7 @@ func (b *state) endOffsets(partitions []storage.TopicPartition, done func(map[st
 		return
 	}
 	go func() {
-		for id, end := range b.endsElsewhere(elsewhere) {
+		for id, end := range b.remoteEndOffsets(elsewhere) {
 			ends[storage.TopicPartition{Topic: id.Topic, Partition: id.Partition}] = end
 		}
 		done(ends)

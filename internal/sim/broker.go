@@ -162,13 +162,13 @@ func (b *broker) coordinators(logger *slog.Logger) {
 	}
 	load("load groups", groupcoord.OffsetsTopic, func(log coord.Log) {
 		if w.cfg.Faulty.GroupsBeforeCommit {
-			log = hastyLog{log}
+			log = earlyCommitLog{log}
 		}
 		b.groups.Runtime().Load(0, b.epoch, log)
 	})
 	load("load transactions", txncoord.StateTopic, func(log coord.Log) {
 		if w.cfg.Faulty.DecideBeforeCommit {
-			log = hastyLog{log}
+			log = earlyCommitLog{log}
 		}
 		b.txns.Runtime().Load(0, b.epoch, log)
 	})
@@ -248,23 +248,23 @@ func (m ownMarkers) Committed(tp storage.TopicPartition, producerID int64) bool 
 	return m.b.w.cfg.Faulty.OweNothing || m.LocalMarkers.Committed(tp, producerID)
 }
 
-// hastyLog reports every record as committed as soon as it is written.
-type hastyLog struct{ coord.Log }
+// earlyCommitLog reports every record as committed as soon as it is written.
+type earlyCommitLog struct{ coord.Log }
 
-func (l hastyLog) HighWatermark() int64 {
+func (l earlyCommitLog) HighWatermark() int64 {
 	end, _ := l.LogEndOffset()
 	return end
 }
 
-// buried applies the effects of a broker crash: its connections break, the disk loses what a crash may lose, and the
-// broker restarts later.
-func (w *world) buried(b *broker) {
+// onBrokerDeath applies the effects of a broker crash: its connections break, the disk loses what a crash may lose, and
+// the broker restarts later.
+func (w *world) onBrokerDeath(b *broker) {
 	w.broker = nil
-	w.lastMarks = map[storage.TopicPartition]int64{}
+	w.lastHighWatermarks = map[storage.TopicPartition]int64{}
 	for _, tp := range b.names {
 		if b.logs[tp] != nil {
 			_, hw, _ := b.parts[tp].Offsets()
-			w.lastMarks[tp] = hw
+			w.lastHighWatermarks[tp] = hw
 		}
 	}
 	for _, c := range b.conns {
@@ -311,7 +311,7 @@ func (b *broker) checkRecovered() {
 		p, l := b.parts[tp], b.logs[tp]
 		start, highWatermark, _ := p.Offsets()
 		end := l.LogEndOffset()
-		if told := w.lastMarks[tp]; end < told && (w.synced(tp.Topic) || !w.disk.power) {
+		if told := w.lastHighWatermarks[tp]; end < told && (w.synced(tp.Topic) || !w.disk.power) {
 			w.Broken("Prefix", "%v ends at %d after a crash, and its high watermark was %d", tp, end, told)
 		}
 		next := start

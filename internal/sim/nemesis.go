@@ -17,8 +17,8 @@ func (w *world) nemesis() {
 		name   string
 		f      func(b *broker)
 	}{
-		{6, "kill", func(b *broker) { b.Die(w.cutsPower(0.6)) }},
-		{6, "crash in an operation", func(b *broker) { b.DieWithin(b.fs, w.cutsPower(0.6)) }},
+		{6, "kill", func(b *broker) { b.Die(w.losesPower(0.6)) }},
+		{6, "crash in an operation", func(b *broker) { b.DieWithin(b.fs, w.losesPower(0.6)) }},
 		{2, "disk error", w.diskError},
 		{3, "full disk", w.fullDisk},
 		{2, "stop", func(b *broker) { b.stop() }},
@@ -93,7 +93,7 @@ func (w *world) diskError(b *broker) {
 		}
 		w.Note("disk error in %v", op)
 		if left == 0 {
-			b.Later(w.Between(0, second), "end", func() { b.Die(w.cutsPower(0.5)) })
+			b.Later(w.Between(0, second), "end", func() { b.Die(w.losesPower(0.5)) })
 		}
 		return syscall.EIO
 	})

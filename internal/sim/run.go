@@ -78,8 +78,8 @@ type Result = history.Result[Stats]
 const (
 	producerExpiryMillis = 120_000
 	copyGroup            = "copiers"
-	// healPatience is how long after the last fault all work must be complete.
-	healPatience = 120 * second
+	// healTimeout is how long after the last fault all work must be complete.
+	healTimeout = 120 * second
 )
 
 // Run runs one seed.
@@ -87,7 +87,7 @@ func Run(cfg Config) Result {
 	w := &world{
 		World: clients.World{Queue: events.New(cfg.Seed, 0x51b, cfg.Trace), Timeout: second}, cfg: cfg,
 		wallBase: 1_700_000_000_000, cuts: map[string]int64{},
-		lastMarks: map[storage.TopicPartition]int64{},
+		lastHighWatermarks: map[storage.TopicPartition]int64{},
 	}
 	w.Cluster = w
 	w.choose()
@@ -112,7 +112,7 @@ func Run(cfg Config) Result {
 	for _, v := range violations {
 		w.Note("VIOLATION %v", v)
 	}
-	return Result{Hash: w.Hash, Violations: violations, Stats: w.counted()}
+	return Result{Hash: w.Hash, Violations: violations, Stats: w.totalStats()}
 }
 
 // choose randomly chooses the parameters of the run.
@@ -207,8 +207,8 @@ func names(of []storage.TopicPartition) []string {
 // synced reports whether acknowledged records of a topic are synced.
 func (w *world) synced(topic string) bool { return w.fsync || w.cfg.Lossy && !w.Recorded(topic) }
 
-// cutsPower randomly decides whether a crash is a power loss.
-func (w *world) cutsPower(chance float64) bool { return (w.fsync || w.cfg.Lossy) && w.Chance(chance) }
+// losesPower randomly decides whether a crash is a power loss.
+func (w *world) losesPower(chance float64) bool { return (w.fsync || w.cfg.Lossy) && w.Chance(chance) }
 
 // clients starts all clients.
 func (w *world) clients() {
@@ -266,12 +266,12 @@ func (w *world) heal() {
 		for _, l := range w.broker.logs {
 			if l.Err() != nil && !w.broker.Dead {
 				w.broker.Die(false)
-				w.buried(w.broker)
+				w.onBrokerDeath(w.broker)
 				break
 			}
 		}
 	}
-	deadline := w.Now + healPatience
+	deadline := w.Now + healTimeout
 	for w.Now < deadline {
 		limit := w.Now + 500*millisecond
 		for w.step(limit) {
@@ -282,7 +282,7 @@ func (w *world) heal() {
 		}
 	}
 	if left := w.settled(); left != "" {
-		w.Broken("Progress", "%d ms after the last fault %s", healPatience/millisecond, left)
+		w.Broken("Progress", "%d ms after the last fault %s", healTimeout/millisecond, left)
 	}
 	w.Over = true
 	for limit := w.Now + 10*second; w.step(limit); {
@@ -337,8 +337,8 @@ func (w *world) settled() string {
 	return left
 }
 
-// counted returns the combined counters of the simulation and its clients.
-func (w *world) counted() Stats {
+// totalStats returns the combined counters of the simulation and its clients.
+func (w *world) totalStats() Stats {
 	s := w.stats
 	s.Writes, s.Commits, s.Aborts, s.Fenced, s.Resends = w.Count.Writes, w.Count.Commits, w.Count.Aborts, w.Count.Fenced,
 		w.Count.Resends

@@ -78,11 +78,11 @@ func (b *broker) tamper(r *wire.Request) {
 		}
 	case *kmsg.TxnOffsetCommitRequest:
 		if faulty.OffsetsBeforeMarker {
-			b.commitAtOnce(req)
+			b.commitWithoutTransaction(req)
 		}
 	case *kmsg.OffsetCommitRequest:
 		if faulty.AnyMemberCommits {
-			b.lend(req)
+			b.impersonateMember(req)
 		}
 	case *kmsg.StreamsGroupHeartbeatRequest:
 		if faulty.GivenUpAtOnce && req.ActiveTasks != nil {
@@ -91,8 +91,8 @@ func (b *broker) tamper(r *wire.Request) {
 	}
 }
 
-// commitAtOnce commits the only offset of a request outside of its transaction.
-func (b *broker) commitAtOnce(req *kmsg.TxnOffsetCommitRequest) {
+// commitWithoutTransaction commits the only offset of a request outside of its transaction.
+func (b *broker) commitWithoutTransaction(req *kmsg.TxnOffsetCommitRequest) {
 	t, p := req.Topics[0], kmsg.NewOffsetCommitRequestTopicPartition()
 	p.Partition, p.Offset = t.Partitions[0].Partition, t.Partitions[0].Offset
 	b.groups.OffsetCommit(groupcoord.Caller{}, &kmsg.OffsetCommitRequest{
@@ -101,8 +101,8 @@ func (b *broker) commitAtOnce(req *kmsg.TxnOffsetCommitRequest) {
 	}, func(*kmsg.OffsetCommitResponse) {})
 }
 
-// lend rewrites a commit so that it appears to come from a current member of the consumer group.
-func (b *broker) lend(req *kmsg.OffsetCommitRequest) {
+// impersonateMember rewrites a commit so that it appears to come from a current member of the consumer group.
+func (b *broker) impersonateMember(req *kmsg.OffsetCommitRequest) {
 	describe := &kmsg.ConsumerGroupDescribeRequest{Groups: []string{req.Group}}
 	b.groups.ConsumerGroupDescribe(groupcoord.Caller{}, describe, func(resp *kmsg.ConsumerGroupDescribeResponse) {
 		for _, m := range resp.Groups[0].Members {

@@ -37,9 +37,9 @@ type world struct {
 	leaderEpoch int32
 	static      *config.Static
 	img         *metadata.Image
-	// lastMarks are the high watermarks of the previous incarnation.
-	lastMarks map[storage.TopicPartition]int64
-	stats     Stats
+	// lastHighWatermarks are the high watermarks of the previous incarnation.
+	lastHighWatermarks map[storage.TopicPartition]int64
+	stats              Stats
 
 	nextProducerID int64
 }
@@ -60,7 +60,7 @@ func (w *world) step(before int64) bool {
 	}
 	w.stats.Events++
 	if b := w.broker; b != nil && b.Dead {
-		w.buried(b)
+		w.onBrokerDeath(b)
 	}
 	return true
 }

@@ -50,7 +50,6 @@ func openFile(name string, flag int) (*os.File, error) {
 }
 
 // maxInUseBackoff caps the backoff while another program has a file open. The backoff doubles with each attempt.
-// last.
 const maxInUseBackoff = 512 * time.Millisecond
 
 // retryWhileInUse retries do for about a second while another program, for example a virus scanner, has the file open

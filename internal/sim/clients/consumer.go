@@ -79,7 +79,7 @@ func (c *consumer) request(broker int32, s *fetchSession) *kmsg.FetchRequest {
 	for _, k := range c.cursors {
 		switch offset, has := s.offsets[k]; {
 		case k.broker == broker && (!has || offset != k.next):
-			c.askFor(req, k.tp, k.next)
+			c.addToFetch(req, k.tp, k.next)
 			s.offsets[k] = k.next
 		case k.broker != broker && has:
 			req.ForgottenTopics = append(req.ForgottenTopics,

@@ -55,7 +55,7 @@ func (x *copier) run() bool {
 		if w.Over {
 			return false
 		}
-		x.producer.initialize(nobody)
+		x.producer.initialize(noProducer)
 	}
 	clear(x.positions)
 	for _, tp := range x.assigned {

@@ -18,8 +18,8 @@ func newFetch(version int16, isolation replica.Isolation) *kmsg.FetchRequest {
 	return req
 }
 
-// askFor adds a partition to a fetch.
-func (c *Client) askFor(req *kmsg.FetchRequest, tp storage.TopicPartition, offset int64) {
+// addToFetch adds a partition to a fetch.
+func (c *Client) addToFetch(req *kmsg.FetchRequest, tp storage.TopicPartition, offset int64) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = tp.Partition, offset, 200+c.w.Rand.Int32N(4000)
 	req.Topics = append(req.Topics,
@@ -30,7 +30,7 @@ func (c *Client) askFor(req *kmsg.FetchRequest, tp storage.TopicPartition, offse
 // and the next offset.
 func poll(c *Client, tp storage.TopicPartition, offset int64) (reads []history.Read, next int64, err error) {
 	req := newFetch(leaderFetch, replica.ReadCommitted)
-	c.askFor(req, tp, offset)
+	c.addToFetch(req, tp, offset)
 	resp, err := call[*kmsg.FetchResponse](c, To{Partition: tp}, req)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)

@@ -55,12 +55,12 @@ func (m *member) join(owned []int32) (resp *kmsg.JoinGroupResponse, err error) {
 		meta.OwnedPartitions = []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: m.topic.Name, Partitions: owned}}
 	}
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "cooperative", Metadata: meta.AppendTo(nil)}}
-	m.patiently(func() { resp, err = call[*kmsg.JoinGroupResponse](m.Client, To{Group: m.group}, req) })
+	m.withLongTimeout(func() { resp, err = call[*kmsg.JoinGroupResponse](m.Client, To{Group: m.group}, req) })
 	return resp, err
 }
 
-// patiently runs a request that waits for other members, with a longer timeout.
-func (c *Client) patiently(f func()) {
+// withLongTimeout runs a request that waits for other members, with a longer timeout.
+func (c *Client) withLongTimeout(f func()) {
 	timeout := c.Timeout
 	c.Timeout = 3 * rebalanceMillis * millisecond
 	f()
@@ -76,7 +76,7 @@ func (m *member) sync(joined *kmsg.JoinGroupResponse) (partitions []int32, code 
 	}
 	var resp *kmsg.SyncGroupResponse
 	var err error
-	m.patiently(func() { resp, err = call[*kmsg.SyncGroupResponse](m.Client, To{Group: m.group}, req) })
+	m.withLongTimeout(func() { resp, err = call[*kmsg.SyncGroupResponse](m.Client, To{Group: m.group}, req) })
 	switch {
 	case err != nil, retriableCode(resp.ErrorCode):
 		return nil, kerr.RebalanceInProgress.Code

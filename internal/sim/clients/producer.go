@@ -49,8 +49,8 @@ func newSender(c *Client, txnID string, v2 bool) *sender {
 		batches: map[storage.TopicPartition]int{}}
 }
 
-// become sets a new producer ID and epoch. Sequences start at 0 again.
-func (s *sender) become(p txncoord.Producer) {
+// setProducer sets a new producer ID and epoch. Sequences start at 0 again.
+func (s *sender) setProducer(p txncoord.Producer) {
 	s.producer, s.failed, s.queue, s.last = p, nil, nil, nil
 	clear(s.sequence)
 	clear(s.known)
@@ -142,7 +142,7 @@ func (s *sender) send(o *outgoing) {
 			offset, err = row.BaseOffset, kerr.ErrorForCode(row.ErrorCode)
 		}
 		if s.producer == producer {
-			s.answered(o, offset, err)
+			s.onResponse(o, offset, err)
 		} else if err == nil {
 			s.acked(o, offset)
 		}
@@ -171,8 +171,8 @@ func (s *sender) acked(o *outgoing, offset int64) {
 	}
 }
 
-// answered handles a response.
-func (s *sender) answered(o *outgoing, offset int64, err error) {
+// onResponse handles a response.
+func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 	at := -1
 	head := true
 	for i, x := range s.queue {
@@ -248,9 +248,9 @@ func IdempotentProducer(t *Task, to []storage.TopicPartition, batches int) {
 	c := newClient(t, w.Timeout)
 	s := newSender(c, "", false)
 	for {
-		r, err := call[*kmsg.InitProducerIDResponse](c, To{}, initRequest(nobody))
+		r, err := call[*kmsg.InitProducerIDResponse](c, To{}, initRequest(noProducer))
 		if err == nil && r.ErrorCode == 0 {
-			s.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
+			s.setProducer(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 			break
 		}
 		c.sleep(50 * millisecond)

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// nobody represents the absence of a producer ID.
-var nobody = txncoord.Producer{ID: -1, Epoch: -1}
+// noProducer represents the absence of a producer ID.
+var noProducer = txncoord.Producer{ID: -1, Epoch: -1}
 
 // transactional is a producer with a transactional ID.
 type transactional struct {
@@ -60,7 +60,7 @@ func (p *transactional) initialize(expected txncoord.Producer) bool {
 			p.Client.w.Note("%s: InitProducerId: %v", p.Name, kerr.ErrorForCode(r.ErrorCode))
 			return false
 		default:
-			p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
+			p.setProducer(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 			p.ready = true
 			clear(p.added)
 			p.Client.w.Note("%s is producer %d epoch %d", p.Name, r.ProducerID, r.ProducerEpoch)
@@ -145,7 +145,7 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 		t.Outcome = history.Refused
 	}
 	clear(p.added)
-	r, attempts, answered := p.askEnd(commit)
+	r, attempts, answered := p.endTxn(commit)
 	switch {
 	case !answered:
 		p.ready = false
@@ -160,7 +160,7 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 		}
 		switch {
 		case p.v2:
-			p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
+			p.setProducer(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 		case unresolved: // in-flight batches must not become part of the next transaction
 			p.ready = p.initialize(p.producer)
 		}
@@ -174,8 +174,8 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 	}
 }
 
-// askEnd requests the end of the transaction until it gets a final response, or gives up.
-func (p *transactional) askEnd(commit bool) (r *kmsg.EndTxnResponse, attempts int, responded bool) {
+// endTxn requests the end of the transaction until it gets a final response, or gives up.
+func (p *transactional) endTxn(commit bool) (r *kmsg.EndTxnResponse, attempts int, responded bool) {
 	req := &kmsg.EndTxnRequest{Version: 4, TransactionalID: p.id, ProducerID: p.producer.ID,
 		ProducerEpoch: p.producer.Epoch, Commit: commit}
 	if p.v2 {
@@ -194,9 +194,9 @@ func (p *transactional) askEnd(commit bool) (r *kmsg.EndTxnResponse, attempts in
 // abortNothing aborts an empty transaction, as clients do if they don't know whether their records arrived (TXN-13).
 // Call it right after a transaction has ended: then only another instance can have fenced the producer.
 func (p *transactional) abortNothing() {
-	r, _, responded := p.askEnd(false)
+	r, _, responded := p.endTxn(false)
 	if responded && r.ErrorCode == 0 {
-		p.become(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
+		p.setProducer(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 		return
 	}
 	if responded && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted { // another error: the ID has expired meanwhile
@@ -214,7 +214,7 @@ func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to 
 	for !w.Healing {
 		if !p.ready {
 			p.sleep(w.Between(0, 2*second))
-			if w.Healing || !p.initialize(nobody) {
+			if w.Healing || !p.initialize(noProducer) {
 				continue
 			}
 		}

@@ -12,8 +12,8 @@ import (
 // disk is the directory that holds a disk's contents while it isn't mounted.
 type disk string
 
-// metadataFolder is the directory of the metadata log.
-const metadataFolder = "__cluster_metadata-0"
+// metadataDirName is the directory of the metadata log.
+const metadataDirName = "__cluster_metadata-0"
 
 // machine is the correct disk configuration of the broker.
 type machine struct {
@@ -54,8 +54,8 @@ func (w *world) newDisk() disk {
 	return d
 }
 
-// beginAnew gives the broker n empty disks.
-func (w *world) beginAnew(n int) {
+// resetDisks gives the broker n empty disks.
+func (w *world) resetDisks(n int) {
 	w.data, w.truth, w.backup = nil, truth{}, nil
 	for range n {
 		w.data = append(w.data, w.newDisk())
@@ -67,7 +67,7 @@ func (w *world) beginAnew(n int) {
 func (w *world) operate() settings {
 	changes := []func(*settings) string{w.addDisk, w.reorder, w.moveMetadata, w.takeBackup, w.takeBackup, w.restore,
 		w.restore, w.forget, w.loseDisk, w.putFirst, w.setMetadataDir, w.leaveOut, w.leaveOut, w.unmount, w.unmount,
-		w.mountStranger, w.restoreMetadata}
+		w.mountForeignDisk, w.restoreMetadata}
 	for {
 		s := w.settings()
 		if what := changes[w.rand.IntN(len(changes))](&s); what != "" {
@@ -96,7 +96,7 @@ func (w *world) reorder(s *settings) string {
 
 func (w *world) moveMetadata(s *settings) string {
 	to := w.newDisk()
-	w.move(path.Join(string(w.metadata), metadataFolder), path.Join(string(to), metadataFolder))
+	w.move(path.Join(string(w.metadata), metadataDirName), path.Join(string(to), metadataDirName))
 	w.metadata = to
 	*s = w.settings()
 	return "the metadata are moved"
@@ -117,7 +117,7 @@ func (w *world) restore(s *settings) string {
 }
 
 func (w *world) forget(s *settings) string {
-	w.beginAnew(len(w.data))
+	w.resetDisks(len(w.data))
 	*s = w.settings()
 	return "all data are gone"
 }
@@ -180,12 +180,12 @@ func (w *world) unmount(s *settings) string {
 	return "a disk isn't mounted"
 }
 
-func (w *world) mountStranger(s *settings) string {
+func (w *world) mountForeignDisk(s *settings) string {
 	d := s.data[w.rand.IntN(len(s.data))]
 	if d == s.metadata {
 		return ""
 	}
-	w.exchange(s, d, w.copyDisk(w.stranger))
+	w.exchange(s, d, w.copyDisk(w.foreignDisk))
 	return "another broker's disk is mounted"
 }
 
@@ -286,17 +286,17 @@ func (w *world) copyMachine(m machine) (c machine) {
 
 func (w *world) copyDisk(d disk) disk {
 	to := w.newDisk()
-	w.copyFolder(string(d), string(to))
+	w.copyDir(string(d), string(to))
 	return to
 }
 
-func (w *world) copyFolder(from, to string) {
+func (w *world) copyDir(from, to string) {
 	const maxFile = 1 << 20
 	entries, err := w.fs.ReadDir(from)
 	w.must(err)
 	for _, e := range entries {
 		if e.IsDir() {
-			w.copyFolder(path.Join(from, e.Name()), path.Join(to, e.Name()))
+			w.copyDir(path.Join(from, e.Name()), path.Join(to, e.Name()))
 		} else if b, err := vfs.ReadFile(w.fs, path.Join(from, e.Name()), maxFile); w.must(err) {
 			w.must(vfs.ReplaceFile(w.fs, to, e.Name(), b))
 		}

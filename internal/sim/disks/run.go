@@ -68,8 +68,8 @@ type world struct {
 	truth     truth
 	backup    *backup
 	producers []*producer
-	// stranger is a disk of another broker with the same cluster ID and node ID.
-	stranger disk
+	// foreignDisk is a disk of another broker with the same cluster ID and node ID.
+	foreignDisk disk
 	// names counts the disks, topics and values, so that each has a unique name.
 	names int
 }
@@ -78,10 +78,10 @@ type world struct {
 func Run(cfg Config) Result {
 	w := &world{Config: cfg, Result: Result{Happened: map[string]int{}}, rand: rand.New(rand.NewPCG(cfg.Seed, 0xd15c)),
 		fs: vfs.NewMem(vfs.MemOptions{TrackSync: true})}
-	w.beginAnew(2)
+	w.resetDisks(2)
 	w.live(w.settings())
-	w.stranger, w.fsync = w.copyDisk(w.data[1]), w.chance(0.5)
-	w.beginAnew(1 + w.rand.IntN(3))
+	w.foreignDisk, w.fsync = w.copyDisk(w.data[1]), w.chance(0.5)
+	w.resetDisks(1 + w.rand.IntN(3))
 	w.live(w.settings())
 	for range starts {
 		if w.Violations != nil {

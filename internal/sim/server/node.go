@@ -41,7 +41,7 @@ func (n node) Partition(topic string, partition int32) (handlers.Partition, erro
 	if err != nil {
 		return nil, err
 	}
-	return unhurriedPartition{mistakenPartition{p, n.s}, n.s}, nil
+	return preemptedPartition{mistakenPartition{p, n.s}, n.s}, nil
 }
 
 func (node) MoveReplica(string, int32, string) error { return errors.ErrUnsupported }
@@ -56,24 +56,24 @@ func (node) Endpoint(_ *wire.Conn, b *metadata.BrokerInfo) (host string, port in
 // descheduled is the probability of that in the simulation.
 const descheduled = 0.2
 
-type unhurriedPartition struct {
+type preemptedPartition struct {
 	handlers.Partition
 	s *Server
 }
 
-func (p unhurriedPartition) AppendTogether(rs []replica.AppendRequest, done []storage.Appended) {
+func (p preemptedPartition) AppendTogether(rs []replica.AppendRequest, done []storage.Appended) {
 	if w := p.s.w; rs[0].Verified != nil && w.Chance(descheduled) {
 		p.s.p.Sleep(w.Delay())
 	}
 	p.Partition.AppendTogether(rs, done)
 }
 
-type unhurriedGroups struct {
+type preemptedGroups struct {
 	*groupcoord.Service
 	s *Server
 }
 
-func (g unhurriedGroups) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *storage.TxnPoint,
+func (g preemptedGroups) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *storage.TxnPoint,
 	done func(*kmsg.TxnOffsetCommitResponse)) {
 	commit := func() { g.Service.TxnOffsetCommit(r, verified, done) }
 	if w := g.s.w; w.Chance(descheduled) {

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// peerPatience is the timeout of inter-broker requests.
-const peerPatience = 3 * events.Second
+// peerTimeout is the timeout of inter-broker requests.
+const peerTimeout = 3 * events.Second
 
 // Peers sends a broker's requests to others, over one connection to each, as package interbroker does.
 type Peers struct {
@@ -36,7 +36,7 @@ func (p *Peers) Request(node int32, r kmsg.Request, done func(kmsg.Response, err
 		p.p.Later(p.w.Delay(), "refused", func() { done(nil, clients.ErrDisconnected) })
 		return
 	}
-	cn.Ask(r, peerPatience, func(resp kmsg.Response, err error) {
+	cn.Ask(r, peerTimeout, func(resp kmsg.Response, err error) {
 		if err != nil && p.conns[node] == cn {
 			delete(p.conns, node)
 		}

@@ -53,7 +53,7 @@ type Server struct {
 func New(w *clients.World, p *process.Process, b Broker, groups *groupcoord.Service, h *handlers.Handlers) *Server {
 	s := &Server{w: w, p: p, b: b}
 	h.Metadata, h.Partitions, h.Replicas, h.Endpoints = node{s}, node{s}, node{s}, node{s}
-	h.Groups, h.ConsumerGroups, h.StreamsGroups = unhurriedGroups{groups, s}, groups, groups
+	h.Groups, h.ConsumerGroups, h.StreamsGroups = preemptedGroups{groups, s}, groups, groups
 	h.Host, h.Now, h.Context = p, p.Now, context.Background()
 	h.Log = slog.New(slog.NewTextHandler(errorLog{s}, &slog.HandlerOptions{Level: slog.LevelError}))
 	h.Init()

@@ -52,7 +52,7 @@ func (b *broker) start() {
 	for n := range b.states {
 		b.states[n] = leadership{leader: -1}
 	}
-	b.Later(w.Between(0, 500*events.Millisecond), "metadata", b.learn)
+	b.Later(w.Between(0, 500*events.Millisecond), "metadata", b.applyMetadata)
 }
 
 // restart starts the next process. Partitions that it still leads get a new leader epoch.
@@ -84,8 +84,8 @@ func (b *broker) crash() {
 	b.w.After(b.w.Between(50*events.Millisecond, events.Second), "elect", b.w.elect)
 }
 
-// learn applies the latest metadata.
-func (b *broker) learn() {
+// applyMetadata applies the latest metadata.
+func (b *broker) applyMetadata() {
 	for n, l := range b.w.states {
 		known := l.now()
 		if b.states[n] == known {

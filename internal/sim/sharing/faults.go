@@ -57,8 +57,8 @@ func (w *world) fault() {
 	w.After(w.Between(50*events.Millisecond, 3*events.Second), "fault", w.fault)
 }
 
-// mend ends all faults.
-func (w *world) mend() {
+// heal ends all faults.
+func (w *world) heal() {
 	w.Healing = true
 	for _, b := range w.brokers {
 		if b.Dead {
@@ -107,12 +107,12 @@ func (w *world) lead(partition int, data bool, leader int) {
 		w.states[partition].elect(leader)
 		w.Note("broker %d leads state partition %d in epoch %d", leader, partition, w.states[partition].epoch)
 	}
-	w.tell()
+	w.propagateLeaders()
 }
 
-// tell propagates the current leaders to each broker after a delay.
-func (w *world) tell() {
+// propagateLeaders propagates the current leaders to each broker after a delay.
+func (w *world) propagateLeaders() {
 	for _, b := range w.brokers {
-		b.Later(w.Between(0, 300*events.Millisecond), "metadata", b.learn)
+		b.Later(w.Between(0, 300*events.Millisecond), "metadata", b.applyMetadata)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// memberPatience is a member's request timeout.
-const memberPatience = 10 * events.Second
+// memberTimeout is a member's request timeout.
+const memberTimeout = 10 * events.Second
 
 // member is a consumer in a share group. It fetches, processes and acknowledges records in a loop.
 type member struct {
@@ -61,7 +61,7 @@ func (m *member) fetch() {
 		Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: int32(k.partition)}}}}
 	req.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{{TopicID: topicID,
 		Partitions: []int32{int32(k.partition+1) % dataPartitions}}}
-	s.conn.Ask(req, memberPatience, func(r kmsg.Response, err error) {
+	s.conn.Ask(req, memberTimeout, func(r kmsg.Response, err error) {
 		resp := r.(*kmsg.ShareFetchResponse)
 		got := deliveries(resp)
 		switch {
@@ -118,5 +118,5 @@ func (m *member) acknowledge(s *session, k partitionKey, d share.Delivery) {
 		Version: 2, GroupID: &m.group, MemberID: &m.name, ShareSessionEpoch: s.nextEpoch(),
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: topicID,
 			Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{p}}},
-	}, memberPatience, func([]byte, error) {})
+	}, memberTimeout, func([]byte, error) {})
 }

@@ -22,8 +22,8 @@ const (
 	membersPerGroup = 3
 	// faultsEnd is the virtual time of the last fault and the last new record. All records must be finished within
 	// recoveryTimeout after that.
-	faultsEnd = 20 * events.Second
-	patience  = 90 * events.Second
+	faultsEnd       = 20 * events.Second
+	recoveryTimeout = 90 * events.Second
 )
 
 // Config selects a run.
@@ -119,7 +119,7 @@ func Run(cfg Config) Result {
 	for n, l := range w.states {
 		l.elect(n)
 	}
-	w.tell()
+	w.propagateLeaders()
 	for g := range groups {
 		for p := range dataPartitions {
 			k := partitionKey{g, p}
@@ -133,8 +133,8 @@ func Run(cfg Config) Result {
 	}
 	w.produce()
 	w.After(w.Between(events.Second, 3*events.Second), "fault", w.fault)
-	w.At(faultsEnd, "the last fault is over", w.mend)
-	for w.Step(faultsEnd+patience) && len(w.Violations) == 0 {
+	w.At(faultsEnd, "the last fault is over", w.heal)
+	for w.Step(faultsEnd+recoveryTimeout) && len(w.Violations) == 0 {
 		if w.Healing && w.Ran%100 == 0 && w.finished() {
 			break
 		}

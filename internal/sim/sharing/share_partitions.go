@@ -37,22 +37,22 @@ func (b *broker) newShares(host coord.Host) *share.Service {
 	burying := *settings
 	burying.DeadLetters = true
 	states := &states{b, sharecoord.Requests{Do: b.router.Do}}
-	return share.NewHosted(host, states, letters{b}, func(group string) *share.Settings {
-		if buries(keyOf(group, 0).group) {
+	return share.NewHosted(host, states, deadLetterTopics{b}, func(group string) *share.Settings {
+		if hasDeadLetterTopic(keyOf(group, 0).group) {
 			return &burying
 		}
 		return settings
 	}, groups*membersPerGroup)
 }
 
-// buries reports whether a group has a dead-letter topic.
-func buries(group int) bool { return group == 0 }
+// hasDeadLetterTopic reports whether a group has a dead-letter topic.
+func hasDeadLetterTopic(group int) bool { return group == 0 }
 
-// letters are the groups' dead-letter topics.
-type letters struct{ b *broker }
+// deadLetterTopics are the groups' dead-letter topics.
+type deadLetterTopics struct{ b *broker }
 
 // Bury implements share.DeadLetterTopics.
-func (l letters) Bury(d share.DeadLetters, done func()) {
+func (l deadLetterTopics) Bury(d share.DeadLetters, done func()) {
 	w, k := l.b.w, keyOf(d.Group, d.Partition)
 	l.b.Later(w.Between(0, 300*events.Millisecond), "bury", func() {
 		w.Note("broker %d: %v: %d to %d are buried", l.b.id, k, d.First, d.Last)
@@ -224,5 +224,5 @@ func (l *hostedLog) wake(more int64) {
 var (
 	_ share.Log              = (*hostedLog)(nil)
 	_ share.States           = (*states)(nil)
-	_ share.DeadLetterTopics = letters{}
+	_ share.DeadLetterTopics = deadLetterTopics{}
 )

@@ -117,7 +117,7 @@ func (w *world) check() {
 			}
 			for offset := range end {
 				r := t.record(offset)
-				if buries(g) && !r.accepted && !r.buried {
+				if hasDeadLetterTopic(g) && !r.accepted && !r.buried {
 					w.Broken("Buried", "%v: nobody has accepted record %d, and the dead-letter topic doesn't have it", t.key, offset)
 				}
 				if !r.tried && r.deliveries < deliveryLimit {
