@@ -42,7 +42,7 @@ type brokerLifecycle struct {
 	changed chan struct{}
 	// loggedState is the most recently logged state.
 	loggedState quorum.BrokerState
-	// rejection is the most recently logged registration error.
+	// refusal is the most recently logged registration error.
 	refusal string
 
 	// wake makes the goroutine call the core again immediately.

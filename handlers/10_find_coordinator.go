@@ -113,7 +113,7 @@ func (f *coordinators) topic() *metadata.TopicInfo {
 	return f.info
 }
 
-// rejection returns the error for a key whose coordinator the client isn't allowed to look up, or nil. message is nil
+// checkKey returns the error for a key whose coordinator the client isn't allowed to look up, or nil. message is nil
 // where newer versions send none.
 func (f *coordinators) checkKey(key string) (rejected *kerr.Error, message *string) {
 	switch f.kind {

@@ -40,7 +40,7 @@ func (h *Handlers) decideWithin(timeout time.Duration, op metadata.Operation) (a
 	return h.Metadata.Do(ctx, op)
 }
 
-// rejection converts an entry's error to an error code and message.
+// codeAndMessage converts an entry's error to an error code and message.
 func codeAndMessage(r *metadata.Refusal) (code int16, message *string) {
 	if r == nil {
 		return 0, nil

@@ -18,7 +18,7 @@ var everybodys = []kmsg.Key{
 	kmsg.DescribeCluster, // but for the authorized operations
 }
 
-// rejections are the errors that tell a client that it may not do something.
+// refusals are the errors that tell a client that it may not do something.
 var refusals = []int16{kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code,
 	kerr.ClusterAuthorizationFailed.Code, kerr.TransactionalIDAuthorizationFailed.Code,
 	kerr.DelegationTokenRequestNotAllowed.Code}

@@ -18,7 +18,7 @@ type memoryStates struct {
 	states map[share.Key]*memoryState
 	// hold, if set, keeps writes back until it is closed.
 	hold chan struct{}
-	// reject is the error code of writes.
+	// refuse is the error code of writes.
 	refuse int16
 	writes int
 }

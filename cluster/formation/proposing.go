@@ -13,16 +13,14 @@ func (c *core) joinOrPropose(now int64) {
 	alive := slices.IndexFunc(c.peers, func(p peer) bool { return p.Formed && p.Directory != c.self() })
 	switch {
 	case c.cfg.lostLog:
-		c.logWaiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. Restore "+
-			"its "+
-			"directories or start the other nodes; to form a new cluster, use empty directories")
+		c.logWaiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. "+
+			"Restore its directories or start the other nodes; to form a new cluster, use empty directories")
 	case c.cfg.expect == 0:
 		c.logWaiting(now, "waiting to join an existing cluster")
 	case alive >= 0:
-		c.logWaiting(now, "the broker at %s belongs to cluster %s, so this broker will not bootstrap a new cluster. Use "+
-			"that "+
-			"CLUSTER_ID, or "+
-			"other --join addresses", c.peers[alive].Internal, or(c.peers[alive].ClusterID, "unknown"))
+		c.logWaiting(now, "the broker at %s belongs to cluster %s, so this broker will not bootstrap a new cluster. "+
+			"Use that CLUSTER_ID, or other --join addresses",
+			c.peers[alive].Internal, or(c.peers[alive].ClusterID, "unknown"))
 	default:
 		c.propose(now)
 	}

@@ -25,12 +25,12 @@ func TestFormation_no_bootstrap_after_a_previous_run_or_with_an_existing_cluster
 		disk                  func(*testing.T, *vfs.Mem)
 		gossip                func(*fakeMembers)
 	}{
-		{name: "an address to join answers late", says: "to join cluster living", gossip: func(m *fakeMembers) {
+		{name: "an address to join answers late", says: "for cluster living: no response", gossip: func(m *fakeMembers) {
 			time.Sleep(4 * time.Second)
 			m.set(living)
 			close(m.tried)
 		}},
-		{name: "its former cluster finds it", clusterID: "living", says: "to join cluster living",
+		{name: "its former cluster finds it", clusterID: "living", says: "for cluster living: no response",
 			gossip: func(m *fakeMembers) {
 				close(m.tried)
 				time.Sleep(time.Second)

@@ -35,7 +35,7 @@ func (l *link) fetchAPIVersions(conn *Conn) error {
 	return nil
 }
 
-// reject removes and returns the unsent calls that the broker does not support. mu is held.
+// removeUnsupported removes and returns the unsent calls that the broker does not support. mu is held.
 func (l *link) removeUnsupported() (rejected []call) {
 	if l.supportedVersions == nil {
 		return nil

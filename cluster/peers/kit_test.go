@@ -28,7 +28,7 @@ var (
 	otherKey = []byte("another key, and as good as that")
 )
 
-// network is a network in memory. Its ports can reject, its links can be cut, and its processes can die.
+// network is a network in memory. Its ports can refuse, its links can be cut, and its processes can die.
 type network struct {
 	mu        sync.Mutex
 	listeners map[string]*memListener

@@ -232,7 +232,7 @@ func TestCluster_rejected_brokers(t *testing.T) {
 	})
 	t.Run("a number that is taken", func(t *testing.T) {
 		err := start(30*time.Second, map[string]string{"node-id": "1", "data-dir": t.TempDir()})
-		if err == nil || !strings.Contains(err.Error(), "node id 1 belongs to a broker that is running") {
+		if err == nil || !strings.Contains(err.Error(), "node ID 1 belongs to a broker that is running") {
 			t.Errorf("%v", err)
 		}
 	})

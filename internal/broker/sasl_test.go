@@ -85,7 +85,7 @@ func TestSASL_rejects_invalid_settings(t *testing.T) {
 			[]string{"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.config=" + sasl.PlainModule + ` required user_a="secret";`}},
 		{"a JAAS entry that can't be read", "doesn't end with a semicolon",
 			[]string{strings.TrimSuffix(plainUsers, ";")}},
-		{"two entries", "it has 2 login modules", []string{plainUsers + sasl.PlainModule + " required;"}},
+		{"two entries", "one login module, found 2", []string{plainUsers + sasl.PlainModule + " required;"}},
 		{"another login module", "Java classes can't be loaded",
 			[]string{`listener.name.clients.plain.sasl.jaas.config=org.x.Module required user_a="secret";`}},
 	} {

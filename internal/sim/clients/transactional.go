@@ -17,7 +17,7 @@ var noProducer = txncoord.Producer{ID: -1, Epoch: -1}
 type transactional struct {
 	*Client
 	*sender
-	// ID is the transactional ID. v2 means that it uses transaction version 2.
+	// id is the transactional ID. v2 means that it uses transaction version 2.
 	id            string
 	v2            bool
 	timeoutMillis int32
