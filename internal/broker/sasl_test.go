@@ -81,7 +81,7 @@ func TestSASL_rejects_invalid_settings(t *testing.T) {
 		{"SASL_15 Kerberos", "Kerberos (GSSAPI) isn't available; choose from PLAIN",
 			[]string{"sasl.enabled.mechanisms=GSSAPI"}},
 		{"an unknown mechanism", "mechanism plain is not supported", []string{"sasl.enabled.mechanisms=plain"}},
-		{"PLAIN without users", "listener.name.clients.plain.sasl.jaas.config: it isn't set",
+		{"PLAIN without users", "listener.name.clients.plain.sasl.jaas.config is not set",
 			[]string{"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.config=" + sasl.PlainModule + ` required user_a="secret";`}},
 		{"a JAAS entry that can't be read", "doesn't end with a semicolon",
 			[]string{strings.TrimSuffix(plainUsers, ";")}},
