@@ -12,13 +12,13 @@ import (
 )
 
 // A node with process.roles=controller takes part in the metadata quorum and does nothing else: it has no partitions,
-// no heartbeats and no lease. It registers, so that it keeps its place in the quorum and others know its address.
+// no heartbeats and no lease. It registers, so that it remains a voter and other nodes know its address.
 
 const (
-	// controllerRegisterBackoff is the pause after a registration that failed.
+	// controllerRegisterBackoff is the backoff after a failed registration.
 	controllerRegisterBackoff = 500 * time.Millisecond
-	// stepDownTime is how long a controller that stops waits at most for the next one. stepDownRetry is how long it waits
-	// for the node that it has asked: that one may end, too.
+	// stepDownTime is the maximum time that a stopping controller waits for a successor. stepDownRetry is how long it
+	// waits for one chosen successor, which may be stopping too.
 	stepDownTime  = 2 * time.Second
 	stepDownRetry = 200 * time.Millisecond
 )
@@ -68,8 +68,8 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 	}
 }
 
-// stepDown makes another voter the controller if this node is. It waits until that is done, for at most stepDownTime.
-// If no other voter can take over, it returns immediately.
+// stepDown transfers the active controller role to another voter if this node has it. It waits until that is done, for
+// at most stepDownTime. If no other voter can take over, it returns immediately.
 func (n *Node) stepDown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepDownTime)
 	defer cancel()
@@ -84,7 +84,7 @@ func (n *Node) stepDown(ctx context.Context) error {
 		}
 		n.log.Info("handing over as active controller", "node", change.Node)
 		try, end := context.WithTimeout(ctx, stepDownRetry)
-		_ = n.decide(quorum.NewChange(try, change)) // if it wasn't asked, the next try asks again
+		_ = n.decide(quorum.NewChange(try, change)) // on failure, the next iteration retries
 		select {
 		case <-changed:
 		case <-try.Done():

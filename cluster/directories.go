@@ -20,8 +20,8 @@ type dirFailure struct {
 	cause error
 }
 
-// errMetadataDir ends the node when the directory of the metadata log has failed. Kafka's broker ends then, too
-// (ReplicaManager.handleLogDirFailure).
+// errMetadataDir stops the node when the directory of the metadata log has failed. A Kafka broker also shuts down in
+// that case (ReplicaManager.handleLogDirFailure).
 var errMetadataDir = errors.New("the metadata directory has failed")
 
 // watchDirs makes the Manager report directories that fail. Each fails at most once, so the channel is never full.
@@ -35,7 +35,7 @@ func (n *Node) watchDirs() error {
 	return nil
 }
 
-// holdsMetadata reports whether the metadata log lies in a data directory.
+// holdsMetadata reports whether the metadata log is in a data directory.
 func (n *Node) holdsMetadata(dir string) bool { return path.Clean(n.cfg.MetadataDir) == dir }
 
 // takeOffline handles failures of data directories: it takes their partitions offline and reports them to the
@@ -101,7 +101,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again
 		return 0, err
 	}
 	if found.Changed {
-		n.cfg.Manager.Settle() // an id that is registered has to be in its directory after a crash
+		n.cfg.Manager.Settle() // a registered directory ID must be on disk after a crash
 	}
 	op.Broker.LogDirs = convertIDs[metadata.TopicID](found.Dirs)
 	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned
@@ -121,9 +121,8 @@ func (n *Node) cordon(img *metadata.Image) {
 }
 
 // MoveReplica moves this node's replica of a partition to another of its data directories. A mover copies it in the
-// background. If this node doesn't host the partition yet, the replica will be created there when it comes. Errors:
-// dirs.CheckMove's; ErrUnknownTopicOrPartition and ErrNotLeader as for Partition; storage.ErrStorage if the
-// partition is offline.
+// background. If this node doesn't host the partition yet, the replica will be created there when it is assigned. It
+// returns the errors of dirs.CheckMove and of Partition, or storage.ErrStorage if the partition is offline.
 func (n *Node) MoveReplica(topic string, partition int32, dir string) error {
 	tp := storage.TopicPartition{Topic: topic, Partition: partition}
 	m := n.cfg.Manager

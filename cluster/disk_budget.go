@@ -23,14 +23,14 @@ import (
 const (
 	// diskInterval is how often the size of all logs is checked against the budget, if there is one.
 	diskInterval = time.Second
-	// diskPause is the shortest interval between two attempts to free space.
+	// diskPause is the minimum interval between two attempts to free space.
 	diskPause = 50 * time.Millisecond
-	// diskReserveShare and maxDiskReserve determine how much of the budget is reserved for what coordinators write: the
-	// budget divided by diskReserveShare, but at most maxDiskReserve bytes.
+	// diskReserveShare and maxDiskReserve determine how much of the budget is reserved for coordinator writes: the budget
+	// divided by diskReserveShare, but at most maxDiskReserve bytes.
 	diskReserveShare = 16
 	maxDiskReserve   = 256 << 20
 	// earlyRollShare and minEarlyRoll determine when an active segment is rolled so that it can be deleted early: when it
-	// is larger than the soft limit divided by earlyRollShare, and than minEarlyRoll bytes.
+	// is larger than the soft limit divided by earlyRollShare and larger than minEarlyRoll bytes.
 	earlyRollShare = 64
 	minEarlyRoll   = 1 << 20
 	// freeShare and maxFree determine when a data directory's file system counts as nearly full: when less than its size
@@ -48,9 +48,9 @@ type diskBudget struct {
 	// evict is where the local deletion of tiered segments begins. Without an object store it equals soft.
 	evict  int64
 	usage  *dirs.Usage
-	wanted chan struct{} // makes keepDisk check immediately; holds one signal
-	full   atomic.Bool   // the file system has rejected a write since keepDisk's last check
-	spent  atomic.Bool   // producers are rejected for lack of space; set by keepDisk
+	wanted chan struct{} // wakes monitorDiskUsage; capacity 1
+	full   atomic.Bool   // the file system has rejected a write since the last check
+	spent  atomic.Bool   // produce requests are rejected for lack of space; set by monitorDiskUsage
 	// refused counts rejected writes.
 	refused atomic.Int64
 	// early counts the bytes that were deleted early.
@@ -73,7 +73,7 @@ func newDiskBudget(cfg Config) *diskBudget {
 	return d
 }
 
-// line returns how many bytes all logs may have after an append. Coordinators may use the reserve, too.
+// line returns the maximum total size of all logs after an append from origin. Coordinators may also use the reserve.
 func (d *diskBudget) line(origin storage.Origin) int64 {
 	if origin == storage.OriginClient {
 		return d.hard - d.reserve
@@ -93,13 +93,13 @@ func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 	if used <= d.line(origin) {
 		return nil
 	}
-	d.refused.Add(1) // before look, since keepDisk goes by this counter
+	d.refused.Add(1) // increment first: monitorDiskUsage reads this counter when it wakes
 	d.look()
 	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetSpent, d.hard)
 }
 
 // tight reports whether clients' appends may soon be rejected, although there is still space. If old records can be
-// deleted early, that is only the case beyond the soft limit.
+// deleted early, this is true only above the soft limit.
 func (d *diskBudget) tight(used int64) bool {
 	if d.hard <= 0 {
 		return false
@@ -123,7 +123,7 @@ func (d *diskBudget) NoRoom(err error) {
 	d.look()
 }
 
-// look makes keepDisk check the disk immediately.
+// look triggers an immediate disk usage check.
 func (d *diskBudget) look() {
 	if len(d.wanted) > 0 {
 		return
@@ -136,8 +136,8 @@ type DiskStats struct {
 	// UsedBytes is the size of all batches, indexes and deleted files that still exist. BudgetBytes is 0 if there
 	// is no budget.
 	UsedBytes, BudgetBytes int64
-	// EarlyDroppedBytes were deleted before their retention time to stay within the budget. RefusedWrites were rejected
-	// for lack of space. Both count since the start.
+	// EarlyDroppedBytes counts the bytes that were deleted before their retention time to stay within the budget.
+	// RefusedWrites counts the writes that were rejected for lack of space. Both count since startup.
 	EarlyDroppedBytes, RefusedWrites int64
 	// OfflineDirs is how many data directories have failed.
 	OfflineDirs int
@@ -159,15 +159,15 @@ func (n *Node) DiskStats() DiskStats {
 	return s
 }
 
-// keepDisk keeps the logs within the disk budget, and frees what it can if a file system is full.
+// keepDisk keeps the logs within the disk budget, and frees as much space as possible if a file system is full.
 func (n *Node) keepDisk(ctx context.Context) {
 	d := n.disk
-	again := time.NewTimer(math.MaxInt64) // without a budget only a rejected write wakes it
+	again := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
 	defer again.Stop()
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	refused := int64(0)
-	// full is set while other brokers should lead this broker's partitions if they can.
+	// full is set while leadership should move to other brokers where possible.
 	full := false
 	for {
 		if d.hard > 0 || d.spent.Load() || full {
@@ -201,7 +201,7 @@ func (n *Node) keepDisk(ctx context.Context) {
 		}
 		if full || !quiet {
 			full = !quiet && !freed || d.tight(used) || n.littleFree()
-			if n.life != nil { // a standalone node cannot hand over
+			if n.life != nil { // a standalone node cannot transfer leadership
 				n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, full) })
 			}
 		}
@@ -222,8 +222,8 @@ func (n *Node) keepDisk(ctx context.Context) {
 	}
 }
 
-// littleFree reports whether a data directory's file system is nearly full. It does not notice quotas, which show only
-// in rejected writes.
+// littleFree reports whether a data directory's file system is nearly full. It doesn't detect file system quotas, which
+// only show up as rejected writes.
 func (n *Node) littleFree() bool {
 	for _, dir := range n.cfg.Manager.Dirs() {
 		if total, free := n.cfg.FS.Usage(dir.Path); dir.Err == nil && free >= 0 && free < min(total/freeShare, maxFree) {
@@ -234,7 +234,7 @@ func (n *Node) littleFree() bool {
 }
 
 // relieveDisk frees space. It applies retention and removes all deleted files immediately. If there is a budget, it
-// then deletes records of topics without their own retention down to the soft limit. It reports whether anything was
+// then deletes records of topics without a retention override, down to the soft limit. It reports whether anything was
 // deleted: the size of all logs does not show that, since more may have been written meanwhile. soon is how many bytes
 // tiered storage is about to free; no records are given up for those.
 func (n *Node) relieveDisk(ctx context.Context, used, soon int64) (freed bool) {
@@ -256,9 +256,9 @@ func (n *Node) removeDeletedNow() {
 	}
 }
 
-// unclaimed reports whether a topic's records may be deleted early: only the broker's default retention keeps them.
-// They may not if the topic has its own retention.ms or retention.bytes, or if it is an internal topic. Callers leave
-// out topics whose cleanup.policy doesn't delete.
+// unclaimed reports whether a topic uses the broker's default retention, so that its records may be deleted early. That
+// isn't the case for internal topics and for topics that override retention.ms or retention.bytes. Callers must exclude
+// topics whose cleanup.policy doesn't include delete.
 func unclaimed(img *metadata.Image, topic string) bool {
 	if metadata.IsInternalTopic(topic) {
 		return false
@@ -279,12 +279,12 @@ type earlyCandidate struct {
 	newest int64
 	// bytes is the size of the next segment.
 	bytes int64
-	// taken is how many segments are chosen already.
+	// taken is the number of segments that are already selected.
 	taken int
 }
 
-// next moves on to the segment after the chosen ones. A log's segments are deleted in the order of their offsets, so a
-// segment after one with a later timestamp waits for that one.
+// next advances to the segment after the selected ones. A log's segments are deleted in the order of their offsets, so
+// a segment can't be deleted before an earlier segment that has a later timestamp.
 func (c *earlyCandidate) next(n *Node) bool {
 	newest, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
 	if err != nil {
@@ -317,10 +317,10 @@ type earlyDrops struct {
 	bytes    int64
 }
 
-// dropEarly deletes about so many bytes of closed segments whose records are unclaimed, with their files at once.
-// Across all topics it begins with the segment whose largest timestamp is the oldest. limit is how many bytes all logs
-// may have: active segments that are large in proportion are closed first, so that they can be deleted. dropEarly logs
-// what it deleted and returns its size in bytes.
+// dropEarly deletes about the given number of bytes of closed segments from topics that use the default retention, and
+// removes their files immediately. Across all topics, it starts with the segment whose largest timestamp is the oldest.
+// limit is the allowed total size of all logs: active segments that are large relative to it are rolled first, so that
+// they can be deleted. It logs the deletions and returns the number of bytes deleted.
 func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64) {
 	now := n.cfg.Clock.NowMillis()
 	img := n.newest.Load()

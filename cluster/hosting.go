@@ -15,8 +15,8 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// openingInParallel is how many logs are opened at the same time. It may exceed the number of processors, since much of
-// the time is spent waiting for the disk.
+// openingInParallel is the number of logs that are opened concurrently. It may exceed the number of processors, since
+// much of the time is spent waiting for the disk.
 const openingInParallel = 8
 
 // hosts reports whether a node has a replica of a partition.
@@ -24,7 +24,7 @@ func hosts(info *metadata.PartitionInfo, nodeID int32) bool {
 	return slices.Contains(info.Replicas, nodeID)
 }
 
-// adopt creates the partitions that an image assigns to this node, at the start. Logs are opened later.
+// adopt creates the partitions that an image assigns to this node at startup. Their logs are opened later.
 func (n *Node) adopt(img *metadata.Image) {
 	n.newest.Store(img)
 	n.applying.Store(img)
@@ -45,7 +45,7 @@ func (n *Node) adopt(img *metadata.Image) {
 	}
 }
 
-// applyChange makes this node match the new image. Calls must not overlap.
+// applyChange reconciles this node's partitions with the new image. Calls must not overlap.
 func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 	n.applying.Store(img)
 	for _, t := range d.DeletedTopics {
@@ -71,7 +71,7 @@ func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// forget stops the partitions of a deleted topic and deletes their logs. When it returns the name can be used again.
+// forget stops the partitions of a deleted topic and deletes their logs. When it returns, the topic name can be reused.
 func (n *Node) forget(t *metadata.TopicInfo) {
 	hosted := metadata.EditShards(*n.hosted.Load())
 	h := metadata.ShardOfString(t.Name)
@@ -90,7 +90,7 @@ func (n *Node) forget(t *metadata.TopicInfo) {
 }
 
 // change creates, updates and removes this node's partitions according to the delta. It returns the new ones, whose
-// logs are not open yet. isNew is set if they are new in the cluster, too.
+// logs are not open yet. isNew is set if they were just created in the cluster.
 func (n *Node) change(d metadata.Delta, img *metadata.Image, isNew bool) (added []*replica.Partition) {
 	if len(d.Partitions) == 0 {
 		return nil
@@ -177,7 +177,7 @@ func (n *Node) openNew(added []*replica.Partition) {
 	_ = g.Wait()
 }
 
-// openAll opens all logs that are still closed after the start.
+// openAll opens all logs that are still closed after startup.
 func (n *Node) openAll(ctx context.Context) {
 	var g errgroup.Group
 	g.SetLimit(max(n.cfg.Static.Int("num.recovery.threads.per.data.dir"), openingInParallel/2))
@@ -193,7 +193,7 @@ func (n *Node) openAll(ctx context.Context) {
 	_ = g.Wait()
 }
 
-// openLog is replica.Host.Open.
+// openLog implements replica.Host.Open.
 func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
 	img := n.newest.Load()
 	if tp := p.Name(); n.awaitsDir(tp, img.Partition(tp.Topic, tp.Partition)) {
@@ -209,7 +209,8 @@ func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
 	return l, err
 }
 
-// logConfig returns the settings of a topic's logs. A copy has no retention of its own: the source's log start decides.
+// logConfig returns the log config of a topic. A mirror topic has no retention of its own: it follows the source's log
+// start offset.
 func logConfig(img *metadata.Image, topic string, layers config.Layers) storage.LogConfig {
 	c := metadata.LogConfig(layers)
 	if state, _ := img.FollowState(topic); state.Copy() {
@@ -218,7 +219,7 @@ func logConfig(img *metadata.Image, topic string, layers config.Layers) storage.
 	return c
 }
 
-// followState is replica.Host.FollowState.
+// followState implements replica.Host.FollowState.
 func (n *Node) followState(topic string) (metadata.FollowState, string) {
 	return n.applying.Load().FollowState(topic)
 }
@@ -263,7 +264,7 @@ func (n *Node) configureTopic(img *metadata.Image, name string, t *hostedTopic) 
 	}
 }
 
-// openFailed is replica.Host.OnOpenFailure.
+// openFailed implements replica.Host.OnOpenFailure.
 func (n *Node) openFailed(p *replica.Partition, err error) {
 	if errors.Is(err, dirs.ErrDirOffline) {
 		return // already logged once for the whole directory
@@ -280,8 +281,8 @@ func (n *Node) stopPartitions() {
 	})
 }
 
-// moveStrays renames the directories of partitions that the metadata do not assign to this node: a crash interrupted
-// their deletion, or their metadata are lost. These directories are never opened or deleted, and their old and new
+// moveStrays renames the directories of partitions that the metadata does not assign to this node: a crash interrupted
+// their deletion, or their metadata was lost. These directories are never opened or deleted, and their old and new
 // names are logged.
 func (n *Node) moveStrays(img *metadata.Image) {
 	n.cfg.Manager.SetFuturesAside(func(tp storage.TopicPartition, id storage.TopicID) bool {

@@ -15,12 +15,12 @@ import (
 // Kafka has these intervals as internal settings with the same defaults.
 const (
 	initialTaskDelay = 30 * time.Second
-	// deletionInterval is how often files are removed whose file.delete.delay.ms is over.
+	// deletionInterval is the interval for removing files whose file.delete.delay.ms has elapsed.
 	deletionInterval = 15 * time.Second
 )
 
-// maintain does the periodic work on all logs: retention and rolling, checkpoints, expiry of producers, flushing by
-// flush.ms. A single goroutine does it, whatever the number of logs. It calls begun when the clock knows of that work.
+// maintain runs the periodic tasks for all logs: retention and rolling, checkpoints, producer ID expiration, and
+// flush.ms. One goroutine handles any number of logs. It calls started once the tasks are registered with the clock.
 func (n *Node) maintain(ctx context.Context, begun func()) {
 	millis := func(name string) time.Duration { return replica.SaturatedMillis(n.cfg.Static.Long(name)) }
 	retention := millis("log.retention.check.interval.ms")
@@ -62,7 +62,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 			n.cfg.Clock.Note(clock.Due{ProducersExpired: expired})
 			producers.Over(expired > 0)
 		case <-committed.timer.C:
-			if n.host.Replicated() { // a sole replica needs no checkpoint to know it
+			if n.host.Replicated() { // a single replica needs no high watermark checkpoint
 				if err := n.cfg.Manager.CheckpointHighWatermarks(); err != nil {
 					n.log.Error("cannot write high watermarks", "error", err)
 				}
@@ -87,7 +87,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 	}
 }
 
-// task is work that is repeated. The interval begins when the work ends.
+// task is a periodic task. The interval is measured from the end of the previous run.
 type task struct {
 	timer    *time.Timer
 	interval time.Duration
@@ -111,7 +111,7 @@ func (n *Node) eachOpen(ctx context.Context, fn func(*replica.Partition)) {
 	})
 }
 
-// anyOpen returns a function that reports whether something is due in an open log at a wall-clock time.
+// anyOpen returns a function that reports whether due is true for any open log at a given wall-clock time.
 func (n *Node) anyOpen(ctx context.Context, due func(p *replica.Partition, wallMillis int64) bool) func(int64) bool {
 	return func(wallMillis int64) (any bool) {
 		n.eachOpen(ctx, func(p *replica.Partition) { any = any || due(p, wallMillis) })
@@ -130,11 +130,11 @@ func (n *Node) retain(ctx context.Context) (segments int) {
 	return segments
 }
 
-// flushQueue has the partitions that are waiting for their flush.ms, the earliest first.
+// flushQueue holds the partitions that are waiting for flush.ms to elapse, ordered by deadline.
 type flushQueue struct {
 	mu   sync.Mutex
 	heap timeheap.Heap[*replica.Partition]
-	// changed has a signal when the earliest flush is another one.
+	// changed is signaled when the earliest deadline changes.
 	changed chan struct{}
 }
 

@@ -28,38 +28,40 @@ import (
 type Durability int8
 
 const (
-	// DurabilityOS: when the operating system has it. The record survives a process exit, but not a power loss.
+	// With DurabilityOS, a record is written once it is in the page cache. It survives a process exit, but not a power
+	// loss.
 	DurabilityOS Durability = iota
-	// DurabilityFsync: when it is fsynced, so that it survives a power loss. Many appends share one fsync.
+	// With DurabilityFsync, a record is written once it is fsynced, so it survives a power loss. Many appends share one
+	// fsync.
 	DurabilityFsync
 )
 
-// Config is what a Node needs.
+// Config configures a Node.
 type Config struct {
 	NodeID int32
-	// ClusterID is the id that a new cluster gets and that an existing one must have. Empty: a new cluster gets a random
-	// one, and an existing one may have any.
+	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, a new cluster gets a
+	// random ID, and any existing ID is accepted.
 	ClusterID string
-	// Manager has the partitions' logs. Its owner closes it after Run has returned, which marks the directories as
+	// Manager manages the partitions' logs. Its owner closes it after Run has returned, which marks the directories as
 	// cleanly closed.
 	Manager *dirs.Manager
-	// FS is the file system of the metadata log. It need not be the Manager's: metadata must not fail because records have
-	// used up the memory budget.
+	// FS is the file system of the metadata log. It may differ from the Manager's, because metadata writes must not fail
+	// when records have used up the memory budget.
 	FS vfs.FS
 	// MetadataDir is the parent directory of the metadata log, __cluster_metadata-0.
 	MetadataDir string
 	Static      *config.Static
 	Logger      *slog.Logger
-	// Endpoints and Rack are what this broker is registered with.
+	// Endpoints and Rack are part of this broker's registration.
 	Endpoints  []metadata.Endpoint
 	Rack       *string
 	Durability Durability
-	// DiskBudget is how many bytes all logs together may take on disk; 0: no bound. Beyond DiskSoftBytes the oldest
-	// records are deleted early.
+	// DiskBudget limits the total size of all logs in bytes; 0 means unlimited. Above DiskSoftBytes, the oldest records
+	// are deleted early.
 	DiskBudget, DiskSoftBytes int64
 	// TieredStore is the object store of tiered topics; nil if there is none.
 	TieredStore objectstore.Store
-	// KeepStrays leaves directories that the metadata do not know in place, since they are about to be adopted.
+	// KeepStrays leaves directories that aren't in the metadata in place, since they are about to be adopted.
 	KeepStrays bool
 	// Transport connects the node with the others of its cluster; nil for a standalone node.
 	Transport Transport
@@ -67,60 +69,60 @@ type Config struct {
 	Instance uint64
 	// DialReplica connects to the brokers from which this node replicates partitions.
 	DialReplica replication.Dial
-	// DisconnectClients closes the connections of clients after a stalled disk got the broker fenced; may be nil.
+	// DisconnectClients, if set, closes client connections after the broker was fenced because of a stalled disk.
 	DisconnectClients func()
-	// Voters are the initial voters of a new metadata log; nil for only this node.
+	// Voters are the initial voters of a new metadata log. If it is nil, this node is the only voter.
 	Voters []int32
-	// Newcomer is set if the node has joined an existing cluster, with JoinAnswer's voters. It does not vote until it has
-	// caught up.
+	// Newcomer is set if the node has joined an existing cluster, with the voters of its JoinAnswer. It does not vote
+	// until it has caught up.
 	Newcomer bool
 	// Internal is the address at which other nodes reach this one, HOST:PORT.
 	Internal string
 	// Directory is the id of the node's metadata directory.
 	Directory metadata.TopicID
-	// Clock is the time for what users see: timestamps, retention, expiry; nil: the machine's. What brokers do among
-	// themselves goes by the machine's in any case.
+	// Clock provides the user-visible time, for timestamps, retention and expiration. If it is nil, the system clock is
+	// used. Inter-broker protocols always use the system clock.
 	Clock *clock.Clock
 	// BootID identifies the operating system's current boot; empty: unknown.
 	BootID string
-	// Random is the source of randomness for UUIDs; nil: the operating system's.
+	// Random is the source of randomness for UUIDs. If it is nil, the operating system's is used.
 	Random io.Reader
-	// Succession is what the node inherits from an earlier one that it replaces.
+	// Succession is the state that the node inherits from a previous node in the same process.
 	Succession Succession
 }
 
-// Node is one node of the cluster: the shell of its controller, and the partitions that it hosts. New starts nothing,
-// Run does.
+// Node is one node of the cluster. It runs a member of the metadata quorum and hosts partitions. It is inactive until
+// Run is called.
 //
-// One goroutine, the loop in Run, owns the controller's core. Another one applies what is committed and calls the
+// One goroutine, the loop in Run, owns the quorum member. Another one applies committed changes and calls the
 // subscribers. Image, Partition, Do and NextProducerID may be called from any goroutine. Partition and Do are useful
 // only once Ready is closed.
 //
 // A committed change is applied in this order: stop the partitions of deleted topics and delete their logs, open new
-// partitions, apply settings, publish the new image, call the subscribers, let Do return. So whatever an image lists
-// can be used.
+// partitions, apply settings, publish the new image, call the subscribers, let Do return. So every partition in a
+// published image is usable.
 type Node struct {
 	cfg Config
 	log *slog.Logger
 
 	ops     chan *quorum.Proposal
 	ready   chan struct{}
-	stopped chan struct{} // closed when no further operation is decided
-	working chan struct{} // closed when the work on partitions has begun, so that an advance of the clock waits for it
+	stopped chan struct{} // closed when the node accepts no more operations
+	working chan struct{} // closed once the background tasks have started, so that advancing the clock waits for them
 	started time.Time
 
-	// inbox has Raft messages for the loop. This field and the following ones, down to registered, matter only
-	// in a cluster.
+	// inbox queues Raft messages for the loop. This field and the following ones, down to registered, matter only in a
+	// cluster.
 	inbox chan raftMessage
-	// lost has the exits of other nodes' processes.
+	// lost receives the exits of other nodes' processes.
 	lost chan quorum.ProcessExit
 	// diskJobDone signals the end of I/O on the metadata log, which metadataIO tracks.
 	diskJobDone chan struct{}
 	metadataIO  replica.PendingIO
-	// onLoop has functions to run on the loop.
+	// onLoop queues functions to run on the loop.
 	onLoop        chan func(*quorum.Member)
 	leaderChanged *wake.Broadcaster
-	// caughtUp is closed when the node has taken up the partitions that the metadata give it.
+	// caughtUp is closed when the node has created the partitions that the metadata assigns to it.
 	caughtUp chan struct{}
 	// registered is closed when this broker is registered. Missing logs are created only after that.
 	registered chan struct{}
@@ -135,10 +137,10 @@ type Node struct {
 	newestReads *quorum.NewestReads
 
 	image atomic.Pointer[metadata.Image]
-	// newest has everything that is committed, and logs take their settings from it. It is ahead of image until a change
-	// is applied.
+	// newest includes all committed changes, and logs take their configs from it. It is ahead of image until a change is
+	// applied.
 	newest atomic.Pointer[metadata.Image]
-	// applying is the image that partitions are being given, or have.
+	// applying is the image that is being applied to the partitions, or was applied last.
 	applying atomic.Pointer[metadata.Image]
 	quorum   atomic.Pointer[quorum.Quorum]
 	hosted   atomic.Pointer[metadata.ShardMap[string, *hostedTopic]]
@@ -157,25 +159,26 @@ type Node struct {
 	life        *brokerLifecycle // nil on a standalone node or dedicated controller
 	leaseEnded  atomic.Pointer[func()]
 	onServing   servingWatchers
-	// unclean is set if acknowledged records may have been lost before this start. It is only set in a cluster.
+	// unclean is set if acknowledged records may have been lost before this startup. It is only set in a cluster.
 	unclean     bool
 	replication *replication.Replicator // nil on a standalone node or dedicated controller
 	tier        *tier.Manager           // nil without an object store
 	counts      controllerCounts
 	background  sync.WaitGroup
 	dirFailures chan dirFailure
-	// awaited are the partitions that wait for a missing data directory. The goroutine that applies changes owns it.
+	// awaited are the partitions that are waiting for a missing data directory. The goroutine that applies changes owns
+	// it.
 	awaited map[storage.TopicPartition]bool
 }
 
 // hostedTopic has the partitions of a topic that this node hosts. It is replaced, never changed.
 type hostedTopic struct {
 	id         metadata.TopicID
-	partitions []*replica.Partition // by partition number; nil: this node doesn't host it
+	partitions []*replica.Partition // indexed by partition; nil if this node doesn't host it
 	stats      *replica.TopicStats
 }
 
-// New returns a node that does nothing until Run.
+// New creates a node without starting it.
 func New(cfg Config) *Node {
 	if cfg.Random == nil {
 		cfg.Random = rand.Reader
@@ -245,28 +248,28 @@ func New(cfg Config) *Node {
 // clock does not look like replication lag.
 func (n *Node) nowMillis() int64 { return n.started.UnixMilli() + n.monotonicMillis() }
 
-// nowMillis is the machine's time.
+// nowMillis returns the system time in Unix milliseconds.
 func nowMillis() int64 { return time.Now().UnixMilli() }
 
-// Ready is closed once the node has created the partitions that the metadata assign to it. A standalone node is then
-// registered and leads. A node in a cluster then has all metadata that were committed when it started, and may lead
-// once AwaitUnfenced returns. A dedicated controller is then registered.
+// Ready is closed once the node has created the partitions that the metadata assigns to it. A standalone node is then
+// registered and leads its partitions. A node in a cluster then has all metadata that was committed when it started,
+// and may lead once AwaitUnfenced returns. A dedicated controller is then registered.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Image returns the latest metadata that this node has applied.
 func (n *Node) Image() *metadata.Image { return n.image.Load() }
 
-// Quorum returns the state of the metadata quorum. It is at least as new as any operation that Do has returned from.
+// Quorum returns the state of the metadata quorum. It reflects every operation for which Do has returned.
 func (n *Node) Quorum() quorum.Quorum { return *n.quorum.Load() }
 
-// Clock returns the clock for what users see.
+// Clock returns the clock for user-visible time.
 func (n *Node) Clock() *clock.Clock { return n.cfg.Clock }
 
 // NodeID returns this node's id.
 func (n *Node) NodeID() int32 { return n.cfg.NodeID }
 
-// Partition returns a partition that this node hosts. Errors: ErrUnknownTopicOrPartition if the cluster has no such
-// partition, ErrNotLeader if this node doesn't host it, or doesn't yet.
+// Partition returns a partition that this node hosts. It returns ErrUnknownTopicOrPartition if the partition doesn't
+// exist, and ErrNotLeader if this node doesn't host it yet or at all.
 func (n *Node) Partition(topic string, partition int32) (*replica.Partition, error) {
 	t, ok := n.hosted.Load().Get(metadata.ShardOfString(topic), topic)
 	if ok && partition >= 0 && int(partition) < len(t.partitions) && t.partitions[partition] != nil {
@@ -289,7 +292,7 @@ func (n *Node) Partitions(fn func(*replica.Partition) bool) {
 	}
 }
 
-// TopicStats returns the counters of a topic; nil: this node hosts none of its partitions.
+// TopicStats returns the counters of a topic, or nil if this node hosts none of its partitions.
 func (n *Node) TopicStats(topic string) *replica.TopicStats {
 	if t, ok := n.hosted.Load().Get(metadata.ShardOfString(topic), topic); ok {
 		return t.stats
@@ -309,7 +312,7 @@ func (n *Node) Subscribe(fn func(metadata.Delta, *metadata.Image)) {
 	}
 }
 
-// Settings returns what follows this node's settings.
+// Settings returns a view of this node's configs that tracks dynamic changes.
 func (n *Node) Settings() metadata.NodeSettings {
 	return metadata.NodeSettings{NodeID: n.cfg.NodeID, Static: n.cfg.Static, Subscribe: n.Subscribe}
 }
@@ -408,10 +411,11 @@ func (n *Node) startParts(ctx context.Context, fatal chan<- error) {
 	}
 }
 
-// monotonicMillis returns the milliseconds since the node was made, on a clock that never jumps.
+// monotonicMillis returns the monotonic time in milliseconds since the node was created.
 func (n *Node) monotonicMillis() int64 { return time.Since(n.started).Milliseconds() }
 
-// Raft takes a message of the metadata quorum (peers.Handler). It may wait for the loop.
+// Raft handles a Raft message of the metadata quorum (implements peers.Handler). It may block until the loop accepts
+// the message.
 func (n *Node) Raft(from int32, message []byte) {
 	select {
 	case n.inbox <- raftMessage{from, message}:

@@ -19,12 +19,12 @@ import (
 
 // operationKind is an operation that nodes send to their controller, with the type of its result.
 type operationKind struct {
-	// name is the same in all versions. The operation's fields travel under their Go names: a field that is renamed keeps
-	// its old name in its tag.
+	// name is the same in all versions. The operation's fields are serialized under their Go names, so a renamed field
+	// must keep its old name in its tag.
 	name string
 	// op is the operation's zero value.
 	op metadata.Operation
-	// result is the result's zero value; nil: there is no result.
+	// result is the result's zero value, or nil if there is no result.
 	result any
 }
 
@@ -108,11 +108,12 @@ func decodeOperation(c operationCall) (metadata.Operation, error) {
 	return nil, fmt.Errorf("%w: %s", errBadCall, unknownOperation(c.Name))
 }
 
-// unknownOperation is how a controller's error for an operation that its version doesn't have ends, in all versions.
+// unknownOperation returns the suffix of the error that a controller returns for an operation that it doesn't know. It
+// is the same in all versions.
 func unknownOperation(name string) string { return fmt.Sprintf("operation %q", name) }
 
-// orUnsupported returns UNSUPPORTED_VERSION if err says that the controller doesn't know op. During an upgrade, it may
-// be older than this node.
+// orUnsupported returns UNSUPPORTED_VERSION if err indicates that the controller doesn't know op. During an upgrade,
+// the controller may be older than this node.
 func orUnsupported(op metadata.Operation, err error) error {
 	if k, e := kindOf(op); e == nil && strings.HasSuffix(err.Error(), errBadCall.Error()+": "+unknownOperation(k.name)) {
 		return metadata.Refuse(kerr.UnsupportedVersion, "The cluster's controller has an older version.")
@@ -133,14 +134,14 @@ func decodeResult(op metadata.Operation, b json.RawMessage) (any, error) {
 	return v.Elem().Interface(), nil
 }
 
-// remoteError is an error as it is sent to another node. What callers compare errors with is kept, the rest
-// becomes text.
+// remoteError is the serialized form of an error. It preserves sentinels and Kafka error codes; everything else becomes
+// text.
 type remoteError struct {
-	// Sentinel is the name of the error that errors.Is finds in it.
+	// Sentinel is the name of the sentinel that the error wraps.
 	Sentinel string `json:",omitempty"`
 	// Kafka is its Kafka error code.
 	Kafka int16 `json:",omitempty"`
-	// Refused says that the error is a *metadata.Refusal with this Message.
+	// Refused indicates that the error is a *metadata.Refusal with this Message.
 	Refused bool   `json:",omitempty"`
 	Message string `json:",omitempty"`
 }
@@ -183,7 +184,7 @@ func newRemoteError(err error) *remoteError {
 	return e
 }
 
-// restore returns the original error as far as it was sent; nil for nil.
+// restore reconstructs the error from its serialized form. It returns nil if the receiver is nil.
 func (e *remoteError) restore() error {
 	switch {
 	case e == nil:
@@ -203,7 +204,7 @@ func (e *remoteError) restore() error {
 	return r
 }
 
-// restoredError has the original error's text, and unwraps to what it can be compared with.
+// restoredError has the original error's text, and wraps its sentinel or Kafka error.
 type restoredError struct {
 	message string
 	cause   error

@@ -8,16 +8,16 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// RemovedRecords is what an upkeep on demand has removed from the partitions that this node leads.
+// RemovedRecords counts what on-demand retention or compaction removed from the partitions that this node leads.
 type RemovedRecords struct {
 	Records  int64
 	Segments int
 }
 
-// WallMillis is the time of day that the node goes by.
+// WallMillis returns the node's wall-clock time in Unix milliseconds.
 func (n *Node) WallMillis() int64 { return n.cfg.Clock.NowMillis() }
 
-// RollTopic begins a new segment in each of the topic's logs on this node that has records.
+// RollTopic rolls the active segment of each of the topic's non-empty logs on this node.
 func (n *Node) RollTopic(topic string) error {
 	now := n.WallMillis()
 	return n.eachLog(topic, func(p *replica.Partition, l *storage.Log) error {
@@ -46,8 +46,8 @@ func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 	return removed, err
 }
 
-// CompactTopic compacts the topic's logs on this node as far as min.compaction.lag.ms allows, however little there is
-// to remove. It begins new segments, since active ones aren't compacted.
+// CompactTopic compacts the topic's logs on this node as far as min.compaction.lag.ms allows, regardless of the dirty
+// ratio. It first rolls the active segments, which can't be compacted.
 func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedRecords, err error) {
 	s := cleanerSettingsOf(n.layers(n.newest.Load(), ""))
 	now := n.WallMillis()

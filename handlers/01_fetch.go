@@ -15,23 +15,23 @@ import (
 // Fetch, v4 to v18, and v0 to v3 under --kafka-version before 4.0 (fetch_legacy.go).
 //
 // The partitions are read immediately, in order, within the request's limits. The first one with data yields at least
-// one batch, whatever its size. If there are fewer than min_bytes and no errors, the fetch is parked for up to max_wait
-// (fetch_parked.go). It then costs only memory until one of its partitions wakes it. Records are sent as they are
-// stored (fetch_response.go).
+// one batch, regardless of its size. If there are fewer than min_bytes and no errors, the fetch is parked for up to
+// max_wait (fetch_parked.go). It then costs only memory until one of its partitions wakes it. Records are sent as they
+// are stored (fetch_response.go).
 //
 // A partition whose records are being downloaded from tiered storage has none yet. Unless the others have enough, the
 // fetch waits for it, for remote.fetch.max.wait.ms instead of max_wait (FETCH-36).
 //
 //	v7   sessions (KIP-227, fetch_session.go)   v11  the consumer's rack
-//	v12  flexible; diverging epochs             v13  topic ids
-//	v15  the replica id is a tag                v16  the leader, if it is another broker
+//	v12  flexible; diverging epochs             v13  topic IDs
+//	v15  the replica ID is tagged               v16  the leader, if it is another broker
 
-// fetchPartition is one partition of a fetch, as the request names it.
+// fetchPartition is one partition of a fetch, as it appears in the request.
 type fetchPartition struct {
 	topic     string // "" from v13 on
 	id        metadata.TopicID
 	partition int32
-	resolved  string // the topic name that a session remembers for id; "" if there never was such a topic
+	resolved  string // the topic name that the session has cached for the ID; "" if the topic never existed
 
 	offset             int64
 	maxBytes           int32
@@ -39,7 +39,7 @@ type fetchPartition struct {
 	lastFetchedEpoch   int32
 }
 
-// fetchRow is one partition of the response.
+// fetchRow is the response entry for one partition.
 type fetchRow struct {
 	ask  *fetchPartition
 	part Partition
@@ -47,10 +47,10 @@ type fetchRow struct {
 	read replica.ReadResult
 
 	preferred int32 // the replica from which the consumer should read instead
-	elsewhere bool  // preferred is set
+	elsewhere bool  // the preferred field is set
 
 	looked     bool  // it has been read without an error
-	endSegment int64 // the segment of the readable end at that time
+	endSegment int64 // the segment that held the readable end at that time
 }
 
 // hasRecords reports whether the entry has records.
@@ -60,18 +60,18 @@ func (row *fetchRow) hasRecords() bool { return row.code == 0 && row.read.Record
 type fetchCall struct {
 	h   *Handlers
 	r   *wire.Request
-	ctx fetchContext // how it uses sessions
+	ctx fetchContext // fetch session state
 
 	minBytes, maxBytes int64
 	maxWait            time.Duration
-	last               bool // the next read is the response, however small
+	last               bool // respond after the next read, even below min_bytes
 	downloading        bool // a partition of the last read waits for tiered storage
 	isolation          replica.Isolation
 	replicaID          int32
-	rack               string // of the consumer
+	rack               string // the consumer's rack
 
-	// all has the entries in response order: first those in rows, then the partitions that don't exist or that the client
-	// isn't authorized to read. The latter don't end a long poll (FETCH-07).
+	// all holds the entries in response order: first those in rows, then the partitions that don't exist or that the
+	// client isn't authorized to read. The latter don't complete a long poll (FETCH-07).
 	all  []fetchRow
 	rows []fetchRow // partitions that exist and may be read, in the order of the request
 }
@@ -119,7 +119,7 @@ func (h *Handlers) fetch(r *wire.Request) {
 	f.park()
 }
 
-// resolve finds the partitions that the request names, and that the client may read.
+// resolve finds the partitions of the request that exist and that the client is authorized to read.
 func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 	f.all = make([]fetchRow, len(asked))
 	type missing struct {
@@ -189,7 +189,8 @@ func (f *fetchCall) read() {
 		case row.part == nil: // it keeps its error
 			continue
 		case f.replicaID >= 0:
-			row.code = kerr.NotLeaderForPartition.Code // only brokers may replicate, on their own listener (FETCH-31)
+			// Follower fetches are only allowed on the inter-broker listener (FETCH-31).
+			row.code = kerr.NotLeaderForPartition.Code
 			continue
 		}
 		var err error
@@ -232,7 +233,7 @@ func (f *fetchCall) read() {
 	}
 }
 
-// storageErrorSince is the first version whose clients know KAFKA_STORAGE_ERROR (KIP-112). Older clients get
+// storageErrorSince is the first version that supports KAFKA_STORAGE_ERROR (KIP-112). Older clients get
 // NOT_LEADER_OR_FOLLOWER.
 const storageErrorSince = 6
 
@@ -306,7 +307,7 @@ func (f *fetchCall) refuse(code int16, rows []kmsg.FetchResponseTopic) {
 	f.r.Reply(resp)
 }
 
-// errorRows repeats a request's error in each partition, because clients below version 13 look there.
+// errorRows repeats a request's error in each partition, because clients before version 13 only check partition errors.
 func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 	if req.Version >= 13 {
 		return nil

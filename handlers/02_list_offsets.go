@@ -9,7 +9,7 @@ import (
 )
 
 // ListOffsets, v1 to v11, and v0 under --kafka-version before 4.0. v2 added the isolation level, v4 leader epochs, and
-// v6 is flexible. Each special timestamp came with its own version. v10 added a timeout, which applies only to
+// v6 is flexible. Each special timestamp was added in its own version. v10 added a timeout, which applies only to
 // lookups in tiered storage (list_offsets_parked.go).
 
 // The special timestamps.
@@ -22,16 +22,16 @@ const (
 	timestampEarliestPending int64 = -6 // v11
 )
 
-// offsetNotAvailableSince is the first version whose clients know OFFSET_NOT_AVAILABLE (KIP-207).
+// offsetNotAvailableSince is the first version that supports OFFSET_NOT_AVAILABLE (KIP-207).
 const offsetNotAvailableSince = 5
 
 // listOffsetsTimeoutSince is the first version that has a timeout (KIP-1075).
 const listOffsetsTimeoutSince = 10
 
-// consumerReplica is the replica id of a consumer. Clients with other ids see the log up to its end.
+// consumerReplica is the replica id of a consumer. Clients with other IDs can read up to the log end offset.
 const consumerReplica = -1
 
-// minVersionOfTimestamp returns the first version that knows a special timestamp (LOFF-07).
+// minVersionOfTimestamp returns the first version that supports a special timestamp (LOFF-07).
 func minVersionOfTimestamp(timestamp int64) int16 {
 	switch timestamp {
 	case timestampMax:
@@ -151,7 +151,7 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 	}
 	start, highWatermark, lastStable := part.Offsets()
 	found := storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
-	var unknown error // set if the end that consumers may see isn't known yet (LOFF-11)
+	var unknown error // set if the high watermark isn't known yet (LOFF-11)
 	if replicaID == consumerReplica {
 		unknown = part.OffsetsKnown()
 	}

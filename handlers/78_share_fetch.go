@@ -20,18 +20,18 @@ import (
 // If there is too little data, the fetch is parked (share_fetch_parked.go). Records are sent as stored, in whole
 // batches, with the ranges that the member has acquired.
 //
-//	v1  the number of records                   v2  exactly that number (KIP-1206); prolongs locks (KIP-1222)
+//	v1  max_records   v2  strict record limit (KIP-1206); lock renewal (KIP-1222)
 
-// shareRow is one partition of the response.
+// shareRow is the response entry for one partition.
 type shareRow struct {
 	share.SessionPartition
 	part Partition
 	held *share.GroupPartition
 	code int16
 	got  share.Fetched
-	wait *list.Element // while the fetch is parked
+	wait *list.Element // set while the fetch is parked
 
-	ack *shareAckPartition // nil if the request acknowledged nothing of the partition
+	ack *shareAckPartition // nil if the request has no acknowledgements for the partition
 }
 
 // shareFetching is a share fetch that has no response yet.
@@ -100,7 +100,7 @@ func (h *Handlers) shareFetch(r *wire.Request) {
 	f.park()
 }
 
-// partitions returns what the request names, and collects its acknowledgements.
+// partitions returns the partitions in the request, and collects its acknowledgements.
 func (f *shareFetching) partitions(req *kmsg.ShareFetchRequest) (asked []share.Key, acknowledges bool) {
 	f.acks = newShareAcks(f.group, f.member, f.r.Version, req.IsRenewAck)
 	for i := range req.Topics {

@@ -16,8 +16,8 @@ type Metadata interface {
 	Image() *metadata.Image
 	// Subscribe calls fn with every change, in order and before Do returns. The first call has the complete state.
 	Subscribe(fn func(metadata.Delta, *metadata.Image))
-	// Do has the controller decide and commit an operation. It returns the result once this node has applied it, so
-	// that partitions that the operation created are open.
+	// Do submits an operation to the controller. It returns the result once this node has applied it, so that partitions
+	// that the operation created are open.
 	Do(ctx context.Context, op metadata.Operation) (any, error)
 }
 
@@ -56,7 +56,7 @@ type Partition interface {
 	// Watch wakes w, until Unwatch, when there may be more to read.
 	Watch(w replica.Watcher)
 	Unwatch(w replica.Watcher)
-	// WatchEnd wakes w, until UnwatchEnd, when there may be something new for a follower.
+	// WatchEnd wakes w, until UnwatchEnd, when there may be new data for a follower.
 	WatchEnd(w replica.Watcher)
 	UnwatchEnd(w replica.Watcher)
 	// Offsets returns a consistent view of all three. Records that were acknowledged earlier are below the high
@@ -70,10 +70,10 @@ type Partition interface {
 	// OffsetsKnown returns ErrOffsetNotAvailable until a new leader knows how much of the log is committed.
 	OffsetsKnown() error
 	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if this isn't the current leader epoch. Negative
-	// epochs pass.
+	// epochs aren't checked.
 	CheckEpoch(currentLeaderEpoch int32) error
-	// OffsetForTimestamp returns the first record at or after the time. Its Offset is -1 if there is none that iso may
-	// see.
+	// OffsetForTimestamp returns the first record at or after the time. Its Offset is -1 if no such record is visible at
+	// isolation level iso.
 	OffsetForTimestamp(timestampMillis int64, iso replica.Isolation) (storage.TimestampOffset, error)
 	MaxTimestamp() (storage.TimestampOffset, error)
 	// EpochOf returns the leader epoch of the record at offset, -1 if unknown. For the log's end it is the latest
@@ -99,7 +99,7 @@ type Partition interface {
 	Dir() string
 }
 
-// Loggers are this process's loggers by name. Their levels can change while it runs (*logger.Set).
+// Loggers are this process's loggers by name. Their levels can be changed at run time (*logger.Set).
 type Loggers interface {
 	Names() []string
 	Level(name string) (level slog.Level, ok bool)
@@ -125,7 +125,7 @@ type ProducerIDs interface {
 type GroupCaller = groupcoord.Caller
 
 // Groups is the group coordinator. done is called exactly once, from any goroutine, possibly before the method returns.
-// Groups may keep byte slices of requests.
+// Groups may retain byte slices of requests.
 type Groups interface {
 	// PartitionFor returns the partition of __consumer_offsets that is responsible for a group.
 	PartitionFor(group string) int32

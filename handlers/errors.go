@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// errorCodes maps errors of the layers below to Kafka's. The first match counts.
+// errorCodes maps errors from lower layers to Kafka errors. The first match applies.
 var errorCodes = []struct {
 	sentinel error
 	kafka    *kerr.Error
@@ -58,8 +58,8 @@ var errorCodes = []struct {
 	{context.Canceled, kerr.RequestTimedOut},
 }
 
-// ErrorCode returns the code of Kafka's error for an error of the layers below, 0 for nil. known is false if Kafka has
-// none: the code is then UNKNOWN_SERVER_ERROR.
+// ErrorCode returns the Kafka error code for an error from a lower layer, or 0 for nil. If there is no matching code,
+// it returns UNKNOWN_SERVER_ERROR and known is false.
 func ErrorCode(err error) (code int16, known bool) {
 	if err == nil {
 		return 0, true
@@ -81,7 +81,7 @@ func ErrorCode(err error) (code int16, known bool) {
 	return kerr.UnknownServerError.Code, false
 }
 
-// code returns ErrorCode's code. It logs errors that Kafka has no code for.
+// code returns the code from ErrorCode. It logs errors that Kafka has no code for.
 func (h *Handlers) code(err error) int16 {
 	code, known := ErrorCode(err)
 	if !known {

@@ -24,18 +24,19 @@ const (
 
 	// maxLegacyFetchBytes limits a response with message sets. Unlike batches, they are built in memory.
 	maxLegacyFetchBytes = 8 << 20
-	// maxSkippedReads is how often a fetch reads on after finding only transaction markers or empty batches.
+	// maxSkippedReads is the maximum number of additional reads after a read that found only transaction markers or empty
+	// batches.
 	maxSkippedReads = 100
 )
 
-// rejectsZstdTopic reports whether a topic is compressed with zstd and the release, being older than 4.0, keeps it from
-// clients that don't know that codec (KIP-110).
+// rejectsZstdTopic reports whether a topic uses zstd and must be rejected, as releases before 4.0 do for clients that
+// don't support that codec (KIP-110).
 func (f *fetchCall) rejectsZstdTopic(topic string) bool {
 	return f.h.release(f.r) < config.Kafka40 &&
 		f.h.layers(f.h.Metadata.Image(), topic).Effective(config.Topic, "compression.type") == "zstd"
 }
 
-// readLegacy is Partition.Read for clients that need message sets.
+// readLegacy is like Partition.Read, for clients that need message sets.
 func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.ReadResult, error) {
 	enabled := f.h.layers(f.h.Metadata.Image(), row.ask.topic).Topic[config.DownConversionEnable]
 	if strings.EqualFold(strings.TrimSpace(enabled), "false") {
@@ -63,7 +64,7 @@ func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.
 		if truncate && stored.Bytes > ask.MaxBytes && int64(len(set)) > int64(row.ask.maxBytes) {
 			set = set[:row.ask.maxBytes]
 		}
-		// A client moves on only after a message, so it would request the same markers forever.
+		// A client only advances its position after a message, so it would fetch the same markers forever.
 		if len(set) == 0 && skipped < maxSkippedReads {
 			ask.Offset = next
 			continue
@@ -100,7 +101,7 @@ func (h *Handlers) toLegacy(records storage.Records, magic int8, offset, maxByte
 	return set, next, nil
 }
 
-// readChunks returns the bytes of records in one piece.
+// readChunks returns the bytes of records as one slice.
 func readChunks(records storage.Records) ([]byte, error) {
 	all := make([]byte, records.Bytes)
 	rest := all

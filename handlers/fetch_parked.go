@@ -11,7 +11,7 @@ import (
 type parkedFetch struct {
 	*fetchCall
 
-	missing atomic.Int64 // how many more bytes have to arrive before it is worth reading again
+	missing atomic.Int64 // bytes that must still arrive before the next read
 	woken   atomic.Bool  // a poll is running or scheduled
 
 	parking
@@ -30,7 +30,7 @@ func (f *fetchCall) park() {
 	p.enter(f.h, f.maxWait, p.expire)
 	current := p.ctx.setParked(p)
 	p.mu.Unlock()
-	f.r.OnGone(p.gone) // without the mutex: OnGone calls gone immediately if the connection is closed
+	f.r.OnGone(p.gone) // called without the mutex: OnGone calls back immediately if the connection is closed
 	if !current {
 		p.overtaken()
 		return
@@ -61,7 +61,7 @@ func (p *parkedFetch) poll(last bool) {
 	p.pollLocked(last)
 }
 
-// pollLocked is poll for callers that hold p.mu.
+// pollLocked is like poll, for callers that hold p.mu.
 func (p *parkedFetch) pollLocked(last bool) {
 	if p.left {
 		return
@@ -103,7 +103,7 @@ func (p *parkedFetch) overtaken() {
 	}
 }
 
-// discard is end for a fetch that isn't read again.
+// discard is like end, for a fetch that won't be read again.
 func (p *parkedFetch) discard() {
 	p.end()
 	p.release()

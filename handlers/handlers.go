@@ -1,10 +1,10 @@
-// Package handlers answers Kafka's requests: one file per API, NN_name.go, listed in table.go. Handlers run on the
-// connection's goroutine, in the order of arrival. They answer at once, or later when what they wait for has come
-// (records, a commit, a rebalance). They use the layers below only through the interfaces in deps.go,
-// and get their timers and goroutines from a Host.
+// Package handlers implements the Kafka APIs: one file per API, NN_name.go, listed in table.go. Handlers run on the
+// connection's goroutine, in request order. They respond immediately, or later when a condition is met (records have
+// arrived, a commit or a rebalance has completed). They use lower layers only through the interfaces in deps.go, and
+// get their timers and goroutines from a Host.
 //
-// If a handler refuses a part of the input, that part changes no state. The error is reported on the row that it
-// belongs to, and the other rows are handled.
+// If a handler rejects part of a request, that part changes no state. The error is reported in the corresponding
+// response entry, and the other entries are processed normally.
 package handlers
 
 import (
@@ -23,14 +23,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Handlers holds what all handlers share. The fields are set before the first request and don't change.
+// Handlers holds the state and dependencies of all handlers. The fields are set before the first request and don't
+// change.
 type Handlers struct {
 	NodeID     int32
 	Metadata   Metadata
 	Partitions Partitions
 	Replicas   Replicas
-	// CatchUp returns nil once this broker has carried out all changes that were committed when it was called; nil: it
-	// always has.
+	// CatchUp returns nil once this broker has applied all changes that were committed when it was called. If it is nil,
+	// the broker is always up to date.
 	CatchUp      func(ctx context.Context) error
 	Groups       Groups
 	Transactions Transactions
@@ -39,33 +40,33 @@ type Handlers struct {
 	ShareGroups     ShareGroups
 	SharePartitions SharePartitions
 	StreamsGroups   StreamsGroups
-	// ShareStates answers for every share partition, ShareCoordinator only for those that this broker coordinates.
+	// ShareStates serves all share partitions. ShareCoordinator serves only those that this broker coordinates.
 	ShareStates, ShareCoordinator ShareStates
 
-	// Admission is asked before records of a transaction are appended. If nil, Init sets it to Transactions, which is
-	// enough for a broker that is alone.
+	// Admission verifies a transaction before its records are appended. If it is nil, Init sets it to Transactions, which
+	// is sufficient for a standalone broker.
 	Admission   Admission
 	Markers     Markers
 	ProducerIDs ProducerIDs
 	// Ingest decides which records a topic accepts from clients.
 	Ingest ingest.Gate
-	// Authorizer decides what clients may do; nil allows everything.
+	// Authorizer authorizes client requests. If it is nil, everything is allowed.
 	Authorizer Authorizer
-	// OwnUsers are the users of --user, whose passwords only a restart changes.
+	// OwnUsers are the users defined by --user. Their passwords can only be changed by a restart.
 	OwnUsers map[string]config.Secret
-	// Links is nil if the broker follows no other cluster, and never will.
+	// Links is nil if the broker doesn't support cluster links.
 	Links Links
-	// Tokens is nil if there are no delegation tokens.
+	// Tokens is nil if delegation tokens are disabled.
 	Tokens    Tokens
 	Endpoints Endpoints
 	Static    *config.Static
 	Log       *slog.Logger
 	Loggers   Loggers
-	// Now is the machine's time, for quotas and connections. WallMillis is the time of day that users see, which tests can
-	// move; nil: Now's.
+	// Now is the system time, used for quotas and connections. WallMillis is the user-visible wall-clock time, which tests
+	// can advance. If it is nil, Now is used.
 	Now        func() time.Time
 	WallMillis func() int64
-	// Host is nil for the process's own timers and goroutines.
+	// Host provides timers and goroutines. If it is nil, real ones are used.
 	Host Host
 	// ClampReplicas lowers the replication factor of new topics to the number of brokers (dev profile).
 	ClampReplicas bool
@@ -75,14 +76,14 @@ type Handlers struct {
 	Quorum func() quorum.Quorum
 	// DescribeQuorum returns the state of the metadata log as its leader knows it.
 	DescribeQuorum func(ctx context.Context) (quorum.Quorum, error)
-	// Context ends when the broker stops. It bounds what handlers ask of the controller.
+	// Context is canceled when the broker stops. It bounds the handlers' requests to the controller.
 	Context context.Context
 
 	quotas   *quota.Quotas
 	settings settings
 	fetches  fetchState
 	replicas replicaSessions
-	// markerOrder puts the transaction markers that other brokers' coordinators send into their order.
+	// markerOrder orders the transaction markers that arrive from coordinators on other brokers.
 	markerOrder txncoord.MarkerOrder
 	internal    sync.Mutex // held while an internal topic is created
 	streams     streamsTopics
@@ -92,7 +93,7 @@ type Handlers struct {
 // maxAPIKey is the largest API key that exists.
 const maxAPIKey = 94
 
-// Init completes the handlers. It is called once, after the fields are set and before the first request.
+// Init initializes the handlers. It is called once, after the fields are set and before the first request.
 func (h *Handlers) Init() {
 	if h.Admission == nil {
 		h.Admission = h.Transactions
@@ -115,21 +116,21 @@ type LogDir struct {
 	Path                  string
 	TotalBytes, FreeBytes int64
 	Err                   error
-	// Cordoned says that the directory gets no new replicas (KIP-1066).
+	// Cordoned means that the directory gets no new replicas (KIP-1066).
 	Cordoned bool
 	// Futures are the replicas that are being moved to this directory.
 	Futures []FutureReplica
 }
 
-// FutureReplica is the unfinished copy of a replica that is being moved: its size in bytes, and how many offsets it
-// lacks.
+// FutureReplica is the incomplete copy of a replica that is being moved, with its size in bytes and its offset lag.
 type FutureReplica struct {
 	Topic     string
 	Partition int32
 	Size, Lag int64
 }
 
-// Endpoints tells at which address a client reaches a broker. This depends on the listener of the client's connection.
+// Endpoints resolves the address that a broker advertises to a client. It depends on the listener of the client's
+// connection.
 type Endpoints interface {
 	Endpoint(c *wire.Conn, broker *metadata.BrokerInfo) (host string, port int32, ok bool)
 }
@@ -140,9 +141,9 @@ func (h *Handlers) endpoint(r *wire.Request, nodeID int32) (host string, port in
 	return h.endpointIn(h.Metadata.Image(), r, nodeID)
 }
 
-// Handle answers a request. It is wire's handler.
+// Handle handles a request. It is the wire.Server's handler.
 func (h *Handlers) Handle(r *wire.Request) {
-	if a := h.table[r.Key]; a != nil { // wire lets no other key through
+	if a := h.table[r.Key]; a != nil { // wire rejects all other keys
 		if h.quotas.Limits(quota.Produced, quota.Fetched, quota.Time) && !r.Internal() {
 			h.charged(a, r)
 			return
@@ -153,12 +154,12 @@ func (h *Handlers) Handle(r *wire.Request) {
 	r.Close(nil)
 }
 
-// layers returns the settings of the broker and, unless topic is empty, of a topic, in the layers that config resolves.
+// layers returns the config layers of the broker and, unless topic is empty, of a topic.
 func (h *Handlers) layers(img *metadata.Image, topic string) config.Layers {
 	return img.Layers(h.Static, h.NodeID, topic)
 }
 
-// advertised returns the APIs that the ApiVersions answer lists.
+// advertised returns the APIs that the ApiVersions response lists.
 func (h *Handlers) advertised() []kmsg.ApiVersionsResponseApiKey {
 	var keys []kmsg.ApiVersionsResponseApiKey
 	for _, a := range h.table {

@@ -8,7 +8,7 @@ import (
 )
 
 // listOffsetsV0 serves ListOffsets v0, which returns a list of offsets in descending order: the end of the log and the
-// base offsets of the segments that were last written before the timestamp. Here the log counts as one segment.
+// base offsets of the segments that were last written before the timestamp. kbroker treats the log as a single segment.
 func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) {
 	resp := kmsg.NewPtrListOffsetsResponse()
 	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}

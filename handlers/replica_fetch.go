@@ -15,9 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Fetches of other brokers, which follow partitions that this one leads. They arrive on the inter-broker listener
-// (REPL-16). They are Kafka's Fetch with a session, and two additional rules, which make the partitions of a session
-// independent and free while idle:
+// This file handles follower fetches. They arrive on the inter-broker listener (REPL-16). They are Kafka's Fetch with a
+// session, and two additional rules, which make the partitions of a session independent and cost-free while idle:
 //
 //  - Once records or an error were sent for a partition, nothing more is sent for it until a request lists it again,
 //    because the follower is still processing them. If that request has the same offset as before, the follower
@@ -29,24 +28,25 @@ import (
 // only the queue. So the cost of a fetch depends on how many partitions have changed, not on how many are followed. All
 // partitions are checked periodically anyway, so that the leader knows that its follower is caught up.
 //
-// A wait ends with the connection, not when the broker stops: the follower would only fetch again immediately.
+// A parked fetch is released when its connection closes, not when the broker stops, because the follower would only
+// fetch again immediately.
 //
-// A request that lists a partition reports the follower's position. That is recorded before anything else, whatever the
-// limits of the request.
+// A request that lists a partition reports the follower's position. That is recorded before anything else, regardless
+// of the limits of the request.
 
 const (
-	// highWatermarkLinger is how long a new high watermark waits for records to be sent with, before it is sent without
-	// any.
+	// highWatermarkLinger is how long a high watermark update waits to be piggybacked on records before it is sent on its
+	// own.
 	highWatermarkLinger = 5 * time.Millisecond
 	// maxReplicaWait bounds a replica's long poll.
 	maxReplicaWait = 10 * time.Second
 	// maxReplicaPartitions bounds the partitions of a session.
 	maxReplicaPartitions = 1_000_000
-	// maxRefresh bounds the time between two looks at a partition to which nothing happens.
+	// maxRefresh is the maximum interval between two reads of an idle partition.
 	maxRefresh = 3 * time.Second
 )
 
-// replicaSessions has the sessions of other brokers, one for each.
+// replicaSessions holds the fetch sessions of followers, one per broker.
 type replicaSessions struct {
 	mu        sync.Mutex
 	byReplica map[int32]*replicaSession
@@ -64,39 +64,39 @@ type replicaSession struct {
 
 	mu          sync.Mutex
 	closed      bool
-	epoch       int32 // of the next request
+	epoch       int32 // expected epoch of the next request
 	brokerEpoch int64
 	partitions  map[sessionKey]*replicaPartition
-	all         []*replicaPartition // the same, in an order that is no matter of chance
-	later       []*replicaPartition // read them next time, even if nothing happens to them
-	pass        uint64              // counts the calls of look
-	parked      *replicaFetch       // the request that waits, or nil
+	all         []*replicaPartition // the same partitions, in a deterministic order
+	later       []*replicaPartition // partitions to read next time, even without a change
+	pass        uint64              // counts the calls of readQueue
+	parked      *replicaFetch       // the parked request, or nil
 	timer       coord.Alarm
-	newsUntil   time.Time           // until then new high watermarks wait for records; zero if there are none
-	refreshAt   time.Time           // when to look at all partitions again
-	from        []*replicaPartition // the partitions of the rows that look returned
+	newsUntil   time.Time           // high watermark updates linger until this time; zero if there are none
+	refreshAt   time.Time           // when to read all partitions again
+	from        []*replicaPartition // the partitions of the entries that readQueue returned
 
 	queueMu sync.Mutex
-	queue   []*replicaPartition // partitions to which something happened
+	queue   []*replicaPartition // partitions that have changed
 	spare   []*replicaPartition // an empty slice whose memory the queue uses next
-	awake   bool                // no request waits for the queue, or it is being woken already
+	awake   bool                // no request is parked, or it is already being woken
 }
 
 // replicaPartition is a partition of a replica's session.
 type replicaPartition struct {
 	fetchPartition
 	s        *replicaSession
-	at       int       // its place in s.all
+	at       int       // its index in s.all
 	part     Partition // nil until find has found it, and after an error
 	logStart int64     // the follower's log start offset
 
 	highWatermark, leaderStart int64 // as last sent to the follower
-	named                      bool  // how far the follower has it isn't noted yet
-	sent                       bool  // records were sent, and no request has named it since
-	again                      bool  // the follower asks for the same records again: it couldn't append them
+	named                      bool  // the follower's position isn't recorded yet
+	sent                       bool  // records were sent, and no request has listed the partition since
+	again                      bool  // the follower fetches the same records again, because it couldn't append them
 	removed                    bool
-	pass                       uint64      // the last look that has read it
-	silent                     atomic.Bool // nothing is sent until a request names it; only changed while s.mu is held
+	pass                       uint64      // the last pass that read it
+	silent                     atomic.Bool // nothing is sent until a request lists it; only changed while s.mu is held
 
 	queued bool // guarded by s.queueMu
 }
@@ -107,13 +107,13 @@ type replicaFetch struct {
 	deadline time.Time
 }
 
-// Wake is called when something happened to the partition (replica.Watcher).
+// Wake is called when the partition has changed (replica.Watcher).
 func (p *replicaPartition) Wake(_ int64, mayServe bool) {
 	s := p.s
 	if p.silent.Load() || !s.enqueue(p, true) {
 		return
 	}
-	if mayServe && s.mu.TryLock() { // answering now costs less than starting a goroutine
+	if mayServe && s.mu.TryLock() { // responding inline is cheaper than starting a goroutine
 		defer s.mu.Unlock()
 		s.lookAgain()
 		return
@@ -121,8 +121,7 @@ func (p *replicaPartition) Wake(_ int64, mayServe bool) {
 	s.h.Host.Go(s.woken)
 }
 
-// enqueue puts a partition into the queue. If wake is set, it returns whether the caller has to wake the request that
-// waits.
+// enqueue puts a partition into the queue. If wake is set, it reports whether the caller must wake the parked request.
 func (s *replicaSession) enqueue(p *replicaPartition, wake bool) bool {
 	s.queueMu.Lock()
 	defer s.queueMu.Unlock()
@@ -150,7 +149,7 @@ func (h *Handlers) replicaFetch(r *wire.Request, req *kmsg.FetchRequest, replica
 	s.take(f, req, brokerEpoch)
 }
 
-// open finds the session of a request, or begins one. A session ends with the connection on which it began.
+// open finds the session of a request, or creates one. A session is closed with the connection that created it.
 func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequest, replica int32) (s *replicaSession,
 	code int16) {
 	if req.SessionEpoch > initialEpoch {
@@ -225,7 +224,7 @@ func (s *replicaSession) remove(p *replicaPartition) {
 	p.drop()
 }
 
-// drop stops watching the partition. It is looked up again when a request names it.
+// drop stops watching the partition. It is looked up again when a request lists it.
 func (p *replicaPartition) drop() {
 	if p.part != nil {
 		p.part.UnwatchEnd(p)
@@ -284,7 +283,7 @@ func (s *replicaSession) name(req *kmsg.FetchRequest) bool {
 			} else if p.currentLeaderEpoch != ask.currentLeaderEpoch {
 				p.highWatermark, p.leaderStart = -1, -1
 			}
-			logStart := t.Partitions[j].LogStartOffset // if it has changed, the follower may not have got the records yet
+			logStart := t.Partitions[j].LogStartOffset // if it has changed, the follower may not have received the records yet
 			p.again = p.sent && p.offset == ask.offset && p.logStart == logStart &&
 				p.currentLeaderEpoch == ask.currentLeaderEpoch
 			p.fetchPartition, p.logStart, p.named, p.sent = ask, logStart, true, false
@@ -302,14 +301,14 @@ func (s *replicaSession) name(req *kmsg.FetchRequest) bool {
 	return true
 }
 
-// woken looks at the parked request again: something has happened, or its time may be over.
+// woken re-evaluates the parked request after a partition has changed or a timer has fired.
 func (s *replicaSession) woken() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lookAgain()
 }
 
-// lookAgain is woken for callers that hold s.mu.
+// lookAgain is like onWake, for callers that hold s.mu.
 func (s *replicaSession) lookAgain() {
 	if f := s.parked; f != nil {
 		s.proceed(f, s.h.Now())
@@ -340,8 +339,8 @@ func (s *replicaSession) proceed(f *replicaFetch, now time.Time) {
 	}
 }
 
-// sleep parks a request until something happens, or until the time again, if that is set. It returns false if something
-// has happened already. s.mu is held.
+// sleep parks a request until a partition changes, or until the time again if that is set. It returns false if a
+// partition has already changed. s.mu is held.
 func (s *replicaSession) sleep(f *replicaFetch, now, again time.Time) bool {
 	s.queueMu.Lock()
 	s.awake = len(s.queue) > 0
@@ -363,9 +362,8 @@ func (s *replicaSession) sleep(f *replicaFetch, now, again time.Time) bool {
 	return true
 }
 
-// look reads the partitions of the queue. It returns the rows for the response, whose partitions are in s.from, whether
-// they are enough to respond immediately, and otherwise when to read again (zero: when something changes). s.mu is
-// held.
+// look reads the queued partitions. It returns the response entries, whose partitions are in s.from, and whether they
+// are enough to respond immediately. If not, it returns when to read again, or zero to wait for a change. s.mu is held.
 func (s *replicaSession) look(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, again time.Time) {
 	s.queueMu.Lock()
 	queue := s.queue
@@ -374,7 +372,7 @@ func (s *replicaSession) look(f *replicaFetch, now time.Time) (rows []fetchRow, 
 		p.queued = false
 	}
 	s.queueMu.Unlock()
-	if n := len(s.later); n > 0 { // those in later have waited longer, so they come first
+	if n := len(s.later); n > 0 { // the partitions in s.later have waited longer, so they come first
 		s.later = append(s.later, queue...)
 		queue, s.later = s.later, queue[:0]
 	}
@@ -410,7 +408,7 @@ func (s *replicaSession) look(f *replicaFetch, now time.Time) (rows []fetchRow, 
 	return rows, false, again
 }
 
-// replicaLook is the state of one look.
+// replicaLook is the state of one pass over the queue.
 type replicaLook struct {
 	s           *replicaSession
 	left, bytes int64
@@ -419,11 +417,11 @@ type replicaLook struct {
 	urgent      bool // the response must not wait
 	// throttledUntil is when throttled partitions may be read again, in Unix milliseconds; 0 if now.
 	throttledUntil int64
-	throttled      bool // a partition wasn't read because of that
+	throttled      bool // a partition was skipped because of throttling
 }
 
-// read records the follower's position in a partition, and reads from there. It appends a row if there is something to
-// send.
+// read records the follower's position in a partition, and reads from there. It appends a response entry if there is
+// something to send.
 func (l *replicaLook) read(p *replicaPartition, rows []fetchRow) []fetchRow {
 	s := l.s
 	if l.left <= 0 && !p.named {
@@ -480,7 +478,7 @@ func (s *replicaSession) find(p *replicaPartition) (code int16) {
 	switch {
 	case err != nil:
 		return s.h.code(err)
-	case part.TopicID() != p.id: // a new topic has the name now
+	case part.TopicID() != p.id: // the topic was re-created
 		return kerr.InconsistentTopicID.Code
 	}
 	p.part = part
@@ -512,7 +510,7 @@ func (s *replicaSession) tell(rows []fetchRow, now time.Time) {
 	}
 }
 
-// reply sends the rows.
+// reply sends the response.
 func (f *replicaFetch) reply(session int32, rows []fetchRow) {
 	for i := range rows {
 		if rows[i].code != 0 {
@@ -523,7 +521,7 @@ func (f *replicaFetch) reply(session int32, rows []fetchRow) {
 	f.r.ReplyBody(f.body(session, rows))
 }
 
-// throttle returns until when throttled partitions have to wait, in Unix milliseconds, or 0 if they needn't.
+// throttle returns the time until which throttled partitions must wait, in Unix milliseconds, or 0 if they needn't.
 func (c *replicaSessions) throttle(now time.Time) int64 {
 	if until := c.quota.Until(now.UnixMilli()); until > now.UnixMilli() {
 		return until
@@ -531,8 +529,8 @@ func (c *replicaSessions) throttle(now time.Time) int64 {
 	return 0
 }
 
-// throttled reports whether sending this partition to the follower is throttled (KIP-73): the topic's settings say so
-// for this broker, and the follower isn't in sync.
+// throttled reports whether sending this partition to the follower is throttled (KIP-73): the topic's
+// leader.replication.throttled.replicas includes this broker, and the follower isn't in sync.
 func (s *replicaSession) throttled(p *replicaPartition) bool {
 	img := s.h.Metadata.Image()
 	t := img.TopicByID(p.id)

@@ -9,11 +9,11 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// settings are the settings that requests need, parsed at the start or when they change.
+// settings are the settings that requests need, parsed at startup or when they change.
 type settings struct {
 	autoCreateTopics bool
 	deleteTopics     bool
-	// maxDescribedPartitions is the most partitions in a DescribeTopicPartitions response.
+	// maxDescribedPartitions is the maximum number of partitions in a DescribeTopicPartitions response.
 	maxDescribedPartitions int
 
 	fetchMaxBytes    int64

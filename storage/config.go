@@ -37,7 +37,7 @@ type LogConfig struct {
 	FlushMessages         int64               // flush.messages
 	FlushMillis           int64               // flush.ms
 	MaxDecompressedBytes  int                 // max.decompressed.message.bytes
-	// Preallocate is preallocate. It has no effect except that clients can read it: files only grow by what is
+	// Preallocate is the preallocate config. It is reported to clients but has no effect: files only grow as they are
 	// written.
 	Preallocate bool
 
@@ -57,8 +57,8 @@ type TieringConfig struct {
 	CopyLagMillis, CopyLagBytes int64
 }
 
-// maxSegmentMillis is how long a segment stays active. In a compacted topic, its records have to be in a closed
-// segment before max.compaction.lag.ms is over (Kafka's LogConfig.maxSegmentMs).
+// maxSegmentMillis returns how long a segment stays active. In a compacted topic, its records have to be in a closed
+// segment before max.compaction.lag.ms has elapsed (Kafka's LogConfig.maxSegmentMs).
 func (c *LogConfig) maxSegmentMillis() int64 {
 	if c.Compact && c.MaxCompactionLagMillis > 0 {
 		return min(c.SegmentMillis, c.MaxCompactionLagMillis)

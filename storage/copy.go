@@ -11,30 +11,30 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// ErrStaleCopy means that the directory of an earlier copy can't be used. A new one has to be started in another
+// ErrStaleCopy means that the directory of an earlier copy can't be used. A new copy must be started in another
 // directory.
 var ErrStaleCopy = errors.New("the earlier copy can't be used")
 
-// Copy copies a log, its source, into another data directory (KIP-113, Kafka's ReplicaAlterLogDirsThread). What grows
-// there is called the future log. It gets the source's batches, segment by segment, while clients continue to write to
-// the source. Once nothing is missing, the source continues in that directory (Finish). The *Log stays the same, so its
-// users don't notice.
+// Copy copies a log, its source, into another data directory (KIP-113, Kafka's ReplicaAlterLogDirsThread). The copy is
+// called the future log. It receives the source's batches, segment by segment, while clients continue to write to the
+// source. Once it has caught up, the source switches to the new directory (Finish). The *Log stays the same, so the
+// switch is transparent to its users.
 //
 // Progress and Cancel may be called at any time, the other methods by one goroutine at a time.
 type Copy struct {
 	source *Log
 	// future is nil while the future log isn't open.
 	future atomic.Pointer[Log]
-	// truncation is the lowest offset that the source was truncated to since the future log last followed it; MaxInt64 if
-	// it wasn't.
+	// truncation is the lowest offset that the source was truncated to since the future log last applied a truncation, or
+	// MaxInt64.
 	truncation atomic.Int64
 	// resumed means that the directory may already hold a future log.
 	resumed bool
 	buf     []byte
 }
 
-// NewCopy begins a copy of a log, but touches no file and takes no lock. resumed means that the directory which Open
-// gets has the beginning of one, from before a restart.
+// NewCopy creates a Copy of a log without accessing any file or taking any lock. resumed means that the directory
+// passed to Open holds a partial copy from before a restart.
 func NewCopy(source *Log, resumed bool) *Copy {
 	c := &Copy{source: source, resumed: resumed}
 	c.truncation.Store(math.MaxInt64)
@@ -77,8 +77,8 @@ func (c *Copy) truncatedTo(offset int64) {
 	}
 }
 
-// Open opens the future log in folder, or creates it, unless it is open. Of a resumed copy it keeps the part that still
-// equals the source. It sets the offsets in o itself.
+// Open opens or creates the future log in a directory, unless it is already open. For a resumed copy, it keeps the
+// prefix that still matches the source. It sets the offsets in o itself.
 func (c *Copy) Open(folder string, o OpenOptions) error {
 	if c.future.Load() != nil {
 		return nil
@@ -119,7 +119,7 @@ func (c *Copy) Open(folder string, o OpenOptions) error {
 	return nil
 }
 
-// Advance copies about maxBytes at most into the open future log. near means that it has caught up and is nearly all
+// Advance copies up to about maxBytes into the open future log. near means that it has caught up and is nearly all
 // durable, so that Finish would hold the source's locks only for a moment.
 func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error) {
 	if copied, err = c.catchUp(now, maxBytes); err != nil || copied >= maxBytes {
@@ -158,7 +158,7 @@ func (c *Copy) agreeUpTo(f *Log) (end int64, err error) {
 }
 
 // headers returns a log's batch headers from the batch that contains offset from on. It stops at the first one that
-// can't be read; copying meets the same error and reports it.
+// can't be read; the copy then encounters the same error and reports it.
 func headers(l *Log, v *view, from int64) iter.Seq[batch.Header] {
 	return func(yield func(batch.Header) bool) {
 		_ = l.walk(v, from, func(w *walker) error {
@@ -195,7 +195,7 @@ func (c *Copy) seed(f *Log) error {
 	return nil
 }
 
-// catchUp copies about limit bytes at most. It returns 0 if nothing is missing.
+// catchUp copies up to about limit bytes. It returns 0 if the future log has caught up.
 func (c *Copy) catchUp(now, limit int64) (copied int64, err error) {
 	for copied < limit {
 		n, err := c.copySome(now, limit-copied)
@@ -207,8 +207,8 @@ func (c *Copy) catchUp(now, limit int64) (copied int64, err error) {
 	return copied, nil
 }
 
-// copySome copies a run of batches from one segment. It returns 0 if nothing is missing. futureErr keeps errors of the
-// future log apart from errors of the source.
+// copySome copies a run of batches from one segment. It returns 0 if the future log has caught up. futureErr
+// distinguishes errors of the future log from errors of the source.
 func (c *Copy) copySome(now, limit int64) (int64, error) {
 	f, l := c.future.Load(), c.source
 	if at := c.truncation.Swap(math.MaxInt64); at < f.LogEndOffset() {

@@ -1,6 +1,6 @@
-// Package storage keeps a partition as a segmented log, a Log. Package dirs, above it, owns the data directories and
-// opens the logs in them. All that a log knows of its directory is a Home, which it shares with the other logs there,
-// and a Checkpointer, which keeps its Offsets.
+// Package storage implements Log, the segmented log of one partition. Package dirs, above it, owns the data directories
+// and opens the logs in them. A log accesses its data directory only through a Home, which it shares with the other
+// logs there, and a Checkpointer, which persists its Offsets.
 //
 // # Files
 //
@@ -13,14 +13,14 @@
 //	.index      8-byte entries, one for about every index.interval.bytes of .log: a batch's last offset minus the base
 //	            offset, int32; the batch's position in .log, int32
 //	.timeindex  12-byte entries: the largest timestamp so far, int64; the last offset of the batch that has it, minus
-//	            the base offset, int32. Both rise from entry to entry
+//	            the base offset, int32. Both increase from entry to entry
 //	.txnindex   34-byte entries, one for each aborted transaction whose marker is in the segment: version int16 = 0,
 //	            producer ID, first offset, last offset, last stable offset, all int64
 //	.snapshot   the state of all producers at that offset: version int16 = 1, CRC-32C uint32, number of entries int32,
 //	            entries of 46 bytes (producer id int64, epoch int16, last sequence int32, last offset int64, offset
 //	            delta int32, timestamp int64, coordinator epoch int32, first offset of the open transaction int64).
-//	            Kafka writes one entry for each producer, its last batch. We write up to five, one for each batch that
-//	            is remembered to detect duplicates, oldest first: Kafka's reader keeps the last entry, ours keeps all
+//	            Kafka writes one entry for each producer, its last batch. kbroker writes up to five, one for each batch that
+//	            is cached to detect duplicates, oldest first: Kafka's reader keeps the last entry, kbroker's keeps all
 //	.deleted    appended to one of the names above: no longer part of the log, removed after file.delete.delay.ms
 //	.cleaned    appended to one of the first four: output of an unfinished compaction, removed at the next start
 //	.swap       appended to one of the first four: output of a compaction that is replacing the old segments. It is valid
@@ -47,24 +47,24 @@
 // # Appending
 //
 // Everything that can fail happens before the batch is written: validating it, rolling the segment, reserving memory
-// for index entries. Then comes a single write, and after it only steps that can't fail. The active segment's latest
-// index entries are kept in memory, a few hundred at most, and written together.
+// for index entries. A single write follows, and no later step can fail. The active segment's latest index entries are
+// kept in memory, a few hundred at most, and written together.
 //
 // The first failed write or sync stops the log permanently (ErrStorage): the data may or may not be on disk, and only
-// the next start, which reads it again, can tell. A lack of space is different. A spent memory budget
-// (ErrMemoryBudget), a full disk or a used-up quota (ErrNoSpace) doesn't stop the log and leaves nothing of the batch
+// the next start, which reads it again, can tell. A lack of space is different. An exhausted memory budget
+// (ErrMemoryBudget), a full disk or an exceeded quota (ErrNoSpace) doesn't stop the log and leaves nothing of the batch
 // behind. The bytes of a partial write are truncated, durably, before the next append; until that succeeds, appends
 // fail.
 //
-// Some file systems, such as NFS, report a lack of space only when a file is synced. They may then have dropped the
-// data that they were to write, so nothing is appended until all of it has been read, checked, written again and
-// synced. Any other failed sync is fatal, and so is a truncation that failed halfway.
+// Some file systems, such as NFS, report a lack of space only when a file is synced. They may then have discarded the
+// unwritten data, so nothing is appended until all of it has been read, checked, written again and synced. Any other
+// failed sync is fatal, and so is a truncation that failed halfway.
 //
 // After an append, the file system has to store the file's new size, too: a sync then costs a second write, and often a
 // commit of the journal. So a log that is synced after each small append writes zeros past its end, some 64 KiB at a
 // time, and the next few hundred syncs write only records (see ahead). The zeros are truncated, durably, before the
-// next segment begins and when the log is closed. So only the last segment can have some, and only after a crash;
-// recovery truncates them without a warning.
+// next segment begins and when the log is closed. So only the last segment can have trailing zeros, and only after a
+// crash; recovery truncates them without a warning.
 //
 // # The log start
 //
@@ -80,9 +80,9 @@
 // keeps the epochs of remote records (tiering.go). The mutex startMu orders all changes of the log start, and is taken
 // before syncMu and mu.
 //
-// # Starting
+// # Startup
 //
-// After a clean stop, a log reads the list of its directory, the leader epochs, the last producer snapshot, and in the
+// After a clean stop, a log reads its directory listing, the leader epochs, the last producer snapshot, and in the
 // active segment the last index entry and the few batch headers after it.
 //
 // After a crash, it reads all batches after the recovery point and verifies their checksums, starting at the last
@@ -93,7 +93,7 @@
 // from the segments missing there, so these must not come back.
 //
 // The segment that holds the recovery point may be truncated below that point if its last durable batches are corrupt,
-// as Kafka does. Earlier segments are never truncated, because everything after them would be lost, too: a start or a
+// as Kafka does. Earlier segments are never truncated, because everything after them would be lost, too: a startup or a
 // read that finds corruption in them fails with ErrCorruptMessage.
 //
 // The bytes that were read after a crash are written again, in place, before the next sync of their file. A sync of the
@@ -103,40 +103,40 @@
 // complete up to that point. A leader epoch without records needn't be durable, because the next leader assigns it, or
 // a larger one, again. A log without a durable batch has no durable directory either, and is created again if a crash
 // removed it. A standalone broker with one data directory creates the directory only when the first batch is written.
-// In a cluster a directory also shows that the replica hasn't lost its data, so new partitions get theirs immediately.
-// Shutdown has nothing to do for partitions without writes.
+// In a cluster a directory also shows that the replica hasn't lost its data, so it is created immediately. Shutdown has
+// nothing to do for partitions without writes.
 //
 // # Moving
 //
-// A Copy copies a log into another directory while appends and reads continue, then makes the log continue there, under
-// all its locks; the Log object stays the same. The locks, in the order in which they are taken: cleanMu (no
-// compaction), startMu, syncMu, mu, then those of the Checkpointer. An empty file move-complete marks a directory as a
-// complete copy.
+// A Copy copies a log into another directory while appends and reads continue, then switches the log to that directory
+// while holding all its locks; the Log object stays the same. The locks, in the order in which they are taken: cleanMu
+// (no compaction), startMu, syncMu, mu, then those of the Checkpointer. An empty file move-complete marks a directory
+// as a complete copy.
 //
 // # Compacting
 //
 // Clean works on closed segments whose records are all stable, below the high watermark and durable. The rest of the
 // log isn't touched, and appends and reads continue. Clean first reads the dirty part, from FirstDirtyOffset on, and
 // puts the latest offset of each key into an OffsetMap of bounded memory. If the map is full, this cleaning ends at
-// that offset and the next one continues there. Then Clean reads all segments below that offset and writes what is left
-// of them, by Kafka's rules (see recordFilter):
+// that offset and the next one continues there. Then Clean reads all segments below that offset and retains the
+// following, by Kafka's rules (see recordFilter):
 //
-//   - of records with the same key, the latest
+//   - the latest record of each key
 //   - tombstones, and markers of transactions without records, until the delete horizon stamped into their batch
-//   - nothing of aborted transactions
-//   - the last batch of each active producer, emptied if none of its records stay
+//   - no records of aborted transactions
+//   - the last batch of each active producer, emptied if none of its records are retained
 //
 // Batches keep their offsets, so there are gaps: a read at a missing offset returns the next existing batch, even if
-// that is in a later segment. Adjacent segments that fit into one are merged, and a segment in which nothing changes is
-// left alone.
+// that is in a later segment. Adjacent segments that fit into one are merged, and a segment in which nothing changes
+// isn't rewritten.
 //
 // The comment at the top of segment_swap.go explains how a new segment replaces the old ones so that a crash leaves
 // either the new one or the old ones. The last batch of a new segment is that of the old ones, emptied if necessary. So
 // segments follow one another without a gap, and recovery can treat a gap as data loss.
 //
 // cleaner-offset-checkpoint holds the offset up to which each log is clean. That offset is lowered, durably, before a
-// truncation. Truncating, moving or closing the log ends a cleaning before its next read or write. Segments that
-// retention deletes in the meantime are skipped if possible; if not, the cleaning ends.
+// truncation. Truncating, moving or closing the log aborts a cleaning before its next read or write. Segments that
+// retention deletes in the meantime are skipped if possible; if not, the cleaning is aborted.
 //
 // # Not supported
 //

@@ -15,10 +15,10 @@ type epochEntry struct {
 	start int64
 }
 
-// leaderEpochs is the history of a log's leader epochs (KIP-101). Both epochs and offsets rise. Changes are made with
-// the log's mu held and replace the slice; readers load it without a lock. The file is made durable before the
-// recovery point passes an epoch's first record, so any epoch that a crash removes from it is found in the batches
-// that recovery reads.
+// leaderEpochs is the history of a log's leader epochs (KIP-101). Both epochs and offsets increase. Changes are made
+// with the log's mu held and replace the slice; readers load it without a lock. The file is made durable before the
+// recovery point passes an epoch's first record, so any epoch that a crash removes from it is found in the batches that
+// recovery reads.
 type leaderEpochs struct {
 	entries atomic.Pointer[[]epochEntry]
 	path    string
@@ -58,7 +58,7 @@ func (c *leaderEpochs) moved(path string) {
 // owed reports whether the file has to be made durable before the recovery point may advance.
 func (c *leaderEpochs) owed() bool { return (c.unsaved || c.unsynced) && !c.idle }
 
-// assignIdle is assign for an epoch without records, which begins at the log's end.
+// assignIdle is like assign, for an epoch without records, which begins at the log's end.
 func (c *leaderEpochs) assignIdle(epoch int32, end int64) {
 	before, idle, unsynced := c.load(), c.idle, c.unsynced
 	clean := !c.unsaved && !c.unsynced
@@ -98,7 +98,7 @@ func (c *leaderEpochs) read(fsys vfs.FS) error {
 	return nil
 }
 
-// truncateLoaded is truncateEnd for entries that were just read from the file. If it drops only an epoch without
+// truncateLoaded is like truncateEnd, for entries that were just read from the file. If it drops only an epoch without
 // records at the log's end, the file needn't be written: the next leader adds that epoch, or a larger one, again.
 func (c *leaderEpochs) truncateLoaded(end int64) {
 	n := len(c.load())
@@ -141,7 +141,7 @@ func (c *leaderEpochs) sync(fsys vfs.FS) error {
 	return nil
 }
 
-// assign adds an epoch that begins at start, and removes entries that contradict it. It reports whether anything
+// assign adds an epoch that begins at start, and removes entries that conflict with it. It reports whether anything
 // changed.
 func (c *leaderEpochs) assign(epoch int32, start int64) bool {
 	entries := c.load()
@@ -178,8 +178,8 @@ func (c *leaderEpochs) truncateEnd(end int64) {
 	}
 }
 
-// truncateIdle removes the epochs without records, which begin at the log's end. The file needn't be written: the
-// next leader adds these epochs, or larger ones, again, and a start ignores them.
+// truncateIdle removes the epochs without records, which begin at the log's end. The file needn't be written: the next
+// leader adds these epochs, or larger ones, again, and startup ignores them.
 func (c *leaderEpochs) truncateIdle(end int64) {
 	n := len(c.load())
 	idle := c.idle || !c.unsaved && !c.unsynced

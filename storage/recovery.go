@@ -55,12 +55,12 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
 		if notABatch(err) {
-			// Cutting here would drop durable records that follow. That is the operator's decision.
+			// Truncating here would drop the durable records that follow. That is left to the operator.
 			err = fmt.Errorf("%w: damage below the recovery point: %w", ErrCorruptMessage, err)
 		}
 		return nil, fmt.Errorf("opening the log of %v in %s: %w", tp, dir, err)
 	}
-	l.compactionReach.Store(l.SegmentBaseOf(l.LogEndOffset())) // how far the last process got is unknown
+	l.compactionReach.Store(l.SegmentBaseOf(l.LogEndOffset())) // the previous process's compaction progress is unknown
 	return l, nil
 }
 
@@ -72,7 +72,7 @@ func (l *Log) checkNotAbandoned() error {
 	return nil
 }
 
-// folder lists the contents of a partition's directory. The numbers are base offsets.
+// folder lists the contents of a partition's directory. Files are identified by their base offsets.
 type folder struct {
 	segments                        []int64
 	snapshots                       []int64
@@ -224,7 +224,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	v.size = v.active().size.Load()
 	v.start = max(o.LogStart, v.segments[0].base)
 	if v.start > v.leo {
-		// The log start is durable, but the records before it weren't. Their offsets must not be assigned again.
+		// The log start is durable, but the records before it weren't. Their offsets must not be reused.
 		l.logger.Warn("the log ends before its start; it begins anew there", "partition", l.name, "end", v.leo, "start",
 			v.start)
 		l.view.Store(v)
@@ -343,7 +343,7 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		if last {
 			break
 		}
-		// Segments compacted by Kafka may have gaps between them; those that we compact have none. So without a known
+		// Segments compacted by Kafka may have gaps between them; those compacted by kbroker have none. So without a known
 		// recovery point, a gap in the compacted part isn't a loss. A gap too long for relative offsets isn't one either: it
 		// always starts a new segment.
 		compacted := !known && l.cfg.Load().Compact && v.segments[i+1].base <= l.firstDirty.Load()
@@ -360,7 +360,7 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 			len(v.segments)-i-1,
 			"first", v.segments[i+1].base)
 		l.reportTruncation(Cut{Segment: s.base, Position: s.size.Load(), Offset: next, Segments: len(v.segments) - i - 1})
-		for _, lost := range slices.Backward(v.segments[i+1:]) { // last one first: a crash in between leaves no hole
+		for _, lost := range slices.Backward(v.segments[i+1:]) { // remove the last one first, so that a crash leaves no gap
 			if err := l.removeFiles(lost); err != nil {
 				return 0, err
 			}
@@ -402,8 +402,8 @@ func (l *Log) removeFiles(s *segment) error {
 	return nil
 }
 
-// loadEpochs reads the leader epoch checkpoint, and adds epochs from the batches from offset from on (-1: from none).
-// If the file can't be used, it reads all batches.
+// loadEpochs reads the leader epoch checkpoint, and adds epochs from the batches at or after offset from, unless that
+// is -1. If the file can't be used, it reads all batches.
 func (l *Log) loadEpochs(has bool, from int64) error {
 	v := l.view.Load()
 	err := fs.ErrNotExist
@@ -434,7 +434,8 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 		l.epochs.unsynced, l.epochs.idle = true, len(l.epochs.load()) == 0 // the file may be in the system's cache only
 	}
 	if l.epochs.unsaved && !l.epochs.idle {
-		// After another crash, the file's epochs of lost records would be taken for those of batches that are appended now.
+		// Otherwise, after another crash, the file's epochs for lost records would be attributed to batches that are appended
+		// now.
 		if err := l.epochs.save(l.fs); err != nil {
 			return err
 		}
@@ -454,8 +455,8 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	})
 }
 
-// walk calls fn for each batch, beginning with the one that contains offset from. The walker's current batch is that
-// one.
+// walk calls fn for each batch, beginning with the one that contains offset from. fn accesses the batch through the
+// walker.
 func (l *Log) walk(v *view, from int64, fn func(w *walker) error) error {
 	for i := v.floor(from); i < len(v.segments); i++ {
 		if err := l.walkSegment(v, i, from, fn); err != nil {

@@ -10,10 +10,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Retain deletes the oldest segments if they are too old, exceed the log's size limit, or lie wholly below the log
+// Retain deletes the oldest segments if they are too old, exceed the log's size limit, or are entirely below the log
 // start (LOG-08 to -11, -14). It deletes nothing above the high watermark. If the whole log is too old, it also closes
 // and deletes the active segment, so that an idle topic becomes empty. It removes the files of earlier deletions whose
-// delay is over. It returns how many segments it deleted.
+// file.delete.delay.ms has elapsed. It returns how many segments it deleted.
 func (l *Log) Retain(now, highWatermark int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -43,7 +43,7 @@ func (l *Log) Retain(now, highWatermark int64) (deletedSegments int, err error) 
 	return deletedSegments, err
 }
 
-// Outlived reports whether Retain would delete something.
+// Outlived reports whether a retention run would delete something.
 func (l *Log) Outlived(now, highWatermark int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,7 +54,7 @@ func (l *Log) Outlived(now, highWatermark int64) bool {
 	return n > 0 && err == nil
 }
 
-// deletableSegments returns how many of the oldest segments Retain may delete. It may be all of them.
+// deletableSegments returns how many of the oldest segments retention may delete. It may be all of them.
 func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 	cfg := l.cfg.Load()
 	if !cfg.Delete {
@@ -86,8 +86,8 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 	if maxMillis >= 0 {
 		if err := next(func(i int) (bool, error) {
 			newest, err := l.maxTimestampMillis(v, i)
-			// Kafka waits a millisecond more. A test that advances the clock by the retention time expects the records to be
-			// gone.
+			// Kafka deletes one millisecond later, but a test that advances the clock by exactly the retention time expects the
+			// records to be gone.
 			return now-newest >= maxMillis, err
 		}); err != nil {
 			return 0, err
@@ -165,7 +165,8 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err error) {
 	v := l.view.Load()
 	first := v.segments[n].base
-	// Producers that appear only in these segments will be known only from the snapshot at the next segment's base.
+	// The state of producers that appear only in these segments will survive only in the snapshot at the next segment's
+	// base offset.
 	if err := l.producers.syncSnapshot(l.fs, l.dir, first); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
 	}
@@ -198,8 +199,8 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	return segments, bytes, nil
 }
 
-// publishStart shows readers a log start that is durable already, and takes segments that lie wholly below kept out of
-// the log. The caller holds mu.
+// publishStart publishes an already durable log start offset to readers, and removes the segments that are entirely
+// below kept from the log. The caller holds mu.
 func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes int64, err error) {
 	held.Check(&l.mu)
 	v := l.view.Load()
@@ -231,7 +232,7 @@ var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
 // renameForDeletion renames a segment's files for removal. If the disk has no space even for the new names, it removes
 // them immediately.
 func (l *Log) renameForDeletion(s *segment) error {
-	s.indexBytes(true) // remember their size while they can be found
+	s.indexBytes(true) // cache their size before they are renamed
 	s.aside.Store(true)
 	for _, suffix := range segmentFiles {
 		err := l.fs.Rename(s.path(suffix), s.path(suffix)+suffixDeleted)
@@ -245,7 +246,7 @@ func (l *Log) renameForDeletion(s *segment) error {
 	return nil
 }
 
-// scheduleDeletion schedules the files of a segment that the log no longer shows for removal.
+// scheduleDeletion schedules the files of a segment that is no longer in the log's view for removal.
 func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err error) {
 	if !s.aside.Load() {
 		if err := l.renameForDeletion(s); err != nil {
@@ -263,7 +264,7 @@ func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err er
 	return d.bytes, nil
 }
 
-// removeScheduled removes deleted segments' files whose delay is over and that have no readers.
+// removeScheduled removes deleted segments' files whose delay has elapsed and that have no readers.
 func (l *Log) removeScheduled(now int64) error {
 	kept := l.pendingDeletions[:0]
 	for _, d := range l.pendingDeletions {
@@ -299,7 +300,7 @@ func (l *Log) DeletedDue(now int64) bool {
 	})
 }
 
-// RemoveDeleted removes the files of deleted segments whose delay is over.
+// RemoveDeleted removes the files of deleted segments whose delay has elapsed.
 func (l *Log) RemoveDeleted(now int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -309,9 +310,10 @@ func (l *Log) RemoveDeleted(now int64) error {
 	return l.removeScheduled(now)
 }
 
-// AdvanceLogStart moves the log start up to offset (DREC-02, -04, -05). Readers see the new start once it is durable. A
-// lower offset changes nothing; one beyond the log's end is ErrOffsetOutOfRange. The next Retain deletes the segments
-// below, or AdvanceLogStart itself if the disk has no space to save the new start.
+// AdvanceLogStart advances the log start offset to offset (DREC-02, -04, -05). Readers see the new start once it is
+// durable. A lower offset changes nothing; an offset beyond the log end fails with ErrOffsetOutOfRange. The segments
+// below it are deleted by the next retention run, or immediately if the disk has no space to save the new log start
+// offset.
 func (l *Log) AdvanceLogStart(offset int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// TruncateTo removes everything from offset on, with the whole batch that contains offset. If the log ends before, it
-// only removes leader epochs without records. If no record after the log start would remain, the log becomes empty and
-// begins again at its log start, or at offset if that is lower. The high watermark is lowered to the new end.
+// TruncateTo removes everything from offset on, including the whole batch that contains offset. If the log ends before
+// offset, it only removes leader epochs without records. If no record after the log start would remain, the log becomes
+// empty and restarts at its log start, or at offset if that is lower. The high watermark is lowered to the new end.
 func (l *Log) TruncateTo(offset int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -41,7 +41,7 @@ func (l *Log) TruncateTo(offset int64) error {
 		return l.fail("truncating", err)
 	}
 	if err := l.truncate(v, offset); err != nil {
-		return l.failStop("truncating", err) // half done, even if it only ran out of space
+		return l.failStop("truncating", err) // partially done, so fatal even if the cause is a lack of space
 	}
 	l.needsTruncation = false
 	if l.view.Load().leo < v.start { // there was a gap before offset
@@ -98,7 +98,7 @@ func (l *Log) lowerOffsets(end int64) error {
 	return nil
 }
 
-// lowerDurable lowers the recovery point, durably, before records above offset are replaced. Otherwise a start after a
+// lowerDurable lowers the recovery point, durably, before records above offset are replaced. Otherwise recovery after a
 // crash would trust the new records without checking them.
 func (l *Log) lowerDurable(offset int64) error {
 	if l.durable.Load() <= offset {
@@ -108,24 +108,24 @@ func (l *Log) lowerDurable(offset int64) error {
 	return l.checkpointer.LowerRecoveryPoint(offset)
 }
 
-// lowerHighWatermark lowers the high watermark, durably. Otherwise the next start could take records for committed that
-// aren't.
+// lowerHighWatermark lowers the high watermark, durably. Otherwise the next start could treat uncommitted records as
+// committed.
 func (l *Log) lowerHighWatermark(offset int64) error {
 	l.highWater.Store(min(l.highWater.Load(), offset))
 	return l.checkpointer.LowerHighWatermark(offset)
 }
 
-// noCeiling is the value of Log.startCeiling while it limits nothing.
+// noCeiling is the value of Log.startCeiling while it isn't set.
 const noCeiling = -1
 
-// saveResetOffset makes it durable that the log begins at offset, before the log is emptied. startCeiling or startFloor
-// makes concurrent checkpoints agree.
+// saveResetOffset durably records that the log starts at offset, before the log is emptied. startCeiling or startFloor
+// keeps concurrent checkpoints consistent with that.
 func (l *Log) saveResetOffset(offset int64) error {
 	start := l.view.Load().start
 	if offset == 0 && start == 0 {
 		return nil
 	}
-	l.firstNamed.Store(-1) // the files whose names may give the log start are about to go
+	l.firstNamed.Store(-1) // the files whose names imply the log start are about to be removed
 	if offset < start {
 		l.startCeiling.Store(offset)
 	} else {
@@ -135,7 +135,7 @@ func (l *Log) saveResetOffset(offset int64) error {
 }
 
 // lowerFirstDirty lowers the offset up to which the log is compacted, durably, because records appended from offset on
-// aren't.
+// aren't compacted.
 func (l *Log) lowerFirstDirty(offset int64) error {
 	if l.firstDirty.Load() <= offset {
 		return nil
@@ -161,9 +161,9 @@ func (l *Log) truncate(v *view, offset int64) error {
 	defer l.rewound.Add(1)
 	i := v.floor(offset)
 	if v.segments[i].base == offset {
-		i-- // the whole segment goes
+		i-- // the whole segment is removed
 	}
-	for _, s := range slices.Backward(v.segments[i+1:]) { // last one first: a crash in between leaves no hole
+	for _, s := range slices.Backward(v.segments[i+1:]) { // remove the last one first, so that a crash leaves no gap
 		if err := l.removeFiles(s); err != nil {
 			return err
 		}
@@ -230,7 +230,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 		next.closed += c.size.Load()
 	}
 	l.view.Store(next)
-	// Only after the new view is stored: a Copy that saw this earlier would read from the old view again.
+	// This must follow the store of the new view. Otherwise a Copy could read from the old view again.
 	l.copy.Load().truncatedTo(offset)
 	l.dirUnsynced = true
 	l.epochs.truncateEnd(leo)
@@ -302,7 +302,7 @@ func (l *Log) restartLogged(offset int64) error {
 		return l.fail("writing the cleaner's offset", err)
 	}
 	if err := l.restart(offset, l.nowMillis); err != nil {
-		return l.failStop("starting anew", err) // half done, even if it only ran out of space
+		return l.failStop("starting anew", err) // partially done, so fatal even if the cause is a lack of space
 	}
 	l.highWater.Store(offset)
 	l.needsTruncation = false
@@ -317,7 +317,7 @@ func (l *Log) restart(offset, now int64) error {
 	}
 	l.rewound.Add(1)
 	defer l.rewound.Add(1)
-	for _, s := range slices.Backward(l.view.Load().segments) { // last one first: a crash in between leaves no hole
+	for _, s := range slices.Backward(l.view.Load().segments) { // remove the last one first, so that a crash leaves no gap
 		if err := l.removeFiles(s); err != nil {
 			return err
 		}

@@ -14,17 +14,18 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Fetcher is the core of replication from one leader. It knows which of the leader's partitions this node follows and
-// from which offset, what the leader's fetch session knows of them, and which are backing off. Its methods must not be
-// called concurrently.
+// Fetcher is the state machine for replication from one leader. It tracks which of the leader's partitions this node
+// follows and from which offset, their state in the leader's fetch session, and which are backing off. Its methods must
+// not be called concurrently.
 //
 // It sends Kafka's Fetch requests in a session: a request lists only the partitions whose position changed. A fetch
 // offset acknowledges everything below it. So a partition is listed again only once the records of its last response
 // are appended, and synced with fsync durability.
 //
-// One rule goes beyond Kafka's: until a partition is listed again, the leader sends no more of it. So the partitions of
-// a session are independent: while one is busy the others continue. A second request completes the long poll of the one
-// that waits at the leader, so a long poll delays nothing. Up to fetchesInFlight requests are in flight.
+// One rule goes beyond Kafka's: until a partition is listed again, the leader sends no more records for it. So the
+// partitions of a session are independent: while one is busy the others continue. A second request completes the fetch
+// that is parked at the leader, so a long poll doesn't delay other partitions. Up to fetchesInFlight requests are in
+// flight.
 type Fetcher struct {
 	cfg Config
 
@@ -36,19 +37,19 @@ type Fetcher struct {
 
 	connected bool
 	retryAt   int64 // no request before this time, in milliseconds
-	failures  int   // in a row
-	session   int32 // 0: none
+	failures  int   // consecutive failures
+	session   int32 // fetch session ID, or 0
 	epoch     int32 // session epoch of the next request
 	opening   bool  // a request that creates a session is in flight
-	// urgent forces a fetch even without partitions. It completes the long poll at the leader, behind which a lookup
-	// waits.
+	// urgent forces a fetch even if no partition has changed. That completes the parked fetch at the leader, which would
+	// otherwise delay an offset lookup.
 	urgent bool
 
 	serial   int64 // number of the last fetch that was sent
 	fetches  int   // fetches in flight
 	inFlight []sentRequest
 
-	request  kmsg.FetchRequest // reused, as response is
+	request  kmsg.FetchRequest // reused across fetches, as is response
 	response kmsg.FetchResponse
 	places   map[metadata.TopicID]int // index of each topic in a large request
 }
@@ -61,20 +62,20 @@ const (
 	listOffsetsVersion = 9
 )
 
-// fewFetched is how many topics of a request are searched one by one; later ones are found in a map.
+// fewFetched is the number of topics in a request up to which a linear search is used instead of a map.
 const fewFetched = 16
 
 // throttleCheckMillis is how often a throttled partition checks its quota, since the rate may be raised meanwhile.
 const throttleCheckMillis = 1000
 
-// minFetchBackoffMillis is the wait after a first failure. It doubles up to replica.fetch.backoff.ms.
+// minFetchBackoffMillis is the backoff after a first failure. It doubles up to replica.fetch.backoff.ms.
 const minFetchBackoffMillis = 10
 
 // Config configures a Fetcher.
 type Config struct {
-	// Self is this broker, Leader the one that it fetches from.
+	// Self is this broker's ID. Leader is the ID of the broker to fetch from.
 	Self, Leader int32
-	// The settings replica.fetch.*.
+	// The replica.fetch.* configs.
 	MaxWaitMillis, MinBytes, MaxBytes, ResponseMaxBytes int32
 	BackoffMillis                                       int64
 	// BrokerEpoch returns this broker's epoch in the image (KIP-903).
@@ -92,25 +93,25 @@ type Key struct {
 // KeyOf returns the key of a topic's partition.
 func KeyOf(topic metadata.TopicID, partition int32) Key { return Key{topic, partition} }
 
-// position is where a follower's log ends, and so where its next fetch begins.
+// position is the end of a follower's log, where its next fetch starts.
 type position struct {
 	leaderEpoch      int32
 	offset, logStart int64
-	lastFetchedEpoch int32 // -1: the log is empty
+	lastFetchedEpoch int32 // -1 if the log is empty
 	skipsRemote      bool  // the log should start at the end of the remote log
 }
 
-// followedState is the step that a partition is at: it is listed in a request, gets a response, and its records are
-// appended.
+// followedState is a partition's state in the fetch cycle: it is listed in a request, gets a response, and has its
+// records appended.
 type followedState int8
 
 const (
 	followedIdle      followedState = iota // between two steps
 	followedChanged                        // to be listed in the next request
-	followedRequested                      // listed: the leader may respond
+	followedRequested                      // listed in a request; awaiting the leader's response
 	followedBusy                           // its response is being processed
 	followedWaiting                        // to be tried again later
-	followedLookup                         // the leader's range is being looked up
+	followedLookup                         // the leader's offset range is being looked up
 	followedFailed                         // failed permanently, until follow is called again
 )
 
@@ -124,14 +125,14 @@ type followedPartition struct {
 	state     followedState
 	inSession bool  // it is in the leader's session
 	named     int64 // number of the fetch that listed the current position
-	since     int64 // number of the first fetch in this leader epoch; 0: none yet
+	since     int64 // number of the first fetch in this leader epoch, or 0
 	// generation is incremented to invalidate the responses and work in progress.
 	generation  int64
 	retryAt     int64
 	failures    int
 	errorLogged bool // its error was reported; reset by the next success
 
-	// The range of the leader's log, from the lookups.
+	// The leader's log start and end offsets, from the lookups.
 	leaderStart, leaderEnd int64
 	leaderEndEpoch         int32
 	looked                 int // how many of the two lookups are complete; inverted (^) while one is in flight
@@ -139,7 +140,7 @@ type followedPartition struct {
 
 // sentRequest is a request in flight.
 type sentRequest struct {
-	serial    int64 // number of the fetch; 0: a lookup
+	serial    int64 // number of the fetch, or 0 for a lookup
 	session   int32 // session id in the request
 	timestamp int64 // timestamp that a lookup asks for
 	asked     []lookupOf
@@ -150,7 +151,7 @@ type lookupOf struct {
 	generation int64
 }
 
-// Work is what has to be done for one partition of a response: Apply does it, and Report takes the result.
+// Work is the action for one partition of a response. Apply performs it, and Report records the result.
 type Work struct {
 	kind        workKind
 	key         Key
@@ -169,11 +170,11 @@ type Work struct {
 type workKind int8
 
 const (
-	// fetchedRecords: append the records. If there are none, only the high watermark or log start moved.
+	// fetchedRecords appends the records. If there are none, only the high watermark or log start offset changed.
 	fetchedRecords workKind = iota
-	// fetchedDiverging: truncate the log to what it shares with the leader's.
+	// fetchedDiverging truncates the log to the point where it diverges from the leader's.
 	fetchedDiverging
-	// fetchedStartAt: drop the log and start again at the leader's log start, or at its end.
+	// fetchedStartAt discards the log and restarts it at the leader's log start offset or log end offset.
 	fetchedStartAt
 	// fetchedSkipRemote: drop the log and start at the end of the remote log if the object store can be read.
 	fetchedSkipRemote
@@ -263,7 +264,7 @@ func without(list []*followedPartition, p *followedPartition) []*followedPartiti
 	return list
 }
 
-// change makes the next request name a partition.
+// change marks a partition to be listed in the next request.
 func (f *Fetcher) change(p *followedPartition) {
 	if p.state == followedChanged {
 		p.generation++
@@ -274,7 +275,7 @@ func (f *Fetcher) change(p *followedPartition) {
 	f.changed = append(f.changed, p)
 }
 
-// wait makes a partition wait before the next try, longer after each failure.
+// wait delays a partition's next fetch, with exponential backoff.
 func (f *Fetcher) wait(now int64, p *followedPartition) {
 	f.take(p)
 	p.failures++
@@ -287,7 +288,7 @@ func (f *Fetcher) backoff(failures int) int64 {
 	return min(f.cfg.BackoffMillis, minFetchBackoffMillis<<min(failures-1, 16))
 }
 
-// Connect notes that there is a connection, without a session yet.
+// Connect records that a connection was established. It has no fetch session yet.
 func (f *Fetcher) Connect() {
 	f.connected = true
 	f.forget()
@@ -303,7 +304,7 @@ func (f *Fetcher) Disconnect(now int64) (retryAt int64) {
 	return f.retryAt
 }
 
-// forget gives up the session and all requests in flight.
+// forget discards the session and all in-flight requests.
 func (f *Fetcher) forget() {
 	f.inFlight, f.fetches, f.opening, f.urgent = f.inFlight[:0], 0, false, false
 	f.resetSession()
@@ -314,7 +315,7 @@ func (f *Fetcher) forget() {
 	}
 }
 
-// resetSession makes the next request begin a session.
+// resetSession makes the next request create a new session.
 func (f *Fetcher) resetSession() {
 	f.session, f.epoch = 0, 0
 	f.forgotten = f.forgotten[:0]
@@ -341,8 +342,8 @@ func (f *Fetcher) sorted() []*followedPartition {
 	return all
 }
 
-// Next returns the request to send now, nil for none, and when to call next again if no other input comes (0: never).
-// The request is valid until the next call.
+// Next returns the request to send now, nil for none, and the time at which to call Next again if there is no other
+// input (0 for never). The request is valid until the next call.
 func (f *Fetcher) Next(now int64) (req kmsg.Request, wakeAt int64) {
 	f.due(now)
 	f.throttle(now)
@@ -365,7 +366,7 @@ func (f *Fetcher) Next(now int64) (req kmsg.Request, wakeAt int64) {
 	return nil, wakeAt
 }
 
-// due queues the waiting partitions whose time has come.
+// due queues the waiting partitions whose backoff has elapsed.
 func (f *Fetcher) due(now int64) {
 	left := f.waiting[:0]
 	for _, p := range f.waiting {
@@ -401,8 +402,8 @@ func (f *Fetcher) throttle(now int64) {
 	f.changed = left
 }
 
-// mayFetch reports whether to send a fetch now: one always waits at the leader, and a second one is sent when there is
-// something to report.
+// mayFetch reports whether to send a fetch now: one fetch is always parked at the leader, and a second one is sent when
+// there is something to report.
 func (f *Fetcher) mayFetch() bool {
 	switch {
 	case f.opening || f.fetches >= fetchesInFlight:
@@ -415,8 +416,8 @@ func (f *Fetcher) mayFetch() bool {
 	return len(f.changed) > 0 || len(f.forgotten) > 0 || f.urgent
 }
 
-// Answered processes the body of the response to the oldest request in flight, and appends to work what has to be done.
-// The records in it are parts of body. After an error the connection must be closed.
+// Answered processes the body of the response to the oldest request in flight, and appends the resulting actions to
+// work. Their records reference body. After an error the connection must be closed.
 func (f *Fetcher) Answered(now int64, body []byte, work []Work) ([]Work, error) {
 	if f.lookupDue() {
 		resp := kmsg.NewPtrListOffsetsResponse()
@@ -433,7 +434,7 @@ func (f *Fetcher) Answered(now int64, body []byte, work []Work) ([]Work, error) 
 	return f.handleFetchResponse(now, &f.response, work)
 }
 
-// handleFetchResponse is Answered for a decoded Fetch response. The records in work are parts of resp.
+// handleFetchResponse is like HandleResponse, for a decoded Fetch response. The records in work reference resp.
 func (f *Fetcher) handleFetchResponse(now int64, resp *kmsg.FetchResponse, work []Work) ([]Work, error) {
 	sent, err := f.oldest()
 	if err != nil {
@@ -491,7 +492,7 @@ func (f *Fetcher) oldest() (sentRequest, error) {
 // was lost, that happens immediately, but not twice in a row; any other error causes a backoff.
 func (f *Fetcher) handleRequestError(now int64, sent sentRequest, code int16) {
 	if sent.session != f.session {
-		return // its session was given up already
+		return // its session was already discarded
 	}
 	switch code {
 	case kerr.FetchSessionIDNotFound.Code, kerr.InvalidFetchSessionEpoch.Code, kerr.FetchSessionTopicIDError.Code:
@@ -549,8 +550,8 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 	return append(work, w)
 }
 
-// done records the result of a Work: the partition's new position, or an error. final means that it can never succeed.
-// It returns false if the work was outdated.
+// done records the result of a Work: the partition's new position, or an error. final means that the error isn't
+// retriable. It returns false if the work was outdated.
 func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) bool {
 	p := f.partitions[w.key]
 	if p == nil || p.generation != w.generation {
@@ -569,7 +570,7 @@ func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) b
 	case p.state == followedBusy:
 		p.at, p.failures, p.errorLogged = at, 0, false
 		f.change(p)
-	// While records are being deleted, the leader waits for the new log start.
+	// While records are being deleted, the leader waits until followers report the new log start offset.
 	case p.state == followedRequested && at.logStart != p.at.logStart:
 		p.at = at
 		f.change(p)

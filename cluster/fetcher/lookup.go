@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file is the part of a fetcher's core that looks up the range of the leader's log after a fetch was out of range.
+// This file looks up the leader's log start and end offsets after a fetch has failed with OFFSET_OUT_OF_RANGE.
 
 // lookupDue reports whether the next response belongs to a lookup.
 func (f *Fetcher) lookupDue() bool { return len(f.inFlight) > 0 && f.inFlight[0].serial == 0 }
@@ -51,7 +51,7 @@ func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
 	return req
 }
 
-// lookupTimestamps ask for the start of the leader's log, then for its end.
+// lookupTimestamps are the ListOffsets timestamps for the start and the end of the leader's log.
 var lookupTimestamps = [...]int64{-4, -1}
 
 // handleLookupResponse processes the response to the oldest request in flight, which must be a lookup.
@@ -98,9 +98,9 @@ func lookupRow(resp *kmsg.ListOffsetsResponse, tp storage.TopicPartition) *kmsg.
 	return nil
 }
 
-// reconcileRange decides how a partition continues whose offset was out of the leader's range. If the leader's log
-// starts later, or ends before the follower's start, the follower's log restarts there. If the leader's log ends
-// earlier, the follower's is truncated. If the offset is in range by now, the fetch is retried.
+// reconcileRange handles a partition whose fetch offset was out of the leader's range. If the leader's log starts
+// later, or ends before the follower's start, the follower's log restarts there. If the leader's log ends earlier, the
+// follower's log is truncated. If the offset is in range by now, the fetch is retried.
 func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: -1, logStart: -1}
 	switch {

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// This file is the part of a fetcher's core that builds its Fetch requests.
+// This file builds a fetcher's Fetch requests.
 
 // nextFetch builds the next fetch, with all changed partitions.
 func (f *Fetcher) nextFetch() *kmsg.FetchRequest {

@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Settings returns the configuration of fetchers from the settings. The lower bounds keep a follower from
-// sending requests without a pause.
+// Settings returns the fetcher configuration for a broker's configs. The lower bounds prevent a follower from fetching
+// in a busy loop.
 func Settings(s *config.Static) Config {
 	return Config{
 		MaxWaitMillis:    int32(max(s.Int("replica.fetch.wait.max.ms"), minFetchBackoffMillis)),
@@ -33,7 +33,7 @@ func (w *Work) Diverging() (end storage.EpochEnd, ok bool) {
 // StartAt returns the offset at which the follower's log restarts; ok is false if it does not.
 func (w *Work) StartAt() (offset int64, ok bool) { return w.startAt, w.kind == fetchedStartAt }
 
-// Done returns what Report needs of the work, without the records, so that the response's buffer can be reused.
+// Done returns a copy of the work for Report, without the records, so that the response's buffer can be reused.
 func (w *Work) Done() Work {
 	done := *w
 	done.records = nil
@@ -81,12 +81,12 @@ func (w *Work) Apply(p *replica.Partition) error {
 // Truncates reports whether the work removes records. That takes fsyncs, so it should not hold up other partitions.
 func (w *Work) Truncates() bool { return w.kind != fetchedRecords }
 
-// Moves reports whether the work moves the log's end.
+// Moves reports whether the work changes the log end offset.
 func (w *Work) Moves() bool { return w.kind != fetchedRecords || len(w.records) > 0 }
 
-// Report passes the result of a Work to the core. at is the follower's position afterwards; following is false if this
-// node no longer follows. It returns the error if it should be logged: only the first in a row, since the work is
-// retried.
+// Report passes the result of a Work to the fetcher. at is the follower's position afterwards; following is false if
+// this node no longer follows. It returns the error if it should be logged: only the first of consecutive errors is,
+// since the work is retried.
 func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, following bool, err error) error {
 	if err == nil && !following {
 		err = replica.ErrFencedLeaderEpoch

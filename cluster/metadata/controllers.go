@@ -16,13 +16,13 @@ import (
 // has no partitions and no clients. A combined node is registered only as a broker.
 type ControllerInfo struct {
 	ID int32
-	// Epoch is the metadata's index at its registration. It rises with each start of the process.
+	// Epoch is the metadata index of the registration. It increases with each restart.
 	Epoch int64
 	// Internal is the address for other nodes, HOST:PORT.
 	Internal string
-	// Directory is the id of its metadata directory: another controller with the same id has another one.
+	// Directory is the ID of its metadata directory, which distinguishes it from another controller with the same node ID.
 	Directory TopicID
-	// Incarnation is a random id, new at each start of the process.
+	// Incarnation is a random ID that changes with each restart.
 	Incarnation TopicID
 	// Rack is its broker.rack; empty if it has none.
 	Rack string `json:",omitempty"`
@@ -36,7 +36,7 @@ const (
 	controllerKey           = "controller"
 )
 
-// maxControllers is how many controllers without a broker a cluster may have.
+// maxControllers is the maximum number of dedicated controllers in a cluster.
 const maxControllers = 64
 
 // Controller returns a dedicated controller, or nil if there is none with this ID.
@@ -59,12 +59,12 @@ func controllerResource(id int32) ConfigResource {
 	return ConfigResource{Type: resourceController, Name: strconv.Itoa(int(id))}
 }
 
-// removeController is the record that ends a controller's registration.
+// removeController returns the record that unregisters a controller.
 func removeController(id int32) Record {
 	return ConfigRecord{Resource: controllerResource(id), Key: controllerKey}
 }
 
-// parseController is the inverse of record; nil if the setting is none that this version has written.
+// parseController is the inverse of record. It returns nil if the config isn't in a format that this version writes.
 func parseController(name, value string) *ControllerInfo {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {
@@ -92,14 +92,14 @@ func parseController(name, value string) *ControllerInfo {
 	return c
 }
 
-// setController takes over a controller's registration from its setting.
+// setController applies a config record that holds a controller registration.
 func (e *imageEdit) setController(r ConfigRecord) {
 	if e.controllers == nil {
 		if e.controllers = maps.Clone(e.old.controllers); e.controllers == nil {
 			e.controllers = map[int32]*ControllerInfo{}
 		}
 	}
-	id, _ := strconv.ParseInt(r.Resource.Name, 10, 32) // our own name
+	id, _ := strconv.ParseInt(r.Resource.Name, 10, 32) // the name was written by this package
 	delete(e.controllers, int32(id))
 	if r.Value == nil {
 		return
@@ -114,12 +114,13 @@ func (e *imageEdit) setController(r ConfigRecord) {
 type RegisterController struct {
 	// Controller is the new registration; Epoch is ignored.
 	Controller ControllerInfo
-	// TakesOver is set if the node has joined in place of an earlier one with its ID. Otherwise another controller's ID is
-	// rejected (DUPLICATE_BROKER_REGISTRATION).
+	// TakesOver is set if the node has joined as a replacement for an earlier node with the same ID. Otherwise an ID that
+	// belongs to another controller is rejected (DUPLICATE_BROKER_REGISTRATION).
 	TakesOver bool
 }
 
-// Lasting is true: an epoch that others have seen must not be reused, even after a power loss in os mode.
+// Lasting returns true: an epoch that other nodes have seen must not be reused, even after a power loss with
+// --durability os.
 func (op RegisterController) Lasting() bool { return true }
 
 // Decide makes the record of the registration.

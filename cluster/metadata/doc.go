@@ -1,10 +1,10 @@
-// Package metadata is what the brokers of a cluster agree on: brokers, topics, partitions with their replicas and
+// Package metadata defines the replicated state of a cluster: brokers, topics, partitions with their replicas and
 // leaders, settings, features, and the allocated producer IDs.
 //
-//	Image       all of it at one index of the metadata log: an immutable value that shares what did not change
-//	Record      one fact of the log; a batch of records yields the next Image, and a Delta of what changed
+//	Image       the whole state at one index of the metadata log: an immutable value that shares what did not change
+//	Record      one entry of the log; a batch of records yields the next Image, and a Delta of what changed
 //	Operation   a change requested from the controller: a pure function of the latest image that returns
-//	            records, or a Refusal with Kafka's error
+//	            records, or a Refusal with a Kafka error code
 //	elections   decides a partition's leader, ISR and ELR after any change; every operation uses it
 //	RemoteLog   the segments of a tiered partition that are in the object store, and its log start offset
 //
@@ -20,6 +20,6 @@
 //
 // A new leader comes from the ISR; if that is empty, from the eligible leader replicas (KIP-966); and from any other
 // replica only if unclean.leader.election.enable allows it. A broker that lost a data directory reports that when it
-// registers, before it re-creates a log, and leads nothing that was in it until it has caught up. Leader epochs and
-// partition epochs only rise.
+// registers, before it re-creates a log, and leads no partition from that directory until it has caught up. Leader
+// epochs and partition epochs never decrease.
 package metadata

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 )
 
-// TopicID is a topic's uuid; the zero value is none.
+// TopicID is a topic's UUID. The zero value means no ID.
 type TopicID [16]byte
 
-// ConfigResource is the owner of dynamic settings. Type has Kafka's numbers (2 topic, 4 broker, 8 broker logger, 16
+// ConfigResource is a resource with dynamic configs. Type uses Kafka's codes (2 topic, 4 broker, 8 broker logger, 16
 // client metrics, 32 group). Type 4 with an empty Name is the cluster-wide default.
 type ConfigResource struct {
 	Type int8
@@ -46,21 +46,23 @@ type BrokerInfo struct {
 	// Directory is the ID of its metadata directory. If a broker comes back with another one, it has lost its data or is
 	// another broker. It must not be exposed to clients, because SCRAM salts are derived from it.
 	Directory TopicID
-	// Incarnation is a random id, new at each start of the process.
+	// Incarnation is a random ID that changes with each restart.
 	Incarnation TopicID
 	// Draining is set during a controlled shutdown: the broker is not elected leader, and is removed from the ISRs.
 	Draining bool
-	// Full is set while its disk is full: it leads only partitions for which no in-sync replica has space.
+	// Full is set while the broker's disk is full. It then leads only partitions for which no in-sync replica has free
+	// space.
 	Full bool
-	// LogDirs are the ids of its data directories (KIP-858). If one of them doesn't come back, its replicas are lost.
+	// LogDirs are the ids of its data directories (KIP-858). If one of them is missing at the next registration, its
+	// replicas are lost.
 	LogDirs []TopicID
 }
 
-// PartitionInfo is what the cluster knows of a partition. Values are shared and never changed in place.
+// PartitionInfo is the metadata of a partition. Values are shared and immutable.
 type PartitionInfo struct {
 	Replicas []int32
 	ISR      []int32
-	Leader   int32 // -1 where there is none
+	Leader   int32 // -1 if there is no leader
 	// Offline are the replicas whose data directory has failed (KIP-112).
 	Offline        []int32
 	LeaderEpoch    int32
@@ -78,16 +80,15 @@ type PartitionInfo struct {
 	Remote *RemoteLog `json:"-"`
 }
 
-// TopicInfo is what the cluster knows of a topic; Partitions is indexed by partition number. Values are shared and
-// never changed in place.
+// TopicInfo is the metadata of a topic. Partitions is indexed by partition number. Values are shared and immutable.
 type TopicInfo struct {
 	Name       string
 	ID         TopicID
 	Partitions []*PartitionInfo
 }
 
-// Image is the cluster's metadata at one moment. It is immutable: every applied batch of records makes a new one that
-// shares what did not change. The zero Image is empty.
+// Image is the cluster's metadata at one moment. It is immutable: every applied batch of records produces a new image
+// that shares what did not change. The zero Image is empty.
 type Image struct {
 	// Index is the Raft index of the last record applied.
 	Index uint64
@@ -158,10 +159,10 @@ func (i *Image) TopicNames() []string {
 	return names
 }
 
-// NumTopics is how many topics there are.
+// NumTopics returns the number of topics.
 func (i *Image) NumTopics() int { return i.topicsByName.n }
 
-// NumPartitions is how many partitions all topics have together.
+// NumPartitions returns the total number of partitions.
 func (i *Image) NumPartitions() int { return i.partitions }
 
 // collidingTopic returns a topic whose name differs from name only by '.' and '_', so that both would have the same
@@ -180,7 +181,7 @@ func (i *Image) collidingTopic(name string) string {
 	return ""
 }
 
-// collisionKey returns what colliding names have in common; ok is false if the name can't collide.
+// collisionKey returns the normalized form of a name. ok is false if the name can't collide.
 func collisionKey(name string) (string, bool) {
 	if !strings.ContainsAny(name, "._") {
 		return "", false

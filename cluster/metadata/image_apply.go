@@ -18,9 +18,9 @@ type PartitionChange struct {
 type Delta struct {
 	CreatedTopics []*TopicInfo
 	DeletedTopics []*TopicInfo
-	// Partitions lists the new and changed partitions, also those of created topics, but not those of deleted ones.
+	// Partitions lists the new and changed partitions, including those of created topics, but not those of deleted ones.
 	Partitions []PartitionChange
-	// Configs lists the resources whose settings changed, without deleted topics.
+	// Configs lists the resources whose settings changed, excluding deleted topics.
 	Configs  []ConfigResource
 	Brokers  []int32
 	Features bool
@@ -33,9 +33,9 @@ type imageEdit struct {
 	byID      shardEdit[TopicID, *TopicInfo]
 	colliding shardEdit[string, []string]
 	configs   shardEdit[ConfigResource, map[string]string]
-	brokers   map[int32]*BrokerInfo // nil: unchanged
-	features  map[string]int16      // nil: unchanged
-	// controllers are nil where they are unchanged.
+	brokers   map[int32]*BrokerInfo // nil if unchanged
+	features  map[string]int16      // nil if unchanged
+	// controllers is nil if unchanged.
 	controllers map[int32]*ControllerInfo
 
 	clusterID      string
@@ -58,8 +58,8 @@ type changedPartition struct {
 	partition int32
 }
 
-// Apply returns the image after records, the batch with this Raft index. The receiver stays as it is. An error means
-// that the records contradict the image; then nothing may be applied.
+// Apply returns the image that results from applying records, the batch with the given Raft index. The receiver isn't
+// modified. An error means that the records are inconsistent with the image, and none of them may be applied.
 func (i *Image) Apply(index uint64, records []Record) (*Image, Delta, error) {
 	e := imageEdit{
 		old: i, byName: EditShards(i.topicsByName), byID: EditShards(i.topicsByID), colliding: EditShards(i.colliding),
@@ -339,7 +339,7 @@ func (e *imageEdit) delta(img *Image) Delta {
 	return d
 }
 
-// Records returns the records that build this image from an empty one: always the same for the same image.
+// Records returns the records that build this image from an empty one. The result is deterministic.
 func (i *Image) Records() []Record {
 	records := make([]Record, 0, 16+i.NumTopics()+i.NumPartitions())
 	if i.ClusterID != "" {

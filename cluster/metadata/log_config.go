@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Layers returns the layers of settings for a topic on a node; for an empty topic, only those of the node.
+// Layers returns the config layers for a topic on a node. If topic is empty, it returns only the node's layers.
 func (i *Image) Layers(static *config.Static, nodeID int32, topic string) config.Layers {
 	l := config.Layers{
 		Broker:  i.Configs(ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(nodeID))}),
@@ -30,7 +30,7 @@ func (i *Image) GroupLayers(static *config.Static, nodeID int32, group string) c
 	return l
 }
 
-// LogConfig translates a topic's settings for its logs.
+// LogConfig converts a topic's configs to a storage.LogConfig.
 func LogConfig(l config.Layers) storage.LogConfig {
 	c := storage.LogConfig{
 		SegmentBytes:           l.Int(config.Topic, "segment.bytes"),
@@ -95,10 +95,11 @@ func tieringConfig(l config.Layers, c *storage.LogConfig) storage.TieringConfig 
 	return t
 }
 
-// ProducerExpiryMillis is how long the logs of a node remember an idle producer.
+// ProducerExpiryMillis returns how long a node's logs retain the state of an idle producer.
 func ProducerExpiryMillis(l config.Layers) int64 {
 	return l.Long(config.Broker, "producer.id.expiration.ms")
 }
 
-// MinInSyncReplicasOf is a topic's min.insync.replicas. With fewer replicas, PartitionInfo.EffectiveMinISR counts.
+// MinInSyncReplicasOf returns a topic's min.insync.replicas. PartitionInfo.EffectiveMinISR caps it at the replication
+// factor.
 func MinInSyncReplicasOf(l config.Layers) int { return l.Int(config.Topic, MinInsyncReplicas) }

@@ -9,28 +9,28 @@ import (
 )
 
 // RegisterBroker registers a broker when its process starts, with a higher broker epoch than any before (KIP-631). The
-// broker is fenced until UnfenceBroker. It loses the leaderships and ISR memberships of its earlier process; others of
-// the ISR take over. If the same process registers again, it keeps its epoch. The result is a BrokerRegistration.
+// broker is fenced until UnfenceBroker. It loses the leaderships and ISR memberships of its earlier process; other ISR
+// members take over. If the same process registers again, it keeps its epoch. The result is a BrokerRegistration.
 //
-// Refused are:
+// The operation rejects:
 //
 //   - an id that is registered with another metadata directory and isn't fenced (DUPLICATE_BROKER_REGISTRATION): it
-//     belongs to another broker, or to a controller that is none;
+//     belongs to another broker, or to a dedicated controller;
 //   - a directory that another broker is registered with, or that was decommissioned (INVALID_REGISTRATION).
 type RegisterBroker struct {
 	// Broker is the new registration; Epoch, Fenced, Draining and Full are ignored.
 	Broker BrokerInfo
-	// Unclean says that the earlier process may have lost acknowledged records: its replicas aren't eligible leaders
+	// Unclean indicates that the earlier process may have lost acknowledged records: its replicas aren't eligible leaders
 	// any more.
 	Unclean bool
 	// Lost are the partitions whose data directory can't be read.
 	Lost []storage.TopicPartition
-	// Missing are the partitions that no data directory has, though all can be read: they are new to the broker, or a
-	// directory was replaced.
+	// Missing are the partitions that are in no data directory, although all directories are readable. They are new to the
+	// broker, or a directory was replaced.
 	Missing []storage.TopicPartition
-	// Returned are the partitions in data directories that the broker didn't have at its last start.
+	// Returned are the partitions in data directories that the broker didn't have at its previous startup.
 	Returned []storage.TopicPartition `json:",omitempty"`
-	// KnowsLinks is false for a broker of an older version, which would take writes to copies.
+	// KnowsLinks is false for a broker of an older version, which would accept writes to mirror topics.
 	KnowsLinks bool `json:",omitempty"`
 	// Tiering is set if the broker has an object store for tiered storage.
 	Tiering bool `json:"Tiering,omitempty"`
@@ -39,10 +39,11 @@ type RegisterBroker struct {
 // BrokerRegistration is the result of RegisterBroker.
 type BrokerRegistration struct{ Epoch int64 }
 
-// Lasting is true: an epoch that others have seen must not be given again, even after a power cut in os mode.
+// Lasting returns true: an epoch that other nodes have seen must not be reused, even after a power loss with
+// --durability os.
 func (op RegisterBroker) Lasting() bool { return true }
 
-// Decide makes the records of the registration and of the partitions that the earlier process had.
+// Decide returns the records for the registration and for the partitions of the previous process.
 func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	b := op.Broker
 	id, old := b.ID, img.Broker(b.ID)
@@ -88,7 +89,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		if c.Directory != b.Directory {
 			return Decision{}, Refuse(kerr.DuplicateBrokerRegistration, "A controller is registered with that id.")
 		}
-		d.Records = append(d.Records, removeController(id)) // it is both from now on
+		d.Records = append(d.Records, removeController(id)) // the dedicated controller becomes a combined node
 	}
 	e, lost := newElections(img, env), noLosses()
 	e.leaves = id
@@ -129,9 +130,9 @@ func partitionSet(list []storage.TopicPartition) map[storage.TopicPartition]bool
 	return set
 }
 
-// UnfenceBroker lets a registered broker lead and join ISRs, once it has the metadata. Partitions without a leader get
-// this broker if it may lead them. An unknown broker or another epoch is STALE_BROKER_EPOCH, as for FenceBroker and
-// DrainBroker.
+// UnfenceBroker lets a registered broker lead and join ISRs, once it has the metadata. The broker is elected for
+// leaderless partitions where it is eligible. An unknown broker or a different epoch fails with STALE_BROKER_EPOCH, as
+// for FenceBroker and DrainBroker.
 type UnfenceBroker struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -156,8 +157,8 @@ func (op UnfenceBroker) Decide(img *Image, env Env) (Decision, error) {
 	return Decision{Records: append(records, matchMinISR(img, env)...)}, nil
 }
 
-// FenceBroker takes a broker out of service whose process is gone or silent for a session. Until it is unfenced, it
-// leads nothing, is in no ISR, and isn't named to clients.
+// FenceBroker fences a broker whose process has exited or whose session has expired. Until it is unfenced, it leads no
+// partition, is in no ISR, and isn't advertised to clients.
 type FenceBroker struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -177,8 +178,8 @@ func (op FenceBroker) Decide(img *Image, env Env) (Decision, error) {
 	return Decision{Records: append(newElections(img, env).leave(op.BrokerID), BrokerRecord{next})}, nil
 }
 
-// DrainBroker is the controlled shutdown of a broker, at its request: other in-sync replicas take over what it led, if
-// there are any, and it leaves the ISRs. Clients are still told of it until it is fenced.
+// DrainBroker starts the controlled shutdown of a broker, at its request: leadership moves to other in-sync replicas
+// where possible, and the broker leaves the ISRs. It is advertised to clients until it is fenced.
 type DrainBroker struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -214,11 +215,13 @@ func registered(img *Image, id int32, epoch int64) (*BrokerInfo, *Refusal) {
 
 // UnregisterBroker removes a broker's registration, even that of a running one, as Kafka does. The broker leads nothing
 // and is not advertised to clients until it registers again; then it leads the partitions that have no other leader. A
-// running broker of a cluster does so immediately, unless it is cordoned, which makes this a decommission. Its replicas
-// and log directories stay. A dedicated controller is removed in the same way, and soon leaves the metadata quorum.
+// running broker of a cluster re-registers immediately, unless it is cordoned, which makes this a decommission. Its
+// replicas and log directories stay. A dedicated controller is removed in the same way, and soon leaves the metadata
+// quorum.
 type UnregisterBroker struct{ BrokerID int32 }
 
-// Decide makes the records that give the broker's partitions to others, or to nobody, and then remove the broker.
+// Decide returns the records that move leadership away from the broker, possibly leaving partitions leaderless, and
+// then remove the broker.
 func (op UnregisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	if img.Controller(op.BrokerID) != nil {
 		return Decision{Records: append(clearNodeMarks(img, op.BrokerID), removeController(op.BrokerID))}, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// ConfigOp is what an incremental alteration does to a setting, with Kafka's numbers.
+// ConfigOp is the operation of an incremental config change. It uses Kafka's codes.
 type ConfigOp int8
 
 const (
@@ -31,30 +31,29 @@ type ConfigChange struct {
 	Value *string
 }
 
-// ConfigAlteration has the changes of one resource's settings.
+// ConfigAlteration holds the config changes for one resource.
 type ConfigAlteration struct {
 	Resource ConfigResource
 	Changes  []ConfigChange
 }
 
-// AlterConfigs changes dynamic settings, each resource entirely or not at all. Incremental changes affect only the keys
-// that they name; others replace all settings of the resource (KIP-339). The result is []*Refusal, one for each
-// resource, in their order; nil where the resource was changed. Settings of loggers don't belong to the cluster and are
-// refused.
+// AlterConfigs changes dynamic configs, atomically per resource. Incremental changes affect only the keys that they
+// name; non-incremental ones replace all configs of the resource (KIP-339). The result is []*Refusal, one per resource
+// in request order, and nil for a resource that was changed. Logger configs aren't cluster metadata and are rejected.
 //
-// Which settings a broker accepts depends on how it was started, which the controller doesn't know, and neither does it
-// know the client. So the broker that gets the request adds its refusals with Asked and Permitted.
+// The controller knows neither the static configuration of the broker that received the request nor the client's
+// principal. So that broker adds its own errors first, with ValidatedLocally and Authorized.
 type AlterConfigs struct {
 	Resources    []ConfigAlteration
 	Incremental  bool
 	ValidateOnly bool
-	// NodeID is the broker that got the request: the settings of a single broker can be changed only there.
+	// NodeID is the broker that received the request. Per-broker configs can only be changed through that broker.
 	NodeID int32
-	// Refused has the refusals of that broker, one for each of Resources; nil if it refuses none.
+	// Refused holds that broker's errors, one per entry of Resources. It is nil if there are none.
 	Refused []*Refusal
 }
 
-// Asked returns the operation with the refusals of the broker that got the request and was started with static.
+// Asked returns the operation with the validation errors of the receiving broker, whose static configuration is static.
 func (op AlterConfigs) Asked(img *Image, static *config.Static) AlterConfigs {
 	op.Refused = nil
 	for i, r := range op.Resources {
@@ -73,8 +72,8 @@ func (op AlterConfigs) Asked(img *Image, static *config.Static) AlterConfigs {
 	return op
 }
 
-// Permitted returns the operation with the refusals of resources that the client may not alter. As in Kafka, the keys
-// of their changes are checked first, and everything else after.
+// Permitted returns the operation with errors for the resources that the client isn't authorized to alter. As in Kafka,
+// duplicate keys and null values are reported before authorization errors, and all other errors after them.
 func (op AlterConfigs) Permitted(refused func(ConfigResource) *Refusal) AlterConfigs {
 	all := make([]*Refusal, len(op.Resources))
 	copy(all, op.Refused)
@@ -133,7 +132,7 @@ type alteration struct {
 	changes  []ConfigChange
 	current  map[string]string
 	env      Env
-	// started has the settings that the broker was started with, if the broker that got the request decides; nil on the
+	// started is the broker's static configuration when the receiving broker validates the change. It is nil on the
 	// controller.
 	started *config.Static
 }
@@ -215,7 +214,7 @@ func (a *alteration) has(key, value string) bool {
 	return ok && v == value
 }
 
-// checkShape refuses changes that are wrong for any resource.
+// checkShape rejects changes that are invalid for any resource type.
 func (a *alteration) checkShape(changes []ConfigChange) *Refusal {
 	if r := a.checkKeys(changes); r != nil {
 		return r
@@ -234,7 +233,7 @@ func (a *alteration) checkShape(changes []ConfigChange) *Refusal {
 	return nil
 }
 
-// checkKeys refuses keys that come twice or have no value. Kafka does so before it asks whether the client may do it.
+// checkKeys rejects duplicate keys and null values. Kafka checks this before authorization.
 func (a *alteration) checkKeys(changes []ConfigChange) *Refusal {
 	seen := make(map[string]bool, len(changes))
 	var nulls []string
@@ -258,7 +257,7 @@ func (a *alteration) release() config.KafkaVersion {
 	return cmp.Or(a.started, a.env.Static).KafkaVersion()
 }
 
-// HasResourceType reports false for the types of config resources that are newer than a Kafka release.
+// HasResourceType reports whether a Kafka release has a config resource type.
 func HasResourceType(release config.KafkaVersion, resourceType int8) bool {
 	return (resourceType != ResourceGroup || release >= config.Kafka40) &&
 		(resourceType != ResourceClientMetrics || release >= config.Kafka37)
@@ -364,7 +363,7 @@ func listParts(value string) []string {
 	return slices.DeleteFunc(strings.Split(value, ","), func(part string) bool { return part == "" })
 }
 
-// check refuses the new settings if something is wrong with them.
+// check validates the resulting configs.
 func (a *alteration) check(next map[string]string) *Refusal {
 	name := a.resource.Name
 	switch a.resource.Type {

@@ -15,8 +15,8 @@ import (
 // reject at run time (its Reconfigurables), although each value is valid by itself and would be accepted at startup.
 type brokerChange struct{ before, after *config.Static }
 
-// threadKeys are numbers of threads. Kafka at most doubles or halves them at a time. kbroker uses only those for data
-// directories.
+// threadKeys are the thread count configs. Kafka allows one change to at most double or halve them. kbroker uses only
+// those for data directories.
 var threadKeys = []string{
 	"background.threads", "num.io.threads", "num.network.threads", "num.recovery.threads.per.data.dir",
 	"num.replica.fetchers",
@@ -25,7 +25,7 @@ var threadKeys = []string{
 	"remote.log.reader.threads",
 }
 
-// classKeys are settings that name a Java class, each with the class that Kafka brings along.
+// classKeys are settings that name a Java class, each with the class that ships with Kafka.
 var classKeys = []struct{ key, known string }{
 	{"metric.reporters", "org.apache.kafka.common.metrics.JmxReporter"},
 	{"principal.builder.class", "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"},
@@ -42,7 +42,7 @@ func (c brokerChange) check() *Refusal {
 	return nil
 }
 
-// names returns a setting's name and its names for each of the broker's listeners.
+// names returns a config's name and its listener-prefixed variants.
 func (c brokerChange) names(key string) []string {
 	names := []string{key}
 	for _, endpoint := range c.after.List("listeners") {
@@ -110,8 +110,8 @@ func (c brokerChange) checkConnections() *Refusal {
 	return nil
 }
 
-// checkClasses rejects classes that cannot be loaded. That is every Java class; but Kafka's own are accepted, since
-// their absence changes nothing.
+// checkClasses rejects class names, since kbroker cannot load Java classes. Kafka's built-in classes are accepted,
+// because their absence has no effect.
 func (c brokerChange) checkClasses() *Refusal {
 	for _, k := range classKeys {
 		before, was := c.before.Get(k.key)

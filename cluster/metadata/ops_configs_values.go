@@ -20,8 +20,8 @@ func checkTopicConfigs(set map[string]string) *Refusal {
 	return checkReleaseTopicConfigs(config.LatestKafka, nil, set)
 }
 
-// checkReleaseTopicConfigs checks that a topic's settings exist in a Kafka release and are valid. Those that it had
-// before, in current, may stay: they may have been set under another --kafka-version.
+// checkReleaseTopicConfigs checks that a topic's settings exist in a Kafka release and are valid. Configs that are
+// already in current are accepted, because they may have been set under another --kafka-version.
 func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[string]string) *Refusal {
 	changed := slices.DeleteFunc(sortedKeys(set), func(name string) bool {
 		before, had := current[name]
@@ -57,7 +57,7 @@ func checkValues(scope config.Scope, set map[string]string) *Refusal {
 	return nil
 }
 
-// longOf returns the integer value of a setting that was checked, or its default.
+// longOf returns the integer value of a validated config, or its default.
 func longOf(scope config.Scope, set map[string]string, name string) int64 {
 	value, ok := set[name]
 	if !ok {
@@ -77,7 +77,7 @@ func longOf(scope config.Scope, set map[string]string, name string) int64 {
 var refusedLength = Refuse(kerr.InvalidConfig,
 	"The configuration value cannot be added because it exceeds the maximum value size of %d bytes.", maxConfigValueLength)
 
-// tooLong counts UTF-16 units, as Java does: characters beyond the basic plane are two.
+// tooLong reports whether a value exceeds maxConfigValueLength. Like Java, it counts UTF-16 code units.
 func tooLong(value string) bool {
 	if len(value) <= maxConfigValueLength {
 		return false
@@ -92,8 +92,8 @@ func tooLong(value string) bool {
 	return units > maxConfigValueLength
 }
 
-// joined joins names for an error message. It cuts long lists, so that a request can't make its answer many times its
-// own size.
+// joined joins names for an error message. It truncates long lists, so that a response can't be many times larger than
+// its request.
 func joined(names []string, separator string) string {
 	const most = 20
 	if len(names) > most {

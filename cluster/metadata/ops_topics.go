@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// ConfigValue is a setting of a request; a nil Value is null.
+// ConfigValue is a config entry of a request. A nil Value means null.
 type ConfigValue struct {
 	Key   string
 	Value *string
@@ -25,7 +25,7 @@ type NewTopic struct {
 	ReplicationFactor int16
 	Assignment        []ReplicaAssignment
 	Configs           []ConfigValue
-	// ClampReplicas lowers the number of replicas to that of the brokers if there are fewer.
+	// ClampReplicas caps the replication factor at the number of brokers.
 	ClampReplicas bool
 }
 
@@ -36,7 +36,7 @@ type ReplicaAssignment struct {
 }
 
 // CreateTopics creates topics, each independently of the others. The result is []CreatedTopic, in the order of the
-// request; a name that appears twice gets one row.
+// request; a name that appears twice gets one result.
 type CreateTopics struct {
 	Topics       []NewTopic
 	ValidateOnly bool
@@ -52,7 +52,7 @@ type CreatedTopic struct {
 	Replicas   int16
 	// Clamped is the requested replication factor if ClampReplicas lowered it, else 0.
 	Clamped int16
-	// Configs are the topic's own settings.
+	// Configs are the topic-level config overrides.
 	Configs map[string]string
 }
 
@@ -68,7 +68,7 @@ func (op CreateTopics) Decide(img *Image, env Env) (Decision, error) {
 	results := make([]CreatedTopic, 0, len(count))
 	for _, t := range op.Topics {
 		switch count[t.Name] {
-		case 0: // another row of a duplicate name
+		case 0: // a later occurrence of a duplicate name
 			continue
 		case 1:
 			result := CreatedTopic{Name: t.Name}
@@ -111,8 +111,8 @@ type topicCreation struct {
 	env     Env
 	records []Record
 	total   int  // partitions in the cluster, including those of this request
-	matched bool // records raise the cluster's min.insync.replicas
-	// validating: nothing is created; the answer only says what the topic would have.
+	matched bool // records already raises the cluster's min.insync.replicas
+	// validating is set for validate-only requests, which create nothing.
 	validating bool
 }
 
@@ -169,7 +169,7 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *Refusal {
 }
 
 // matchMinISR gives a new topic with three replicas or more the matching min.insync.replicas: through the cluster's
-// setting, or as a setting of its own if older topics prevent that.
+// setting, or as a topic-level override if older topics prevent that.
 func (c *topicCreation) matchMinISR(name string, configs map[string]string, replicas int) {
 	want, unmatched := unmatchedMinISR(c.img, c.env.Static)
 	if _, own := configs[MinInsyncReplicas]; own || !unmatched || c.matched || replicas < maxDefaultReplicas ||
@@ -226,7 +226,7 @@ func (c *topicCreation) partitions(t NewTopic, id TopicID, result *CreatedTopic)
 		count = c.env.Static.Int("num.partitions")
 	}
 	cordoned := cordonedBrokers(c.img, c.env)
-	most := placeableBrokers(c.img, cordoned) // with those that are down for a moment
+	most := placeableBrokers(c.img, cordoned) // including brokers that are temporarily down
 	if replicas == -1 {
 		replicas = DefaultReplicas(c.img, c.env.Static)
 		if !c.env.Static.IsSet(defaultReplicationFactor) {
@@ -316,8 +316,8 @@ func allFenced(partition int32) *Refusal {
 		partition)
 }
 
-// checkAssignment checks the replicas that a client chose for a partition. If want is above 0, there have to be that
-// many.
+// checkAssignment checks the replicas that a client chose for a partition. If want is above 0, the replica count must
+// equal it.
 func checkAssignment(img *Image, replicas []int32, want int) *Refusal {
 	if len(replicas) == 0 {
 		return Refuse(kerr.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
@@ -348,7 +348,7 @@ type TopicRef struct {
 	ID   TopicID
 }
 
-// DeleteTopics removes topics. Its result is []DeletedTopic: one row per name and per id.
+// DeleteTopics removes topics. Its result is []DeletedTopic: one entry per name and per ID.
 type DeleteTopics struct{ Topics []TopicRef }
 
 // DeletedTopic is the result for one topic.
@@ -373,7 +373,7 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 	var results []DeletedTopic
 	remove := func(t *TopicInfo) {
 		name := t.Name
-		if state, link := img.FollowState(name); state.Copy() && state != Stopped { // the link would make it again
+		if state, link := img.FollowState(name); state.Copy() && state != Stopped { // the link would re-create it
 			results = append(results, DeletedTopic{Name: &name, ID: t.ID, Refusal: CopyRefusal(name, link)})
 			return
 		}
@@ -399,7 +399,7 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 			case topic == nil:
 				refused(t, kerr.UnknownTopicID, "This server does not host this topic ID.")
 			case names[topic.Name] == 1:
-				// The row with the name reports it.
+				// The entry for the topic name reports it.
 			default:
 				remove(topic)
 			}
@@ -426,16 +426,16 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// MorePartitions asks for more partitions of a topic.
+// MorePartitions is a request to increase a topic's partition count.
 type MorePartitions struct {
 	Topic string
 	// Total is the new number of partitions.
 	Total int32
-	// Assignment has the replicas of each additional partition; nil: the controller chooses.
+	// Assignment has the replicas of each additional partition. If it is nil, the controller assigns them.
 	Assignment [][]int32
 }
 
-// CreatePartitions adds partitions to topics. The result is []GrownTopic; a topic that appears twice gets one row.
+// CreatePartitions adds partitions to topics. The result is []GrownTopic; a topic that appears twice gets one result.
 type CreatePartitions struct {
 	Topics       []MorePartitions
 	ValidateOnly bool

@@ -2,7 +2,7 @@ package metadata
 
 import "github.com/kbroker/kbroker/internal/config"
 
-// Record is one fact in the metadata log. Every node applies them in the same order. The kinds follow Kafka's metadata
+// Record is a metadata record. Every node applies the records in the same order. The kinds follow Kafka's metadata
 // records. Records that belong together form a batch, which is one Raft entry and is applied as a whole.
 type Record interface{ recordKind() recordKind }
 
@@ -23,7 +23,7 @@ const (
 )
 
 type (
-	// ClusterRecord has the cluster's id. It is the first record of all.
+	// ClusterRecord holds the cluster ID. It is the first record in the log.
 	ClusterRecord struct{ ClusterID string }
 	// TopicRecord adds a topic; its partitions follow.
 	TopicRecord struct {
@@ -90,6 +90,6 @@ type Env struct {
 	NodeID int32
 	// Static has the settings that this node was started with.
 	Static *config.Static
-	// Former is what clients remember of metadata that these replace; nil: nothing.
+	// Former is the metadata that clients may still have cached from before a reset, or nil.
 	Former *Former
 }

@@ -76,7 +76,7 @@ func appendRecord(b []byte, r Record) []byte {
 }
 
 // appendPartitionTail appends the fields that the first version of the record didn't have, if any is set. Otherwise the
-// record is as older brokers know it.
+// record stays readable by older brokers.
 func appendPartitionTail(b []byte, p *PartitionInfo) []byte {
 	more := len(p.Adding)+len(p.Removing)+len(p.ELR)+len(p.LastKnownELR) > 0 || p.Recovering
 	if len(p.Offline) > 0 || more {
@@ -131,8 +131,8 @@ func (d *RecordDecoder) brokerTail(i *BrokerInfo) {
 	}
 }
 
-// DecodeRecords is the inverse of EncodeRecords. For any bytes, it returns records or an error, in time and memory
-// linear in their number.
+// DecodeRecords is the inverse of EncodeRecords. It never panics on malformed input, and its time and memory are linear
+// in the input size.
 func DecodeRecords(b []byte) ([]Record, error) {
 	d := RecordDecoder{B: b}
 	if v := d.byte(); d.Err == nil && v != recordsVersion {
@@ -220,7 +220,7 @@ func (d *RecordDecoder) bytes(n int) []byte {
 	return b
 }
 
-// length reads how many things follow, each of which takes at least one byte.
+// length reads an element count. Each element must take at least one of the remaining bytes.
 func (d *RecordDecoder) length() int {
 	if d.Err != nil {
 		return 0

@@ -31,7 +31,7 @@ func (l *commitWaiters) add(w *commitWaiter) {
 	}
 }
 
-// remove takes a waiter out and reports whether it was still in the list.
+// remove removes a waiter and reports whether it was still in the list.
 func (l *commitWaiters) remove(w *commitWaiter) bool {
 	if !w.waiting {
 		return false

@@ -1,27 +1,29 @@
-// Package replica is one partition as a node hosts it, as leader or follower. Package replication feeds the followers.
+// Package replica implements a partition replica on a node, as leader or follower. Package replication feeds the
+// followers.
 //
 //	Partition     what clients and coordinators append to and read from; leads or follows according to the metadata
 //	Host          what the partitions of a node share
-//	leader        the leader's core: which replicas are in sync, the high watermark, which ISR change to request
-//	follower      the follower's core: where to truncate a log that has diverged from the leader's
+//	leader        leader state machine: which replicas are in sync, the high watermark, which ISR change to request
+//	follower      follower logic: where to truncate a log that has diverged from the leader's
 //	ISRChanges    sends the ISR changes of many partitions to the controller in one request
 //
 // # Invariants
 //
 //   - Consumers read nothing above the high watermark, and with read_committed nothing above the last stable offset. A
 //     read loads each of these offsets once.
-//   - A leader's high watermark never falls. It is the smallest log end offset of the maximal ISR: the committed ISR
-//     and the replicas whose addition was requested. It does not advance below min.insync.replicas.
-//   - Waiting for a commit takes the leader epoch of the append: a later leader may replace the records.
+//   - A leader's high watermark never decreases. It is the smallest log end offset of the maximal ISR: the committed
+//     ISR and the replicas whose addition was requested. It does not advance while the ISR is smaller than
+//     min.insync.replicas.
+//   - Waiting for a commit requires the leader epoch of the append, because a later leader may replace the records.
 //   - With fsync durability nothing is committed before it is synced. The first failure of a log fails all waiters.
 //   - Watchers and waiters are called without locks.
 //
 // # Following
 //
 // A fetch from an offset acknowledges everything before it. So a follower fetches a partition again only once its
-// records are appended, and synced with fsync durability; the leader sends no more of it until then. If the logs have
-// diverged, the leader returns the end offset of the follower's last epoch, and the follower truncates there, never at
-// its high watermark. If they have nothing in common it restarts from the leader's log start offset.
+// records are appended, and synced with fsync durability; the leader sends no more records for it until then. If the
+// logs have diverged, the leader returns the end offset of the follower's last epoch, and the follower truncates there,
+// never at its high watermark. If they have nothing in common it restarts from the leader's log start offset.
 //
 // # Tiered partitions
 //

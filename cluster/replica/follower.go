@@ -2,7 +2,7 @@ package replica
 
 import "github.com/kbroker/kbroker/storage"
 
-// This file is the core of a follower: how it reacts to its leader's responses. Its functions are pure.
+// This file has the pure functions that decide how a follower reacts to its leader's responses.
 
 // truncationOffset returns where to truncate a follower's log after the leader reported a divergence. end is the
 // follower's log end. leaderEnd is the largest epoch in the leader's log that isn't above the follower's last one, with
@@ -19,19 +19,19 @@ func truncationOffset(leaderEnd storage.EpochEnd, end int64, local func(epoch in
 	switch {
 	case own.Epoch < 0 || own.EndOffset < 0: // the follower's epochs are all newer
 		return min(leaderEnd.EndOffset, end)
-	case own.Epoch != leaderEnd.Epoch: // the next fetch names an older epoch, which both may know
+	case own.Epoch != leaderEnd.Epoch: // the next fetch sends an older epoch, which both logs may have
 		return min(own.EndOffset, end)
 	default:
 		return min(own.EndOffset, leaderEnd.EndOffset, end)
 	}
 }
 
-// followedHighWatermark returns a follower's new high watermark after its leader sent its own. It never passes the
-// follower's log end, and falls only if the log was truncated below it.
+// followedHighWatermark returns a follower's new high watermark after its leader sent its own. It never exceeds the
+// follower's log end offset, and decreases only if the log was truncated below it.
 func followedHighWatermark(own, leaders, end int64) int64 { return min(max(own, leaders), end) }
 
-// followedLogStart returns a follower's new log start after its leader sent its own: never above the follower's high
-// watermark.
+// followedLogStart returns a follower's new log start offset after its leader sent its own. It never exceeds the
+// follower's high watermark.
 func followedLogStart(own, leaders, highWatermark int64) int64 {
 	return max(own, min(leaders, highWatermark))
 }

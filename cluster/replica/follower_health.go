@@ -7,23 +7,23 @@ import "sync"
 //
 // The follower is unreachable. A leader and its follower may both reach the controller while the link between them is
 // broken, so neither is fenced. A follower normally sends a fetch at least every replica.fetch.wait.max.ms, but not
-// while it receives a large response over a narrow link or waits for its disk. So the leader probes a broker whose
+// while it receives a large response over a slow link or waits for its disk. So the leader probes a broker whose
 // fetches have stopped, over another connection. A broker that neither fetches nor confirms that it is still connected
 // for Host.UnreachableMillis is unreachable.
 //
 // The follower's disk is full. It then fetches records again that it has already been sent. It has fullGraceMillis to
 // free space, or no time if the controller already knows that its disk is full. It rejoins once it has the whole log
-// and has had space for fullMillis, or immediately if too few others are in sync. Otherwise a follower that finds a
-// little space now and then would delay every producer each time.
+// and has had space for fullMillis, or immediately if too few others are in sync. Otherwise a follower that
+// intermittently has a little free space would delay every producer each time.
 
 const (
-	// maxIdleStepMillis is the most that one check adds to a follower's idle time. If the leader itself was paused for
+	// maxIdleStepMillis is the maximum that one check adds to a follower's idle time. If the leader itself was paused for
 	// longer, it cannot know who was idle meanwhile.
 	maxIdleStepMillis = 500
 	// probeAfterMillis is how long a follower that is missing records may be idle before its broker is probed.
 	probeAfterMillis = 500
-	// minISRAfterEarlyRemoval is the smallest ISR that an early removal may leave: a broken link is no reason to rely on
-	// a single copy.
+	// minISRAfterEarlyRemoval is the smallest ISR that an early removal may leave: a broken link is no reason to rely on a
+	// single replica.
 	minISRAfterEarlyRemoval = 2
 	// fullGraceMillis is how long a follower may keep fetching the same records.
 	fullGraceMillis = 200
@@ -31,7 +31,7 @@ const (
 	fullMillis = 10_000
 )
 
-// Contacts tells leaders which brokers are alive.
+// Contacts tells leaders which brokers are reachable.
 type Contacts interface {
 	// Count returns a number that grows with each fetch of a broker, for any partition, and each successful probe.
 	Count(broker int32) uint64
@@ -39,7 +39,8 @@ type Contacts interface {
 	Probe(broker int32)
 }
 
-// checkContacts updates how long each follower has been idle, and probes those that hold up records.
+// checkContacts updates how long each follower has been idle, and probes those that are holding back the high
+// watermark.
 func (l *leader) checkContacts(now int64, contacts Contacts) {
 	step := int64(0)
 	if l.checkedMillis > 0 {
@@ -79,8 +80,8 @@ func (l *leader) recordRepeatedFetch(now int64, id int32, offset int64, full boo
 	}
 }
 
-// full reports whether a follower has no space for the records that it is missing. If it is not in the ISR and enough
-// others are, having been full during the last fullMillis counts, too.
+// full reports whether a follower has no space for the records that it is missing. A follower outside the ISR also
+// counts as full for fullMillis after its disk was last full, provided that enough other replicas are in sync.
 func (l *leader) full(m *member) bool {
 	return l.nowMillis < m.fullUntilMillis &&
 		(m.end == m.repeatedOffset || !m.inISR && l.isrSize >= max(l.minISR, minISRAfterEarlyRemoval))
@@ -139,7 +140,7 @@ func (l *leader) removals() (removals []ISRRemoval) {
 	return removals
 }
 
-// BrokerContacts implements Contacts. It only has IDs of brokers that the metadata know.
+// BrokerContacts implements Contacts. It only tracks brokers that are in the metadata.
 type BrokerContacts struct {
 	// Send sends a probe without blocking, and calls done once with whether the broker confirmed its connection.
 	Send func(broker int32, done func(connected bool))

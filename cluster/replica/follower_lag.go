@@ -1,9 +1,9 @@
 package replica
 
-// FollowerLag is how far another replica lags behind, as the leader knows it.
+// FollowerLag is the lag of a follower, as known to the leader.
 type FollowerLag struct {
 	ID int32
-	// Records is how many offsets the replica lacks, -1 if it hasn't fetched in this leader epoch.
+	// Records is the lag in offsets, or -1 if the follower hasn't fetched in this leader epoch.
 	Records int64
 	InSync  bool
 }

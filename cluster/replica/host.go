@@ -8,25 +8,25 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Host is what the partitions of a node share.
+// Host holds the dependencies that all partitions of a node share.
 type Host struct {
 	NodeID int32
 	Fsync  bool
-	// NowMillis is the clock for replication. It must not jump.
+	// NowMillis is the clock for replication. It must be monotonic.
 	NowMillis func() int64
-	// WallMillis is the time of day for records, which tests can move; nil: NowMillis.
+	// WallMillis is the wall-clock time for records, which tests can advance. If it is nil, NowMillis is used.
 	WallMillis func() int64
 	// Open opens the partition's log, or creates it.
 	Open func(p *Partition) (*storage.Log, error)
 	// Background runs f, which syncs or opens a log, and doesn't wait for it.
 	Background func(f func())
-	// FlushLater has Partition.Flush called after a delay.
+	// FlushLater schedules a call of Partition.Flush after a delay.
 	FlushLater func(p *Partition, afterMillis int64)
 	// Remote reads tiered storage; nil if the node has none.
 	Remote *object.Reader
 	// Tier serves tiered partitions; nil if the node has no object store.
 	Tier Tier
-	// Disk reports whether there is space for appends; nil if there always is.
+	// Disk reports whether there is space for appends. If it is nil, space is unlimited.
 	Disk DiskRoom
 	// OnOpen is called, without locks, for each log that was opened after a crash; may be nil.
 	OnOpen func(p *Partition)
@@ -35,10 +35,10 @@ type Host struct {
 	OnOpenFailure func(p *Partition, err error)
 	// LagMillis is replica.lag.time.max.ms.
 	LagMillis int64
-	// UnreachableMillis is how long a broker may neither fetch nor confirm a probe before it counts as unreachable;
-	// 0: never.
+	// UnreachableMillis is how long a broker may neither fetch nor confirm a probe before it counts as unreachable. 0
+	// disables the check.
 	UnreachableMillis int64
-	// Contacts tracks which brokers are alive; nil if all are.
+	// Contacts tracks which brokers are reachable. If it is nil, all are.
 	Contacts Contacts
 	// Broker returns a broker from the latest metadata, or nil if it is unknown. If Broker itself is nil, every broker
 	// counts as alive.
@@ -47,8 +47,8 @@ type Host struct {
 	CheckpointedHighWatermark func(tp storage.TopicPartition) (int64, bool)
 	// OnISRChange is called, without locks, when ISRChange has something to send; may be nil.
 	OnISRChange func(p *Partition)
-	// OnRoleChange is called, without locks, when this node may have begun or ceased to lead the partition, or to have
-	// followers for it; may be nil.
+	// OnRoleChange is called, without locks, when this node may have gained or lost the leadership of the partition, or
+	// its followers. It may be nil.
 	OnRoleChange func(p *Partition)
 	// HasLease reports whether the controller still guarantees that no other broker leads this node's partitions; nil for
 	// a standalone node.
@@ -56,10 +56,11 @@ type Host struct {
 	// Superseded reports whether newer metadata ended this epoch's leadership; nil if partitions get new metadata without
 	// delay.
 	Superseded func(p *Partition, leaderEpoch int32) bool
-	// FollowState is metadata.Image.FollowState of the metadata that partitions are being given; nil: there are no links.
+	// FollowState returns a topic's mirror state in the image that is being applied. If it is nil, there are no cluster
+	// links.
 	FollowState func(topic string) (state metadata.FollowState, link string)
 
-	recovery *recovery // nil: the last process didn't crash
+	recovery *recovery // nil unless the previous process crashed
 	// replicated is set once any partition has more than one replica.
 	replicated atomic.Bool
 }
@@ -98,7 +99,7 @@ func (h *Host) noRoom(err error) {
 // mayLead reports whether this node's lease lets it act as a leader. A standalone node needs no lease.
 func (h *Host) mayLead() bool { return h.HasLease == nil || h.HasLease() }
 
-// alive reports whether the metadata know the broker and it isn't fenced.
+// alive reports whether the broker is registered and not fenced.
 func (h *Host) alive(id int32) bool {
 	if h.Broker == nil {
 		return true
@@ -107,8 +108,8 @@ func (h *Host) alive(id int32) bool {
 	return b != nil && !b.Fenced
 }
 
-// eligible reports whether the metadata allow a replica in the ISR that fetched with this broker epoch (KIP-841,
-// KIP-903; Kafka's Partition.isReplicaIsrEligible).
+// eligible reports whether a replica that fetched with this broker epoch may join the ISR according to the metadata
+// (KIP-841, KIP-903; Kafka's Partition.isReplicaIsrEligible).
 func (h *Host) eligible(id int32, brokerEpoch int64) bool {
 	if h.Broker == nil {
 		return true

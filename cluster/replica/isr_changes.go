@@ -28,7 +28,7 @@ const (
 type ISRChanges struct {
 	// Log receives the reasons for removals from the ISR; nil: they are not logged.
 	Log *slog.Logger
-	// send sends a request to the controller. The response has one row for each change, in the same order.
+	// send sends a request to the controller. The response has one entry per change, in the same order.
 	send      func(ctx context.Context, changes []metadata.AlterPartition) ([]metadata.AlteredPartition, error)
 	nowMillis func() int64
 	interval  time.Duration
@@ -36,7 +36,7 @@ type ISRChanges struct {
 	look      chan struct{} // call Tick of all leaders now; capacity 1
 
 	mu      sync.Mutex
-	changed []*Partition // have a change to send, oldest first; each is listed once
+	changed []*Partition // partitions with a change to send, oldest first, without duplicates
 	// led are the partitions that this node leads and that have other replicas.
 	led map[*Partition]struct{}
 }
@@ -49,7 +49,7 @@ func NewISRChanges(lagMillis int64, nowMillis func() int64,
 	}
 }
 
-// Add queues a partition that has a change to send. It is Host.OnISRChange.
+// Add queues a partition that has a change to send. It implements Host.OnISRChange.
 func (c *ISRChanges) Add(p *Partition) {
 	c.mu.Lock()
 	c.changed = append(c.changed, p)
@@ -57,7 +57,7 @@ func (c *ISRChanges) Add(p *Partition) {
 	wake.Signal(c.due)
 }
 
-// Note updates whether this node leads the partition and it has other replicas. It is Host.OnRoleChange.
+// Note tracks whether this node leads the partition and the partition has followers. It implements Host.OnRoleChange.
 func (c *ISRChanges) Note(p *Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,7 +165,8 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	return true
 }
 
-// changeOutcomeOf translates a row of the controller's response, nil if there is none, for the leader's core.
+// changeOutcomeOf converts an entry of the controller's response to a changeOutcome. The entry is nil if there was no
+// response.
 func changeOutcomeOf(row *metadata.AlteredPartition) changeOutcome {
 	if row == nil {
 		return changeUnknown
@@ -184,7 +185,7 @@ func changeOutcomeOf(row *metadata.AlteredPartition) changeOutcome {
 	}
 }
 
-// Tick passes the time in milliseconds to the leader: replicas that lag for too long leave the ISR, and overdue changes
+// Tick advances the leader's time, in milliseconds. Replicas that lag for too long leave the ISR, and overdue changes
 // are sent again.
 func (p *Partition) Tick(now int64) {
 	l := p.opened.Load()
@@ -206,7 +207,7 @@ func (p *Partition) Tick(now int64) {
 	p.wake(&w)
 }
 
-// ISRChange returns the ISR change to send, once.
+// ISRChange returns the pending ISR change and marks it as sent.
 func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	s := p.state.Load()
 	p.mu.Lock()
@@ -221,7 +222,7 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	}
 	a.TopicID, a.Partition = p.topicID, p.tp.Partition
 	for i, m := range a.ISR {
-		// An in-sync replica that hasn't fetched yet gets the broker epoch from the metadata: had the broker restarted,
+		// An in-sync replica that hasn't fetched yet gets the broker epoch from the metadata. If the broker had restarted,
 		// the controller would have removed it from the ISR.
 		if m.BrokerEpoch < 0 && p.host.Broker != nil {
 			if b := p.host.Broker(m.BrokerID); b != nil {
@@ -232,7 +233,7 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	return a, true
 }
 
-// ISRAnswered passes the outcome of a change to the leader. answer is nil if there was no response. If the change was
+// ISRAnswered passes the outcome of a change to the leader. The response is nil if none was received. If the change was
 // accepted, Update should be called first.
 func (p *Partition) ISRAnswered(now int64, a metadata.AlterPartition, answer *metadata.AlteredPartition) {
 	l := p.opened.Load()
@@ -250,7 +251,7 @@ func (p *Partition) ISRAnswered(now int64, a metadata.AlterPartition, answer *me
 	p.wake(&w)
 }
 
-// SaturatedMillis converts milliseconds to a Duration; what is too large becomes the largest one.
+// SaturatedMillis converts milliseconds to a Duration, saturating on overflow.
 func SaturatedMillis(ms int64) time.Duration {
 	return time.Duration(min(ms, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }

@@ -8,17 +8,18 @@ import (
 )
 
 // isrChange is a leader's request to the controller: to change the ISR, or to record that the leader has recovered.
-// There is one at a time. Its outcome is known once the partition epoch advances. Until then, whatever the response,
-// joining replicas count as in sync: the controller may have accepted an earlier copy of the request.
+// There is one at a time. Its outcome is known once the partition epoch advances. Until then, regardless of the
+// response, joining replicas count as in sync: the controller may have accepted an earlier attempt.
 type isrChange struct {
 	state changeState
 	// partitionEpoch is the partition epoch that the change is based on.
 	partitionEpoch int32
 	recovered      bool
 	// reverting is set once the controller has rejected the change for a transient reason. The leader then requests the
-	// unchanged ISR. Once that is accepted, the controller rejects any copy of the first request that is still in flight.
+	// unchanged ISR. Once that is accepted, the controller rejects any attempt of the original request that is still in
+	// flight.
 	reverting bool
-	// retryMillis is when the change may be sent again. If there is none, it is when the next one may be proposed.
+	// retryMillis is when the change may be sent again. If no change is pending, it is when the next one may be proposed.
 	retryMillis int64
 }
 
@@ -39,10 +40,10 @@ const isrRetryMillis = 100
 // propose checks whether the ISR should change, unless a change is in progress, and reports whether there is one to
 // send (KIP-497; Kafka's Partition.maybeExpandIsr and maybeShrinkIsr).
 //
-//   - A follower joins that has reached the high watermark and the start of the epoch, unless it is fenced or stopping
-//     (KIP-841) or would leave again at once: a follower that is cut off may still be at the high watermark if that
-//     doesn't advance.
-//   - A follower leaves that hasn't caught up for lagMillis.
+//   - A follower joins if it has reached the high watermark and the start of the leader epoch, unless it is fenced or
+//     stopping (KIP-841) or would be removed again immediately. The latter can happen to a disconnected follower while
+//     the high watermark isn't advancing.
+//   - A follower leaves if it hasn't caught up for lagMillis.
 //   - A follower leaves sooner if it is missing records and unavailable, as long as enough others stay.
 func (l *leader) propose() bool {
 	if l.change.open() {
@@ -58,7 +59,7 @@ func (l *leader) propose() bool {
 	for i := range l.members {
 		m := &l.members[i]
 		caughtUp := m.caughtUp(l.end, l.nowMillis, l.lagMillis)
-		// An unclean leader stays alone in the ISR until the controller knows that it has recovered.
+		// An uncleanly elected leader is the only ISR member until the controller knows that it has recovered.
 		m.joining = !l.recovering && !m.inISR && m.eligible && m.end >= max(l.highWatermark, l.epochStart) && caughtUp &&
 			!l.unavailable(m)
 		m.leaving = m.inISR && !caughtUp
@@ -96,15 +97,15 @@ func (l *leader) take() (metadata.AlterPartition, bool) {
 type changeOutcome int8
 
 const (
-	// changeTaken: accepted; this node's metadata include the change already.
+	// changeTaken means that the change was accepted, and this node's metadata already includes it.
 	changeTaken changeOutcome = iota
-	// changeStale: the controller has a newer leader epoch or partition epoch. It rejects this request, but may have
-	// accepted an earlier copy.
+	// changeStale means that the controller has a newer leader epoch or partition epoch. It rejected this request, but may
+	// have accepted an earlier attempt.
 	changeStale
-	// changeIneligible: the controller currently rejects one of the members. It has not accepted an earlier copy of the
-	// request.
+	// changeIneligible means that the controller currently rejects one of the members. It has not accepted an earlier
+	// attempt.
 	changeIneligible
-	// changeUnknown: there was no response, or it does not show the outcome.
+	// changeUnknown means that there was no response, or that the response doesn't show the outcome.
 	changeUnknown
 )
 
@@ -130,12 +131,12 @@ func (l *leader) answered(now int64, leaderEpoch, partitionEpoch int32, a change
 	return l.advance()
 }
 
-// again makes the change be sent once more, after a wait.
+// again schedules the change to be sent again after a backoff.
 func (l *leader) again() {
 	l.change.state, l.change.retryMillis = changeDue, l.nowMillis+isrRetryMillis
 }
 
-// settle drops the change, whose outcome is known. If it had no effect, the next one has to wait.
+// settle clears the change once its outcome is known. If it had no effect, the next change is delayed by a backoff.
 func (l *leader) settle(useless bool) {
 	next := int64(0)
 	if useless {

@@ -7,9 +7,9 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// leader is the core of a partition's leader. It decides which replicas are in sync, which ISR change to request, and
-// the high watermark. It has no I/O, lock or clock; its Partition owns it and passes the time with each input that
-// needs it.
+// leader is the state machine of a partition leader. It decides which replicas are in sync, which ISR change to
+// request, and the high watermark. It has no I/O, lock or clock; its Partition owns it and passes the time with each
+// input that needs it.
 //
 // The leader's own log end counts once records are appended, or synced with fsync durability. Another member's log end
 // is the offset that it fetches from next. A member of the ISR that has not fetched yet holds the high watermark back.
@@ -17,8 +17,8 @@ import (
 // The high watermark is the smallest log end of the maximal ISR: the ISR that the controller has, and the replicas
 // whose addition the leader has requested. The leader may learn late that they were added. If it had not waited for
 // them and one of them became leader, acknowledged records would be lost (KIP-497). While the ISR is smaller than
-// min.insync.replicas, the high watermark does not advance (KIP-966). The leader also waits for replicas that keep up
-// without being in sync, or they might never get into the ISR.
+// min.insync.replicas, the high watermark does not advance (KIP-966). The leader also waits for replicas that are
+// caught up but not yet in the ISR, which otherwise might never join it.
 type leader struct {
 	self  int32
 	fsync bool
@@ -36,28 +36,28 @@ type leader struct {
 	recovering bool
 	members    []member // the other replicas, in the metadata's order
 
-	end, durable  int64 // end and durable end of this node's log
+	end, durable  int64 // log end offset and durable end offset of this node's log
 	highWatermark int64
 	nowMillis     int64 // the latest time passed in
 	checkedMillis int64 // time of the last checkContacts, 0 before the first
 
 	change isrChange
 
-	// unread are the appends above the high watermark, by end offset, with the bytes that readers gain once it covers
-	// them.
+	// unread lists the appends above the high watermark by end offset, with the bytes that become readable once they are
+	// committed.
 	unread []appendedBytes
 }
 
 type appendedBytes struct{ end, bytes int64 }
 
-// member is another replica, as its leader knows it.
+// member is the leader's state for one follower.
 type member struct {
 	id    int32
 	inISR bool
 	// joining and leaving are set while its addition to or removal from the ISR is requested.
 	joining, leaving bool
-	// eligible: the metadata allow it in the ISR: its broker isn't fenced or stopping and hasn't restarted since the
-	// fetch, and its data directory works. offline: its data directory has failed.
+	// eligible is set if the metadata allows the replica in the ISR: its broker isn't fenced or stopping, hasn't restarted
+	// since the fetch, and its data directory works. offline is set if its data directory has failed.
 	eligible, offline bool
 	// end is the offset that it fetches from next, -1 before its first fetch in this epoch. start is its log start, -1
 	// while unknown.
@@ -75,15 +75,15 @@ type member struct {
 	// repeatedOffset is the offset that it last fetched again after the records had been sent, first at
 	// repeatedSinceMillis.
 	repeatedOffset, repeatedSinceMillis int64
-	// fullUntilMillis is until when it counts as having no disk space for new records.
+	// fullUntilMillis is the time until which the follower counts as out of disk space.
 	fullUntilMillis int64
 }
 
 // neverMillis is earlier than any other time.
 const neverMillis = math.MinInt64 / 2
 
-// eligibility reports whether the metadata allow a replica in the ISR that fetched with this broker epoch (-1:
-// unknown).
+// eligibility reports whether a replica that fetched with this broker epoch (-1 if unknown) may join the ISR according
+// to the metadata.
 type eligibility func(id int32, brokerEpoch int64) bool
 
 // caughtUp reports whether the member has the whole log, or had it at most lag milliseconds ago (Kafka's
@@ -111,10 +111,10 @@ func (l *leader) resign() {
 	l.recovering = false
 }
 
-// follow applies changed metadata of the same leader epoch.
+// follow applies a metadata change within the same leader epoch.
 func (l *leader) follow(info *metadata.PartitionInfo, minISR int, eligible eligibility) (readable int64) {
 	if info.PartitionEpoch != l.partitionEpoch || info.LeaderEpoch != l.epoch {
-		l.settle(l.change.reverting) // the partition epoch advanced: the change was accepted, or can't be any more
+		l.settle(l.change.reverting) // the partition epoch advanced, so the change was accepted or is obsolete
 	}
 	l.partitionEpoch, l.minISR, l.recovering = info.PartitionEpoch, minISR, info.Recovering
 	l.isrSize = len(info.ISR)
@@ -170,7 +170,7 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 	return l.advance()
 }
 
-// tick passes the time, and checks again who may be in the ISR.
+// tick advances the time, and checks again who may be in the ISR.
 func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
 	for i := range l.members {
@@ -180,8 +180,8 @@ func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 	return l.advance()
 }
 
-// appended records that the log grew by bytes and ends at end or later. 0 bytes mean that readers have to look at the
-// partition, whatever they wait for. It returns by how many bytes the high watermark moved; 0 if readers have to look.
+// appended records that the log grew by bytes and ends at end or later. It returns the number of bytes that became
+// readable. For both values, 0 means that readers must check the partition, regardless of what they are waiting for.
 func (l *leader) appended(end, bytes int64) (readable int64) {
 	l.end = max(l.end, end)
 	if len(l.unread) == 0 && l.committable() >= end {
@@ -202,7 +202,7 @@ func (l *leader) synced(durable int64) (readable int64) {
 	return l.advance()
 }
 
-// committable is the offset up to which every member of the maximal ISR has the log.
+// committable returns the offset up to which every member of the maximal ISR has replicated the log.
 func (l *leader) committable() int64 {
 	if l.fsync {
 		return l.shared(min(l.end, l.durable))
@@ -216,7 +216,7 @@ func (l *leader) needsSyncBelow(offset int64) bool {
 	return l.fsync && l.highWatermark < offset && l.highWatermark < l.shared(l.end)
 }
 
-// shared is committable, if this node's own log counts up to low.
+// shared is like committable, with low as the end of this node's own log.
 func (l *leader) shared(low int64) int64 {
 	if l.belowMinISR() {
 		return l.highWatermark
@@ -231,7 +231,7 @@ func (l *leader) shared(low int64) int64 {
 	return low
 }
 
-// advance raises the high watermark as far as possible; it never falls.
+// advance raises the high watermark as far as possible; it never decreases.
 func (l *leader) advance() (readable int64) {
 	l.highWatermark = max(l.highWatermark, l.committable())
 	n, look := 0, false
@@ -252,14 +252,14 @@ func (l *leader) advance() (readable int64) {
 // unsynced reports whether there are records to sync.
 func (l *leader) unsynced() bool { return l.durable < l.end }
 
-// belowMinISR reports whether too few replicas are in sync: then nothing is committed.
+// belowMinISR reports whether too few replicas are in sync, in which case nothing is committed.
 func (l *leader) belowMinISR() bool { return l.isrSize < l.minISR }
 
 // behind reports whether the high watermark may still be below the one that an earlier leader announced (KIP-207).
 func (l *leader) behind() bool { return l.highWatermark < l.epochStart }
 
-// lowStart returns the smallest log start offset of this log (start) and of all live replicas (KIP-107); -1 if one of
-// them has not reported its own. A replica whose data directory has failed does not count: it has nothing to delete.
+// lowStart returns the smallest log start offset of this log (start) and all live replicas (KIP-107); -1 if one of them
+// has not reported its own. A replica whose data directory has failed does not count: it has nothing to delete.
 func (l *leader) lowStart(start int64, alive func(id int32) bool) int64 {
 	low := start
 	for i := range l.members {

@@ -15,15 +15,15 @@ import (
 // Partition is a replica that this node hosts, as leader or follower. All methods are safe for concurrent use; the log
 // orders the appends of its partition.
 //
-// The log may be opened only when it is first used: after a start there can be thousands that nobody asks for.
+// The log may be opened only when it is first used: after startup, thousands of partitions may be idle.
 //
 // Locks, in this order:
 //
 //   - leadership is held for reading by every append and for writing by every change of state, so nothing is appended
 //     under an old leader epoch or to a deleted log.
 //   - openMu is held while the log is opened, which may take minutes after a crash.
-//   - upMu is held while an opened log takes over the newest metadata and settings.
-//   - mu guards the leader's core, the waiters for commits and the watchers.
+//   - upMu is held while an opened log receives the latest metadata and configs.
+//   - mu guards the leader state machine, the commit waiters and the watchers.
 //
 // No lock is held while a watcher or waiter is called. Applying metadata doesn't take openMu, except to stop the
 // partition, which also aborts the opening.
@@ -38,49 +38,50 @@ type Partition struct {
 
 	openMu   sync.Mutex
 	openErr  error // why the log can't be opened; permanent
-	shortage error // the last opening failed for lack of memory, disk space or its directory; the next may succeed
+	shortage error // the last attempt to open the log lacked memory, disk space or the directory; retriable
 	upMu     sync.Mutex
 	opened   atomic.Pointer[storage.Log]
 	late     *LogSettings // settings that arrived while the log was being opened
-	// offline is the failure of the data directory: nothing can be read or written until the next start.
+	// offline is the failure of the data directory: nothing can be read or written until the next restart.
 	offline atomic.Pointer[error]
 	// IsNew is set if the partition was created while this process runs, so no data directory has a log of it.
 	IsNew bool
 
-	// highWatermark is the leader core's while this node leads, else what this follower knows. Written with mu held.
+	// highWatermark is the leader's high watermark, or the last one that this follower received. It is written with mu
+	// held.
 	highWatermark atomic.Int64
 	// acknowledgedEnd is the end offset of the records that were acknowledged before they were synced (acks 0 and 1 with
 	// fsync durability). Written with mu held.
 	acknowledgedEnd atomic.Int64
 
 	mu sync.Mutex
-	// leads is true while the log is open and this node leads: then the leader's core is in use.
+	// leads is true while the log is open and this node leads. Only then is the leader state machine in use.
 	leads    bool
 	leader   leader
 	waiters  commitWaiters
 	watchers *watcherSet
-	// endWatchers are fetches of other replicas, waiting for the log to grow.
+	// endWatchers are follower fetches that are waiting for the log to grow.
 	endWatchers *watcherSet
 	// startWatchers wait until the log start of another replica moves.
 	startWatchers *watcherSet
 	syncing       bool
-	// isrQueued is true once OnISRChange was called, until ISRChange is. It only prevents a second call.
+	// isrQueued is set from the call of OnISRChange until ISRChange is called. It only prevents duplicate calls.
 	isrQueued bool
 
 	// writes, syncs and reads track the disk operations that clients or followers wait for.
 	writes, syncs, reads PendingIO
 
-	flushMillis atomic.Int64 // flush.ms; maxFlushMillis: never
+	flushMillis atomic.Int64 // flush.ms; maxFlushMillis means never
 	flushQueued atomic.Bool
 	// noSkipBefore is the first leader epoch in which a follower tries to start at the end of the remote log.
 	noSkipBefore atomic.Int32
 }
 
-// partitionState is replaced, never changed.
+// partitionState is an immutable snapshot of a partition's state.
 type partitionState struct {
 	info   *metadata.PartitionInfo
-	minISR int // effective
-	// since is the first leader epoch of this node's unbroken leadership, -1 while it doesn't lead.
+	minISR int // effective min.insync.replicas
+	// since is the first leader epoch of this node's uninterrupted leadership, or -1 while it doesn't lead.
 	since int32
 	// follow and link are set if the partition is mirrored from another cluster.
 	follow metadata.FollowState
@@ -101,10 +102,10 @@ func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info 
 	return p
 }
 
-// Name is the partition's topic and number.
+// Name returns the topic name and partition number.
 func (p *Partition) Name() storage.TopicPartition { return p.tp }
 
-// TopicID is the id of the topic that the partition belongs to.
+// TopicID returns the ID of the topic that the partition belongs to.
 func (p *Partition) TopicID() metadata.TopicID { return p.topicID }
 
 // String describes the partition: its name and, if this node leads it, the state of the followers and of the pending
@@ -120,20 +121,20 @@ func (p *Partition) String() string {
 		p.leader.end, p.leader.highWatermark, p.leader.nowMillis, p.isrQueued, p.leader.change, p.leader.members)
 }
 
-// LeaderEpoch is the current leader's epoch.
+// LeaderEpoch returns the current leader epoch.
 func (p *Partition) LeaderEpoch() int32 { return p.state.Load().info.LeaderEpoch }
 
 // usable returns the state, or an error if this node doesn't lead the partition or the partition was stopped.
 func (p *Partition) usable() (*partitionState, error) { return p.leading(p.host.mayLead()) }
 
-// leading is usable for a caller that knows whether the node may act as a leader.
+// leading is like usable, for a caller that already knows whether the node has a lease.
 func (p *Partition) leading(allowed bool) (*partitionState, error) {
 	s := p.state.Load()
 	switch {
 	case s.err != nil:
 		return nil, s.err
 	case s.info.Leader != p.host.NodeID || !allowed:
-		if off := p.offline.Load(); off != nil { // the reason why it leads no more
+		if off := p.offline.Load(); off != nil { // report why it lost the leadership
 			return nil, *off
 		}
 		return nil, ErrNotLeader
@@ -146,11 +147,11 @@ func (p *Partition) leading(allowed bool) (*partitionState, error) {
 // wakeups collects the watchers and waiters to call once no lock is held. It lives on the caller's stack; up to four
 // watchers need no allocation.
 type wakeups struct {
-	readable int64 // by how many bytes the readable end moved; 0: watchers have to look
+	readable int64 // bytes that became readable; 0 means that watchers must check the partition
 	epoch    int32 // leader epoch of the append
 	propose  bool  // request an ISR change
 	lone     bool  // no other partition is part of the same request
-	err      error // result for the waiters; nil: committed
+	err      error // result for the waiters; nil means committed
 	waiters  []*commitWaiter
 	n        int
 	few      [4]Watcher
@@ -166,7 +167,7 @@ func (w *wakeups) add(x Watcher) {
 	w.more = append(w.more, x)
 }
 
-// committed publishes the core's high watermark and collects the waiters whose records it covers. mu is held.
+// committed publishes the leader's high watermark and collects the waiters whose records it covers. mu is held.
 func (p *Partition) committed(l *storage.Log, w *wakeups) {
 	held.Check(&p.mu)
 	p.highWatermark.Store(p.leader.highWatermark)
@@ -208,7 +209,7 @@ func (p *Partition) wake(w *wakeups) {
 	}
 }
 
-// afterCommit returns the error for a record that was appended with enough replicas in sync while there are too few now
+// afterCommit returns ErrNotEnoughReplicasAfterAppend if the ISR has shrunk below min.insync.replicas since the append
 // (PROD-23).
 func (p *Partition) afterCommit() error {
 	if s := p.state.Load(); s.err == nil && len(s.info.ISR) < s.minISR {
@@ -217,8 +218,8 @@ func (p *Partition) afterCommit() error {
 	return nil
 }
 
-// Reason returns the error to respond with after a call failed with err: if the log was closed, the reason for that.
-// The first failure of a log fails all its waiters.
+// Reason returns the error to respond with after a call failed with err. If the log was closed, that is the reason why
+// it was closed. The first failure of a log fails all its waiters.
 func (p *Partition) Reason(l *storage.Log, err error) error {
 	if errors.Is(err, storage.ErrClosed) {
 		if s := p.state.Load(); s.err != nil {
@@ -266,19 +267,19 @@ func (p *Partition) end(err error) {
 // Committed reports whether a record is committed, and enough replicas are in sync now. leaderEpoch is the epoch in
 // which the record was appended (see AppendInfo) or found in the log.
 func (p *Partition) Committed(offset int64, leaderEpoch int32) bool {
-	// The order matters: if this node still leads without a break, it also led when the high watermark was loaded.
+	// The order matters: if this node has led without interruption, it also led when the high watermark was loaded.
 	return p.highWatermark.Load() > offset && p.state.Load().ledSince(leaderEpoch) && p.afterCommit() == nil
 }
 
-// ledSince reports whether this node has led without a break since leaderEpoch. If not, what it appended then may have
-// been replaced by other records.
+// ledSince reports whether this node has led without interruption since leaderEpoch. If not, what it appended then may
+// have been replaced by other records.
 func (s *partitionState) ledSince(leaderEpoch int32) bool {
 	return s.since >= 0 && s.since <= leaderEpoch && leaderEpoch <= s.info.LeaderEpoch
 }
 
 // AwaitCommitted calls done once the high watermark is above offset, or with an error if that can no longer happen or
 // too few replicas are in sync by then. leaderEpoch is the epoch in which the record was appended or found in the log.
-// When the leadership ends, done gets ErrNotLeader immediately, whatever becomes of the record.
+// When the leadership ends, done gets ErrNotLeader immediately, although the record may still be committed.
 //
 // If the record is already committed, AwaitCommitted returns true and does not call done. Otherwise done may be called
 // before AwaitCommitted returns. The returned function cancels the wait.
@@ -317,21 +318,21 @@ func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(er
 	return false, func() {}
 }
 
-// Watch wakes w whenever there may be more to read, until Unwatch. Watching twice is watching once.
+// Watch wakes w whenever there may be more to read, until Unwatch. It is idempotent.
 func (p *Partition) Watch(w Watcher) {
 	p.mu.Lock()
 	p.watchers = p.watchers.with(w)
 	p.mu.Unlock()
 }
 
-// Unwatch ends Watch. A call of Wake may still be running when it returns.
+// Unwatch removes a watcher. A call of Wake may still be running when it returns.
 func (p *Partition) Unwatch(w Watcher) {
 	p.mu.Lock()
 	p.watchers.remove(w)
 	p.mu.Unlock()
 }
 
-// WakeAll makes every watcher look at the partition again.
+// WakeAll makes every watcher check the partition again.
 func (p *Partition) WakeAll() {
 	p.mu.Lock()
 	var w wakeups

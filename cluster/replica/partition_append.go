@@ -5,7 +5,7 @@ import (
 )
 
 // Append appends one batch as the partition's leader. With Acks -1 the records are committed only once AwaitCommitted
-// says so. Errors: those of a log's append, ErrNotEnoughReplicas (acks -1, nothing appended), ErrNotLeader,
+// confirms it. It returns the errors of a log append, ErrNotEnoughReplicas (acks -1, nothing appended), ErrNotLeader,
 // ErrUnknownTopicOrPartition (deleted), ErrShuttingDown.
 func (p *Partition) Append(r AppendRequest) (storage.AppendInfo, error) {
 	var done [1]storage.Appended
@@ -14,7 +14,7 @@ func (p *Partition) Append(r AppendRequest) (storage.AppendInfo, error) {
 }
 
 // AppendTogether appends up to storage.MaxTogether batches in order. It sets done[i] to the result of rs[i], as if
-// Append had been called for one after the other. The requests differ only in Batch and Verified.
+// Append had been called for each in turn. The requests differ only in Batch and Verified.
 func (p *Partition) AppendTogether(rs []AppendRequest, done []storage.Appended) {
 	l, err := p.logFor(rs[0].Origin)
 	if err != nil {
@@ -32,7 +32,7 @@ func (p *Partition) AppendTogether(rs []AppendRequest, done []storage.Appended) 
 	}
 }
 
-// recordRejected records that clients are about to send batches again.
+// recordRejected records that these batches were rejected, so their producers will retry them.
 func recordRejected(l *storage.Log, rs []AppendRequest) {
 	for i := range rs {
 		if rs[i].Origin == storage.OriginClient {
@@ -55,7 +55,8 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 		err = s.refusal(p.tp.Topic, rs[0].Origin)
 	}
 	if err != nil {
-		// The client may have learned of this node's leadership before the node itself. Its next batch can come later.
+		// The client may have learned of this node's leadership before the node itself. Its next batch may arrive after the
+		// node has become the leader.
 		recordRejected(l, rs)
 		refuse(done, err)
 		return
@@ -117,8 +118,8 @@ func (p *Partition) admit(s *partitionState, rs []AppendRequest) error {
 	return p.host.admit(rs[0].Origin, bytes)
 }
 
-// sum describes the appended batches as one, since no other append came between them. Its Bytes are 0 if nothing was
-// appended. told is the last offset returned to the producers, including duplicates; -1 if there is none.
+// sum combines the results of the appended batches, which are contiguous. Its Bytes are 0 if nothing was appended. The
+// second result is the last offset returned to the producers, including duplicates; -1 if there is none.
 func sum(done []storage.Appended) (info storage.AppendInfo, told int64) {
 	told = -1
 	for i := range done {
@@ -149,13 +150,13 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 	bytes := int64(info.Bytes)
 	rolled := info.FirstOffset > info.LogStartOffset && l.SegmentBaseOf(info.LastOffset) >= info.FirstOffset
 	if r.Origin != storage.OriginClient || rolled {
-		bytes = 0 // a marker can make more readable than itself, a new segment ends every wait (FETCH-10)
+		bytes = 0 // a marker can unblock more than its own bytes, and a new segment completes every fetch (FETCH-10)
 	}
 	w.readable = p.leader.appended(info.LastOffset+1, bytes)
 	if !r.Lazy {
 		p.startSync(l)
 	}
-	// The high watermark may be above the batch already: another append was later in the log and sooner here.
+	// The high watermark may already be above the batch, if a later append reached this point first.
 	if p.leader.highWatermark != before || info.LastOffset < before {
 		p.committed(l, w)
 		return

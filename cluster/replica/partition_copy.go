@@ -9,20 +9,22 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// A partition can be a copy of one in another cluster. Its leader then appends what it has fetched there, with the
-// offsets and epochs that it has, and the followers here follow as always. No epoch of this cluster enters the log
-// until the copy is sealed: the source's epochs and offsets name the same records in every replica.
+// A partition can be a mirror of a partition in another cluster. Its leader then appends the batches that it has
+// fetched from the source, with their original offsets and leader epochs, and local followers replicate as usual. No
+// leader epoch of this cluster enters the log until the mirror is sealed, so the source's epochs and offsets identify
+// the same records on every replica.
 
 var (
-	// ErrEpochAhead refuses batches whose epoch is above the partition's. The controller has to raise it first.
+	// ErrEpochAhead is the error for batches whose leader epoch is higher than the partition's. The controller must raise
+	// the partition's epoch first.
 	ErrEpochAhead = errors.New("the source's leader epoch is above this partition's")
-	// ErrCopyMoved says that the log no longer ends where the caller thinks.
+	// ErrCopyMoved means that the log end is no longer at the position that the caller expects.
 	ErrCopyMoved = errors.New("the copy has changed meanwhile")
-	// errNoMarker is what coordinators take for a partition that needs no marker.
+	// errNoMarker wraps the error that coordinators interpret as "this partition needs no marker".
 	errNoMarker = fmt.Errorf("%w: a copy has no records of this cluster's transactions", storage.ErrInvalidProducerEpoch)
 )
 
-// CopyPosition is where a copy goes on.
+// CopyPosition is the position at which mirroring continues.
 type CopyPosition struct {
 	Start, End int64
 	// LastEpoch is the source's leader epoch of the last record; -1 if there is none.
@@ -37,7 +39,8 @@ func positionOf(l *storage.Log) CopyPosition {
 	return at
 }
 
-// CopyPosition returns where the copy goes on. It returns ErrNotLeader unless this node leads a copy.
+// CopyPosition returns the position at which mirroring continues. It returns ErrNotLeader unless this node leads a
+// mirror partition.
 func (p *Partition) CopyPosition() (CopyPosition, error) {
 	l, err := p.logSoon()
 	if err != nil {
@@ -57,7 +60,7 @@ func (p *Partition) leadsCopy() (*partitionState, error) {
 	return s, err
 }
 
-// continues returns the state if this node leads a copy that ends at from. leadership is held.
+// continues returns the state if this node leads a mirror partition that ends at from. leadership is held.
 func (p *Partition) continues(l *storage.Log, from CopyPosition) (*partitionState, error) {
 	s, err := p.leadsCopy()
 	if at := positionOf(l); err == nil && (at.End != from.End || at.LastEpoch != from.LastEpoch && at.LastEpoch >= 0) {
@@ -66,8 +69,8 @@ func (p *Partition) continues(l *storage.Log, from CopyPosition) (*partitionStat
 	return s, err
 }
 
-// AppendCopied appends the whole batches that the source has answered a fetch at from with. Errors are those of an
-// append, ErrEpochAhead and ErrCopyMoved.
+// AppendCopied appends the complete batches that the source returned for a fetch at from. It returns the errors of an
+// append, ErrEpochAhead or ErrCopyMoved.
 func (p *Partition) AppendCopied(from CopyPosition, records []byte) error {
 	l, err := p.logSoon()
 	if err != nil {
@@ -107,19 +110,21 @@ func (p *Partition) appendCopied(l *storage.Log, from CopyPosition, records []by
 	return nil
 }
 
-// CutCopy cuts the copy back to what it shares with the source, which has said where the copy's last epoch ended there.
+// CutCopy truncates the mirror to the point where it diverges from the source. source is the end of the mirror's last
+// epoch in the source's log.
 func (p *Partition) CutCopy(from CopyPosition, source storage.EpochEnd) error {
 	return p.rewindCopy(from, func(l *storage.Log) error {
 		return l.TruncateTo(max(truncationOffset(source, from.End, l.EndOffsetForEpoch), 0))
 	})
 }
 
-// RestartCopy drops all records, and lets the copy go on at offset.
+// RestartCopy discards all records, and continues mirroring at offset.
 func (p *Partition) RestartCopy(from CopyPosition, offset int64) error {
 	return p.rewindCopy(from, func(l *storage.Log) error { return l.Reset(offset) })
 }
 
-// rewindCopy removes records, and begins to lead anew: what the followers have told of their logs no longer holds.
+// rewindCopy removes records and resets the leader state, because the positions that the followers have reported are no
+// longer valid.
 func (p *Partition) rewindCopy(from CopyPosition, remove func(*storage.Log) error) error {
 	l, err := p.logSoon()
 	if err != nil {
@@ -143,7 +148,7 @@ func (p *Partition) rewindCopy(from CopyPosition, remove func(*storage.Log) erro
 	return p.Reason(l, err)
 }
 
-// AdvanceCopyStart moves the log start towards the source's, as far as the records before it are committed here.
+// AdvanceCopyStart advances the log start offset towards the source's, but not beyond the local high watermark.
 func (p *Partition) AdvanceCopyStart(start int64) error {
 	l, err := p.logSoon()
 	if err != nil {
@@ -163,7 +168,8 @@ func (p *Partition) AdvanceCopyStart(start int64) error {
 	return p.Reason(l, err)
 }
 
-// refusal returns why a partition that is a link's takes no append of this origin; nil if it does.
+// refusal returns the error for an append of this origin to a partition of a cluster link, or nil if the append is
+// allowed.
 func (s *partitionState) refusal(topic string, origin storage.Origin) error {
 	switch {
 	case s.follow == "" || s.follow == metadata.Promoted:
@@ -173,13 +179,14 @@ func (s *partitionState) refusal(topic string, origin storage.Origin) error {
 	case origin == storage.OriginCoordinator:
 		return nil
 	case s.follow.InPromotion():
-		return ErrNotLeader // producers keep their records and try again
+		return ErrNotLeader // a retriable error, so that producers keep their records
 	}
 	return metadata.CopyRefusal(topic, s.link)
 }
 
-// copyDivergence is divergence for another replica of a copy. That one may have led before, and have epochs of the
-// source that this log hasn't reached. It has to drop them: they may belong to another history.
+// copyDivergence is like divergence, for a follower of a mirror partition. That follower may have been the leader
+// before, and may have source epochs that this log hasn't reached. It must truncate them, because they may belong to a
+// diverged history.
 func copyDivergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*storage.EpochEnd, error) {
 	switch latest := l.LatestEpoch(); {
 	case latest < 0:

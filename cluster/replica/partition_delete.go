@@ -5,18 +5,18 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// DeletedRecords is the state of a deletion of records.
+// DeletedRecords is the result of DeleteRecords.
 type DeletedRecords struct {
 	// Before is the requested offset: the log now starts there, or later.
 	Before int64
-	// LowWatermark is the smallest log start of the live replicas (KIP-107), -1 if one of them hasn't told its own yet.
-	// The other replicas follow soon; Partition.LowWatermark tells when.
+	// LowWatermark is the smallest log start offset of the live replicas (KIP-107), or -1 if one of them hasn't reported
+	// it yet. The followers catch up soon, which Partition.LowWatermark shows.
 	LowWatermark int64
 }
 
-// DeleteRecords moves the log start to before; -1 means the high watermark. The new start is durable on this node when
-// the call returns. An offset above the high watermark or below -1 is storage.ErrOffsetOutOfRange; one at or below the
-// log start changes nothing (DREC-02).
+// DeleteRecords advances the log start offset to before; -1 means the high watermark. The new start is durable on this
+// node when the call returns. An offset above the high watermark or below -1 fails with storage.ErrOffsetOutOfRange. An
+// offset at or below the log start changes nothing (DREC-02).
 func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 	l, err := p.logInTime()
 	if err != nil {
@@ -94,14 +94,14 @@ func (p *Partition) lowWatermark(l *storage.Log) int64 {
 }
 
 // WatchStarts wakes w, until UnwatchStarts, when the low watermark may have moved or this node stopped leading the
-// partition. Watching twice is watching once.
+// partition. It is idempotent.
 func (p *Partition) WatchStarts(w Watcher) {
 	p.mu.Lock()
 	p.startWatchers = p.startWatchers.with(w)
 	p.mu.Unlock()
 }
 
-// UnwatchStarts ends WatchStarts. A call of Wake may still be running when it returns.
+// UnwatchStarts undoes WatchStarts. A call of Wake may still be running when it returns.
 func (p *Partition) UnwatchStarts(w Watcher) {
 	p.mu.Lock()
 	p.startWatchers.remove(w)

@@ -2,14 +2,14 @@ package replica
 
 import "github.com/kbroker/kbroker/storage"
 
-// OpenedLog is the partition's log, nil while it isn't open.
+// OpenedLog returns the partition's log, or nil while it isn't open.
 func (p *Partition) OpenedLog() *storage.Log { return p.opened.Load() }
 
-// HighWatermark is the offset up to which the log is committed, according to this replica.
+// HighWatermark returns the offset up to which the log is committed, according to this replica.
 func (p *Partition) HighWatermark() int64 { return p.highWatermark.Load() }
 
 // Cleanable returns the log if it can be compacted now: it is open, hasn't failed, isn't being moved, and its topic is
-// compacted. Otherwise nil.
+// compacted. Otherwise it returns nil.
 func (p *Partition) Cleanable() *storage.Log {
 	l := p.opened.Load()
 	if l == nil || p.state.Load().err != nil || l.Err() != nil || l.Moving() {
@@ -21,13 +21,13 @@ func (p *Partition) Cleanable() *storage.Log {
 	return l
 }
 
-// TakeOffline makes every later call return err, a failure of the storage. Everyone who waits gets it, too.
+// TakeOffline fails all waiters and all later calls with err, which is a storage error.
 func (p *Partition) TakeOffline(err error) {
 	p.offline.CompareAndSwap(nil, &err)
 	p.end(err)
 }
 
-// Outlived reports whether Retain would delete something.
+// Outlived reports whether a retention run would delete something.
 func (p *Partition) Outlived(now int64) bool {
 	l, highWatermark := p.OpenedLog(), p.highWatermark.Load()
 	if remote := p.RemoteLog(); remote != nil {
@@ -37,7 +37,7 @@ func (p *Partition) Outlived(now int64) bool {
 }
 
 // Retain deletes segments that are too old or exceed the log's size limit, never above the high watermark. It returns
-// how many. For a tiered partition the limits are those of local retention.
+// the number of deleted segments. For a tiered partition the limits are those of local retention.
 func (p *Partition) Retain(now int64) (segments int) {
 	l := p.OpenedLog()
 	if l.Err() != nil {

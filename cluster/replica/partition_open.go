@@ -10,13 +10,13 @@ import (
 )
 
 // After a crash, everything after a log's recovery point has to be read again, which can take minutes. Only callers
-// that need nothing but this partition wait for that. Metadata that arrive meanwhile are applied when the log is open
+// that need nothing but this partition wait for that. Metadata that arrives meanwhile is applied when the log is open
 // (activate). Callers that also work on other partitions get ErrRecovering and try again.
 
-// recovery is what the partitions of a node share after a crash.
+// recovery is the state of log recovery after a crash, shared by all partitions of a node.
 type recovery struct {
 	slots       chan struct{}     // limits how many logs are opened in the background
-	clientsGone chan struct{}     // closed once requests of clients no longer wait
+	clientsGone chan struct{}     // closed once client requests no longer wait for recovery
 	opened      *wake.Broadcaster // announces each log that was opened, or couldn't be
 }
 
@@ -27,7 +27,7 @@ func (h *Host) Recover(parallel int) {
 		opened: wake.NewBroadcaster()}
 }
 
-// EndRecoveryWait ends the time in which requests of clients wait for logs that are being recovered; see RecoveryWait.
+// EndRecoveryWait ends the period in which client requests wait for logs that are being recovered; see RecoveryWait.
 func (h *Host) EndRecoveryWait() {
 	if h.recovery != nil {
 		close(h.recovery.clientsGone)
@@ -69,12 +69,12 @@ func (p *Partition) recovers() bool { return p.host.recovery != nil && !p.IsNew 
 // ErrRecovering is returned in place of waiting for a log that is being recovered.
 var ErrRecovering = fmt.Errorf("%w: its log is still being recovered", ErrNotLeader)
 
-// ErrDirMissing is what Host.Open returns while a partition waits for the data directory that has its log. A later
+// ErrDirMissing is returned by Host.Open while a partition waits for the data directory that has its log. A later
 // attempt may succeed.
 var ErrDirMissing = fmt.Errorf("%w: its data directory is missing", ErrNotLeader)
 
-// logSoon is Log for callers that work on many partitions and can try again. If opening the log may take minutes, it
-// starts that in the background and returns ErrRecovering, or the reason why the last attempt failed.
+// logSoon is like Log, for callers that work on many partitions and can try again. If opening the log may take minutes,
+// it starts that in the background and returns ErrRecovering, or the reason why the last attempt failed.
 func (p *Partition) logSoon() (*storage.Log, error) {
 	if !p.recovers() || p.opened.Load() != nil || p.offline.Load() != nil {
 		return p.Log()
@@ -104,12 +104,12 @@ func (p *Partition) logSoon() (*storage.Log, error) {
 	return nil, told
 }
 
-// RecoveryWait is how long after a node's start the requests of clients wait for logs that are being recovered.
-// Most are open by then, and clients notice nothing. After that a request gets an error for such a partition, and the
-// client tries again, so that its other partitions aren't held up.
+// RecoveryWait is how long after startup client requests wait for logs that are being recovered. Most are open by then,
+// and clients notice nothing. After that a request gets an error for such a partition, and the client tries again, so
+// that its other partitions aren't held up.
 const RecoveryWait = 5 * time.Second
 
-// logInTime is Log for requests of clients: it waits for a recovery no longer than RecoveryWait allows.
+// logInTime is like Log, for client requests. It waits for recovery only within the RecoveryWait period.
 func (p *Partition) logInTime() (*storage.Log, error) {
 	l, err := p.logSoon()
 	for errors.Is(err, ErrRecovering) {
@@ -126,8 +126,8 @@ func (p *Partition) logInTime() (*storage.Log, error) {
 	return l, err
 }
 
-// logFor is Log for an append. A coordinator doesn't wait: it writes the markers of many transactions one after the
-// other, and tries again.
+// logFor is like Log, for an append. Coordinator appends don't wait for recovery, because a coordinator writes the
+// markers of many transactions in sequence, and retries.
 func (p *Partition) logFor(o storage.Origin) (*storage.Log, error) {
 	if o == storage.OriginCoordinator {
 		return p.logSoon()
@@ -176,7 +176,7 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 	return l, nil
 }
 
-// openAndActivate opens the log, however long that takes, and puts it to use. openMu is held.
+// openAndActivate opens the log, however long that takes, and activates it. openMu is held.
 func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	p.upMu.Lock()
 	p.late = nil // Host.Open uses the latest settings
@@ -197,7 +197,7 @@ func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	return l, p.activate(l, w)
 }
 
-// activate applies the latest metadata and settings to the opened log and puts it to use.
+// activate applies the latest metadata and settings to the opened log and makes it available.
 func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	p.upMu.Lock()
 	defer p.upMu.Unlock()

@@ -45,7 +45,7 @@ type view struct {
 //
 //   - The log start never passes a high watermark that is loaded after it.
 //   - A transaction that begins after the high watermark was loaded begins above it. One that ends between the two
-//     loads is decided by then. So everything below the smaller of the two offsets is decided.
+//     loads is already committed or aborted. So no transaction is open below the smaller of the two offsets.
 func (p *Partition) view(l *storage.Log) view {
 	var v view
 	v.start, v.localStart, v.remote = p.starts(l)
@@ -58,7 +58,7 @@ func (p *Partition) view(l *storage.Log) view {
 	return v
 }
 
-// readable returns the end of what a reader may see, exclusive.
+// readable returns the exclusive upper bound of the offsets that a reader may see.
 func (v view) readable(iso Isolation) int64 {
 	if iso == ReadCommitted {
 		return v.lastStable
@@ -160,7 +160,7 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 func (p *Partition) CountSent(bytes int64) { p.stats.BytesOut.Add(bytes) }
 
 // Offsets returns the three offsets as of one moment, zeros if the log can't be opened. It may sync first: everything
-// acknowledged before the call is below the high watermark, unless other replicas still lack it.
+// acknowledged before the call is below the high watermark, unless followers haven't replicated it yet.
 func (p *Partition) Offsets() (logStart, highWatermark, lastStable int64) {
 	if l, err := p.Log(); err == nil {
 		p.syncAcknowledged(l)
@@ -168,7 +168,7 @@ func (p *Partition) Offsets() (logStart, highWatermark, lastStable int64) {
 	return p.Marks()
 }
 
-// Marks is Offsets without the sync, for callers that have had no record acknowledged.
+// Marks is like Offsets, but doesn't sync. It is for callers that don't need to see their own writes.
 func (p *Partition) Marks() (logStart, highWatermark, lastStable int64) {
 	l, err := p.Log()
 	if err != nil {
@@ -188,7 +188,7 @@ func (p *Partition) LogRange() (start, end int64, err error) {
 	return start, max(start, l.LogEndOffset()), nil
 }
 
-// LogEndOffset is the offset that the next record gets; 0 where the log can't be opened.
+// LogEndOffset returns the offset of the next record, or 0 if the log can't be opened.
 func (p *Partition) LogEndOffset() int64 {
 	l, err := p.Log()
 	if err != nil {
@@ -211,8 +211,8 @@ func (p *Partition) OffsetsKnown() error {
 }
 
 // OffsetForTimestamp returns the first record at or after the time that the isolation level may see; Offset is -1 if
-// there is none (LOFF-03, LOFF-04). It also works on a follower; the caller checks who may ask there. Like Read, it
-// may return ErrRemotePending.
+// there is none (LOFF-03, LOFF-04). It also works on a follower; the caller must check whether that is allowed. Like
+// Read, it may return ErrRemotePending.
 func (p *Partition) OffsetForTimestamp(timestampMillis int64, iso Isolation) (storage.TimestampOffset, error) {
 	return p.lookUp(func(l *storage.Log, v view) (storage.TimestampOffset, error) {
 		return p.offsetForTimestamp(l, v, timestampMillis, v.readable(iso))
@@ -266,7 +266,7 @@ func (p *Partition) EndOffsetForEpoch(epoch int32) storage.EpochEnd {
 	return l.EndOffsetForEpoch(epoch)
 }
 
-// Producers lists the producers that the log remembers.
+// Producers lists the producers that have state in the log.
 func (p *Partition) Producers() []storage.ProducerInfo {
 	l, err := p.Log()
 	if err != nil {
@@ -285,7 +285,7 @@ func (p *Partition) TxnPoint(producerID int64, epoch int16, sequence int32) (poi
 	return l.TxnPoint(producerID, epoch, sequence)
 }
 
-// Size is the log's size in bytes.
+// Size returns the log's size in bytes.
 func (p *Partition) Size() int64 {
 	l, err := p.logInTime()
 	if err != nil {

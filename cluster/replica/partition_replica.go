@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// ReplicaRead is another replica's fetch.
+// ReplicaRead is a follower's fetch request for one partition.
 type ReplicaRead struct {
 	// ReplicaID is the fetching broker, ReplicaEpoch its broker epoch or -1 (KIP-903).
 	ReplicaID    int32
@@ -24,11 +24,11 @@ type ReplicaRead struct {
 	// Again is set if the replica was already sent the records from Offset on, and fetches them again because it could not
 	// append them.
 	Again bool
-	// Lone is set if the fetch has no other partition: watchers may serve their readers within this call.
+	// Lone is set if the fetch has no other partition, so watchers may complete their fetches within this call.
 	Lone bool
 }
 
-// ReadAsReplica returns the records that another replica lacks, up to the log's end. It also records the replica's
+// ReadAsReplica returns the records that a follower is missing, up to the log end offset. It also records the replica's
 // position, which may commit records and make the replica join the ISR; the high watermark in the result includes that.
 //
 // It doesn't wait for records. Errors are those of Read, and also ErrUnknownLeaderEpoch if this node doesn't know the
@@ -128,14 +128,14 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 }
 
 // WatchEnd wakes w, until UnwatchEnd, when another replica's fetch may get a new response: the log has grown, the high
-// watermark has moved, or something else has changed. Watching twice is the same as watching once.
+// watermark has moved, or something else has changed. It is idempotent.
 func (p *Partition) WatchEnd(w Watcher) {
 	p.mu.Lock()
 	p.endWatchers = p.endWatchers.with(w)
 	p.mu.Unlock()
 }
 
-// UnwatchEnd ends WatchEnd. A call of Wake may still be running when it returns.
+// UnwatchEnd undoes WatchEnd. A call of Wake may still be running when it returns.
 func (p *Partition) UnwatchEnd(w Watcher) {
 	p.mu.Lock()
 	p.endWatchers.remove(w)
@@ -180,8 +180,8 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	return f, true
 }
 
-// asFollower calls fn if this node follows in leaderEpoch, and keeps that so during the call. Otherwise it returns
-// ErrFencedLeaderEpoch.
+// asFollower calls fn if this node is a follower in leaderEpoch, and prevents role changes during the call. Otherwise
+// it returns ErrFencedLeaderEpoch.
 func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error) error {
 	l, err := p.Log()
 	if err != nil {
@@ -231,8 +231,9 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 	return err
 }
 
-// startBefore lets an empty log begin with the first batch of records if it was to begin in the middle of that batch,
-// as the leader's does after DeleteRecords. The leader's log start is taken over once the batch is there.
+// startBefore restarts an empty log at the base offset of the first batch in records, if the log was going to start in
+// the middle of that batch, as the leader's log can after DeleteRecords. The leader's log start offset is adopted once
+// the batch is appended.
 func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) error {
 	h, err := batch.ParseHeader(records)
 	if end := l.LogEndOffset(); err != nil || h.BaseOffset >= end || h.BaseOffset < 0 || l.LogStartOffset() < end {
@@ -242,8 +243,8 @@ func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) erro
 	return l.Reset(h.BaseOffset)
 }
 
-// withoutAppended returns records without the leading batches that a log ending at end already has. A follower is sent
-// batches again that it appended but could not sync.
+// withoutAppended returns records without the leading batches that a log ending at end already has. The leader resends
+// batches that a follower appended but could not sync.
 func withoutAppended(records []byte, end int64) []byte {
 	for len(records) > 0 {
 		b, more, ok, err := batch.Split(records)

@@ -26,8 +26,8 @@ func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 }
 
 // Update applies new metadata of the partition: this node remains its leader, becomes it, or stops being it. In the
-// last case all commit waiters fail immediately, since another leader decides about their records. If the log cannot
-// store its new epoch, it has failed and accepts no more appends.
+// last case all commit waiters fail immediately, since the new leader determines whether their records are committed.
+// If the log cannot store its new epoch, it has failed and accepts no more appends.
 func (p *Partition) Update(info *metadata.PartitionInfo, minInSyncReplicas int) {
 	var w wakeups
 	p.take(info, minInSyncReplicas, &w)
@@ -73,7 +73,7 @@ func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w 
 	p.watching(w)
 }
 
-// assume makes the leader's core follow the state. mu is held, and nothing is appended meanwhile.
+// assume updates the leader state machine to match s. mu is held, and no append is in progress.
 func (p *Partition) assume(l *storage.Log, s *partitionState, w *wakeups) {
 	held.Check(&p.mu)
 	switch {
@@ -98,8 +98,8 @@ func (p *Partition) assume(l *storage.Log, s *partitionState, w *wakeups) {
 	}
 }
 
-// settle publishes what the leader's core changed: a new high watermark, and a change of the ISR to send. before is the
-// high watermark before that. mu is held.
+// settle publishes the changes of the leader state machine: a new high watermark, and an ISR change to send. before is
+// the previous high watermark. mu is held.
 func (p *Partition) settle(l *storage.Log, before int64, w *wakeups) {
 	held.Check(&p.mu)
 	if p.leader.highWatermark != before {
@@ -114,7 +114,7 @@ func (p *Partition) settle(l *storage.Log, before int64, w *wakeups) {
 func (p *Partition) Gone() bool { return p.state.Load().err != nil }
 
 // Stop makes every later call return err. When it returns, appends in progress are done, an opening of the log has been
-// aborted, and everyone who waited has got err.
+// aborted, and all waiters have received err.
 func (p *Partition) Stop(err error) {
 	p.leadership.Lock()
 	if old := p.state.Load(); old.err == nil {

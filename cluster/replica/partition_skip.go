@@ -17,7 +17,7 @@ func (p *Partition) SkipTo(offset int64) error {
 		p.mu.Lock()
 		w.waiters = p.waiters.takeAll(nil)
 		p.highWatermark.Store(l.LogStartOffset())
-		p.leads = false // what the followers have reported no longer holds
+		p.leads = false // the positions that the followers have reported are no longer valid
 		p.assume(l, s, &w)
 		p.committed(l, &w)
 		p.mu.Unlock()

@@ -23,7 +23,7 @@ func (p *Partition) startSync(l *storage.Log) {
 // LazySyncMillis is how long a lazy append may stay unsynced.
 const LazySyncMillis = 1000
 
-// sync syncs the log until nothing is left to sync: all appends that come during one sync share the next.
+// sync syncs the log until nothing is left to sync. All appends that arrive during one sync share the next one.
 func (p *Partition) sync(l *storage.Log) {
 	for more := true; more; {
 		err := p.syncTracked(l)
@@ -47,7 +47,8 @@ func (p *Partition) syncTracked(l *storage.Log) error {
 	return l.Sync()
 }
 
-// synced passes the durable end offset to the leader's core, and reports whether there is more to sync. mu is held.
+// synced passes the durable end offset to the leader state machine, and reports whether there is more to sync. mu is
+// held.
 func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	held.Check(&p.mu)
 	if !p.leads { // a follower syncs before its next fetch
@@ -110,7 +111,7 @@ func (p *Partition) notSynced(l *storage.Log, err error) {
 	}
 }
 
-// Flush syncs the log. It is what Host.FlushLater calls.
+// Flush syncs the log. Host.FlushLater schedules it.
 func (p *Partition) Flush() {
 	p.flushQueued.Store(false)
 	l := p.opened.Load()
@@ -131,7 +132,7 @@ func (p *Partition) Flush() {
 // SetFlush applies flush.ms, the only log setting that the partition itself implements.
 func (p *Partition) SetFlush(cfg storage.LogConfig) { p.flushMillis.Store(cfg.FlushMillis) }
 
-// flushLater schedules a sync after flush.ms, unless that is never. (The log itself obeys flush.messages.)
+// flushLater schedules a sync after flush.ms, if that is set. The log itself implements flush.messages.
 func (p *Partition) flushLater() {
 	if after := p.flushMillis.Load(); after < maxFlushMillis && !p.host.Fsync &&
 		p.flushQueued.CompareAndSwap(false, true) {

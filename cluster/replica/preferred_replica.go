@@ -2,15 +2,15 @@ package replica
 
 import "slices"
 
-// SyncFollower is a follower that a consumer may read from.
+// SyncFollower is an in-sync follower that a consumer may fetch from.
 type SyncFollower struct {
 	ID int32
 	// End is its log end, as the leader knows it.
 	End int64
 }
 
-// SyncFollowers lists the in-sync followers whose log has the offset or ends there (KIP-392). Others would delay their
-// readers. There are none if this node doesn't lead.
+// SyncFollowers lists the in-sync followers whose log has the offset or ends there (KIP-392). Other followers would
+// delay the consumer. The list is empty if this node doesn't lead.
 func (p *Partition) SyncFollowers(offset int64) []SyncFollower {
 	isr := p.state.Load().info.ISR
 	p.mu.Lock()

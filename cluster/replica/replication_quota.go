@@ -7,17 +7,17 @@ import (
 )
 
 // ReplicationQuota limits how fast throttled partitions are replicated, in bytes per second, with a burst of one
-// second's worth. After more was taken, the next fetch has to wait. Leaders and followers have one quota each
+// second's worth. When the rate is exceeded, the next fetch is delayed. Leaders and followers have one quota each
 // (leader.replication.throttled.rate, follower.replication.throttled.rate), shared by all connections. A nil quota
 // limits nothing.
 type ReplicationQuota struct {
 	mu             sync.Mutex
 	limited        bool
 	bytesPerSecond int64
-	paidMicros     int64 // when the bytes taken so far are within the rate
+	paidMicros     int64 // time at which the bytes recorded so far are within the rate
 }
 
-// unthrottled is the settings' default: no limit.
+// unthrottled is the default rate, which means no limit.
 const unthrottled = 1<<63 - 1
 
 // SetRate changes the rate from now on.
@@ -55,11 +55,11 @@ func (q *ReplicationQuota) Take(now, bytes int64) {
 	q.paidMicros = max(q.paidMicros, now*1000-second) + int64(min(cost, maxQuotaDebtMicros))
 }
 
-// maxQuotaDebtMicros is the longest wait that one answer can cause: a rate near zero can then be raised without waiting
-// for ever.
+// maxQuotaDebtMicros caps the delay that one response can cause, so that raising a rate that was near zero takes effect
+// promptly.
 const maxQuotaDebtMicros = 60_000_000
 
-// Until returns when there is quota again, in milliseconds; now if there is some already.
+// Until returns the time in milliseconds at which quota is available again, or now if it is available already.
 func (q *ReplicationQuota) Until(now int64) int64 {
 	if q == nil {
 		return now

@@ -5,7 +5,7 @@ import "slices"
 const (
 	// maxFewWatchers is how many watchers a set keeps in a slice.
 	maxFewWatchers = 16
-	// spareWatchers is the room that an empty set keeps, so that a reader who waits again and again costs no memory.
+	// spareWatchers is the capacity that an empty set retains, so that repeated long polls don't allocate.
 	spareWatchers = 4
 )
 
@@ -13,7 +13,7 @@ const (
 // with few watchers must cost little: they are in a slice, since the smallest map takes more memory than ten of them.
 type watcherSet struct {
 	few  []Watcher
-	many map[Watcher]struct{} // has all of them, and few has none, while there are too many for a slice
+	many map[Watcher]struct{} // replaces few while there are too many watchers for a slice
 }
 
 // with adds a watcher, unless the set has it already. As with append, the result replaces the set.
@@ -45,7 +45,7 @@ func (s *watcherSet) remove(w Watcher) {
 	}
 	if s.many != nil {
 		delete(s.many, w)
-		if len(s.many) <= maxFewWatchers/2 { // a map never gets smaller
+		if len(s.many) <= maxFewWatchers/2 { // a map never shrinks, so switch back to the slice
 			for x := range s.many {
 				s.few = append(s.few, x)
 			}

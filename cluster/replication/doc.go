@@ -1,3 +1,3 @@
-// Package replication lets a node's replicas follow their leaders on other brokers. It is the shell of package fetcher:
-// a goroutine and a connection for each leader, and the syncs of the followers' logs.
+// Package replication replicates a node's follower partitions from their leaders on other brokers. It performs the I/O
+// for package fetcher: it runs a goroutine and a connection for each leader, and syncs the followers' logs.
 package replication

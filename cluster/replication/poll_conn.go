@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// pollConn limits how long a leader may send nothing, not how long a whole response takes as interbroker.Client does:
-// the leader holds a long poll back, and many records may take long on a slow network.
+// pollConn applies an idle timeout instead of the per-request timeout of interbroker.Client, because the leader parks
+// fetches, and a large response may take a long time on a slow network.
 type pollConn struct {
 	net.Conn
 	timeout time.Duration

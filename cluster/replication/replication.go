@@ -18,9 +18,9 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Replicator lets this node's followers follow their leaders. There is one leaderFetcher, with its own connection, for
-// each broker that leads a partition that is followed here. The goroutine of Run assigns partitions to fetchers. Follow
-// only queues a partition, so that applying metadata never waits for a log or a connection.
+// Replicator replicates this node's follower partitions from their leaders. There is one leaderFetcher, with its own
+// connection, for each broker that leads a partition that is followed here. The goroutine of Run assigns partitions to
+// fetchers. Follow only queues a partition, so that applying metadata never waits for a log or a connection.
 type Replicator struct {
 	cfg          Config
 	syncs        chan struct{} // limits how many logs are synced or truncated concurrently
@@ -29,17 +29,16 @@ type Replicator struct {
 
 	mu       sync.Mutex
 	queued   []fetcher.Key                      // queued partitions, oldest first
-	replicas map[fetcher.Key]*replica.Partition // replica of each queued partition; nil: removed from this node
+	replicas map[fetcher.Key]*replica.Partition // replica of each queued partition; nil if removed from this node
 	placed   map[fetcher.Key]placedReplica
 	fetchers map[int32]*leaderFetcher
 	syncing  map[fetcher.Key]bool // partitions that are synced before they are followed
-	// truncating has the partitions whose log is being truncated. The value, unless nil, is to be queued
-	// again afterwards.
+	// truncating has the partitions whose log is being truncated. A non-nil value is queued again afterwards.
 	truncating map[fetcher.Key]*replica.Partition
 	running    sync.WaitGroup
 }
 
-// placedReplica is a replica and the fetcher that follows for it.
+// placedReplica is a replica and the fetcher that it is assigned to.
 type placedReplica struct {
 	p *replica.Partition
 	f *leaderFetcher
@@ -54,7 +53,7 @@ type Config struct {
 	Fsync bool
 	// BrokerEpoch returns this broker's epoch in the latest image.
 	BrokerEpoch func() int64
-	// Throttled reports whether the topic's settings throttle replication of this partition to this broker. It counts
+	// Throttled reports whether the topic's settings throttle replication of this partition to this broker. It applies
 	// only while the replica isn't in sync.
 	Throttled func(tp storage.TopicPartition) bool
 	// Fetcher has the settings of all fetchers.
@@ -68,19 +67,20 @@ type Config struct {
 const (
 	// replicaDialTimeout is how long connecting to a leader may take.
 	replicaDialTimeout = 3 * time.Second
-	// maxResponseDelay is the most that a response may take beyond its long poll.
+	// maxResponseDelay is the maximum time that a response may take in addition to the fetch's max wait.
 	maxResponseDelay = 5 * time.Second
 	// replicaLinger is how long a fetcher without partitions keeps its connection.
 	replicaLinger = 3 * time.Second
 	// replicaSyncs is how many follower logs are synced concurrently.
 	replicaSyncs = 16
-	// keepBufferResponses is after how many small responses a fetcher frees its large read buffer: 16 s when idle.
+	// keepBufferResponses is the number of consecutive small responses after which a fetcher frees its large read buffer
+	// (16 s when idle).
 	keepBufferResponses = 32
-	// replicaRowsBytes is the most that a response may have besides its records.
+	// replicaRowsBytes is the maximum size of a response, excluding its records.
 	replicaRowsBytes = 32 << 20
 )
 
-// New returns a Replicator that does nothing until Run.
+// New creates a Replicator without starting it.
 func New(cfg Config) *Replicator {
 	r := &Replicator{
 		cfg: cfg, syncs: make(chan struct{}, replicaSyncs), queueChanged: make(chan struct{}, 1),
@@ -103,7 +103,7 @@ func (r *Replicator) Unfollow(topic metadata.TopicID, partition int32) {
 
 func (r *Replicator) enqueue(key fetcher.Key, p *replica.Partition) {
 	r.mu.Lock()
-	if p != nil && p.Gone() { // there may be another replica of that name by now
+	if p != nil && p.Gone() { // the partition may have been re-created with the same name
 		r.mu.Unlock()
 		return
 	}
@@ -128,10 +128,10 @@ func (r *Replicator) ConnectedTo(leader int32) bool {
 	return f.conn != nil
 }
 
-// SetRate limits all throttled followers of this node together, in bytes per second.
+// SetRate sets the combined limit for all throttled followers of this node, in bytes per second.
 func (r *Replicator) SetRate(bytesPerSecond int64) { r.quota.SetRate(bytesPerSecond) }
 
-// Run follows until ctx ends. When it returns, all its goroutines have ended.
+// Run replicates until ctx is done. When it returns, all its goroutines have exited.
 func (r *Replicator) Run(ctx context.Context) {
 	defer r.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -255,8 +255,8 @@ func (r *Replicator) newFetcher(ctx context.Context, leader int32) *leaderFetche
 	return f
 }
 
-// leaderFetcher is the shell of a fetcher: a goroutine that connects, reads responses and appends their records. Any
-// goroutine that has something to report to the leader writes the requests.
+// leaderFetcher performs the I/O for one fetcher. Its goroutine connects, reads responses and appends their records.
+// Requests are written by whichever goroutine has a new position to report.
 type leaderFetcher struct {
 	r      *Replicator
 	leader int32
@@ -271,7 +271,7 @@ type leaderFetcher struct {
 
 	// Only the goroutine of run uses these.
 	work []fetcher.Work
-	lost bool // it was logged that the leader can't be reached
+	lost bool // the connection failure was logged
 }
 
 func (f *leaderFetcher) empty() bool {
@@ -349,7 +349,8 @@ func (f *leaderFetcher) connect(ctx context.Context) error {
 	return err
 }
 
-// responseTimeout is how long the leader may send nothing while a response is due, or take to accept a request.
+// responseTimeout is how long the leader may send nothing while a response is due, and how long writing a request may
+// take.
 func (f *leaderFetcher) responseTimeout() time.Duration {
 	return min(f.r.cfg.SocketTimeout, maxResponseDelay)
 }
@@ -380,7 +381,7 @@ func (f *leaderFetcher) serve(ctx context.Context, c *interbroker.Conn, polls *p
 	}
 }
 
-// handleResponse passes a response to the core, which fills f.work.
+// handleResponse passes a response to the fetcher, which fills f.work.
 func (f *leaderFetcher) handleResponse(body []byte) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -421,7 +422,7 @@ func (f *leaderFetcher) do(ctx context.Context, w *fetcher.Work) {
 	f.done(w, p, err)
 }
 
-// done passes the result of a Work to the core.
+// done passes the result of a Work to the fetcher.
 func (f *leaderFetcher) done(w *fetcher.Work, p *replica.Partition, err error) {
 	at, following := p.Following()
 	f.mu.Lock()
@@ -433,7 +434,7 @@ func (f *leaderFetcher) done(w *fetcher.Work, p *replica.Partition, err error) {
 	}
 }
 
-// send writes the requests that the core has. If another goroutine is in send, that one will write them.
+// send writes the fetcher's pending requests. If another goroutine is in send, that one will write them.
 func (f *leaderFetcher) send() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -475,5 +476,5 @@ func (f *leaderFetcher) wakeAt(at int64) {
 	f.timer.Reset(wait)
 }
 
-// Dial connects to another broker's internal port, which then speaks Kafka's protocol.
+// Dial opens a Kafka protocol connection to another broker's internal port.
 type Dial func(ctx context.Context, node int32) (net.Conn, error)

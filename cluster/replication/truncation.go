@@ -44,8 +44,8 @@ func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 	return p.SyncFollower()
 }
 
-// awaitsTruncation reports whether a partition's log is being truncated, and if so has it queued again afterwards. It
-// must not be followed afresh meanwhile: the truncation could remove records that were fetched after it.
+// awaitsTruncation reports whether a partition's log is being truncated, and if so arranges for it to be queued again
+// afterwards. Fetching must not restart in the meantime, because the truncation could remove the newly fetched records.
 func (r *Replicator) awaitsTruncation(key fetcher.Key, p *replica.Partition) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 	restoreWarnInterval = 10 * time.Second
 )
 
-// backupService returns the broker's part in backups, or nil while the broker is not ready.
+// backupService returns the broker's backup service, or nil while the broker is not ready.
 func (b *Broker) backupService() *service.Service {
 	live := b.live()
 	if live == nil || !b.ready.Load() {
@@ -59,8 +59,8 @@ func (b *state) checkRestored() error {
 		b.metadataDir)
 }
 
-// confirmRestore waits, at the first start after a restore, until a majority of the cluster's brokers are known to have
-// the same data. Package restored explains why.
+// confirmRestore waits, at the first startup after a restore, until a majority of the cluster's brokers are known to
+// have the same data. Package restored explains why.
 func (b *state) confirmRestore(ctx context.Context) error {
 	m := b.membership
 	if m == nil || b.replaces {
@@ -92,7 +92,7 @@ func (b *state) confirmRestore(ctx context.Context) error {
 	}
 }
 
-// queryRestoreIDs updates ids with those of the other brokers that respond.
+// queryRestoreIDs updates the map with the restore IDs of the other brokers that respond.
 func (m *membership) queryRestoreIDs(ctx context.Context, brokers []int32, ids map[int32]string) {
 	ctx, cancel := context.WithTimeout(ctx, restoreQueryTimeout)
 	defer cancel()

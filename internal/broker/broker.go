@@ -1,24 +1,25 @@
-// Package broker puts the parts together. Start brings a broker up in this order; each part needs the ones before it:
+// Package broker assembles a broker from its components. Start brings them up in this order, because each depends on
+// the previous ones:
 //
 //  1. Bind the addresses, so that a port in use is reported before anything is written.
-//  2. Open HTTP. The broker is live, but not ready.
-//  3. Reject data directories that don't fit the metadata (data_dirs.go), and those that Apache Kafka wrote, or take
-//     these over (kafka_dirs.go).
-//  4. In a cluster: start gossip and the port between brokers, and find out which node this is (membership.go).
+//  2. Start the HTTP server. The broker is live, but not ready.
+//  3. Reject data directories that don't match the metadata (data_dirs.go). Reject or adopt directories that Apache
+//     Kafka wrote (kafka_dirs.go).
+//  4. In a cluster: start gossip and the internal port, and determine this node's identity (membership.go).
 //  5. Lock the data directories and read their checkpoints. After a crash, recover the logs.
-//  6. Start the controller. It learns the cluster's metadata and opens the partitions.
-//  7. Load the coordinators' partitions. In a cluster, wait until the controller lets this broker lead. Create the
+//  6. Start the controller. It loads the cluster's metadata and opens the partitions.
+//  7. Load the coordinators' partitions. In a cluster, wait until the controller unfences this broker. Create the
 //     seeded topics.
-//  8. Open the Kafka port. From then on a produce succeeds.
+//  8. Open the Kafka port. From then on, produce requests succeed.
 //
-// Stop works in the opposite direction, so that no response is sent for anything that could still be lost:
+// Stop works in the opposite order, so that no response is sent for anything that could still be lost:
 //
-//  1. The broker is no longer ready. In a cluster, other brokers take over the partitions that it leads.
-//  2. It reads no new requests, and waits until appended records are committed and their producers have responses.
-//  3. It responds to parked requests: fetches with the records there are, joins with NOT_COORDINATOR.
-//  4. It unloads the coordinators' shards, those of transactions first.
-//  5. It closes the connections, then stops the controller.
-//  6. It flushes the logs and marks the directories as cleanly closed.
+//  1. Mark the broker as not ready. In a cluster, transfer partition leadership to other brokers.
+//  2. Stop reading requests, and wait until appended records are committed and acknowledged.
+//  3. Complete parked requests: fetches with the available records, JoinGroup with NOT_COORDINATOR.
+//  4. Unload the coordinators' shards, starting with the transaction coordinator.
+//  5. Close the connections, then stop the controller.
+//  6. Flush the logs and mark the directories as cleanly closed.
 package broker
 
 import (
@@ -50,14 +51,14 @@ import (
 const (
 	// drainTimeout is how long Stop waits for slow clients to receive their responses.
 	drainTimeout = 5 * time.Second
-	// commitTimeout is the part of drainTime in which Stop waits for appended records to be committed.
+	// commitTimeout is the part of drainTimeout in which Stop waits for appended records to be committed.
 	commitTimeout = 2 * time.Second
-	// clusterStopCommitTimeout replaces commitTime when the whole cluster shuts down.
+	// clusterStopCommitTimeout replaces commitTimeout when the whole cluster shuts down.
 	clusterStopCommitTimeout = 100 * time.Millisecond
 )
 
-// Broker is a running broker. What it holds itself lives as long as the process: addresses, connections, keys and HTTP.
-// Data, metadata and coordinators are in its state.
+// Broker is a running broker. It directly owns the resources that last as long as the process: addresses, connections,
+// TLS keys and the HTTP server. Data, metadata and coordinators are in its state.
 type Broker struct {
 	cfg        *config.Config
 	options    Options
@@ -68,7 +69,7 @@ type Broker struct {
 	http       *httpapi.Server
 	reserved   []reservation // bound addresses, until the Kafka port opens
 	listeners  []wire.Listener
-	logins     map[string]*sasl.Server // by listener; none for listeners without SASL
+	logins     map[string]*sasl.Server // by listener name; only for SASL listeners
 	encryption *encryption
 	httpAddr   net.Addr // nil if HTTP is off
 	registry   schemaRegistry
@@ -77,41 +78,41 @@ type Broker struct {
 	control    *control.Control
 	operator   *operator // nil unless the broker is standalone and has its own Control
 	current    atomic.Pointer[state]
-	// handler handles client requests. It is the current state's, or holds requests back while that is replaced.
+	// handler handles client requests. It is the current state's handler, or one that holds requests back while the state
+	// is replaced.
 	handler atomic.Pointer[func(*wire.Request)]
-	// turn is held while the state is replaced or stopped.
+	// turn is a lock that is held while the state is replaced or stopped.
 	turn  chan struct{}
-	up    atomic.Bool // all parts exist, so metrics may read them
+	up    atomic.Bool // all components exist, so metrics may read them
 	ready atomic.Bool
 
 	startErr error           // why Start failed
-	parts    *errgroup.Group // all running parts
-	failed   context.Context // ends when the first part fails
+	parts    *errgroup.Group // all running components
+	failed   context.Context // canceled when the first component fails
 	stopWire context.CancelFunc
 	stopHTTP context.CancelFunc
 	stopOnce sync.Once
 	stopErr  error
 }
 
-// Options are for programs that embed the broker. The zero value suits a dedicated process.
+// Options are for programs that embed the broker. The zero value is for a broker in its own process.
 type Options struct {
 	// Resolver resolves the host names of this broker and the others. nil means the system's resolver.
 	Resolver gossip.Resolver
 	// Clock is the time for sessions, retention, expiry and timestamps. The brokers of a cluster share it. If nil, the
-	// broker gets its own, which follows the system time until it is moved.
+	// broker gets its own, which follows the system time until a test advances it.
 	Clock *clock.Clock
-	// Ready, unless nil, is called once when clients can connect and produce. It must not block.
+	// Ready, if set, is called once when clients can connect and produce. It must not block.
 	Ready func(*Broker)
 	Surroundings
 }
 
-// partLoggers names the loggers besides root: one for each part that logs, named after its package.
+// partLoggers lists the loggers other than root: one per component, named after its package.
 var partLoggers = []string{"broker", "cluster", "groupcoord", "handlers", "httpapi", "peers", "sharecoord", "storage",
 	"txncoord", "wire"}
 
-// Run runs a broker until ctx ends or a part fails. If ctx ends, even during the start, that is no error. log must let
-// through every level that may ever be wanted: the broker filters by the configured level, which can be changed while
-// it runs.
+// Run runs a broker until ctx is done or a component fails. Cancellation isn't an error, even during startup. log must
+// enable all levels, because the broker filters by the configured level, which can change at run time.
 func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options) error {
 	b, err := StartWith(ctx, cfg, log, options)
 	if err != nil {
@@ -139,7 +140,7 @@ func Start(ctx context.Context, cfg *config.Config, log *slog.Logger) (*Broker, 
 	return StartWith(ctx, cfg, log, Options{})
 }
 
-// StartWith is Start with options.
+// StartWith is like Start, with options.
 func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options) (*Broker, error) {
 	if options.Clock == nil {
 		options.Clock = clock.New()
@@ -150,7 +151,7 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 	loggers := logger.New(log.Handler(), cfg.LogLevel, partLoggers...)
 	b := &Broker{cfg: cfg, options: options, loggers: loggers, log: loggers.Logger("broker"), view: &clusterView{cfg: cfg},
 		turn: make(chan struct{}, 1), stopWire: func() {}, stopHTTP: func() {}}
-	// ctx applies only to the start. The parts keep running until Stop.
+	// ctx applies only to startup. The components keep running until Stop.
 	b.parts, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
 	b.view.memorySpent = b.memorySpent
 	first := newState(b)
@@ -224,7 +225,7 @@ func (b *Broker) openToClients(ctx context.Context, s *state) (err error) {
 		return err
 	}
 	s.newHandlers()
-	if b.logins, err = b.newSASLServers(); err != nil { // a configured file may be gone by now
+	if b.logins, err = b.newSASLServers(); err != nil { // a configured file may have been removed since it was validated
 		return err
 	}
 	if err := s.serve(ctx); err != nil {
@@ -239,7 +240,7 @@ func (b *Broker) openToClients(ctx context.Context, s *state) (err error) {
 	return b.startWire(ctx)
 }
 
-// live returns the current state, nil until all of its parts exist.
+// live returns the current state, or nil until all of its components exist.
 func (b *Broker) live() *state {
 	if !b.up.Load() {
 		return nil
@@ -257,7 +258,8 @@ func (b *Broker) use(s *state) {
 	b.handler.Store(&handler)
 }
 
-// admit returns how long a client's new connection must wait before it is closed.
+// admit applies the per-IP connection rate quota. It returns how long to wait before closing the connection, or 0 to
+// accept it.
 func (b *Broker) admit(address netip.Addr) time.Duration {
 	return b.current.Load().handlers.Admit(address)
 }
@@ -268,7 +270,7 @@ func (b *Broker) watchNode(node *cluster.Node) {
 	b.recordRequests(node)
 }
 
-// applySettings applies broker configs to the parts that outlive states: connection limits and TLS keys.
+// applySettings applies broker configs to the components that survive a reset: connection limits and TLS keys.
 func (b *Broker) applySettings(l config.Layers) {
 	b.changeLimits(l)
 	b.encryption.applyConfigs(l)
@@ -286,11 +288,11 @@ func (b *Broker) Addrs() []string {
 // HTTPAddr returns the address of the HTTP server, or nil if HTTP is disabled.
 func (b *Broker) HTTPAddr() net.Addr { return b.httpAddr }
 
-// Failed is closed when a part of the broker fails while it runs. Stop then returns the reason.
+// Failed returns a channel that is closed when a component fails at run time. Stop then returns the reason.
 func (b *Broker) Failed() <-chan struct{} { return b.failed.Done() }
 
-// Stop shuts the broker down gracefully, and returns when all of its parts have stopped. Its error names the first part
-// that failed.
+// Stop shuts the broker down gracefully, and returns when all of its components have stopped. It returns the error of
+// the first component that failed.
 func (b *Broker) Stop() error {
 	b.stopOnce.Do(func() { b.stopErr = b.stop() })
 	return b.stopErr

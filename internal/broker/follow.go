@@ -35,7 +35,7 @@ const (
 	linkRequestTimeout = 10 * time.Second
 	// linkConnections is how many connections links have to each broker: a commit must not delay a ListOffsets.
 	linkConnections = 4
-	// linksAddress is where a broker's links reach it, in a network of their own.
+	// linksAddress is the address at which a broker's cluster links connect to it, on a private in-memory network.
 	linksAddress = "127.0.0.1:9092"
 )
 
@@ -87,7 +87,7 @@ func (s linkSchemas) Write(ctx context.Context, records []catalog.Record) error 
 	return err
 }
 
-// serveOwnLinks serves this broker's links as it serves other brokers, until ctx is canceled.
+// serveOwnLinks serves this broker's own cluster links like inter-broker connections, until ctx is canceled.
 func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
 	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
 	if err != nil {
@@ -106,7 +106,7 @@ func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
 	return network, nil
 }
 
-// coordinatorOf is clusterlink.Deps.Coordinator.
+// coordinatorOf implements clusterlink.Deps.Coordinator.
 func (b *state) coordinatorOf(ctx context.Context, topic, key string) (int32, error) {
 	if err := b.handlers.EnsureInternalTopic(ctx, topic); err != nil {
 		return -1, err
@@ -118,7 +118,7 @@ func (b *state) coordinatorOf(ctx context.Context, topic, key string) (int32, er
 	return t.Partitions[coord.PartitionFor(key, int32(len(t.Partitions)))].Leader, nil
 }
 
-// adoptProducer is clusterlink.Deps.Adopt.
+// adoptProducer implements clusterlink.Deps.Adopt.
 func (b *state) adoptProducer(ctx context.Context, id string, producerID int64, epoch int16,
 	timeoutMillis int32) int16 {
 	done := make(chan int16, 1)
@@ -132,7 +132,7 @@ func (b *state) adoptProducer(ctx context.Context, id string, producerID int64, 
 	}
 }
 
-// startLinks runs the stored links, and creates that of --follow.
+// startLinks runs the stored links, and creates the link for --follow.
 func (b *state) startLinks(ctx context.Context) error {
 	b.running.Go(func() error { return b.links.Run(b.handlers.Context) })
 	f := b.cfg.Follow

@@ -21,7 +21,8 @@ const (
 	freeMemoryInterval = 50 * time.Millisecond
 	// memoryRecoveryTime is how long no write may be rejected before the budget counts as available again.
 	memoryRecoveryTime = time.Second
-	// relievedBelow is the share of the budget, in percent, that must not be exceeded for that.
+	// relievedBelow is the percentage of the budget that usage must also be below for the budget to count as available
+	// again.
 	relievedBelow = 95
 )
 
@@ -82,7 +83,7 @@ func (k *memoryMonitor) run(ctx context.Context, node *cluster.Node, manager *di
 }
 
 // freeUntilAvailable frees memory, immediately and after each rejected write, until memory is available and no write
-// was rejected for quietTime. It returns false if ctx ends.
+// was rejected for memoryRecoveryTime. It returns false if ctx ends.
 func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.Node, manager *dirs.Manager) bool {
 	quiet := time.NewTimer(memoryRecoveryTime)
 	pause := time.NewTimer(0)

@@ -62,8 +62,8 @@ func (m topicMetrics) Brokers() []httpapi.Broker {
 	return all
 }
 
-// address returns the address that a broker is registered with, so that all brokers of a cluster show the same. A
-// broker without a cluster registers none, and shows what it advertises.
+// address returns the address that a broker is registered with, so that all brokers of a cluster report the same one. A
+// standalone broker registers none, and reports its advertised address.
 func (m topicMetrics) address(info *metadata.BrokerInfo) string {
 	if len(info.Endpoints) > 0 {
 		e := info.Endpoints[0]

@@ -30,7 +30,7 @@ var (
 			"an in-process cluster (POST /v1/clusters)"})
 )
 
-// standalone returns the broker as a cluster of one. A stopped, paused or disconnected broker runs again.
+// standalone returns the broker as a cluster of one. A stopped, paused or disconnected broker is resumed first.
 func (b *Broker) standalone() (*reset.Cluster, error) {
 	if b.cfg.Cluster != nil {
 		return nil, errSeveralProcesses
@@ -94,7 +94,7 @@ func SnapshotTarget(cfg *config.Config, brokers int) reset.Target {
 	return t
 }
 
-// Resettable returns the broker as package reset sees it.
+// Resettable adapts the broker to package reset.
 func (b *Broker) Resettable() reset.Broker { return resettable{b} }
 
 type resettable struct{ b *Broker }
@@ -150,7 +150,7 @@ type swap struct {
 	pause      *wire.Pause
 	old, next  *state
 	endOffsets map[storage.TopicPartition]int64
-	stash      reset.Stash // has the old state's files while the new one starts in empty directories
+	stash      reset.Stash // holds the old state's files while the new one starts in empty directories
 	// inherited is reset.History.Inherited for the old state. emptied is set if the new state doesn't have its data.
 	inherited, emptied bool
 }
@@ -220,7 +220,7 @@ func (s *swap) Start(ctx context.Context, where reset.Location) error {
 	return s.next.serve(ctx)
 }
 
-// locate gives the new state its data.
+// locate sets where the new state's data is stored.
 func (s *swap) locate(where reset.Location) error {
 	cfg := s.b.cfg
 	switch {

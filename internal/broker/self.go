@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// self is the broker as GET /status and GET /config show it.
+// self provides the broker's information for GET /status and GET /config.
 type self struct {
 	b       *Broker
 	started time.Time
@@ -56,7 +56,7 @@ func (s self) Certificates() []httpapi.Certificate {
 			all = append(all, httpapi.Certificate{Listener: "internal", Ends: chain[0].NotAfter})
 		}
 	}
-	if !s.b.ready.Load() || s.b.encryption == nil { // until then the start may replace it
+	if !s.b.ready.Load() || s.b.encryption == nil { // startup may still replace it
 		return all
 	}
 	keepers := maps.Clone(s.b.encryption.keepers)

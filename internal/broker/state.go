@@ -29,7 +29,7 @@ type state struct {
 	memory   *memoryMonitor // nil if the data is on disk
 	manager  *dirs.Manager
 	metadata io.Closer // lock of a metadata directory that isn't a data directory
-	// metadataFS and metadataDir say where the metadata log is.
+	// metadataFS and metadataDir locate the metadata log.
 	metadataFS  vfs.FS
 	metadataDir string
 	membership  *membership // nil if the broker isn't part of a cluster
@@ -41,12 +41,12 @@ type state struct {
 	handlers        *handlers.Handlers
 	links           *clusterlink.Service
 
-	running  *errgroup.Group    // all running parts of the state
-	broken   context.Context    // ends when the first of them fails
-	stopNode context.CancelFunc // ends the controller
+	running  *errgroup.Group    // all running components of the state
+	broken   context.Context    // canceled when the first of them fails
+	stopNode context.CancelFunc // stops the controller
 	// stopBrokers stops serving other brokers.
 	stopBrokers context.CancelFunc
-	stopReqs    context.CancelFunc // ends everything that handlers wait for
+	stopReqs    context.CancelFunc // cancels everything that handlers are waiting for
 }
 
 // newState creates a state and starts nothing.
@@ -57,8 +57,8 @@ func newState(b *Broker) *state {
 	return s
 }
 
-// propagateFailure makes the Broker fail if a part of the state fails. For a replacement state, it is called only after
-// a successful start.
+// propagateFailure makes the Broker fail if a component of the state fails. For a replacement state, it is called only
+// after a successful start.
 func (b *state) propagateFailure() {
 	b.parts.Go(func() error {
 		<-b.broken.Done()
@@ -120,7 +120,7 @@ func (b *state) serve(ctx context.Context) error {
 	return seedTopics(ctx, b.handlers, b.cfg.Topics)
 }
 
-// awaitUnfenced waits until the cluster lets this broker lead. A broker without a cluster may lead immediately.
+// awaitUnfenced waits until the controller unfences this broker. A standalone broker is never fenced.
 func (b *state) awaitUnfenced(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -195,7 +195,7 @@ func (b *state) startNode(ctx context.Context) (err error) {
 	return nil
 }
 
-// handOver has other brokers take over the partitions that this one leads.
+// handOver transfers this broker's partition leaderships to other brokers (controlled shutdown).
 func (b *state) handOver() {
 	if err := b.node.Drain(context.Background()); err != nil {
 		b.log.Warn("failed to hand over partition leadership", "error", err)
@@ -203,7 +203,7 @@ func (b *state) handOver() {
 }
 
 // awaitCommits waits until all appended records are committed, or ctx ends, so that waiting producers get their
-// results. If the whole cluster shuts down, followers may be gone, and it waits for at most togetherTime.
+// results. If the whole cluster shuts down, followers may be gone, and it waits for at most clusterStopCommitTimeout.
 func (b *state) awaitCommits(ctx context.Context) {
 	if b.node.StopsAlone() {
 		var cancel context.CancelFunc

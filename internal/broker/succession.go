@@ -22,7 +22,7 @@ var errClusterRestore = errors.New("a member of a cluster can't start from a sna
 // succession is what a state inherits from the states that it replaces.
 type succession struct {
 	past      *reset.Past      // nil before the first reset
-	returning *reset.Returning // nil without a past
+	returning *reset.Returning // nil before the first reset
 	replaces  bool             // the broker had another state before
 	resumes   bool             // the state starts with data, so no topics are seeded
 	// restoredAtStart is set if the broker's first state starts from a snapshot.
@@ -34,13 +34,14 @@ type succession struct {
 	retired atomic.Bool
 }
 
-// failsBroker reports whether the reason why the state's parts ended is a failure of the broker. Errors of a retired
-// state are not: the next one recovers the logs, or doesn't need them.
+// failsBroker reports whether the error that stopped the state's components is a failure of the broker. Errors of a
+// retired state are not: the next one recovers the logs, or doesn't need them.
 func (b *state) failsBroker(cause error) bool {
-	return !errors.Is(cause, context.Canceled) && !b.retired.Load() // Canceled: all ended without an error
+	// Canceled means that all components exited without an error.
+	return !errors.Is(cause, context.Canceled) && !b.retired.Load()
 }
 
-// continueFrom gives the state the data of one that has ended.
+// continueFrom makes the state continue with the data of a stopped state.
 func (b *state) continueFrom(old *state) {
 	b.memory, b.metadataFS, b.resumes = old.memory, old.metadataFS, true
 	b.takeIncarnation(old.node.Image())
@@ -52,8 +53,8 @@ func (b *state) takeIncarnation(img *metadata.Image) {
 	}
 }
 
-// nodeSuccession is succession for the state's node. In-process brokers start at the same time, or soon hear from
-// their leader.
+// nodeSuccession returns the succession for the state's node. In-process brokers start at the same time, or soon hear
+// from their leader.
 func (b *state) nodeSuccession() cluster.Succession {
 	return cluster.Succession{Former: b.past.Metadata(), Incarnation: b.incarnation, Together: b.options.Cluster != nil}
 }
@@ -170,7 +171,7 @@ func (b *state) hasData() (bool, error) {
 	return false, nil
 }
 
-// vacateRestored removes the group members of the snapshot that the first state started with. The coordinators must be
+// vacateRestored removes the group members that were restored from the startup snapshot. The coordinators must be
 // running.
 func (b *state) vacateRestored(ctx context.Context) error {
 	if !b.restoredAtStart {

@@ -12,19 +12,20 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Surroundings replace the machine's network and disk for a broker of an in-process cluster (package localcluster). The
-// zero value uses the real ones.
+// Surroundings replaces the machine's network and disk for a broker in an in-process cluster (package localcluster).
+// The zero value uses the real ones.
 type Surroundings struct {
 	// Listen opens a client listener, given its name and configured address. nil means the machine's network.
 	Listen func(name, address string) (net.Listener, error)
 	// Memory holds the data of an in-memory broker across restarts. If nil, the data is lost when the broker stops.
 	Memory *Memory
-	// History is what clients remember from before a reset. All brokers of a cluster share it, and it outlives them. If
-	// nil, the broker has its own.
+	// History is the state that clients may still have cached from before a reset. All brokers of a cluster share it, and
+	// it outlives them. If nil, the broker has its own.
 	History *reset.History
 	// Cluster is the broker's in-process cluster. If nil, the configuration determines how it finds other brokers.
 	Cluster *Cluster
-	// Control is the control API of the whole cluster; Steered returns this broker's part. If nil, the broker has its own.
+	// Control is the control API of the whole cluster. ControlledBrokers returns this broker's part of it. If nil, the
+	// broker has its own.
 	Control *control.Control
 	// TieredStore is the store of config.TieredStorage. If nil, the broker calls OpenTieredStore.
 	TieredStore objectstore.Store
@@ -32,7 +33,7 @@ type Surroundings struct {
 	Clusters control.Clusters
 }
 
-// Steered returns this broker as the control API sees it, or nothing until it is up.
+// Steered returns this broker for the control API. The result is empty until the broker is up.
 func (b *Broker) Steered() []control.Broker { return b.controlledBrokers() }
 
 // reserve binds every address of every listener, or none.
@@ -75,7 +76,7 @@ type Memory struct {
 // Clear discards all data. No broker may be using it.
 func (m *Memory) Clear() { m.replace(nil, nil) }
 
-// replace sets the data that the next start finds; nil means none. A nil Memory keeps nothing.
+// replace sets the data for the next startup; nil means none. A nil Memory keeps nothing.
 func (m *Memory) replace(records *memoryMonitor, metadata *vfs.Mem) {
 	if m != nil {
 		m.records, m.metadata = records, metadata

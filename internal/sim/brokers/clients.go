@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Find asks any broker that is up who leads a partition or coordinates a transaction. Clients can reach every broker
-// that is up. Like real clients, they ignore leaders of an earlier epoch than the newest that they have heard of.
+// Find queries any running broker for a partition's leader or a transaction's coordinator. Clients can reach every
+// running broker. Like real clients, they ignore leaders with an older epoch than the latest they have seen.
 func (w *world) Find(c *clients.Client, to clients.To) (id int32, ok bool) {
 	var up []*life
 	for _, n := range w.nodes {
@@ -26,7 +26,7 @@ func (w *world) Find(c *clients.Client, to clients.To) (id int32, ok bool) {
 	case to.ID != "":
 		tp = storage.TopicPartition{Topic: txncoord.StateTopic,
 			Partition: coord.PartitionFor(to.ID, int32(len(w.partitions(txncoord.StateTopic))))}
-	case tp.Topic == "": // anybody will do
+	case tp.Topic == "": // any broker
 		return l.n.id, true
 	}
 	info := l.img.Partition(tp.Topic, tp.Partition)
@@ -45,7 +45,7 @@ func (w *world) Find(c *clients.Client, to clients.To) (id int32, ok bool) {
 // Dial is part of clients.Cluster.
 func (w *world) Dial(cn *clients.Conn, id int32) bool { return w.nodes[id-1].accept(cn, false) }
 
-// accept takes a connection, if the node has a broker that serves.
+// accept accepts a connection if the node's broker is serving.
 func (n *node) accept(cn *clients.Conn, internal bool) bool {
 	l := n.life
 	if l == nil || l.Dead || l.server == nil {

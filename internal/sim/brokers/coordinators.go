@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// coordinators are a broker's coordinators, and what asks other brokers for them, put together as package broker does.
+// coordinators holds a broker's coordinators and their inter-broker clients, assembled as in package broker.
 type coordinators struct {
 	*txncoord.Service
 	groups *groupcoord.Service
@@ -121,7 +121,7 @@ func (l *life) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
 	return p.Leader, true
 }
 
-// NextProducerID is part of txncoord.ProducerIDs. The controller gives blocks of them out, of which none comes twice.
+// NextProducerID is part of txncoord.ProducerIDs. The controller allocates blocks of IDs, and never reuses one.
 func (l *life) NextProducerID(context.Context) (int64, error) {
 	l.w.nextPID++
 	return l.w.nextPID, nil

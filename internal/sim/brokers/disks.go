@@ -46,7 +46,7 @@ func (l *life) onDisk(f func()) {
 	l.blocked = append(l.blocked, f)
 }
 
-// watchDisk stands in for the node's stall detection, and resumes the work that a hanging disk has blocked.
+// watchDisk replaces the node's stall detection, and resumes the work that a hanging disk has blocked.
 func (l *life) watchDisk() {
 	l.Later(l.Virtual(250), "disk", l.watchDisk)
 	d, now := &l.n.disk, l.w.Now
@@ -65,7 +65,7 @@ func (l *life) watchDisk() {
 	l.turn()
 }
 
-// runDiskJob is quorum.MemberConfig.Disk.
+// runDiskJob implements quorum.MemberConfig.Disk.
 func (l *life) runDiskJob(job func()) {
 	w := l.w
 	if w.cfg.Faulty.BlockingMetadataIO && l.n.disk.hangsUntil > w.Now {

@@ -1,11 +1,10 @@
 // Package brokers simulates a cluster from one seed: three to five brokers, or a Topology with racks and up to seven
-// brokers or dedicated controllers. The brokers' own cores run with simulated
-// clients, network, disks and clocks. Package history checks what the clients saw; this package checks invariants
-// inside the brokers.
+// brokers or dedicated controllers. The brokers' real state machines run with simulated clients, network, disks and
+// clocks. Package history checks what the clients saw; this package checks invariants inside the brokers.
 //
 // # What is real and what isn't
 //
-// Real are:
+// These components are real:
 //   - the metadata quorum with its log, the controller's supervisor, and how brokers register and send heartbeats
 //     (quorum.Member)
 //   - all operations on the metadata
@@ -14,25 +13,26 @@
 //   - the coordinators of transactions and groups, which follow the leaders of their replicated topics (txncoord,
 //     groupcoord, coord.Follow)
 //   - the requests that brokers send each other for transactions (txncoord.Admission, ClusterMarkers)
-//   - the handlers and wire, which answer clients, followers and other brokers' coordinators (package server)
+//   - the handlers and wire, which serve clients, followers and other brokers' coordinators (package server)
 //
-// Gossip and the formation of clusters aren't simulated, and the node's shells are this package's own. The clients are
-// those of package clients. In some runs they write transactions; in others, a group copies records in transactions.
-// With Config.Groups a group only reads, and its members use the classic and the consumer protocol, or with
-// Config.Streams that of Kafka Streams.
+// Gossip and the formation of clusters aren't simulated, and this package replaces the node's goroutines and I/O. The
+// clients are those of package clients. In some runs they write transactions; in others, a group copies records in
+// transactions. With Config.Groups a group only reads, and its members use the classic and the consumer protocol, or
+// with Config.Streams that of Kafka Streams.
 //
 // # Faults
 //
-//   - Nodes are killed, between two events or in a disk operation. They lose power, if acknowledged means synced.
-//   - They stand still, are cut off, can't reach or hear one other node, have full disks, or stop in good order.
-//   - Disks are slow or hang, links are narrow, and whole racks fail.
+//   - Nodes are killed, between two events or in a disk operation. They lose power, if the run uses fsync durability.
+//   - They pause, are isolated, lose one direction of the link to another node, have full disks, or shut down
+//     gracefully.
+//   - Disks are slow or hang, links have low bandwidth, and whole racks fail.
 //   - Clocks differ in speed and jump.
-//   - Messages are late, lost, or arrive twice. Requests still arrive after their client has given up the connection.
+//   - Messages are late, lost, or arrive twice. Requests still arrive after their client has closed the connection.
 //   - A node is reported dead although it isn't.
 //
 // Meanwhile, partitions are reassigned and leaders elected. In some runs, an operator changes the cluster's members,
 // when the metadata already have snapshots: brokers join, are replaced under the same id with an empty disk, are
-// unregistered, or leave for good. A broker that was let in must become ready.
+// unregistered, or leave for good. A broker that has joined must become ready.
 //
 // With Config.Incident a single scripted fault replaces all of these, and the run also checks how soon writes resume,
 // or that no running broker is fenced or leaves an ISR.
@@ -41,10 +41,10 @@
 //
 // Only the simulation can see these:
 //   - Only one leader appends in an epoch, and only one node is the controller in a term.
-//   - A high watermark doesn't fall during a process's life.
+//   - A high watermark never decreases within one process.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.
 //   - Clients get no UNKNOWN_SERVER_ERROR from the controller.
-//   - After the last fault, everything becomes whole again. Then the run ends.
+//   - After the last fault, the cluster recovers completely. Then the run ends.
 //
-// Faulty breaks a rule on purpose. The tests name a seed that finds each mistake.
+// Faulty injects bugs. For each bug, the tests list a seed that detects it.
 package brokers

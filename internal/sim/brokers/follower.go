@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/events"
 )
 
-// link is the shell of a fetcher, in place of package replication's: a follower's connection to a leader.
+// link is a follower's connection to a leader. It drives a fetcher, in place of package replication.
 type link struct {
 	l          *life
 	leader     int32
@@ -62,7 +62,7 @@ func (k *link) connect() {
 	k.pump()
 }
 
-// lost ends the connection and makes a new one later.
+// lost closes the connection and reconnects later.
 func (k *link) lost() {
 	if k.conn != nil {
 		k.conn.Cut()
@@ -163,7 +163,7 @@ func (l *life) syncFollower(p *replica.Partition, done func(error)) {
 	l.afterSync("follower sync", func() { done(p.SyncFollower()) })
 }
 
-// answered applies the leader's response. It returns false if that is malformed.
+// answered applies the leader's response. It returns false if the response is malformed.
 func (k *link) answered(body []byte) bool {
 	work, err := k.f.Answered(k.l.Millis(), body, nil)
 	if err != nil {

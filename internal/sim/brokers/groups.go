@@ -5,7 +5,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// internalTopics are those of the Kafka Streams application: what its tasks would write for each other, and its state.
+// internalTopics are the repartition and changelog topics of the Kafka Streams application.
 var internalTopics = []string{clients.Repartition(readGroup), clients.Changelog(readGroup)}
 
 // reads says whether the run has a group that only reads.

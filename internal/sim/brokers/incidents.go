@@ -233,5 +233,5 @@ func (w *world) starve() {
 	w.limitFencings, w.length = true, w.Now+90*events.Second
 }
 
-// maxFencings is how often running brokers may be fenced in all during Starvation, while the session grows.
+// maxFencings is how often running brokers may be fenced in total during Starvation, while the session timeout grows.
 const maxFencings = 7

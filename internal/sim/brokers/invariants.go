@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// look checks what must hold for a replica at any moment. Its high watermark and epochs don't fall. What is below a
-// leader's high watermark is the same on all in-sync replicas, and never changes.
+// look checks the invariants of a replica. Its high watermark and epochs never decrease. The records below a leader's
+// high watermark are the same on all in-sync replicas, and never change.
 func (l *life) look(r *hostedReplica) {
 	w := l.w
 	if l.Dead || l.replicas[r.tp] != r || r.log == nil || r.log.Err() != nil {
@@ -214,7 +214,7 @@ func (w *world) final(tp storage.TopicPartition) {
 	}
 }
 
-// describe writes the position of every replica to the trace.
+// describe logs the position of every replica to the trace.
 func (w *world) describe() {
 	for _, n := range w.nodes {
 		if n.life == nil {

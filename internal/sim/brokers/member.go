@@ -12,9 +12,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// member is a node's part in the metadata quorum and its broker's lifecycle, as the simulation runs them. The
-// simulation passes it messages and the time, and gets messages, images and the broker's requests. An error stops the
-// node, as it would stop the process.
+// member wraps a node's quorum member and broker lifecycle for the simulation. The simulation passes it messages and
+// the time, and gets messages, images and the broker's requests. An error stops the node, as it would stop the process.
 type member struct {
 	cfg   memberConfig
 	q     *quorum.Member
@@ -38,12 +37,12 @@ type memberConfig struct {
 	static   *config.Static
 	logger   *slog.Logger
 	random   io.Reader
-	// monotonic is a clock that never jumps. wall is the time of day, which may.
+	// monotonic is a monotonic clock. wall is the wall clock, which may jump.
 	monotonic, wall func() int64
 	send            func(to int32, message []byte)
 	// disk runs I/O on the metadata log.
 	disk func(job func())
-	// applied is called with each change, in order. The first call has everything there is when the node has caught up.
+	// applied is called with each change, in order. The first call contains the whole image, once the node has caught up.
 	applied func(metadata.Delta, *metadata.Image)
 }
 

@@ -52,7 +52,7 @@ func (w *world) add(*life) {
 	w.After(w.Delay(), "join", n.join)
 }
 
-// join asks to be let into the cluster until the node is.
+// join sends join requests until the node is admitted.
 func (n *node) join() {
 	w := n.w
 	if n.voters != nil {
@@ -88,8 +88,8 @@ const (
 	readyWithin = 20 * events.Second
 )
 
-// rejoin asks the voters that the node knows to let it in again, if it has no leader: the cluster may have removed it
-// while it was away.
+// rejoin sends a join request to the known voters if the node has no leader, because the cluster may have removed it
+// while it was down.
 func (l *life) rejoin() {
 	l.Later(l.Virtual(rejoinMillis), "rejoin", l.rejoin)
 	q := l.member.q.Quorum()
@@ -178,7 +178,7 @@ func (w *world) newestImage() *metadata.Image {
 	return img
 }
 
-// replace makes a broker lose its machine. A new machine takes its place under the same id.
+// replace replaces a broker's machine with an empty one that has the same node ID.
 func (w *world) replace(l *life) {
 	n := l.n
 	if !w.changeable(n) {
@@ -274,7 +274,7 @@ func (w *world) leave() {
 	for _, tp := range w.partitions() {
 		info := l.img.Partition(tp.Topic, tp.Partition)
 		switch {
-		case info == nil: // the topics aren't made yet, and may be made there
+		case info == nil: // the topics don't exist yet, and may be placed on this broker
 			hosts = true
 		case slices.Contains(info.Replicas, n.id):
 			hosts = true
@@ -308,7 +308,7 @@ func (w *world) present() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.gone || n.voters == nil })
 }
 
-// someReplicas draws three nodes that will stay.
+// someReplicas randomly selects three nodes that will stay.
 func (w *world) someReplicas() []int32 {
 	var replicas []int32
 	nodes := w.brokers()

@@ -18,7 +18,7 @@ type fault struct {
 	f      func(l *life)
 }
 
-// nemesis makes faults happen, one after the other, at random moments until the run heals.
+// nemesis injects one fault at a time, at random moments, until the healing phase starts.
 func (w *world) nemesis() {
 	faults := []fault{
 		{6, "kill", func(l *life) { l.Die(w.fsync && w.Chance(0.6)); l.bury() }},
@@ -74,7 +74,7 @@ func (w *world) nemesis() {
 	}
 	if w.cfg.Topology.fixed() {
 		faults = append(faults, fault{4, "rack loss", func(l *life) { w.killRack(l.n.rack, 0) }})
-	} else if w.Chance(0.5) { // an operator changes who is in the cluster, who waits until all is well
+	} else if w.Chance(0.5) { // change the membership; the operator waits until the cluster is healthy
 		w.calm = max(w.calm, 3*events.Second)
 		faults = append(faults, []fault{{15, "add", w.add}, {20, "replace", w.replace}, {15, "unregister", w.unregister},
 			{20, "dismiss", w.dismiss}}...)
@@ -164,8 +164,8 @@ func (w *world) election(l *life) {
 	}
 }
 
-// fullDisk makes appends fail for a while, some of them after a partial write. The metadata have their reserve, and
-// what a log rewrites after a start still fits.
+// fullDisk makes appends fail for a while, some of them after a partial write. The metadata have their reserve, and the
+// files that a log rewrites at startup still fit.
 func (w *world) fullDisk(l *life) {
 	w.stats.FullDisks++
 	full := map[string]bool{}
@@ -183,7 +183,7 @@ func (w *world) fullDisk(l *life) {
 	l.Later(w.Between(0, 6*events.Second), "room again", func() { l.n.fs.SetFault(nil) })
 }
 
-// reassign gives a partition its replicas in another order, or all but one of them.
+// reassign reorders a partition's replicas, or removes one of them.
 func (w *world) reassign(l *life) {
 	replicas := w.someReplicas()
 	if len(replicas) < numNodes { // the brokers have not all joined yet
@@ -203,10 +203,10 @@ func (w *world) reassign(l *life) {
 	})
 }
 
-// electAnyone makes a leader of a replica that isn't in sync, as no controller may.
+// electAnyone elects an out-of-sync replica, which a correct controller must not do.
 type electAnyone struct{ Partition int32 }
 
-// Decide makes the record of it.
+// Decide returns the record of the election.
 func (op electAnyone) Decide(img *metadata.Image, _ metadata.Env) (metadata.Decision, error) {
 	t := img.Topic(topicName)
 	if t == nil {

@@ -18,9 +18,9 @@ import (
 
 var errNoAnswer = errors.New("no answer in time")
 
-// message delivers something from a process to another node: late, twice, or never.
+// message sends a message from a process to another node. It may be delayed, duplicated or lost.
 func (w *world) message(from *life, to int32, what string, f func(l *life)) {
-	if from.Dead { // it died in the middle of what it does
+	if from.Dead { // the sender died during this event
 		return
 	}
 	target := w.nodes[to-1]
@@ -80,7 +80,7 @@ func (l *life) sendRaft(to int32, message []byte) {
 	})
 }
 
-// awaitNewest calls done once this node knows everything that is committed now.
+// awaitNewest calls done once this node has applied everything that is committed now.
 func (l *life) awaitNewest(done func(error)) {
 	if l.w.looking {
 		done(nil)
@@ -90,8 +90,8 @@ func (l *life) awaitNewest(done func(error)) {
 	l.Later(0, "newest asked", l.turn)
 }
 
-// Decide sends an operation to the controller, on whichever node it is. then is called once: when this node has
-// applied the result, or with the reason why not.
+// Decide sends an operation to the controller, on whichever node it is. then is called once: when this node has applied
+// the result, or with an error.
 func (l *life) Decide(op metadata.Operation, then func(result any, err error)) {
 	deadline := l.w.Now + 5*events.Second
 	over := false
@@ -137,11 +137,11 @@ func (l *life) Decide(op metadata.Operation, then func(result any, err error)) {
 	attempt()
 }
 
-// dial connects to another broker. It returns nil if that isn't there. loss is as in clients.Route.
+// dial connects to another broker. It returns nil if that broker is down. loss is as in clients.Route.
 func (l *life) dial(to int32, loss float64) *clients.Conn {
 	w, from := l.w, l.n.id
 	name := fmt.Sprintf("broker-%d", from)
-	if w.cfg.Faulty.LateMarkers { // the other one can't tell that the connection replaces an earlier one
+	if w.cfg.Faulty.LateMarkers { // the receiver can't tell that the connection replaces an earlier one
 		name += fmt.Sprintf("-%d", len(l.conns))
 	}
 	cn := w.NewConn(name, clients.Route{Loss: loss, Do: l.Do,
@@ -171,8 +171,8 @@ func (l *life) probe(to int32, done func(connected bool)) {
 	})
 }
 
-// newPeers makes connections for the coordinators' requests. Many break, so that requests often arrive after they were
-// sent again.
+// newPeers creates connections for the coordinators' requests. Many break, so that requests often arrive after they
+// were retried.
 func (l *life) newPeers() *server.Peers {
 	return server.NewPeers(&l.w.World, l.Process, func(node int32) *clients.Conn { return l.dial(node, 0.1) })
 }

@@ -34,16 +34,17 @@ type node struct {
 	// rate is the speed of its clock. jump is the error of its time of day in ms.
 	rate float64
 	jump int64
-	// voters are the first voters of its metadata log; nil until it is let into the cluster.
+	// voters are the initial voters of its metadata log. It is nil until the node has joined.
 	voters []int32
 	// newcomer is set if it has joined an existing cluster.
 	newcomer bool
 	// directory is the id of its disk.
 	directory metadata.TopicID
-	// joining is set if it has joined and has not been ready since. waited is how long no fault has kept it from that.
+	// joining is set if it has joined and has not been ready since. waited is how long it has been unready without any
+	// fault.
 	joining bool
 	waited  int64
-	// away is how long it stays down after its next end; 0 for a random time.
+	// away is how long it stays down after its next exit; 0 for a random time.
 	away int64
 	// gone is set if it is never started again.
 	gone           bool
@@ -54,7 +55,7 @@ type node struct {
 	narrowUntil int64
 }
 
-// life is one process.
+// life is one incarnation of a node's process.
 type life struct {
 	*process.Process
 	w      *world
@@ -85,11 +86,11 @@ type life struct {
 
 	isr     []*replica.Partition
 	isrBusy bool
-	waiting []func() bool // are called with each new image until they return true
+	waiting []func() bool // called with each new image until they return true
 
 	coordinators *coordinators
 	server       *server.Server  // nil until the broker has its metadata
-	conns        []*clients.Conn // those that it has accepted or made
+	conns        []*clients.Conn // accepted and dialed connections
 }
 
 type hostedReplica struct {
@@ -114,7 +115,7 @@ func (l *life) brokerEpoch() int64 {
 	return -1
 }
 
-// start starts a process with what the disk has.
+// start starts a process from the current disk contents.
 func (n *node) start() {
 	w := n.w
 	if n.gone || n.voters == nil || n.life != nil {
@@ -176,7 +177,7 @@ func (l *life) open() (err error) {
 	return err
 }
 
-// turn lets the quorum and the broker's lifecycle do what is due.
+// turn runs the due work of the quorum member and the broker lifecycle.
 func (l *life) turn() {
 	within, err := l.member.turn()
 	if err != nil {
@@ -229,8 +230,8 @@ func (l *life) live() {
 	l.leased = leased
 }
 
-// register has the broker registered, never as unclean: a kill leaves what was acknowledged in the operating system's
-// memory, and power is cut only where it was synced first. A broker tells the two apart by the operating system's boot.
+// register registers the broker, never as unclean: after a kill, acknowledged records are still in the page cache, and
+// power losses only happen with fsync durability. A real broker distinguishes the two cases by the boot ID.
 func (l *life) register() {
 	op := metadata.RegisterBroker{Broker: metadata.BrokerInfo{
 		ID: l.n.id, Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "localhost", Port: 9092 + l.n.id}},
@@ -284,7 +285,7 @@ func (l *life) tick() {
 	l.Later(l.Virtual(100), "tick", l.tick)
 }
 
-// tickPartitions tells the leaders the time, sometimes writes checkpoints, and checks the invariants.
+// tickPartitions advances the leaders' time, sometimes writes checkpoints, and checks the invariants.
 func (l *life) tickPartitions() {
 	for _, r := range l.sorted() {
 		r.p.Tick(l.now())
@@ -341,7 +342,7 @@ func (l *life) bury() {
 	w.After(away, "start", n.start)
 }
 
-// stop ends the process as SIGTERM does.
+// stop shuts the process down gracefully, as SIGTERM does.
 func (l *life) stop(deadline int64) {
 	if l.Dead {
 		return
@@ -387,7 +388,7 @@ func forgetVotes(fs *vfs.Mem) {
 	}
 	delete(fields, "vote")
 	if contents, err = json.Marshal(fields); err == nil && f.Truncate(0) == nil {
-		_, _ = f.WriteAt(contents, 0) // a start without it fails, and is seen
+		_, _ = f.WriteAt(contents, 0) // on failure, the next startup fails and reports it
 		_ = f.Sync()
 	}
 }
@@ -515,7 +516,7 @@ func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known
 	}
 }
 
-// isrChanged sends the ISR changes that leaders want soon, all in one request.
+// isrChanged schedules the leaders' pending ISR changes to be sent in one request.
 func (l *life) isrChanged(p *replica.Partition) {
 	l.isr = append(l.isr, p)
 	if len(l.isr) == 1 && !l.isrBusy {

@@ -29,7 +29,7 @@ const (
 const recoveryTimeout = 150 * events.Second
 
 // Run runs one seed. Raft draws its election timeouts from crypto/rand's Reader, which Run replaces by the run's own
-// generator. So a process can only do one run at a time.
+// generator. So a process can only execute one run at a time.
 func Run(cfg Config) Result {
 	w := &world{
 		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
@@ -75,7 +75,7 @@ func Run(cfg Config) Result {
 	return Result{Hash: w.Hash, Violations: violations, Stats: w.counted()}
 }
 
-// choose draws the parameters of the run.
+// choose randomly chooses the parameters of the run.
 func (w *world) choose() {
 	w.fsync = w.Chance(0.4)
 	w.length = 10*events.Second + w.Rand.Int64N(16*events.Second)
@@ -104,7 +104,8 @@ func (w *world) choose() {
 	if w.cfg.Incident != "" {
 		w.length, w.lagMillis, w.Timeout = 150*events.Second, 30_000, 2*events.Second
 		w.Loss, w.Slow, w.syncTime = 0, min(w.Slow, 20*events.Millisecond), min(w.syncTime, 20*events.Millisecond)
-		w.fsync = w.fsync && w.cfg.Incident != SlowElection // the goal is for the election, not for each acknowledgement
+		// The time limit applies to the election, not to each acknowledgement.
+		w.fsync = w.fsync && w.cfg.Incident != SlowElection
 	}
 	settings := []config.Setting{
 		{Name: "min.insync.replicas", Value: fmt.Sprint(minISR)},
@@ -112,7 +113,7 @@ func (w *world) choose() {
 		{Name: "replica.lag.time.max.ms", Value: fmt.Sprint(w.lagMillis)},
 		{Name: "leader.imbalance.check.interval.seconds", Value: "5"},
 	}
-	// A session that grows makes fencings rare, so half of the runs with random faults fix it.
+	// A growing session timeout makes fencings rare, so half of the runs with random faults use a fixed one.
 	if w.cfg.Faulty.FixedSession || w.cfg.Incident == "" && w.Chance(0.5) {
 		settings = append(settings, config.Setting{Name: "broker.session.timeout.ms", Value: "2000"})
 	}
@@ -122,8 +123,8 @@ func (w *world) choose() {
 		w.cfg.Seed, w.fsync, w.length/events.Millisecond, w.Slow, w.syncTime, w.Loss, w.calm/events.Millisecond)
 }
 
-// createTopics creates the topics as soon as there are brokers for them. A node may die before it answers, so the
-// request is repeated.
+// createTopics creates the topics as soon as there are brokers for them. A node may die before it responds, so the
+// request is retried.
 func (w *world) createTopics() {
 	for _, n := range w.nodes {
 		l := n.life
@@ -192,7 +193,7 @@ func (w *world) clients() {
 	w.Spawn("committed", func(t *clients.Task) { clients.Consumer(t, all, replica.ReadCommitted, 0.3) })
 }
 
-// heal ends all faults, waits until all is done, and records what the partitions contain.
+// heal ends all faults, waits until all work is complete, and records what the partitions contain.
 func (w *world) heal() {
 	w.Note("-- the faults end")
 	w.Healing = true
@@ -212,7 +213,7 @@ func (w *world) heal() {
 	for limit := w.Now + 5*events.Second; slices.ContainsFunc(w.Tasks, func(t *clients.Task) bool { return !t.Done }) &&
 		w.Step(limit); {
 	}
-	if !w.settle() { // leaders go back meanwhile
+	if !w.settle() { // preferred leader elections happen in the meantime
 		return
 	}
 	w.oneImage()
@@ -244,7 +245,7 @@ func (w *world) settle() bool {
 	return left == ""
 }
 
-// counted returns the simulation's counts and those of its clients together.
+// counted returns the combined counters of the simulation and its clients.
 func (w *world) counted() Stats {
 	s := w.stats
 	s.Events = w.Ran

@@ -35,7 +35,8 @@ func (l *life) serve() {
 	}
 }
 
-// catchUp waits for the newest metadata as long as a produce does. The context's deadline is on the machine's clock.
+// catchUp waits for the newest metadata with the same timeout as a produce request. The context's deadline is on the
+// machine's clock.
 func (l *life) catchUp(ctx context.Context) (err error) {
 	if !l.Await(ctx, 200*time.Millisecond, func(done func()) { l.awaitNewest(func(e error) { err = e; done() }) }) {
 		return context.DeadlineExceeded
@@ -49,7 +50,7 @@ func (l *life) Image() *metadata.Image { return l.img }
 // fetched notes what a consumer is told about a partition.
 func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPartition) {
 	p := l.replicas[tp].p
-	// A new leader may know a lower high watermark than the last one, which may still answer for a while.
+	// A new leader may know a lower high watermark than the previous leader, which may still respond for a while.
 	if p.Serving() == nil && p.OffsetsKnown() == nil && p.LeaderEpoch() == l.w.newest[tp] {
 		l.w.Marks(tp, row)
 	}
@@ -65,7 +66,7 @@ func (l *life) Partition(tp storage.TopicPartition) (handlers.Partition, error) 
 	return checkedPartition{p, l}, err
 }
 
-// checkedPartition is a partition as the handlers get it.
+// checkedPartition wraps a partition for the handlers, and checks its results.
 type checkedPartition struct {
 	*replica.Partition
 	l *life
@@ -117,7 +118,7 @@ func (m countedMarkers) WriteMarker(tp storage.TopicPartition, marker coord.Mark
 	m.l.coordinators.local.WriteMarker(tp, marker, done)
 }
 
-// trustingAdmission asks no coordinator about partitions that had another leader before.
+// trustingAdmission skips transaction verification for partitions that had another leader before.
 type trustingAdmission struct{ l *life }
 
 func (a trustingAdmission) trusts(tp storage.TopicPartition) bool {

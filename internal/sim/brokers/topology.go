@@ -9,15 +9,15 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/events"
 )
 
-// Topology is a cluster with fixed members. The zero value stands for three to five brokers that an operator changes.
+// Topology is a cluster with fixed members. The zero value means three to five brokers that an operator changes.
 type Topology struct {
 	// Controllers is the number of dedicated controllers: 0 or 3.
 	Controllers int
 	Brokers     int
 }
 
-// racks are the racks of the nodes, in the order in which they start. The fourth and fifth tempt the controller to give
-// one rack a majority of the voters.
+// racks are the racks of the nodes, in the order in which they start. The fourth and fifth make it easy for the
+// controller to wrongly give one rack a majority of the voters.
 var racks = []string{"a", "b", "c", "a", "a", "b", "c", "b", "c", "a"}
 
 func (t Topology) fixed() bool { return t.Brokers > 0 }
@@ -59,7 +59,7 @@ func (n *node) ready() bool {
 	}
 }
 
-// registeredRack is the rack that the node tells the controller.
+// registeredRack is the rack that the node registers with.
 func (n *node) registeredRack() string {
 	if n.w.cfg.Faulty.IgnoreRacks {
 		return ""

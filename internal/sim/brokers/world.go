@@ -13,25 +13,25 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Config is one run.
+// Config configures one run.
 type Config struct {
 	Seed   uint64
 	Faulty Faulty
-	// Handovers changes the groups' coordinator again and again while the previous one is cut off. Clients commit and
-	// read offsets meanwhile.
+	// Handovers repeatedly moves the group coordinator while the previous one is isolated. Clients commit and read offsets
+	// meanwhile.
 	Handovers bool
-	// Groups has no transactions. Members of a group read the log, with the classic and the consumer protocol.
+	// Groups replaces transactions with a group whose members read the log, using the classic and the consumer protocol.
 	Groups bool
-	// Streams has no transactions either. Instances of a Kafka Streams application read the log.
+	// Streams replaces transactions with instances of a Kafka Streams application that read the log.
 	Streams  bool
 	Topology Topology
 	// Incident, unless empty, replaces the random faults. It needs a Topology.
 	Incident Incident
-	// Trace gets a line for each thing that happens; nil for no trace.
+	// Trace, if set, receives a line for each event.
 	Trace io.Writer
 }
 
-// Faulty are mistakes that the simulation makes on purpose, to prove that it finds them.
+// Faulty lists bugs that the simulation can inject, to prove that it detects them.
 type Faulty struct {
 	server.Mistakes
 	// TruncateToHighWatermark makes followers truncate their logs to the high watermark they know when the leader changes,
@@ -39,25 +39,24 @@ type Faulty struct {
 	TruncateToHighWatermark bool
 	// ElectOutsideISR makes the controller elect leaders that aren't in sync.
 	ElectOutsideISR bool
-	// TellBeforeSync makes followers report records to their leaders before they are synced, although acknowledged means
-	// synced.
+	// TellBeforeSync makes followers report records to their leaders before they are synced, despite fsync durability.
 	TellBeforeSync bool
 	// NewLeadersDontAsk makes leaders append transactional records without asking the transaction's coordinator, if the
 	// partition had another leader earlier.
 	NewLeadersDontAsk bool
 	// LateMarkers accepts markers from a connection that the sending broker has already replaced.
 	LateMarkers bool
-	// ForgetVotes makes nodes forget at each start whom they voted for. They restart while the election still goes on.
+	// ForgetVotes makes nodes lose their vote at each restart. They restart while the election is still in progress.
 	ForgetVotes bool
 	// IgnoreOlderSnapshots makes brokers ignore snapshots of the metadata that don't name them as members, as Raft does.
 	IgnoreOlderSnapshots bool
-	// OldOffsets makes a groups' coordinator return offsets without checking that no other one has taken its place.
+	// OldOffsets makes a group coordinator return offsets without checking that no other one has replaced it.
 	OldOffsets bool
 	// IgnoreRacks hides the racks from the controller.
 	IgnoreRacks bool
 	// AnonymousExits omits from the report of an exit which process it was.
 	AnonymousExits bool
-	// IgnoreStalls makes brokers keep a stalled disk to themselves.
+	// IgnoreStalls stops brokers from reporting a stalled disk.
 	IgnoreStalls bool
 	// BlockingMetadataIO makes a node do nothing else while it waits for the metadata log.
 	BlockingMetadataIO bool
@@ -70,7 +69,7 @@ type Faulty struct {
 // Result is the outcome of a run.
 type Result = history.Result[Stats]
 
-// Stats counts what happened, so that a run that does nothing is seen.
+// Stats counts events, so that a run that does nothing is noticed.
 type Stats struct {
 	Events, Kills, PowerCuts, Pauses, Cuts, Restarts, Reassignments, Elections, ISRChanges int
 	Writes, Reads, FollowerReads, Truncations, Controllers, FalseAlarms, Jumps             int
@@ -106,10 +105,10 @@ type world struct {
 	left        bool
 	machines    int // how many there have been
 	nextPID     int64
-	leaders     map[leadership]int32                // who appended under an epoch
+	leaders     map[leadership]int32                // the node that appended in each leader epoch
 	newest      map[storage.TopicPartition]int32    // leader epochs
-	committed   map[storage.TopicPartition][]string // by offset, what was below a high watermark
-	controllers map[int32]int32                     // who was the controller in a term
+	committed   map[storage.TopicPartition][]string // the committed values, by offset
+	controllers map[int32]int32                     // the controller of each term
 
 	// What the incident expects, once it has begun. checkedIndex is the last metadata index checked against that.
 	incidentBegun, noFencing, noShrinks, limitFencings bool
