@@ -52,14 +52,14 @@ func (q *applyQueue) full() bool {
 
 // enqueueChange queues a committed change to be applied. Node.latest includes it immediately.
 func (n *Node) enqueueChange(item quorum.Committed) {
-	n.newest.Store(item.Image)
+	n.latest.Store(item.Image)
 	n.applyQueue.add(item)
 }
 
 // superseded reports whether newer metadata has ended p's leadership in leaderEpoch. That metadata may not be applied
 // on this node yet, while other nodes already act on it.
 func (n *Node) superseded(p *replica.Partition, leaderEpoch int32) bool {
-	img := n.newest.Load()
+	img := n.latest.Load()
 	info := img.Partition(p.Name().Topic, p.Name().Partition)
 	return info == nil || info.LeaderEpoch != leaderEpoch || img.Topic(p.Name().Topic).ID != p.TopicID()
 }

@@ -20,7 +20,7 @@ type lifecycleDeps struct {
 	// register registers the broker; again is set if this process has registered before.
 	register func(ctx context.Context, again bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
-	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatAnswer, error)
+	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatResponse, error)
 	// controllerMoves returns a channel that is closed when another node becomes the controller. If it is nil, controller
 	// changes aren't detected.
 	controllerMoves func() <-chan struct{}
@@ -42,8 +42,8 @@ type brokerLifecycle struct {
 	changed chan struct{}
 	// loggedState is the most recently logged state.
 	loggedState quorum.BrokerState
-	// refusal is the most recently logged registration error.
-	refusal string
+	// loggedError is the most recently logged registration error.
+	loggedError string
 
 	// wake makes the goroutine call the core again immediately.
 	wake     chan struct{}
@@ -127,8 +127,8 @@ func (b *brokerLifecycle) register(ctx context.Context, again bool) {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	epoch, err := b.link.register(ctx, again)
-	if err != nil && ctx.Err() == nil && err.Error() != b.refusal {
-		b.refusal = err.Error() // no lock needed: registrations don't overlap
+	if err != nil && ctx.Err() == nil && err.Error() != b.loggedError {
+		b.loggedError = err.Error() // no lock needed: registrations don't overlap
 		b.log.Warn("cannot register broker; retrying", "error", err)
 	}
 	b.update(func(now int64, core *quorum.Lifecycle) { core.Registered(now, epoch, err) })
@@ -145,7 +145,7 @@ func (b *brokerLifecycle) sendHeartbeat(ctx context.Context, h quorum.Heartbeat,
 		if err != nil {
 			core.Failed(now, sent)
 		} else {
-			core.Answered(now, sent, h.BrokerEpoch, a)
+			core.OnHeartbeatResponse(now, sent, h.BrokerEpoch, a)
 		}
 	})
 }
@@ -176,8 +176,8 @@ func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) er
 // SetReady reports to the controller that this broker can serve, so that it can be unfenced. AwaitUnfenced also does
 // this.
 func (n *Node) SetReady() {
-	if n.life != nil {
-		n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetReady(now) })
+	if n.lifecycle != nil {
+		n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetReady(now) })
 	}
 }
 
@@ -185,9 +185,9 @@ func (n *Node) SetReady() {
 // metadata. From then on it is advertised to clients. A standalone node is always unfenced. It returns ctx's error, or
 // the reason why the cluster rejected this broker.
 func (n *Node) AwaitUnfenced(ctx context.Context) error {
-	if n.life != nil {
+	if n.lifecycle != nil {
 		n.SetReady()
-		if err := n.life.await(ctx, quorum.BrokerUnfenced); err != nil {
+		if err := n.lifecycle.await(ctx, quorum.BrokerUnfenced); err != nil {
 			return err
 		}
 	}
@@ -210,10 +210,10 @@ func (n *Node) Drain(ctx context.Context) error {
 	if n.controllerOnly {
 		return n.stepDown(ctx)
 	}
-	if n.life == nil || !n.cfg.Static.Bool("controlled.shutdown.enable") {
+	if n.lifecycle == nil || !n.cfg.Static.Bool("controlled.shutdown.enable") {
 		return nil
 	}
-	n.life.update(func(now int64, core *quorum.Lifecycle) { core.Stop(now) })
+	n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.Stop(now) })
 	told, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	var calls sync.WaitGroup
@@ -224,7 +224,7 @@ func (n *Node) Drain(ctx context.Context) error {
 			calls.Go(func() { n.notifyStopping(told, other.ID) })
 		}
 	}
-	err := n.life.await(ctx, quorum.BrokerMayStop)
+	err := n.lifecycle.await(ctx, quorum.BrokerMayStop)
 	// A broker that stops at the same time must be notified, or it would wait for this one.
 	defer time.AfterFunc(stopNoticeTimeout, giveUp).Stop()
 	calls.Wait()
@@ -243,27 +243,27 @@ type stoppingBroker struct {
 // stoppingAnnouncement returns this broker's shutdown announcement.
 func (n *Node) stoppingAnnouncement() stoppingBroker {
 	s := stoppingBroker{n.cfg.NodeID, -1}
-	n.life.mu.Lock()
-	defer n.life.mu.Unlock()
-	if n.life.core.State() >= quorum.BrokerDraining {
-		s.BrokerEpoch = n.life.core.Epoch()
+	n.lifecycle.mu.Lock()
+	defer n.lifecycle.mu.Unlock()
+	if n.lifecycle.core.State() >= quorum.BrokerDraining {
+		s.BrokerEpoch = n.lifecycle.core.Epoch()
 	}
 	return s
 }
 
-// StopsAlone reports whether this broker and all others are about to stop.
-func (n *Node) StopsAlone() bool {
-	if n.life == nil {
+// AllBrokersStopping reports whether this broker and all others are about to stop.
+func (n *Node) AllBrokersStopping() bool {
+	if n.lifecycle == nil {
 		return false
 	}
-	n.life.mu.Lock()
-	defer n.life.mu.Unlock()
-	return n.life.core.State() >= quorum.BrokerDraining && n.life.core.Alone()
+	n.lifecycle.mu.Lock()
+	defer n.lifecycle.mu.Unlock()
+	return n.lifecycle.core.State() >= quorum.BrokerDraining && n.lifecycle.core.AllOthersStopping()
 }
 
 // recordStoppingBroker records that another broker is about to stop.
 func (n *Node) recordStoppingBroker(other stoppingBroker) {
-	n.life.update(func(_ int64, core *quorum.Lifecycle) { core.OtherStops(other.BrokerID, other.BrokerEpoch) })
+	n.lifecycle.update(func(_ int64, core *quorum.Lifecycle) { core.OnBrokerStopping(other.BrokerID, other.BrokerEpoch) })
 }
 
 // notifyStopping notifies another broker of this one's shutdown, and learns whether the other one is stopping too.
@@ -281,16 +281,16 @@ func (n *Node) notifyStopping(ctx context.Context, other int32) {
 
 // mayLead reports whether this broker may act as leader of the partitions that it leads according to its metadata. In a
 // cluster, this requires a lease.
-func (n *Node) mayLead() bool { return n.life == nil || n.life.mayLead() }
+func (n *Node) mayLead() bool { return n.lifecycle == nil || n.lifecycle.mayLead() }
 
 // brokerState returns this broker's lifecycle state. A standalone node is always unfenced.
 func (n *Node) brokerState() quorum.BrokerState {
-	if n.life == nil {
+	if n.lifecycle == nil {
 		return quorum.BrokerUnfenced
 	}
-	n.life.mu.Lock()
-	defer n.life.mu.Unlock()
-	return n.life.core.State()
+	n.lifecycle.mu.Lock()
+	defer n.lifecycle.mu.Unlock()
+	return n.lifecycle.core.State()
 }
 
 // newIncarnation returns the incarnation ID with which this process registers.
@@ -313,8 +313,9 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 		n.log)
 }
 
-// live runs the broker's lifecycle until ctx is done. If the cluster rejects this broker permanently, the node stops.
-func (n *Node) live(ctx context.Context, fatal chan<- error) {
+// runLifecycle runs the broker's lifecycle until ctx is done. If the cluster rejects this broker permanently, the node
+// stops.
+func (n *Node) runLifecycle(ctx context.Context, fatal chan<- error) {
 	n.Subscribe(func(_ metadata.Delta, img *metadata.Image) {
 		draining, others := false, map[int32]int64{}
 		for _, b := range img.Brokers() {
@@ -323,16 +324,16 @@ func (n *Node) live(ctx context.Context, fatal chan<- error) {
 				others[b.ID] = b.Epoch
 			}
 		}
-		n.life.update(func(now int64, core *quorum.Lifecycle) {
-			core.OthersAre(others)
+		n.lifecycle.update(func(now int64, core *quorum.Lifecycle) {
+			core.SetOtherBrokers(others)
 			core.MetadataApplied(now, img.Index, img.Broker(n.cfg.NodeID))
 			if draining {
-				core.Awaited(now)
+				core.OnReportRequested(now)
 			}
 		})
 	})
 	n.background.Go(func() {
-		if err := n.life.run(ctx); err != nil {
+		if err := n.lifecycle.run(ctx); err != nil {
 			fail(fatal, err)
 		}
 	})

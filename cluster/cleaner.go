@@ -98,7 +98,7 @@ func (c *cleaner) stats() CleanerStats {
 // newCleaner returns the cleaner of a node.
 func newCleaner(n *Node) *cleaner {
 	c := &cleaner{log: n.log, clock: n.cfg.Clock, changed: make(chan struct{})}
-	c.settings = func() cleanerSettings { return cleanerSettingsOf(n.layers(n.newest.Load(), "")) }
+	c.settings = func() cleanerSettings { return cleanerSettingsOf(n.layers(n.latest.Load(), "")) }
 	c.logs = func(fn func(*storage.Log)) {
 		n.Partitions(func(p *replica.Partition) bool {
 			if l := p.Cleanable(); l != nil {
@@ -288,7 +288,7 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 		NowMillis:   now,
 		Keys:        storage.NewOffsetMap(s.dedupeBytes/threads, s.loadFactor),
 		BufferBytes: s.bufferBytes / int(threads) / 2,
-		Pace:        func(n int) (bool, error) { return c.throttler.wait(ctx, n) },
+		Throttle:    func(n int) (bool, error) { return c.throttler.wait(ctx, n) },
 	})
 	c.read.Add(r.MapBytesRead + r.BytesRead)
 	c.written.Add(r.BytesWritten)

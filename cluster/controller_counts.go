@@ -37,8 +37,8 @@ type controllerCounts struct {
 	initialized     bool // the first delta, which contains the whole image and isn't counted, was seen
 }
 
-// note counts the events in a delta.
-func (c *controllerCounts) note(d metadata.Delta, img *metadata.Image) {
+// recordDelta counts the events in a delta.
+func (c *controllerCounts) recordDelta(d metadata.Delta, img *metadata.Image) {
 	first := !c.initialized
 	c.initialized = true
 	if first {

@@ -21,7 +21,7 @@ func TestQuorum_the_first_node_is_replaced_by_an_empty_one(t *testing.T) {
 		if err != nil || !slices.Equal(a.Voters, []int32{1}) {
 			t.Fatal(a, err)
 		}
-		net.config = func(c *Config) { c.Newcomer, c.Directory = true, metadata.TopicID{15: 9} }
+		net.config = func(c *Config) { c.JoinedExisting, c.Directory = true, metadata.TopicID{15: 9} }
 		net.mu.Lock()
 		net.cut[1] = true
 		net.mu.Unlock()
@@ -60,7 +60,7 @@ func TestJoin_node_0_is_replaced_by_an_empty_one(t *testing.T) {
 		if q, err := one.DescribeQuorum(t.Context()); err != nil || !slices.Equal(q.Learners, []int32{0}) {
 			t.Fatalf("%+v, %v", q, err)
 		}
-		net.config = func(c *Config) { c.Newcomer, c.Directory = true, directory }
+		net.config = func(c *Config) { c.JoinedExisting, c.Directory = true, directory }
 		up(t, net.start(t, 0, newMem(), 1, 2, 0))
 	})
 }
@@ -95,7 +95,7 @@ func TestJoin_a_voter_without_its_metadata_joins_as_a_new_node(t *testing.T) {
 		if q, err := a.DescribeQuorum(t.Context()); err != nil || !slices.Equal(q.Learners, []int32{3}) {
 			t.Fatalf("%+v, %v", q, err)
 		}
-		net.config = func(c *Config) { c.Newcomer = true }
+		net.config = func(c *Config) { c.JoinedExisting = true }
 		up(t, net.start(t, 3, newMem(), 1, 2, 3))
 	})
 }

@@ -43,7 +43,7 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 		registering, cancel := context.WithTimeout(ctx, registerTimeout)
 		_, err = n.Do(registering, metadata.RegisterController{Controller: self})
 		cancel()
-		var refusal *metadata.Refusal
+		var refusal *metadata.APIError
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -60,7 +60,7 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 		case refusedSince.IsZero():
 			refusedSince = time.Now()
 			n.log.Warn("cannot register controller; retrying", "error", err)
-		case time.Since(refusedSince) >= quorum.RegisterRefusedMillis*time.Millisecond:
+		case time.Since(refusedSince) >= quorum.RegisterRejectedMillis*time.Millisecond:
 			fail(fatal, fmt.Errorf("the cluster rejected this controller: %w", err))
 			return
 		}

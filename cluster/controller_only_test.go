@@ -21,7 +21,7 @@ func (n *testNet) controllersBelow(t testing.TB, limit int32) {
 		if c.NodeID < limit {
 			c.Static = only
 		} else {
-			c.Newcomer = true
+			c.JoinedExisting = true
 		}
 	}
 }
@@ -174,7 +174,7 @@ func TestControllerOnly_is_replaced_by_an_empty_one(t *testing.T) {
 		config := net.config
 		net.config = func(c *Config) {
 			config(c)
-			c.Newcomer, c.Directory = true, fresh
+			c.JoinedExisting, c.Directory = true, fresh
 		}
 		registered(t, net.start(t, 3, newMem(), voters...))
 		awaitQuorum(t, a, "of three", func(q quorum.Quorum) bool { return slices.Equal(q.Voters, []int32{1, 2, 3}) })

@@ -101,7 +101,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again
 		return 0, err
 	}
 	if found.Changed {
-		n.cfg.Manager.Settle() // a registered directory ID must be on disk after a crash
+		n.cfg.Manager.AwaitStartupSyncs() // a registered directory ID must be on disk after a crash
 	}
 	op.Broker.LogDirs = convertIDs[metadata.TopicID](found.Dirs)
 	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned

@@ -437,7 +437,7 @@ func TestMoveReplica_ADM_01_rejections(t *testing.T) {
 		{"a", 0, "b", dirs.ErrDirNotFound},
 		{"a", 7, "/b", replica.ErrUnknownTopicOrPartition},
 		{"a", -1, "/b", replica.ErrUnknownTopicOrPartition},
-		{strings.Repeat("x", 230), 0, "/b", dirs.ErrFolderNameTooLong},
+		{strings.Repeat("x", 230), 0, "/b", dirs.ErrDirNameTooLong},
 		{"later", 0, "/b", replica.ErrUnknownTopicOrPartition},
 		{"later", 1, "/b", replica.ErrUnknownTopicOrPartition},
 		{"later", 2, "/b", replica.ErrUnknownTopicOrPartition},

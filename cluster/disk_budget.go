@@ -23,8 +23,8 @@ import (
 const (
 	// diskInterval is how often the size of all logs is checked against the budget, if there is one.
 	diskInterval = time.Second
-	// diskPause is the minimum interval between two attempts to free space.
-	diskPause = 50 * time.Millisecond
+	// minFreeSpaceInterval is the minimum interval between two attempts to free space.
+	minFreeSpaceInterval = 50 * time.Millisecond
 	// diskReserveShare and maxDiskReserve determine how much of the budget is reserved for coordinator writes: the budget
 	// divided by diskReserveShare, but at most maxDiskReserve bytes.
 	diskReserveShare = 16
@@ -46,19 +46,19 @@ type diskBudget struct {
 	// use. All are in bytes. hard is 0 if there is no budget.
 	hard, soft, reserve int64
 	// evict is where the local deletion of tiered segments begins. Without an object store it equals soft.
-	evict  int64
-	usage  *dirs.Usage
-	wanted chan struct{} // wakes monitorDiskUsage; capacity 1
-	full   atomic.Bool   // the file system has rejected a write since the last check
-	spent  atomic.Bool   // produce requests are rejected for lack of space; set by monitorDiskUsage
-	// refused counts rejected writes.
-	refused atomic.Int64
+	evict          int64
+	usage          *dirs.Usage
+	checkRequested chan struct{} // wakes monitorDiskUsage; capacity 1
+	full           atomic.Bool   // the file system has rejected a write since the last check
+	exhausted      atomic.Bool   // produce requests are rejected for lack of space; set by monitorDiskUsage
+	// rejected counts rejected writes.
+	rejected atomic.Int64
 	// early counts the bytes that were deleted early.
 	early atomic.Int64
 }
 
 func newDiskBudget(cfg Config) *diskBudget {
-	d := &diskBudget{hard: cfg.DiskBudget, soft: cfg.DiskSoftBytes, wanted: make(chan struct{}, 1)}
+	d := &diskBudget{hard: cfg.DiskBudget, soft: cfg.DiskSoftBytes, checkRequested: make(chan struct{}, 1)}
 	if d.soft <= 0 || d.soft > d.hard {
 		d.soft = d.hard
 	}
@@ -73,8 +73,9 @@ func newDiskBudget(cfg Config) *diskBudget {
 	return d
 }
 
-// line returns the maximum total size of all logs after an append from origin. Coordinators may also use the reserve.
-func (d *diskBudget) line(origin storage.Origin) int64 {
+// limitFor returns the maximum total size of all logs after an append from origin. Coordinators may also use the
+// reserve.
+func (d *diskBudget) limitFor(origin storage.Origin) int64 {
 	if origin == storage.OriginClient {
 		return d.hard - d.reserve
 	}
@@ -88,47 +89,47 @@ func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 	}
 	used := d.usage.Bytes() + int64(bytes)
 	if used > d.evict {
-		d.look()
+		d.requestCheck()
 	}
-	if used <= d.line(origin) {
+	if used <= d.limitFor(origin) {
 		return nil
 	}
-	d.refused.Add(1) // increment first: monitorDiskUsage reads this counter when it wakes
-	d.look()
-	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetSpent, d.hard)
+	d.rejected.Add(1) // increment first: monitorDiskUsage reads this counter when it wakes
+	d.requestCheck()
+	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetExhausted, d.hard)
 }
 
-// tight reports whether clients' appends may soon be rejected, although there is still space. If old records can be
+// nearLimit reports whether clients' appends may soon be rejected, although there is still space. If old records can be
 // deleted early, this is true only above the soft limit.
-func (d *diskBudget) tight(used int64) bool {
+func (d *diskBudget) nearLimit(used int64) bool {
 	if d.hard <= 0 {
 		return false
 	}
-	line := d.line(storage.OriginClient)
+	line := d.limitFor(storage.OriginClient)
 	if d.soft < line {
 		return used > max(d.soft, line-d.reserve)
 	}
 	return used > line-d.reserve
 }
 
-var errBudgetSpent = errors.New("the disk budget is exhausted")
+var errBudgetExhausted = errors.New("the disk budget is exhausted")
 
-// NoRoom records that a write failed because the file system is full.
-func (d *diskBudget) NoRoom(err error) {
-	if d == nil || errors.Is(err, errBudgetSpent) {
+// RecordNoSpace records that a write failed because the file system is full.
+func (d *diskBudget) RecordNoSpace(err error) {
+	if d == nil || errors.Is(err, errBudgetExhausted) {
 		return
 	}
-	d.refused.Add(1)
+	d.rejected.Add(1)
 	d.full.Store(true)
-	d.look()
+	d.requestCheck()
 }
 
-// look triggers an immediate disk usage check.
-func (d *diskBudget) look() {
-	if len(d.wanted) > 0 {
+// requestCheck triggers an immediate disk usage check.
+func (d *diskBudget) requestCheck() {
+	if len(d.checkRequested) > 0 {
 		return
 	}
-	wake.Signal(d.wanted)
+	wake.Signal(d.checkRequested)
 }
 
 // DiskStats is the disk usage of this node's logs.
@@ -149,7 +150,7 @@ type DiskStats struct {
 func (n *Node) DiskStats() DiskStats {
 	s := DiskStats{
 		UsedBytes: n.cfg.Manager.DiskBytes(), BudgetBytes: n.disk.hard,
-		EarlyDroppedBytes: n.disk.early.Load(), RefusedWrites: n.disk.refused.Load(), Full: n.disk.spent.Load(),
+		EarlyDroppedBytes: n.disk.early.Load(), RefusedWrites: n.disk.rejected.Load(), Full: n.disk.exhausted.Load(),
 	}
 	for _, d := range n.cfg.Manager.Dirs() {
 		if d.Err != nil {
@@ -159,8 +160,8 @@ func (n *Node) DiskStats() DiskStats {
 	return s
 }
 
-// keepDisk keeps the logs within the disk budget, and frees as much space as possible if a file system is full.
-func (n *Node) keepDisk(ctx context.Context) {
+// monitorDiskUsage keeps the logs within the disk budget, and frees as much space as possible if a file system is full.
+func (n *Node) monitorDiskUsage(ctx context.Context) {
 	d := n.disk
 	again := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
 	defer again.Stop()
@@ -170,22 +171,22 @@ func (n *Node) keepDisk(ctx context.Context) {
 	// full is set while leadership should move to other brokers where possible.
 	full := false
 	for {
-		if d.hard > 0 || d.spent.Load() || full {
+		if d.hard > 0 || d.exhausted.Load() || full {
 			again.Reset(diskInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-again.C:
-		case <-d.wanted:
+		case <-d.checkRequested:
 		}
 		noRoom := d.full.Swap(false)
 		used := n.cfg.Manager.DiskBytes()
 		before := refused
-		refused = d.refused.Load()
+		refused = d.rejected.Load()
 		quiet := refused == before
 		over := d.hard > 0 && used > d.soft || !quiet
-		wait, freed := diskPause, false
+		wait, freed := minFreeSpaceInterval, false
 		var evicted, soon int64
 		if noRoom {
 			evicted = n.EvictTiered(ctx)
@@ -193,24 +194,24 @@ func (n *Node) keepDisk(ctx context.Context) {
 			evicted, soon = n.evictTiered(ctx, used-d.evict, d.evict)
 		}
 		if over || noRoom || full {
-			freed = n.relieveDisk(ctx, used, soon) || evicted > 0
+			freed = n.freeDiskSpace(ctx, used, soon) || evicted > 0
 			if !freed && soon == 0 {
 				wait = diskInterval
 			}
 			used = n.cfg.Manager.DiskBytes()
 		}
 		if full || !quiet {
-			full = !quiet && !freed || d.tight(used) || n.littleFree()
-			if n.life != nil { // a standalone node cannot transfer leadership
-				n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, full) })
+			full = !quiet && !freed || d.nearLimit(used) || n.lowOnDiskSpace()
+			if n.lifecycle != nil { // a standalone node cannot transfer leadership
+				n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, full) })
 			}
 		}
-		if spent := d.spent.Load(); !quiet && !spent {
-			d.spent.Store(true)
+		if spent := d.exhausted.Load(); !quiet && !spent {
+			d.exhausted.Store(true)
 			n.log.Warn("there is no room on the disk: a produce gets KAFKA_STORAGE_ERROR until records or topics are deleted",
 				"disk_full", noRoom, "used_bytes", used, "budget_bytes", d.hard)
-		} else if quiet && spent && !full && (d.hard <= 0 || used < d.line(storage.OriginClient)) {
-			d.spent.Store(false)
+		} else if quiet && spent && !full && (d.hard <= 0 || used < d.limitFor(storage.OriginClient)) {
+			d.exhausted.Store(false)
 			n.log.Info("there is room on the disk again", "used_bytes", used, "budget_bytes", d.hard)
 		}
 		pause.Reset(wait)
@@ -222,9 +223,9 @@ func (n *Node) keepDisk(ctx context.Context) {
 	}
 }
 
-// littleFree reports whether a data directory's file system is nearly full. It doesn't detect file system quotas, which
-// only show up as rejected writes.
-func (n *Node) littleFree() bool {
+// lowOnDiskSpace reports whether a data directory's file system is nearly full. It doesn't detect file system quotas,
+// which only show up as rejected writes.
+func (n *Node) lowOnDiskSpace() bool {
 	for _, dir := range n.cfg.Manager.Dirs() {
 		if total, free := n.cfg.FS.Usage(dir.Path); dir.Err == nil && free >= 0 && free < min(total/freeShare, maxFree) {
 			return true
@@ -233,13 +234,13 @@ func (n *Node) littleFree() bool {
 	return false
 }
 
-// relieveDisk frees space. It applies retention and removes all deleted files immediately. If there is a budget, it
+// freeDiskSpace frees space. It applies retention and removes all deleted files immediately. If there is a budget, it
 // then deletes records of topics without a retention override, down to the soft limit. It reports whether anything was
 // deleted: the size of all logs does not show that, since more may have been written meanwhile. soon is how many bytes
 // tiered storage is about to free; no records are given up for those.
-func (n *Node) relieveDisk(ctx context.Context, used, soon int64) (freed bool) {
+func (n *Node) freeDiskSpace(ctx context.Context, used, soon int64) (freed bool) {
 	early := n.disk.early.Load()
-	freed = n.retain(ctx) > 0
+	freed = n.applyRetention(ctx) > 0
 	n.removeDeletedNow()
 	after := n.cfg.Manager.DiskBytes()
 	if n.disk.hard > 0 && after-soon > n.disk.soft {
@@ -256,10 +257,10 @@ func (n *Node) removeDeletedNow() {
 	}
 }
 
-// unclaimed reports whether a topic uses the broker's default retention, so that its records may be deleted early. That
-// isn't the case for internal topics and for topics that override retention.ms or retention.bytes. Callers must exclude
-// topics whose cleanup.policy doesn't include delete.
-func unclaimed(img *metadata.Image, topic string) bool {
+// usesDefaultRetention reports whether a topic uses the broker's default retention, so that its records may be deleted
+// early. That isn't the case for internal topics and for topics that override retention.ms or retention.bytes. Callers
+// must exclude topics whose cleanup.policy doesn't include delete.
+func usesDefaultRetention(img *metadata.Image, topic string) bool {
 	if metadata.IsInternalTopic(topic) {
 		return false
 	}
@@ -275,8 +276,8 @@ type earlyCandidate struct {
 	l *storage.Log
 	// below is the offset at or below which the segments must end.
 	below int64
-	// newest is the largest timestamp up to and including the next segment.
-	newest int64
+	// maxTimestamp is the largest timestamp up to and including the next segment.
+	maxTimestamp int64
 	// bytes is the size of the next segment.
 	bytes int64
 	// taken is the number of segments that are already selected.
@@ -293,14 +294,14 @@ func (c *earlyCandidate) next(n *Node) bool {
 	if err != nil || !ok {
 		return false
 	}
-	c.newest, c.bytes = max(c.newest, newest), bytes
+	c.maxTimestamp, c.bytes = max(c.maxTimestamp, newest), bytes
 	return true
 }
 
 type earlyHeap []*earlyCandidate
 
 func (h earlyHeap) Len() int           { return len(h) }
-func (h earlyHeap) Less(i, j int) bool { return h[i].newest < h[j].newest }
+func (h earlyHeap) Less(i, j int) bool { return h[i].maxTimestamp < h[j].maxTimestamp }
 func (h earlyHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 func (h *earlyHeap) Push(x any)        { *h = append(*h, x.(*earlyCandidate)) }
 func (h *earlyHeap) Pop() any {
@@ -323,9 +324,9 @@ type earlyDrops struct {
 // they can be deleted. It logs the deletions and returns the number of bytes deleted.
 func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64) {
 	now := n.cfg.Clock.NowMillis()
-	img := n.newest.Load()
+	img := n.latest.Load()
 	topics := n.dropOldest(ctx, bytes, func(p *replica.Partition, l *storage.Log) (int64, bool) {
-		if !l.Config().Delete || !unclaimed(img, p.Name().Topic) || p.RemoteLog() != nil {
+		if !l.Config().Delete || !usesDefaultRetention(img, p.Name().Topic) || p.RemoteLog() != nil {
 			return 0, false
 		}
 		if _, err := l.RollActive(now, max(limit/earlyRollShare, minEarlyRoll)); err != nil {
@@ -354,7 +355,7 @@ func (n *Node) dropOldest(ctx context.Context, bytes int64,
 	now := n.cfg.Clock.NowMillis()
 	var candidates earlyHeap
 	n.eachOpen(ctx, func(p *replica.Partition) {
-		c := &earlyCandidate{p: p, l: p.OpenedLog(), newest: math.MinInt64}
+		c := &earlyCandidate{p: p, l: p.OpenedLog(), maxTimestamp: math.MinInt64}
 		if c.l.Err() != nil {
 			return
 		}

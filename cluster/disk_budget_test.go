@@ -330,7 +330,7 @@ func TestDiskBudget_hard_line(t *testing.T) {
 		if _, err := p.DeleteRecords(end - 2); err != nil {
 			t.Fatal(err)
 		}
-		n.Retain(context.Background())
+		n.ApplyRetention(context.Background())
 		// Deleted files wait for file.delete.delay.ms only until somebody needs the room.
 		if err := fillTopic(t, p, 1, time.Now()); err != nil && !errors.Is(err, storage.ErrNoSpace) {
 			t.Fatal(err)
@@ -373,7 +373,7 @@ func TestDiskBudget_space_is_freed_immediately(t *testing.T) {
 				if err := fillTopic(t, p, 40, time.Now().Add(-time.Minute)); (err != nil) != c.refused {
 					t.Fatal(err)
 				}
-				time.Sleep(2 * diskPause)
+				time.Sleep(2 * minFreeSpaceInterval)
 				testkit.Check(t, fillTopic(t, p, 1, time.Now()))
 				if start, _, _ := p.Offsets(); start < 15 {
 					t.Fatalf("it begins at %d", start)

@@ -59,7 +59,7 @@ func (n *Node) reportStall(ctx context.Context, stalled bool, millis int64, log 
 	} else {
 		n.log.Info("disk is responding again")
 	}
-	n.life.update(func(now int64, core *quorum.Lifecycle) { core.SetStalled(now, stalled) })
+	n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetStalled(now, stalled) })
 	_ = n.inLoop(ctx, func(m *quorum.Member) { m.SetDiskStalled(stalled) }) // fails only if the node is stopping
 }
 
@@ -68,7 +68,7 @@ func (n *Node) Standing() quorum.Standing {
 	if n.mayLead() {
 		return quorum.StandingCurrent
 	}
-	n.life.mu.Lock()
-	defer n.life.mu.Unlock()
-	return n.life.core.Standing(n.life.now())
+	n.lifecycle.mu.Lock()
+	defer n.lifecycle.mu.Unlock()
+	return n.lifecycle.core.Standing(n.lifecycle.now())
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Nodes send each other requests with Transport.Call: a byte for the kind, then JSON. The response is a
-// controllerAnswer encoded as JSON. An empty response means that the node has not joined the cluster yet.
+// controllerResponse encoded as JSON. An empty response means that the node has not joined the cluster yet.
 const (
 	callOperation byte = 1 + iota
 	callHeartbeat
@@ -43,8 +43,8 @@ type operationCall struct {
 	TimeoutMillis int64
 }
 
-// controllerAnswer is the response to any request between nodes.
-type controllerAnswer struct {
+// controllerResponse is the response to any request between nodes.
+type controllerResponse struct {
 	Result json.RawMessage `json:",omitempty"`
 	// Index is a metadata index that includes the operation's effect.
 	Index uint64       `json:",omitempty"`
@@ -165,7 +165,7 @@ func (n *Node) inLoop(ctx context.Context, fn func(*quorum.Member)) error {
 }
 
 // call sends a request to the controller. ErrNotController means that the request didn't arrive or had no effect.
-func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) (a controllerAnswer, err error) {
+func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) (a controllerResponse, err error) {
 	b, err := json.Marshal(body)
 	if err != nil {
 		return a, err
@@ -196,12 +196,12 @@ func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 		err = quorum.ErrNotController // the request had no effect here, so the caller tries the next controller
 	}
 	if err != nil {
-		a = controllerAnswer{Error: newRemoteError(err)}
+		a = controllerResponse{Error: newRemoteError(err)}
 	}
 	b, err := json.Marshal(a)
 	if err != nil {
 		n.log.Error("cannot encode the response to another node", "node", from, "error", err)
-		b, _ = json.Marshal(controllerAnswer{Error: newRemoteError(err)})
+		b, _ = json.Marshal(controllerResponse{Error: newRemoteError(err)})
 	}
 	return b
 }
@@ -210,7 +210,7 @@ func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 var errBadCall = errors.New("a request of another node can't be understood")
 
 // handleCall handles a request by its kind.
-func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerAnswer, err error) {
+func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerResponse, err error) {
 	if len(request) == 0 {
 		return a, errBadCall
 	}
@@ -237,7 +237,7 @@ func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerAnsw
 		result, err = n.handleFollowerProbe(body)
 	case callStopping:
 		var other stoppingBroker
-		if err := json.Unmarshal(body, &other); err != nil || n.life == nil {
+		if err := json.Unmarshal(body, &other); err != nil || n.lifecycle == nil {
 			return a, fmt.Errorf("%w: %w", errBadCall, err)
 		}
 		n.recordStoppingBroker(other)
@@ -252,7 +252,7 @@ func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerAnsw
 	return a, err
 }
 
-func (n *Node) handleOperation(ctx context.Context, body []byte) (a controllerAnswer, err error) {
+func (n *Node) handleOperation(ctx context.Context, body []byte) (a controllerResponse, err error) {
 	var c operationCall
 	if err := json.Unmarshal(body, &c); err != nil {
 		return a, fmt.Errorf("%w: %w", errBadCall, err)
@@ -294,25 +294,25 @@ func callController[T any](ctx context.Context, n *Node, kind byte, body any, lo
 
 // heartbeat sends this broker's heartbeat to the controller, and records which brokers the controller hasn't heard
 // from. It does not wait for an election: the next controller needs a current heartbeat, not this one.
-func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatAnswer, err error) {
+func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatResponse, err error) {
 	switch controller := n.Quorum().LeaderID; {
 	case controller < 0:
 		return a, quorum.ErrNoController
 	case controller == n.cfg.NodeID:
 		a, err = n.handleHeartbeat(ctx, h)
 	default:
-		var response controllerAnswer
+		var response controllerResponse
 		if response, err = n.call(ctx, controller, callHeartbeat, h); err == nil {
 			err = json.Unmarshal(response.Result, &a)
 		}
 	}
 	if err == nil && a.Status == quorum.HeartbeatAccepted {
-		err = n.inLoop(ctx, func(m *quorum.Member) { m.Misses(a.Silent) })
+		err = n.inLoop(ctx, func(m *quorum.Member) { m.RecordOverdue(a.Silent) })
 	}
 	return a, err
 }
 
-func (n *Node) handleHeartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatAnswer, err error) {
+func (n *Node) handleHeartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatResponse, err error) {
 	err = n.inLoop(ctx, func(m *quorum.Member) { a = m.Heartbeat(h) })
 	return a, err
 }
@@ -326,23 +326,23 @@ func (n *Node) DescribeQuorum(ctx context.Context) (quorum.Quorum, error) {
 }
 
 func (n *Node) describeLocalQuorum(ctx context.Context) (q quorum.Quorum, err error) {
-	e := n.inLoop(ctx, func(m *quorum.Member) { q, err = m.Described() })
+	e := n.inLoop(ctx, func(m *quorum.Member) { q, err = m.DescribeQuorum() })
 	return q, errors.Join(e, err)
 }
 
 // Join adds a node to the cluster, so that it replicates the metadata log. It can be called on any node, and retried.
 // It returns ErrNodeIDTaken if the ID belongs to another node.
-func (n *Node) Join(ctx context.Context, r JoinRequest) (JoinAnswer, error) {
-	return callController(ctx, n, callJoin, r, func(ctx context.Context) (JoinAnswer, error) {
+func (n *Node) Join(ctx context.Context, r JoinRequest) (JoinResponse, error) {
+	return callController(ctx, n, callJoin, r, func(ctx context.Context) (JoinResponse, error) {
 		return n.handleJoin(ctx,
 			r)
 	})
 }
 
-func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinAnswer, error) {
+func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 	for {
 		var change *quorum.VoterChange
-		var a JoinAnswer
+		var a JoinResponse
 		var err error
 		if e := n.inLoop(ctx, func(m *quorum.Member) { change, a, err = m.JoinStep(r) }); e != nil {
 			return a, e
@@ -350,7 +350,7 @@ func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinAnswer, error
 		if err != nil || change == nil {
 			return a, err
 		}
-		if c := n.newest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
+		if c := n.latest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
 			// The ID belongs to the new node from now on, so that peers reject the previous owner and accept the new node.
 			c := metadata.ControllerInfo{ID: c.ID, Directory: r.Directory, Internal: r.Internal}
 			if err := n.decide(quorum.NewProposal(ctx,
@@ -389,7 +389,7 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 		case takenSince.IsZero():
 			takenSince = time.Now()
 			n.log.Error("the cluster rejected this node", "error", err)
-		case time.Since(takenSince) >= quorum.RegisterRefusedMillis*time.Millisecond:
+		case time.Since(takenSince) >= quorum.RegisterRejectedMillis*time.Millisecond:
 			fail(fatal, fmt.Errorf("the cluster rejected this node: %w", err))
 			return
 		}

@@ -15,26 +15,27 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// openingInParallel is the number of logs that are opened concurrently. It may exceed the number of processors, since
+// maxConcurrentOpens is the number of logs that are opened concurrently. It may exceed the number of processors, since
 // much of the time is spent waiting for the disk.
-const openingInParallel = 8
+const maxConcurrentOpens = 8
 
 // hosts reports whether a node has a replica of a partition.
 func hosts(info *metadata.PartitionInfo, nodeID int32) bool {
 	return slices.Contains(info.Replicas, nodeID)
 }
 
-// adopt creates the partitions that an image assigns to this node at startup. Their logs are opened later.
-func (n *Node) adopt(img *metadata.Image) {
-	n.newest.Store(img)
+// createInitialPartitions creates the partitions that an image assigns to this node at startup. Their logs are opened
+// later.
+func (n *Node) createInitialPartitions(img *metadata.Image) {
+	n.latest.Store(img)
 	n.applying.Store(img)
 	if !n.cfg.KeepStrays {
 		n.moveStrays(img)
 	}
-	d := img.Everything()
+	d := img.FullDelta()
 	n.cordon(img)
-	n.change(d, img, false)
-	n.followAwaited(d, img)
+	n.reconcilePartitions(d, img, false)
+	n.updateAwaited(d, img)
 	n.image.Store(img)
 	n.imageAt.Broadcast()
 	n.subscribeMu.Lock()
@@ -49,10 +50,10 @@ func (n *Node) adopt(img *metadata.Image) {
 func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 	n.applying.Store(img)
 	for _, t := range d.DeletedTopics {
-		n.forget(t)
+		n.removeTopic(t)
 	}
-	added := n.change(d, img, true)
-	for _, tp := range n.followAwaited(d, img) {
+	added := n.reconcilePartitions(d, img, true)
+	for _, tp := range n.updateAwaited(d, img) {
 		if p, err := n.Partition(tp.Topic, tp.Partition); err == nil {
 			added = append(added, p)
 		}
@@ -71,8 +72,9 @@ func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// forget stops the partitions of a deleted topic and deletes their logs. When it returns, the topic name can be reused.
-func (n *Node) forget(t *metadata.TopicInfo) {
+// removeTopic stops the partitions of a deleted topic and deletes their logs. When it returns, the topic name can be
+// reused.
+func (n *Node) removeTopic(t *metadata.TopicInfo) {
 	hosted := metadata.EditShards(*n.hosted.Load())
 	h := metadata.ShardOfString(t.Name)
 	old, ok := hosted.Get(h, t.Name)
@@ -89,9 +91,9 @@ func (n *Node) forget(t *metadata.TopicInfo) {
 	}
 }
 
-// change creates, updates and removes this node's partitions according to the delta. It returns the new ones, whose
-// logs are not open yet. isNew is set if they were just created in the cluster.
-func (n *Node) change(d metadata.Delta, img *metadata.Image, isNew bool) (added []*replica.Partition) {
+// reconcilePartitions creates, updates and removes this node's partitions according to the delta. It returns the new
+// ones, whose logs are not open yet. isNew is set if they were just created in the cluster.
+func (n *Node) reconcilePartitions(d metadata.Delta, img *metadata.Image, isNew bool) (added []*replica.Partition) {
 	if len(d.Partitions) == 0 {
 		return nil
 	}
@@ -167,7 +169,7 @@ func (n *Node) openNew(added []*replica.Partition) {
 		return
 	}
 	var g errgroup.Group
-	g.SetLimit(openingInParallel)
+	g.SetLimit(maxConcurrentOpens)
 	for _, p := range added {
 		g.Go(func() error {
 			_, _ = p.Log()
@@ -180,7 +182,7 @@ func (n *Node) openNew(added []*replica.Partition) {
 // openAll opens all logs that are still closed after startup.
 func (n *Node) openAll(ctx context.Context) {
 	var g errgroup.Group
-	g.SetLimit(max(n.cfg.Static.Int("num.recovery.threads.per.data.dir"), openingInParallel/2))
+	g.SetLimit(max(n.cfg.Static.Int("num.recovery.threads.per.data.dir"), maxConcurrentOpens/2))
 	n.Partitions(func(p *replica.Partition) bool {
 		g.Go(func() error {
 			if ctx.Err() == nil {
@@ -195,14 +197,14 @@ func (n *Node) openAll(ctx context.Context) {
 
 // openLog implements replica.Host.Open.
 func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
-	img := n.newest.Load()
+	img := n.latest.Load()
 	if tp := p.Name(); n.awaitsDir(tp, img.Partition(tp.Topic, tp.Partition)) {
 		return nil, replica.ErrDirMissing
 	}
 	layers := n.layers(img, p.Name().Topic)
 	c := logConfig(img, p.Name().Topic, layers)
 	p.SetFlush(c)
-	l, err := n.cfg.Manager.OpenAs(p.Name(), p.TopicID(), c, dirs.Opening{New: p.IsNew, GivenUp: p.Gone})
+	l, err := n.cfg.Manager.OpenAs(p.Name(), p.TopicID(), c, dirs.Opening{New: p.IsNew, Canceled: p.Stopped})
 	if err == nil {
 		l.SetProducerExpiry(metadata.ProducerExpiryMillis(layers))
 	}
@@ -213,15 +215,15 @@ func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
 // start offset.
 func logConfig(img *metadata.Image, topic string, layers config.Layers) storage.LogConfig {
 	c := metadata.LogConfig(layers)
-	if state, _ := img.FollowState(topic); state.Copy() {
+	if state, _ := img.MirrorState(topic); state.IsMirror() {
 		c.RetentionMillis, c.RetentionBytes, c.Tiering = -1, -1, storage.TieringConfig{}
 	}
 	return c
 }
 
-// followState implements replica.Host.FollowState.
-func (n *Node) followState(topic string) (metadata.FollowState, string) {
-	return n.applying.Load().FollowState(topic)
+// followState implements replica.Host.MirrorState.
+func (n *Node) followState(topic string) (metadata.MirrorState, string) {
+	return n.applying.Load().MirrorState(topic)
 }
 
 func (n *Node) layers(img *metadata.Image, topic string) config.Layers {
@@ -235,7 +237,7 @@ func (n *Node) configure(d metadata.Delta, img *metadata.Image) {
 	}
 	if !d.ChangesBrokerSettings(n.cfg.NodeID) {
 		for _, r := range d.Configs {
-			if _, followed := metadata.FollowedTopicOf(r); r.Type != metadata.ResourceTopic && !followed {
+			if _, followed := metadata.MirrorTopicOf(r); r.Type != metadata.ResourceTopic && !followed {
 				continue
 			}
 			if t, ok := n.hosted.Load().Get(metadata.ShardOfString(r.Name), r.Name); ok {
@@ -285,7 +287,7 @@ func (n *Node) stopPartitions() {
 // their deletion, or their metadata was lost. These directories are never opened or deleted, and their old and new
 // names are logged.
 func (n *Node) moveStrays(img *metadata.Image) {
-	n.cfg.Manager.SetFuturesAside(func(tp storage.TopicPartition, id storage.TopicID) bool {
+	n.cfg.Manager.RenameOrphanedFutures(func(tp storage.TopicPartition, id storage.TopicID) bool {
 		t, info := img.Topic(tp.Topic), img.Partition(tp.Topic, tp.Partition)
 		return info != nil && hosts(info, n.cfg.NodeID) && (id == t.ID || id == storage.TopicID{})
 	})
@@ -298,7 +300,7 @@ func (n *Node) moveStrays(img *metadata.Image) {
 		if info != nil && hosts(info, n.cfg.NodeID) && (stored.TopicID == t.ID || stored.TopicID == metadata.TopicID{}) {
 			continue
 		}
-		if err := n.cfg.Manager.SetAside(stored.TP, stored.Dir); err != nil {
+		if err := n.cfg.Manager.RenameToStray(stored.TP, stored.Dir); err != nil {
 			n.log.Error("cannot rename a stray partition directory", "partition", stored.TP.String(), "dir",
 				stored.Dir, "error", err)
 		}

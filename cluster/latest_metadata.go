@@ -13,21 +13,21 @@ import (
 // AwaitLatestMetadata, which gets the commit index from the quorum (a Raft ReadIndex). Concurrent callers share one
 // request.
 
-// AwaitNewest calls done(nil) once this node has all metadata that was committed at the time of the call. If the broker
-// is still the leader according to that metadata, it had not been replaced at that time. done gets ErrNoController if
-// no controller responds in time. A standalone node always has the latest metadata.
-func (n *Node) AwaitNewest(done func(error)) {
+// AwaitLatestMetadata calls done(nil) once this node has all metadata that was committed at the time of the call. If
+// the broker is still the leader according to that metadata, it had not been replaced at that time. done gets
+// ErrNoController if no controller responds in time. A standalone node always has the latest metadata.
+func (n *Node) AwaitLatestMetadata(done func(error)) {
 	if n.cfg.Transport == nil {
 		done(nil)
 		return
 	}
-	n.newestReads.AwaitNewest(done)
+	n.latestReads.AwaitLatestMetadata(done)
 }
 
 // CatchUp returns nil once this node has applied all changes that were committed when CatchUp was called.
 func (n *Node) CatchUp(ctx context.Context) error {
 	newest := make(chan error, 1)
-	n.AwaitNewest(func(err error) { newest <- err })
+	n.AwaitLatestMetadata(func(err error) { newest <- err })
 	select {
 	case err := <-newest:
 		if err != nil {
@@ -36,6 +36,6 @@ func (n *Node) CatchUp(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	index := n.newest.Load().Index
+	index := n.latest.Load().Index
 	return n.AwaitImage(ctx, func(img *metadata.Image) bool { return img.Index >= index })
 }

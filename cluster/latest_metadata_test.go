@@ -27,8 +27,8 @@ func TestNode_AwaitLatestMetadata(t *testing.T) {
 	ask := func(n *testNode, index func() uint64) (answer chan error) {
 		answer = make(chan error, 1)
 		want := index()
-		n.AwaitNewest(func(err error) {
-			if err == nil && n.newest.Load().Index < want {
+		n.AwaitLatestMetadata(func(err error) {
+			if err == nil && n.latest.Load().Index < want {
 				err = errors.New("it doesn't know what was committed before it asked")
 			}
 			answer <- err

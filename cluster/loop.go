@@ -26,13 +26,13 @@ type raftMessage struct {
 // memberConfig returns the configuration of this node's quorum member.
 func (n *Node) memberConfig() quorum.MemberConfig {
 	cfg := quorum.MemberConfig{
-		NodeID: n.cfg.NodeID, ClusterID: n.cfg.ClusterID, Voters: n.cfg.Voters, Newcomer: n.cfg.Newcomer,
+		NodeID: n.cfg.NodeID, ClusterID: n.cfg.ClusterID, Voters: n.cfg.Voters, JoinedExisting: n.cfg.JoinedExisting,
 		Directory: n.cfg.Directory, Internal: n.cfg.Internal, FS: n.cfg.FS, MetadataDir: n.cfg.MetadataDir,
 		Sync: n.host.Fsync, Static: n.cfg.Static, Logger: n.log, Random: n.cfg.Random,
 		NowMillis: n.monotonicMillis, WallMillis: n.cfg.Clock.NowMillis,
 		LoadImage: n.loadImage, Apply: func(c quorum.Committed) { n.committed(c) }, Changed: n.quorumChanged,
-		Background: n.background.Go, Disk: n.runDiskJob, Reads: n.newestReads,
-		Former: n.cfg.Succession.Former, Together: n.cfg.Succession.Together,
+		Background: n.background.Go, Disk: n.runDiskJob, Reads: n.latestReads,
+		Former: n.cfg.Succession.Former, SimultaneousStart: n.cfg.Succession.SimultaneousStart,
 	}
 	if n.cfg.Transport != nil {
 		cfg.Send = n.cfg.Transport.Send
@@ -72,7 +72,7 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 		op.Missing = found.Missing
 	}
 	if op.NewDirs {
-		n.cfg.Manager.Settle() // a registered directory ID must be on disk after a crash
+		n.cfg.Manager.AwaitStartupSyncs() // a registered directory ID must be on disk after a crash
 	}
 	return op, nil
 }
@@ -89,9 +89,9 @@ func (n *Node) loadImage(img *metadata.Image) error {
 	}
 	// Clients may rely on the first metadata change, and the next startup relies on the directory IDs.
 	if n.host.Fsync || !n.singleDir() {
-		n.cfg.Manager.Settle()
+		n.cfg.Manager.AwaitStartupSyncs()
 	}
-	n.adopt(img)
+	n.createInitialPartitions(img)
 	close(n.caughtUp)
 	return nil
 }
@@ -147,7 +147,7 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 			m.Lost(exit)
 		case fn := <-n.onLoop:
 			fn(m)
-		case <-n.newestReads.Came():
+		case <-n.latestReads.Arrived():
 		case <-n.applyQueue.emptied:
 		case <-wake.C:
 		}

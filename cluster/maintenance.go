@@ -25,7 +25,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 	millis := func(name string) time.Duration { return replica.SaturatedMillis(n.cfg.Static.Long(name)) }
 	retention := millis("log.retention.check.interval.ms")
 	retain := n.cfg.Clock.Rounds(min(initialTaskDelay, retention), retention,
-		n.anyOpen(ctx, (*replica.Partition).Outlived))
+		n.anyOpen(ctx, (*replica.Partition).RetentionDue))
 	defer retain.Stop()
 	checkpoint := newTask(initialTaskDelay,
 		min(millis("log.flush.offset.checkpoint.interval.ms"), millis("log.flush.start.offset.checkpoint.interval.ms")))
@@ -36,7 +36,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 	defer producers.Stop()
 	highWatermark := millis("replica.high.watermark.checkpoint.interval.ms")
 	committed := newTask(highWatermark, highWatermark)
-	deleted := n.cfg.Clock.Rounds(deletionInterval, deletionInterval, n.cfg.Manager.DeletedDue)
+	deleted := n.cfg.Clock.Rounds(deletionInterval, deletionInterval, n.cfg.Manager.RemovalDue)
 	defer deleted.Stop()
 	flush := time.NewTimer(math.MaxInt64)
 	defer func() {
@@ -50,7 +50,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 		case <-ctx.Done():
 			return
 		case <-retain.C:
-			retain.Over(n.retain(ctx) > 0)
+			retain.Over(n.applyRetention(ctx) > 0)
 		case <-checkpoint.timer.C:
 			if err := n.cfg.Manager.Checkpoint(); err != nil {
 				n.log.Error("cannot write recovery points; recovery after a crash will take longer", "error", err)
@@ -104,7 +104,7 @@ func (t task) again() { t.timer.Reset(t.interval) }
 // eachOpen calls fn for each partition whose log is open, until ctx ends.
 func (n *Node) eachOpen(ctx context.Context, fn func(*replica.Partition)) {
 	n.Partitions(func(p *replica.Partition) bool {
-		if p.OpenedLog() != nil && !p.Gone() {
+		if p.OpenedLog() != nil && !p.Stopped() {
 			fn(p)
 		}
 		return ctx.Err() == nil
@@ -119,13 +119,13 @@ func (n *Node) anyOpen(ctx context.Context, due func(p *replica.Partition, wallM
 	}
 }
 
-// Retain applies retention to every log now.
-func (n *Node) Retain(ctx context.Context) { n.retain(ctx) }
+// ApplyRetention applies retention to every log now.
+func (n *Node) ApplyRetention(ctx context.Context) { n.applyRetention(ctx) }
 
-// retain applies retention to every log and returns how many segments it deleted.
-func (n *Node) retain(ctx context.Context) (segments int) {
+// applyRetention applies retention to every log and returns how many segments it deleted.
+func (n *Node) applyRetention(ctx context.Context) (segments int) {
 	now := n.cfg.Clock.NowMillis()
-	n.eachOpen(ctx, func(p *replica.Partition) { segments += p.Retain(now) })
+	n.eachOpen(ctx, func(p *replica.Partition) { segments += p.ApplyRetention(now) })
 	n.cfg.Clock.Note(clock.Due{SegmentsDeleted: segments})
 	return segments
 }

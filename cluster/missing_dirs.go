@@ -49,9 +49,9 @@ func (n *Node) awaitsDir(tp storage.TopicPartition, info *metadata.PartitionInfo
 	return info != nil && info.Abandoned() && hosts(info, n.cfg.NodeID) && !n.cfg.Manager.Holds(tp)
 }
 
-// followAwaited updates Node.awaited. It returns the partitions that got a leader although their directory is still
+// updateAwaited updates Node.awaited. It returns the partitions that got a leader although their directory is still
 // missing. Those are re-created empty.
-func (n *Node) followAwaited(d metadata.Delta, img *metadata.Image) (recreated []storage.TopicPartition) {
+func (n *Node) updateAwaited(d metadata.Delta, img *metadata.Image) (recreated []storage.TopicPartition) {
 	if len(d.DeletedTopics) > 0 {
 		for tp := range n.awaited {
 			if !n.awaitsDir(tp, img.Partition(tp.Topic, tp.Partition)) {

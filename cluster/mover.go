@@ -74,7 +74,7 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) 
 		case err != nil && ended:
 			n.log.Error("cannot move partition; it stays in its data directory", "partition", name, "to", to, "error", err)
 			return
-		case ended && mv.Made():
+		case ended && mv.Completed():
 			n.log.Info("moved partition to another data directory", "partition", name, "to", to)
 			return
 		case ended:
@@ -94,7 +94,7 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) 
 
 // moveLimit returns the combined rate limit of all moves, in bytes per second.
 func (n *Node) moveLimit() int64 {
-	return n.layers(n.newest.Load(), "").Long(config.Broker, "replica.alter.log.dirs.io.max.bytes.per.second")
+	return n.layers(n.latest.Load(), "").Long(config.Broker, "replica.alter.log.dirs.io.max.bytes.per.second")
 }
 
 // moveThrottle keeps a node's moves below a limit, which may change at any time. Copied bytes are a debt that is paid

@@ -73,9 +73,9 @@ type Config struct {
 	DisconnectClients func()
 	// Voters are the initial voters of a new metadata log. If it is nil, this node is the only voter.
 	Voters []int32
-	// Newcomer is set if the node has joined an existing cluster, with the voters of its JoinAnswer. It does not vote
-	// until it has caught up.
-	Newcomer bool
+	// JoinedExisting is set if the node has joined an existing cluster, with the voters of its JoinResponse. It does not
+	// vote until it has caught up.
+	JoinedExisting bool
 	// Internal is the address at which other nodes reach this one, HOST:PORT.
 	Internal string
 	// Directory is the id of the node's metadata directory.
@@ -134,12 +134,12 @@ type Node struct {
 	committed func(quorum.Committed)
 	// imageAt announces each new image.
 	imageAt     *wake.Broadcaster
-	newestReads *quorum.NewestReads
+	latestReads *quorum.ReadIndexQueue
 
 	image atomic.Pointer[metadata.Image]
-	// newest includes all committed changes, and logs take their configs from it. It is ahead of image until a change is
+	// latest includes all committed changes, and logs take their configs from it. It is ahead of image until a change is
 	// applied.
-	newest atomic.Pointer[metadata.Image]
+	latest atomic.Pointer[metadata.Image]
 	// applying is the image that is being applied to the partitions, or was applied last.
 	applying atomic.Pointer[metadata.Image]
 	quorum   atomic.Pointer[quorum.Quorum]
@@ -156,7 +156,7 @@ type Node struct {
 	cleaner     *cleaner
 	isr         *replica.ISRChanges
 	contacts    replica.BrokerContacts
-	life        *brokerLifecycle // nil on a standalone node or dedicated controller
+	lifecycle   *brokerLifecycle // nil on a standalone node or dedicated controller
 	leaseEnded  atomic.Pointer[func()]
 	onServing   servingWatchers
 	// unclean is set if acknowledged records may have been lost before this startup. It is only set in a cluster.
@@ -194,13 +194,13 @@ func New(cfg Config) *Node {
 		diskJobDone: make(chan struct{}, 1), onLoop: make(chan func(*quorum.Member)),
 		leaderChanged: wake.NewBroadcaster(), caughtUp: make(chan struct{}), registered: make(chan struct{}),
 		applyQueue: newApplyQueue(), imageAt: wake.NewBroadcaster(),
-		producerIDs: newProducerIDs(), newestReads: quorum.NewNewestReads(),
+		producerIDs: newProducerIDs(), latestReads: quorum.NewReadIndexQueue(),
 		controllerOnly: cfg.Static.ControllerOnly(), awaited: map[storage.TopicPartition]bool{},
 	}
 	n.committed = n.enqueueChange
 	n.image.Store(&metadata.Image{})
 	n.quorum.Store(&quorum.Quorum{LeaderID: -1})
-	n.newest.Store(&metadata.Image{})
+	n.latest.Store(&metadata.Image{})
 	n.applying.Store(&metadata.Image{})
 	n.hosted.Store(&metadata.ShardMap[string, *hostedTopic]{})
 	n.flushes.changed = make(chan struct{}, 1)
@@ -212,10 +212,10 @@ func New(cfg Config) *Node {
 	n.host = &replica.Host{
 		Disk:   n.disk,
 		NodeID: cfg.NodeID, Fsync: cfg.Durability == DurabilityFsync, NowMillis: n.nowMillis,
-		WallMillis: cfg.Clock.NowMillis, FollowState: n.followState,
+		WallMillis: cfg.Clock.NowMillis, MirrorState: n.followState,
 		Open: n.openLog, Background: n.background.Go, FlushLater: n.flushes.add, OnOpenFailure: n.openFailed,
 		LagMillis: cfg.Static.Long("replica.lag.time.max.ms"),
-		Broker:    func(id int32) *metadata.BrokerInfo { return n.newest.Load().Broker(id) },
+		Broker:    func(id int32) *metadata.BrokerInfo { return n.latest.Load().Broker(id) },
 	}
 	if cfg.DialReplica != nil {
 		n.host.Contacts = &n.contacts
@@ -225,18 +225,18 @@ func New(cfg Config) *Node {
 	n.host.Remote = n.newRemoteReader()
 	n.isr = replica.NewISRChanges(n.host.LagMillis, n.nowMillis, n.alterPartitions)
 	n.isr.Log = n.log
-	n.host.OnISRChange, n.host.OnRoleChange, n.host.OnOpen = n.isr.Add, n.isr.Note, n.opened
+	n.host.OnISRChange, n.host.OnRoleChange, n.host.OnOpen = n.isr.Add, n.isr.Track, n.opened
 	if cfg.Manager != nil {
 		if !cfg.Manager.CleanStart() {
-			n.host.Recover(openingInParallel)
+			n.host.Recover(maxConcurrentOpens)
 		}
 		n.host.CheckpointedHighWatermark = cfg.Manager.CheckpointedHighWatermark
 	}
 	n.setUpTiering()
 	n.counts.nodeID = cfg.NodeID
-	n.Subscribe(n.counts.note)
-	if n.life = n.newLifecycle(); n.life != nil {
-		n.host.HasLease = n.life.mayLead
+	n.Subscribe(n.counts.recordDelta)
+	if n.lifecycle = n.newLifecycle(); n.lifecycle != nil {
+		n.host.HasLease = n.lifecycle.mayLead
 	}
 	if n.replication = n.newReplication(); n.replication != nil {
 		n.Subscribe(n.followLeaders)
@@ -275,7 +275,7 @@ func (n *Node) Partition(topic string, partition int32) (*replica.Partition, err
 	if ok && partition >= 0 && int(partition) < len(t.partitions) && t.partitions[partition] != nil {
 		return t.partitions[partition], nil
 	}
-	if n.newest.Load().Partition(topic, partition) != nil { // another node hosts it, or it is being added or removed
+	if n.latest.Load().Partition(topic, partition) != nil { // another node hosts it, or it is being added or removed
 		return nil, replica.ErrNotLeader
 	}
 	return nil, replica.ErrUnknownTopicOrPartition
@@ -308,7 +308,7 @@ func (n *Node) Subscribe(fn func(metadata.Delta, *metadata.Image)) {
 	n.subscribers = append(n.subscribers, fn)
 	if n.adopted {
 		img := n.image.Load()
-		fn(img.Everything(), img)
+		fn(img.FullDelta(), img)
 	}
 }
 
@@ -340,13 +340,13 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, m.Close(replica.ErrShuttingDown)) }()
 	defer close(n.stopped)
-	if err := n.noteStart(); err != nil {
+	if err := n.detectUncleanStart(); err != nil {
 		return err
 	}
 	fatal := make(chan error, 1)
 	n.background.Go(func() { n.applyQueue.run(ctx.Done(), n.applyChange) })
 	if n.cfg.Transport == nil {
-		if err := m.StartAlone(ctx, n.registration); err != nil {
+		if err := m.StartStandalone(ctx, n.registration); err != nil {
 			return err
 		}
 		if err := n.checkTieredStore(); err != nil {
@@ -355,7 +355,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		close(n.ready)
 		n.startParts(ctx, fatal)
 	} else {
-		if err := m.StartAmongOthers(ctx); err != nil {
+		if err := m.StartInCluster(ctx); err != nil {
 			return err
 		}
 		n.background.Go(func() { n.rejoin(ctx, fatal) })
@@ -374,7 +374,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 				return
 			}
 			close(n.ready)
-			n.live(ctx, fatal)
+			n.runLifecycle(ctx, fatal)
 			select {
 			case <-n.registered:
 				n.startParts(ctx, fatal)
@@ -399,8 +399,8 @@ func (n *Node) startParts(ctx context.Context, fatal chan<- error) {
 	close(n.working)
 	n.background.Go(func() { n.maintain(ctx, maintaining.Release) })
 	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })
-	n.background.Go(func() { n.keepDisk(ctx) })
-	if n.life != nil {
+	n.background.Go(func() { n.monitorDiskUsage(ctx) })
+	if n.lifecycle != nil {
 		n.contacts.Send = func(broker int32, done func(bool)) { n.probeFollower(ctx, broker, done) }
 		n.background.Go(func() { n.watchDisks(ctx) })
 	}
@@ -425,8 +425,8 @@ func (n *Node) Raft(from int32, message []byte) {
 
 // Lost handles the exit of another node's process.
 func (n *Node) Lost(exit quorum.ProcessExit) {
-	if n.life != nil && exit.Concerns(n.newest.Load()) {
-		n.life.update(func(_ int64, core *quorum.Lifecycle) { core.OtherGone(exit.Node) })
+	if n.lifecycle != nil && exit.Concerns(n.latest.Load()) {
+		n.lifecycle.update(func(_ int64, core *quorum.Lifecycle) { core.OnBrokerExited(exit.Node) })
 	}
 	select {
 	case n.lost <- exit:

@@ -301,7 +301,7 @@ func TestMetadataSnapshots(t *testing.T) {
 			case <-ctx.Done():
 			}
 		}()
-		if err := n.Run(ctx); !errors.Is(err, quorum.ErrMetadataDamaged) {
+		if err := n.Run(ctx); !errors.Is(err, quorum.ErrMetadataCorrupt) {
 			t.Fatal(err)
 		}
 	})

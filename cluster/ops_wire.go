@@ -34,7 +34,7 @@ func operations() []operationKind {
 		{"CreateTopics", metadata.CreateTopics{}, []metadata.CreatedTopic(nil)},
 		{"DeleteTopics", metadata.DeleteTopics{}, []metadata.DeletedTopic(nil)},
 		{"CreatePartitions", metadata.CreatePartitions{}, []metadata.GrownTopic(nil)},
-		{"AlterConfigs", metadata.AlterConfigs{}, []*metadata.Refusal(nil)},
+		{"AlterConfigs", metadata.AlterConfigs{}, []*metadata.APIError(nil)},
 		{"ElectLeaders", metadata.ElectLeaders{}, []metadata.TopicElections(nil)},
 		{"AlterReassignments", metadata.AlterReassignments{}, []metadata.TopicElections(nil)},
 		{"UpdateFeatures", metadata.UpdateFeatures{}, nil},
@@ -44,9 +44,9 @@ func operations() []operationKind {
 		{"RegisterBroker", metadata.RegisterBroker{}, metadata.BrokerRegistration{}},
 		{"RegisterController", metadata.RegisterController{}, nil},
 		{"AlterPartitions", metadata.AlterPartitions{}, []metadata.AlteredPartition(nil)},
-		{"CreateACLs", metadata.CreateACLs{}, []*metadata.Refusal(nil)},
+		{"CreateACLs", metadata.CreateACLs{}, []*metadata.APIError(nil)},
 		{"DeleteACLs", metadata.DeleteACLs{}, []metadata.DeletedACLs(nil)},
-		{"AlterClientQuotas", metadata.AlterClientQuotas{}, []*metadata.Refusal(nil)},
+		{"AlterClientQuotas", metadata.AlterClientQuotas{}, []*metadata.APIError(nil)},
 		{"AlterScramCredentials", metadata.AlterScramCredentials{}, []metadata.ScramResult(nil)},
 		{"CreateToken", metadata.CreateToken{}, metadata.Token{}},
 		{"ChangeToken", metadata.ChangeToken{}, int64(0)},
@@ -54,7 +54,7 @@ func operations() []operationKind {
 		{"SetLink", metadata.SetLink{}, nil},
 		{"RemoveLink", metadata.RemoveLink{}, nil},
 		{"SetLinkNotes", metadata.SetLinkNotes{}, nil},
-		{"FollowTopics", metadata.FollowTopics{}, []*metadata.Refusal(nil)},
+		{"FollowTopics", metadata.FollowTopics{}, []*metadata.APIError(nil)},
 		{"MoveFollowed", metadata.MoveFollowed{}, nil},
 		{"ShareAuthority", metadata.ShareAuthority{}, nil},
 		{"RecordBackup", metadata.RecordBackup{}, nil},
@@ -116,7 +116,7 @@ func unknownOperation(name string) string { return fmt.Sprintf("operation %q", n
 // the controller may be older than this node.
 func orUnsupported(op metadata.Operation, err error) error {
 	if k, e := kindOf(op); e == nil && strings.HasSuffix(err.Error(), errBadCall.Error()+": "+unknownOperation(k.name)) {
-		return metadata.Refuse(kerr.UnsupportedVersion, "The cluster's controller has an older version.")
+		return metadata.NewAPIError(kerr.UnsupportedVersion, "The cluster's controller has an older version.")
 	}
 	return err
 }
@@ -141,7 +141,7 @@ type remoteError struct {
 	Sentinel string `json:",omitempty"`
 	// Kafka is its Kafka error code.
 	Kafka int16 `json:",omitempty"`
-	// Refused indicates that the error is a *metadata.Refusal with this Message.
+	// Refused indicates that the error is a *metadata.APIError with this Message.
 	Refused bool   `json:",omitempty"`
 	Message string `json:",omitempty"`
 }
@@ -167,7 +167,7 @@ func sentinels() []sentinel {
 
 func newRemoteError(err error) *remoteError {
 	e := &remoteError{Message: err.Error()}
-	var refusal *metadata.Refusal
+	var refusal *metadata.APIError
 	var kafka *kerr.Error
 	switch {
 	case errors.As(err, &refusal):
@@ -190,7 +190,7 @@ func (e *remoteError) restore() error {
 	case e == nil:
 		return nil
 	case e.Refused:
-		return &metadata.Refusal{Kafka: metadata.KafkaError(e.Kafka), Message: e.Message}
+		return &metadata.APIError{Kafka: metadata.KafkaError(e.Kafka), Message: e.Message}
 	}
 	r := &restoredError{message: e.Message}
 	for _, s := range sentinels() {

@@ -49,7 +49,7 @@ func TestOperations_survive_the_way_to_another_node(t *testing.T) {
 }
 
 func TestResults_survive_the_way_to_another_node(t *testing.T) {
-	want := []*metadata.Refusal{nil, metadata.Refuse(kerr.InvalidConfig, "no %s", "such thing"),
+	want := []*metadata.APIError{nil, metadata.NewAPIError(kerr.InvalidConfig, "no %s", "such thing"),
 		{Kafka: kerr.PolicyViolation}}
 	b, err := json.Marshal(want)
 	testkit.Check(t, err)
@@ -70,9 +70,9 @@ func TestErrors_survive_the_way_to_another_node(t *testing.T) {
 			t.Errorf("%v came as a lack of room", err)
 		}
 	}
-	var rejection *metadata.Refusal
+	var rejection *metadata.APIError
 	if got := overTheWire(t, fmt.Errorf("row: %w",
-		metadata.Refuse(kerr.InvalidPartitions, "there are %d", 3))); !errors.As(got, &rejection) ||
+		metadata.NewAPIError(kerr.InvalidPartitions, "there are %d", 3))); !errors.As(got, &rejection) ||
 		rejection.Kafka != kerr.InvalidPartitions || rejection.Message != "there are 3" {
 		t.Errorf("a refusal came as %v", got)
 	}
@@ -86,7 +86,7 @@ func TestErrors_survive_the_way_to_another_node(t *testing.T) {
 
 // The text is that of released versions.
 func TestAn_operation_that_an_older_controller_does_not_know_is_an_unsupported_version(t *testing.T) {
-	var a controllerAnswer
+	var a controllerResponse
 	testkit.Check(t, json.Unmarshal([]byte(`{"Error":{"Message":`+
 		`"a request of another node can't be understood: operation \"CreateACLs\""}}`), &a))
 	if err := orUnsupported(metadata.CreateACLs{}, a.Error.restore()); !errors.Is(err, kerr.UnsupportedVersion) {
@@ -104,11 +104,11 @@ func TestAn_operation_that_an_older_controller_does_not_know_is_an_unsupported_v
 
 func overTheWire(t *testing.T, err error) error {
 	t.Helper()
-	b, e := json.Marshal(controllerAnswer{Error: newRemoteError(err)})
+	b, e := json.Marshal(controllerResponse{Error: newRemoteError(err)})
 	if e != nil {
 		t.Fatal(e)
 	}
-	var a controllerAnswer
+	var a controllerResponse
 	if e := json.Unmarshal(b, &a); e != nil {
 		t.Fatal(e)
 	}

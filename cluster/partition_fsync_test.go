@@ -333,7 +333,7 @@ func (d *fsyncing) later() {
 
 func (d *fsyncing) wants(t *testing.T, what string, highWatermark int64) {
 	t.Helper()
-	if _, got, _ := d.p.Marks(); got != highWatermark {
+	if _, got, _ := d.p.OffsetsNoSync(); got != highWatermark {
 		t.Errorf("%s: the high watermark is %d, not %d", what, got, highWatermark)
 	}
 }

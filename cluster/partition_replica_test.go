@@ -417,7 +417,7 @@ func TestISRChanges_are_batched(t *testing.T) {
 			alone.ISR, alone.PartitionEpoch = []int32{1}, 2
 			one.Update(&alone, 1)
 			testkit.Check(t, one.Serving())
-			c.Note(one.Partition)
+			c.Track(one.Partition)
 			ps = append(ps, one)
 		}
 		go c.Run(ctx)

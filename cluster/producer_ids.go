@@ -35,7 +35,7 @@ func (n *Node) NextProducerID(ctx context.Context) (int64, error) {
 		if err != nil {
 			return -1, fmt.Errorf("cannot allocate producer IDs: %w", err)
 		}
-		n.cfg.Manager.Settle() // the metadata log is synced, but its directory may be new
+		n.cfg.Manager.AwaitStartupSyncs() // the metadata log is synced, but its directory may be new
 		p.next, p.left = result.(int64), metadata.ProducerIDBlock
 	}
 	id := p.next

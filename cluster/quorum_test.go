@@ -106,7 +106,7 @@ func TestJoin(t *testing.T) {
 		if q := seed.Quorum(); !slices.Equal(q.Voters, []int32{1}) {
 			t.Fatal(q)
 		}
-		join := func(wish int32, dir byte) JoinAnswer {
+		join := func(wish int32, dir byte) JoinResponse {
 			t.Helper()
 			a, err := seed.Join(context.Background(), JoinRequest{NodeID: wish, Directory: metadata.TopicID{15: dir},
 				Internal: "127.0.0.1:1"})

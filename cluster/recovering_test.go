@@ -184,7 +184,7 @@ func TestNode_TOPIC_a_log_that_is_being_recovered_can_be_deleted(t *testing.T) {
 	p := n.partition("slow", 0)
 	var went sync.WaitGroup
 	went.Go(func() { n.remove("slow") })
-	for !p.Gone() {
+	for !p.Stopped() {
 		runtime.Gosched()
 	}
 	fs := n.fs.(*vfs.Mem)

@@ -45,11 +45,12 @@ func someID(n byte) (id metadata.TopicID) {
 
 // releasedOperations returns the operations that nodes send to their controller, with results.
 func releasedOperations() []releasedCall {
-	refused := metadata.Refuse(kerr.InvalidReplicationFactor, "Replication factor: 4 larger than available brokers: 3.")
+	refused := metadata.NewAPIError(kerr.InvalidReplicationFactor,
+		"Replication factor: 4 larger than available brokers: 3.")
 	orders := []storage.TopicPartition{{Topic: "orders", Partition: 2}, {Topic: "payments", Partition: 1}}
 	elections := []metadata.TopicElections{{Topic: "orders",
 		Partitions: []metadata.PartitionOutcome{{Partition: 1},
-			{Partition: 2, Refusal: metadata.Refuse(kerr.ElectionNotNeeded, "")}}}}
+			{Partition: 2, Refusal: metadata.NewAPIError(kerr.ElectionNotNeeded, "")}}}}
 	info := metadata.PartitionInfo{
 		Replicas: []int32{1, 2, 3, 4}, ISR: []int32{1, 2}, Leader: 1, Offline: []int32{3}, LeaderEpoch: 7,
 		PartitionEpoch: 19, Adding: []int32{4}, Removing: []int32{3},
@@ -76,22 +77,22 @@ func releasedOperations() []releasedCall {
 		}),
 		call("DeleteTopics", metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: new("orders")}, {ID: someID(2)}}},
 			[]metadata.DeletedTopic{
-				{Name: new("orders"), ID: someID(1)}, {ID: someID(2), Refusal: metadata.Refuse(kerr.UnknownTopicID, "")},
+				{Name: new("orders"), ID: someID(1)}, {ID: someID(2), Refusal: metadata.NewAPIError(kerr.UnknownTopicID, "")},
 			}),
 		call("CreatePartitions", metadata.CreatePartitions{ValidateOnly: true,
 			Topics: []metadata.MorePartitions{{Topic: "orders", Total: 8, Assignment: [][]int32{{1, 2}, {2, 3}}},
 				{Topic: "payments", Total: 2}}},
 			[]metadata.GrownTopic{{Topic: "orders"},
-				{Topic: "payments", Refusal: metadata.Refuse(kerr.InvalidPartitions, "Topic already has 2 partition(s).")}}),
+				{Topic: "payments", Refusal: metadata.NewAPIError(kerr.InvalidPartitions, "Topic already has 2 partition(s).")}}),
 		call("AlterConfigs", metadata.AlterConfigs{Incremental: true, ValidateOnly: true, NodeID: 2,
-			Refused: []*metadata.Refusal{nil, metadata.Refuse(kerr.InvalidRequest, "no such broker")},
+			Refused: []*metadata.APIError{nil, metadata.NewAPIError(kerr.InvalidRequest, "no such broker")},
 			Resources: []metadata.ConfigAlteration{
 				{Resource: metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "orders"},
 					Changes: []metadata.ConfigChange{{Key: "cleanup.policy", Op: metadata.ConfigAppend, Value: new("delete")},
 						{Key: "retention.ms", Op: metadata.ConfigDelete}}},
 				{Resource: metadata.ConfigResource{Type: metadata.ResourceBroker, Name: "2"},
 					Changes: []metadata.ConfigChange{{Key: "log.cleaner.threads", Value: new("2")}}},
-			}}, []*metadata.Refusal{nil, metadata.Refuse(kerr.InvalidRequest, "no such broker")}),
+			}}, []*metadata.APIError{nil, metadata.NewAPIError(kerr.InvalidRequest, "no such broker")}),
 		call("ElectLeaders", metadata.ElectLeaders{Type: metadata.UncleanElection,
 			Topics: []metadata.PartitionsOf{{Topic: "orders", Partitions: []int32{1, 2}}}}, elections),
 		call("ElectLeaders-all", metadata.ElectLeaders{}, []metadata.TopicElections(nil)),
@@ -119,15 +120,15 @@ func releasedOperations() []releasedCall {
 			{TopicID: someID(1), Partition: 4, LeaderEpoch: 3, PartitionEpoch: 5,
 				ISR: []metadata.ISRMember{{BrokerID: 1, BrokerEpoch: -1}}},
 		}}, []metadata.AlteredPartition{{TopicID: someID(1), Partition: 2, Info: &info},
-			{TopicID: someID(1), Partition: 4, Refusal: metadata.Refuse(kerr.FencedLeaderEpoch, "")}}),
+			{TopicID: someID(1), Partition: 4, Refusal: metadata.NewAPIError(kerr.FencedLeaderEpoch, "")}}),
 		call("CreateACLs", metadata.CreateACLs{ACLs: []metadata.ACL{acl}},
-			[]*metadata.Refusal{nil, metadata.Refuse(kerr.InvalidRequest, "Invalid empty resource name")}),
+			[]*metadata.APIError{nil, metadata.NewAPIError(kerr.InvalidRequest, "Invalid empty resource name")}),
 		call("DeleteACLs", metadata.DeleteACLs{Filters: []metadata.ACLFilter{
 			{ResourceType: 2, PatternType: 2, Name: new("orders-new"), Principal: new("User:alice"), Host: new("*"),
 				Operation: 3, Permission: 3},
 			{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1},
 		}}, []metadata.DeletedACLs{{ACLs: []metadata.ACL{acl}},
-			{Refusal: metadata.Refuse(kerr.PolicyViolation, "too many")}}),
+			{Refusal: metadata.NewAPIError(kerr.PolicyViolation, "too many")}}),
 		call("CreateToken", metadata.CreateToken{Owner: "User:alice", Requester: "User:bob", Renewers: []string{"User:carol"},
 			LifeMillis: 604800000, RenewMillis: 86400000}, metadata.Token{ID: "AQIDBAUGBwgJCgsMDQ4PEA", Owner: "User:alice",
 			Requester: "User:bob", Renewers: []string{"User:carol"}, IssuedMillis: 1, ExpiresMillis: 86400001,
@@ -145,11 +146,11 @@ func releasedOperations() []releasedCall {
 		call("SetLinkNotes", metadata.SetLinkNotes{Link: "prod", Notes: map[string]string{"part/groups": "ok"}}, nil),
 		call("FollowTopics", metadata.FollowTopics{Link: "prod", Topics: []metadata.SourceTopic{{Name: "orders",
 			ID: someID(1), LeaderEpochs: []int32{3, 0}, Configs: map[string]string{"retention.ms": "-1"}}}},
-			[]*metadata.Refusal{refused}),
-		call("MoveFollowed", metadata.MoveFollowed{Link: "prod", From: []metadata.FollowState{metadata.Promoting},
+			[]*metadata.APIError{refused}),
+		call("MoveFollowed", metadata.MoveFollowed{Link: "prod", From: []metadata.MirrorState{metadata.Promoting},
 			To: metadata.Sealed, Topics: []metadata.MovedTopic{{Name: "orders", Reason: "forced", Ends: []int64{7, 0}}},
 			Promotion: metadata.Promotion{DeadlineMillis: 1800000000000, QuietMillis: 1000, Force: true, Why: "stopped"}}, nil),
-		call("MoveFollowed-begun", metadata.MoveFollowed{Link: "prod", From: []metadata.FollowState{metadata.Following},
+		call("MoveFollowed-begun", metadata.MoveFollowed{Link: "prod", From: []metadata.MirrorState{metadata.Following},
 			To: metadata.Promoting, Topics: []metadata.MovedTopic{{Name: "orders"}},
 			Promotion: metadata.Promotion{BegunMillis: 1799999900000, DeadlineMillis: 1800000000000}}, nil),
 		call("ShareAuthority", metadata.ShareAuthority{Certificate: "-----BEGIN CERTIFICATE-----", SealedKey: "c2VhbGVk"},
@@ -163,13 +164,14 @@ func releasedOperations() []releasedCall {
 			{Entity: []metadata.QuotaEntityPart{{Type: "user", Name: new("alice")}, {Type: "client-id"}},
 				Changes: []metadata.QuotaChange{{Key: "producer_byte_rate", Value: &rate}, {Key: "request_percentage"}}},
 			{Entity: []metadata.QuotaEntityPart{{Type: "planet", Name: new("mars")}}},
-		}}, []*metadata.Refusal{nil, metadata.Refuse(kerr.InvalidRequest, "Unhandled client quota entity type: planet")}),
+		}}, []*metadata.APIError{nil, metadata.NewAPIError(kerr.InvalidRequest,
+			"Unhandled client quota entity type: planet")}),
 		call("AlterScramCredentials", metadata.AlterScramCredentials{
 			Deletions: []metadata.ScramDeletion{{User: "alice", Mechanism: 2}},
 			Upsertions: []metadata.ScramUpsertion{{User: "bob", Mechanism: 1, Credential: metadata.ScramCredential{
 				Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096}}},
 		}, []metadata.ScramResult{{User: "alice"},
-			{User: "bob", Refusal: metadata.Refuse(kerr.UnacceptableCredential, "Too few iterations")}}),
+			{User: "bob", Refusal: metadata.NewAPIError(kerr.UnacceptableCredential, "Too few iterations")}}),
 	}
 }
 
@@ -211,15 +213,15 @@ func releasedQuestions() []releasedCall {
 	return []releasedCall{
 		{"heartbeat", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 31, Applied: 4711, Ready: true,
 			WantDrain: true, Full: true, HeardMillis: 250},
-			quorum.HeartbeatAnswer{Fenced: true, LeaseMillis: 2000, MayStop: true,
-				Silent: []quorum.Silence{{BrokerID: 3, Millis: 1500}}}},
+			quorum.HeartbeatResponse{Fenced: true, LeaseMillis: 2000, MayStop: true,
+				Silent: []quorum.OverdueBroker{{BrokerID: 3, Millis: 1500}}}},
 		{"heartbeat-stale", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 30, HeardMillis: -1},
-			quorum.HeartbeatAnswer{Status: quorum.HeartbeatStaleEpoch}},
+			quorum.HeartbeatResponse{Status: quorum.HeartbeatStaleEpoch}},
 		{"join", callJoin, JoinRequest{NodeID: 4, Directory: someID(6), Internal: "broker-4:7946", New: true},
-			JoinAnswer{NodeID: 4, ClusterID: "Iw2J32raRq2ikuLUUQ_oag", Voters: []int32{1, 2, 3}}},
+			JoinResponse{NodeID: 4, ClusterID: "Iw2J32raRq2ikuLUUQ_oag", Voters: []int32{1, 2, 3}}},
 		{"join-again", callJoin, JoinRequest{NodeID: 4, Directory: someID(6), Internal: "broker-4:7946",
 			Formation: "0102 1700000000000"},
-			JoinAnswer{NodeID: 4, ClusterID: "Iw2J32raRq2ikuLUUQ_oag", Voters: []int32{1, 2, 3}}},
+			JoinResponse{NodeID: 4, ClusterID: "Iw2J32raRq2ikuLUUQ_oag", Voters: []int32{1, 2, 3}}},
 		{"quorum", callQuorum, struct{}{}, quorum.Quorum{
 			LeaderID: 1, LeaderEpoch: 5, HighWatermark: 4711, LogEndOffset: 4712, Voters: []int32{1, 2, 3}, Learners: []int32{4},
 			Progress: map[int32]quorum.ReplicaProgress{2: {Match: 4711, LastContactMillis: 1_700_000_000_000}, 3: {Match: 4000}},
@@ -228,11 +230,11 @@ func releasedQuestions() []releasedCall {
 }
 
 // check compares a call with its file, and returns the file's request body and answer.
-func (c releasedCall) check(t *testing.T, body any) (json.RawMessage, controllerAnswer) {
+func (c releasedCall) check(t *testing.T, body any) (json.RawMessage, controllerResponse) {
 	t.Helper()
 	request, err := json.Marshal(body)
 	testkit.Check(t, err)
-	a := controllerAnswer{Index: 4711}
+	a := controllerResponse{Index: 4711}
 	if a.Result, err = json.Marshal(c.result); err != nil {
 		t.Fatal(err)
 	}
@@ -244,7 +246,7 @@ func (c releasedCall) check(t *testing.T, body any) (json.RawMessage, controller
 	if kind != strconv.Itoa(int(c.kind)) {
 		t.Errorf("%s is a request of kind %s", c.form, kind)
 	}
-	var answered controllerAnswer
+	var answered controllerResponse
 	testkit.Check(t, json.Unmarshal([]byte(lines[1]), &answered))
 	return json.RawMessage(sent), answered
 }
@@ -327,17 +329,17 @@ func TestReleased_errors_are_understood_as_by_other_versions(t *testing.T) {
 		{"storage", storage.ErrStorage}, {"unknown-partition", replica.ErrUnknownTopicOrPartition},
 		{"not-leader", replica.ErrNotLeader},
 		{"deadline", context.DeadlineExceeded}, {"canceled", context.Canceled},
-		{"kafka", kerr.NotController}, {"refusal", metadata.Refuse(kerr.PolicyViolation, "why")},
+		{"kafka", kerr.NotController}, {"refusal", metadata.NewAPIError(kerr.PolicyViolation, "why")},
 	}
 	for _, f := range forms {
 		e := newRemoteError(f.err)
 		e.Message = "why"
-		b, err := json.Marshal(controllerAnswer{Error: e})
+		b, err := json.Marshal(controllerResponse{Error: e})
 		testkit.Check(t, err)
-		var a controllerAnswer
+		var a controllerResponse
 		testkit.Check(t, json.Unmarshal(released.Form(t, "error-"+f.form+".txt", append(b, '\n')), &a))
 		got := a.Error.restore()
-		var refusal, want *metadata.Refusal
+		var refusal, want *metadata.APIError
 		if errors.As(f.err, &want) {
 			if !errors.As(got, &refusal) {
 				t.Fatalf("%s is read as %v", f.form, got)

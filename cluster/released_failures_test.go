@@ -15,7 +15,7 @@ func releasedRackOperations() []releasedCall {
 func releasedFailureQuestions() []releasedCall {
 	return []releasedCall{
 		{"heartbeat-stalled", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 31, Stalled: true},
-			quorum.HeartbeatAnswer{Silent: []quorum.Silence{{BrokerID: 3, Millis: 1500, BrokerEpoch: 33}}}},
+			quorum.HeartbeatResponse{Silent: []quorum.OverdueBroker{{BrokerID: 3, Millis: 1500, BrokerEpoch: 33}}}},
 		{"quorum-stalled", callQuorum, struct{}{}, quorum.Quorum{StalledDisks: []int32{2}}},
 		{"follower-probe", callFollowerProbe, followerProbe{LeaderID: 2}, true},
 	}

@@ -14,7 +14,7 @@ func (n *Node) newRemoteReader() *object.Reader {
 	}
 	r := object.NewReader(object.Config{
 		Store:      n.cfg.TieredStore,
-		StoreID:    func() string { return n.newest.Load().RemoteStoreID() },
+		StoreID:    func() string { return n.latest.Load().RemoteStoreID() },
 		CacheBytes: n.cfg.Static.Long(config.RemoteCacheBytes),
 		Log:        n.log,
 		Now:        func() time.Duration { return time.Since(n.started) },
@@ -44,5 +44,5 @@ func (n *Node) RemoteReadStats() (object.Stats, bool) {
 	if n.host.Remote == nil {
 		return object.Stats{}, false
 	}
-	return n.host.Remote.Stats(n.newest.Load()), true
+	return n.host.Remote.Stats(n.latest.Load()), true
 }

@@ -23,7 +23,7 @@ func (n *Node) newReplication() *replication.Replicator {
 	r := replication.New(replication.Config{
 		Self: n.cfg.NodeID, Dial: n.cfg.DialReplica, Log: n.log, Now: n.nowMillis, Fsync: n.host.Fsync,
 		BrokerEpoch: func() int64 {
-			if b := n.newest.Load().Broker(n.cfg.NodeID); b != nil {
+			if b := n.latest.Load().Broker(n.cfg.NodeID); b != nil {
 				return b.Epoch
 			}
 			return -1
@@ -79,7 +79,7 @@ func (n *Node) followTopic(name string) {
 // alterPartitions is the send function of replica.ISRChanges.
 func (n *Node) alterPartitions(ctx context.Context, changes []metadata.AlterPartition) ([]metadata.AlteredPartition,
 	error) {
-	b := n.newest.Load().Broker(n.cfg.NodeID)
+	b := n.latest.Load().Broker(n.cfg.NodeID)
 	if b == nil {
 		return nil, errNotRegistered
 	}
@@ -93,5 +93,5 @@ func (n *Node) alterPartitions(ctx context.Context, changes []metadata.AlterPart
 
 var errNotRegistered = errors.New("this broker isn't registered")
 
-// ReplicaHeard records that another broker is fetching from this one.
-func (n *Node) ReplicaHeard(broker int32) { n.contacts.Add(broker) }
+// RecordReplicaFetch records that another broker is fetching from this one.
+func (n *Node) RecordReplicaFetch(broker int32) { n.contacts.Add(broker) }

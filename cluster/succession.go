@@ -10,7 +10,7 @@ type Succession struct {
 	// Incarnation identifies the broker's process. If the broker is registered with it, it keeps its leaderships. If it is
 	// zero, a new ID is generated, so other brokers take over from the earlier process.
 	Incarnation metadata.TopicID
-	// Together is set if all nodes of the cluster start at the same moment. A voter then campaigns without waiting for an
-	// existing leader.
-	Together bool
+	// SimultaneousStart is set if all nodes of the cluster start at the same moment. A voter then campaigns without
+	// waiting for an existing leader.
+	SimultaneousStart bool
 }

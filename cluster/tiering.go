@@ -24,7 +24,7 @@ func (n *Node) setUpTiering() {
 		Standalone: n.cfg.Transport == nil})
 	n.host.Tier = n.tier
 	n.host.OnRoleChange = func(p *replica.Partition) {
-		n.isr.Note(p)
+		n.isr.Track(p)
 		n.tier.RoleChanged(p)
 	}
 	n.Subscribe(n.tier.Changed)

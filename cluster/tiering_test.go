@@ -372,7 +372,7 @@ func TestTiering_dedicated_controllers_need_no_store(t *testing.T) {
 		registered(t, controller)
 		store := &testStore{}
 		net.config = func(c *Config) {
-			c.Newcomer = true
+			c.JoinedExisting = true
 			withStore(t, store.faulty())(c)
 		}
 		n := &tieredNode{testNode: net.join(t, controller, 11), store: store}

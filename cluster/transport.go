@@ -14,10 +14,10 @@ type Transport interface {
 	Call(ctx context.Context, to int32, request []byte) ([]byte, error)
 }
 
-// JoinRequest asks the controller to add a node to the cluster. JoinAnswer holds what that node needs to start.
+// JoinRequest asks the controller to add a node to the cluster. JoinResponse holds what that node needs to start.
 type (
-	JoinRequest = quorum.JoinRequest
-	JoinAnswer  = quorum.JoinAnswer
+	JoinRequest  = quorum.JoinRequest
+	JoinResponse = quorum.JoinResponse
 )
 
 // ErrNodeIDTaken is the error for a joining node whose ID belongs to another node.

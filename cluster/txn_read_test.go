@@ -52,7 +52,7 @@ func TestReads_TXN_22_FETCH_16_17_19_while_transactions_end(t *testing.T) {
 						}
 						if _, err := p.Append(replica.AppendRequest{
 							Batch: batchtest.Parse(batch.EndTxnMarker(time.Now().UnixMilli(), pid, epoch+1, kind, 0)), Acks: -1,
-							Origin: storage.OriginCoordinator, RaisedEpoch: true,
+							Origin: storage.OriginCoordinator, BumpedEpoch: true,
 						}); err != nil {
 							t.Error(err)
 							return

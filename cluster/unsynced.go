@@ -46,11 +46,11 @@ func afterStart(before string, known, clean, fsync bool, boot string) (unclean b
 	return unclean, boot
 }
 
-// noteStart determines whether acknowledged records may have been lost before this startup, and must run before
-// anything is written. A standalone node needs no unsyncedFile, and removes an old one, which its own records would
-// invalidate. It uses new leader epochs after every unclean shutdown. That costs nothing, since no other node could
-// lead.
-func (n *Node) noteStart() (err error) {
+// detectUncleanStart determines whether acknowledged records may have been lost before this startup, and must run
+// before anything is written. A standalone node needs no unsyncedFile, and removes an old one, which its own records
+// would invalidate. It uses new leader epochs after every unclean shutdown. That costs nothing, since no other node
+// could lead.
+func (n *Node) detectUncleanStart() (err error) {
 	if n.cfg.Transport != nil {
 		n.unclean, err = updateUnsyncedFile(n.cfg.FS, n.cfg.MetadataDir, n.cfg.Manager.CleanStart(), n.host.Fsync,
 			n.cfg.BootID)

@@ -30,14 +30,14 @@ func (n *Node) RollTopic(topic string) error {
 func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 	now := n.WallMillis()
 	err = n.eachLog(topic, func(p *replica.Partition, l *storage.Log) error {
-		before, _, _ := p.Marks()
+		before, _, _ := p.OffsetsNoSync()
 		if n.tier != nil && p.RemoteLog() != nil {
 			if err := n.tier.Settle(p); err != nil {
 				return err
 			}
 		}
-		segments := p.Retain(now)
-		if after, _, _ := p.Marks(); p.Serving() == nil {
+		segments := p.ApplyRetention(now)
+		if after, _, _ := p.OffsetsNoSync(); p.Serving() == nil {
 			removed.Records += after - before
 			removed.Segments += segments
 		}
@@ -49,7 +49,7 @@ func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 // CompactTopic compacts the topic's logs on this node as far as min.compaction.lag.ms allows, regardless of the dirty
 // ratio. It first rolls the active segments, which can't be compacted.
 func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedRecords, err error) {
-	s := cleanerSettingsOf(n.layers(n.newest.Load(), ""))
+	s := cleanerSettingsOf(n.layers(n.latest.Load(), ""))
 	now := n.WallMillis()
 	err = n.eachLog(topic, func(p *replica.Partition, l *storage.Log) error {
 		if p.Cleanable() == nil {
@@ -60,7 +60,7 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 		}
 		for {
 			r, err := l.Clean(storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(s.dedupeBytes, s.loadFactor),
-				BufferBytes: s.bufferBytes / 2, Pace: func(int) (bool, error) { return false, ctx.Err() }})
+				BufferBytes: s.bufferBytes / 2, Throttle: func(int) (bool, error) { return false, ctx.Err() }})
 			if err != nil {
 				return err
 			}
@@ -80,7 +80,7 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 func (n *Node) eachLog(topic string, fn func(*replica.Partition, *storage.Log) error) error {
 	var errs []error
 	n.Partitions(func(p *replica.Partition) bool {
-		if p.Name().Topic != topic || p.Gone() {
+		if p.Name().Topic != topic || p.Stopped() {
 			return true
 		}
 		l, err := p.Log()

@@ -15,7 +15,7 @@ func responseCode(err error) int16 {
 		return kerr.InvalidProducerEpoch.Code // TXN-07: never PRODUCER_FENCED
 	case errors.Is(err, storage.ErrInvalidTxnState):
 		return kerr.InvalidTxnState.Code
-	case errors.Is(err, storage.ErrTxnMoved):
+	case errors.Is(err, storage.ErrStaleVerification):
 		// The transaction coordinator isn't available yet. The client must retry.
 		return kerr.CoordinatorLoadInProgress.Code
 	}

@@ -27,7 +27,7 @@ func (s *Shard) streamsHeartbeat(out *coord.Output, c Caller, r *kmsg.StreamsGro
 	done streams.Answer) {
 	g, kafkaErr := s.modernFor(out, modern.Streams, r.Group, r.MemberEpoch == 0)
 	if kafkaErr != nil {
-		resp := streams.Refusal(r, metadata.Refuse(kafkaErr, "%s", groupErrorMessage(kafkaErr, modern.Streams, r.Group)))
+		resp := streams.Refusal(r, metadata.NewAPIError(kafkaErr, "%s", groupErrorMessage(kafkaErr, modern.Streams, r.Group)))
 		out.Reply(func() { done(resp, nil) })
 		return
 	}

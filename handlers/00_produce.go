@@ -45,8 +45,8 @@ type produceTopic struct {
 	rows []produceRow
 }
 
-// failed sets the entry's error. Its offsets and times become -1 (PROD-16).
-func (row *produceRow) failed(code int16) {
+// setError sets the entry's error. Its offsets and times become -1 (PROD-16).
+func (row *produceRow) setError(code int16) {
 	row.code = code
 	row.info = storage.AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1, LogStartOffset: -1}
 }
@@ -128,9 +128,9 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 			at++
 			switch {
 			case rejected:
-				row.failed(kerr.TransactionalIDAuthorizationFailed.Code)
+				row.setError(kerr.TransactionalIDAuthorizationFailed.Code)
 			case r.Version >= 13 && name == "":
-				row.failed(kerr.UnknownTopicID.Code)
+				row.setError(kerr.UnknownTopicID.Code)
 			default:
 				part, verified, err := p.check(req, name, i, j, sent, admitted)
 				if err == nil {
@@ -203,7 +203,7 @@ func (p *produceCall) rejectUnauthorizedTopics(req *kmsg.ProduceRequest, nameOf 
 		rows := make([]produceRow, len(req.Topics[i].Partitions))
 		for j := range rows {
 			rows[j].partition = req.Topics[i].Partitions[j].Partition
-			rows[j].failed(kerr.TopicAuthorizationFailed.Code)
+			rows[j].setError(kerr.TopicAuthorizationFailed.Code)
 		}
 		p.topics[i].rows, p.errs = rows, true
 	}
@@ -245,7 +245,7 @@ func (e *rowError) Error() string { return e.err.Error() + ": " + e.message }
 func (e *rowError) Unwrap() error { return e.err }
 
 func (p *produceCall) fail(row *produceRow, err error) {
-	row.failed(p.h.code(err))
+	row.setError(p.h.code(err))
 	var rejected *storage.AppendError
 	if errors.As(err, &rejected) {
 		row.info.LogStartOffset = rejected.LogStartOffset
@@ -258,7 +258,7 @@ func (p *produceCall) fail(row *produceRow, err error) {
 	if errors.As(err, &withMessage) {
 		row.message = &withMessage.message
 	}
-	var rejection *metadata.Refusal
+	var rejection *metadata.APIError
 	if errors.As(err, &rejection) && rejection.Message != "" {
 		row.message = &rejection.Message
 	}

@@ -41,15 +41,15 @@ type fetchPartition struct {
 
 // fetchRow is the response entry for one partition.
 type fetchRow struct {
-	ask  *fetchPartition
-	part Partition
-	code int16
-	read replica.ReadResult
+	request *fetchPartition
+	part    Partition
+	code    int16
+	read    replica.ReadResult
 
-	preferred int32 // the replica from which the consumer should read instead
-	elsewhere bool  // the preferred field is set
+	preferred    int32 // the replica from which the consumer should read instead
+	hasPreferred bool  // the preferred field is set
 
-	looked     bool  // it has been read without an error
+	wasRead    bool  // it has been read without an error
 	endSegment int64 // the segment that held the readable end at that time
 }
 
@@ -99,12 +99,12 @@ func (h *Handlers) fetch(r *wire.Request) {
 	asked, code := f.open(req, img)
 	r.Body = nil // the request may be parked for a long time, and the body is no longer needed
 	if code != 0 {
-		f.refuse(code, nil)
+		f.respondError(code, nil)
 		return
 	}
 	f.resolve(asked, img)
 	if len(f.rows) > 0 && f.isolation != replica.ReadUncommitted && f.isolation != replica.ReadCommitted {
-		f.refuse(kerr.InvalidRequest.Code, errorRows(req, kerr.InvalidRequest.Code))
+		f.respondError(kerr.InvalidRequest.Code, errorRows(req, kerr.InvalidRequest.Code))
 		return
 	}
 	f.last = f.maxWait <= 0
@@ -113,7 +113,7 @@ func (h *Handlers) fetch(r *wire.Request) {
 		f.maxWait, f.minBytes = time.Duration(h.settings.remoteFetchMaxWait.Load()), max(f.minBytes, 1)
 	}
 	if len(f.rows) == 0 || f.maxWait <= 0 || f.satisfied() {
-		f.answer()
+		f.respond()
 		return
 	}
 	f.park()
@@ -164,13 +164,13 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 		} else {
 			row.part = part
 		}
-		row.ask = a
+		row.request = a
 		found++
 	}
 	f.rows = f.all[:found:found]
 	for i, m := range append(unknownIDs, unknown...) { // in Kafka's order
 		row := &f.all[found+i]
-		row.ask, row.code = &asked[m.at], m.code
+		row.request, row.code = &asked[m.at], m.code
 		row.read.Aborted = []storage.AbortedTxn{} // not null, as in Kafka; in other error entries it is null
 	}
 }
@@ -180,7 +180,7 @@ func (f *fetchCall) read() {
 	left, atLeastOne := f.maxBytes, true
 	f.downloading = false
 	var image *metadata.Image
-	if f.selects() {
+	if f.selectsReplica() {
 		image = f.h.Metadata.Image()
 	}
 	for i := range f.rows {
@@ -194,21 +194,21 @@ func (f *fetchCall) read() {
 			continue
 		}
 		var err error
-		limit := min(int64(row.ask.maxBytes), left)
+		limit := min(int64(row.request.maxBytes), left)
 		ask := replica.ReadRequest{
-			Offset: row.ask.offset, MaxBytes: max(limit, 0), AtLeastOne: atLeastOne, Isolation: f.isolation,
-			CurrentLeaderEpoch: row.ask.currentLeaderEpoch, LastFetchedEpoch: row.ask.lastFetchedEpoch,
+			Offset: row.request.offset, MaxBytes: max(limit, 0), AtLeastOne: atLeastOne, Isolation: f.isolation,
+			CurrentLeaderEpoch: row.request.currentLeaderEpoch, LastFetchedEpoch: row.request.lastFetchedEpoch,
 			ToLogEnd:     f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted,
 			FromFollower: f.replicaID == consumerReplica && f.r.Version >= followerFetchSince, // FETCH-28
 			Acknowledged: f.last,
 		}
 		if image != nil {
-			if row.preferred, row.elsewhere = f.preferred(row, image); row.elsewhere {
+			if row.preferred, row.hasPreferred = f.preferred(row, image); row.hasPreferred {
 				ask.MaxBytes, ask.AtLeastOne = 0, false // the consumer gets the records from that replica (FETCH-26)
 			}
 		}
 		switch {
-		case f.r.Version < fetchZstdSince && f.rejectsZstdTopic(row.ask.topic):
+		case f.r.Version < fetchZstdSince && f.rejectsZstdTopic(row.request.topic):
 			row.read, err = replica.ReadResult{}, kerr.UnsupportedCompressionType
 		case f.r.Version < fetchBatchesSince:
 			row.read, err = f.readLegacy(row, ask)
@@ -220,8 +220,8 @@ func (f *fetchCall) read() {
 			err = nil
 		}
 		row.code = f.h.code(err)
-		if err == nil && !row.looked {
-			row.looked, row.endSegment = true, row.read.EndSegment
+		if err == nil && !row.wasRead {
+			row.wasRead, row.endSegment = true, row.read.EndSegment
 		}
 		if limit < 0 && row.hasRecords() { // with a negative limit, not even one batch may be sent
 			row.release()
@@ -248,7 +248,7 @@ func (f *fetchCall) satisfied() bool {
 	bytes := int64(0)
 	for i := range f.rows {
 		row := &f.rows[i]
-		if row.code != 0 || row.elsewhere || row.read.Diverging != nil || row.read.OlderSegment ||
+		if row.code != 0 || row.hasPreferred || row.read.Diverging != nil || row.read.OlderSegment ||
 			row.read.EndSegment > row.endSegment || row.full(f.isolation) {
 			return true
 		}
@@ -274,13 +274,13 @@ func (f *fetchCall) reauthorize() {
 	rights := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
 	for i := range f.rows {
 		row := &f.rows[i]
-		name := row.ask.topic
+		name := row.request.topic
 		if f.r.Version >= 13 {
-			name = row.ask.resolved
+			name = row.request.resolved
 		}
 		if !rights.may(name) {
 			row.release()
-			row.code, row.elsewhere, row.read.Aborted = kerr.TopicAuthorizationFailed.Code, false, []storage.AbortedTxn{}
+			row.code, row.hasPreferred, row.read.Aborted = kerr.TopicAuthorizationFailed.Code, false, []storage.AbortedTxn{}
 		}
 	}
 }
@@ -299,8 +299,8 @@ func (row *fetchRow) release() {
 	row.read = replica.ReadResult{}
 }
 
-// refuse responds with a top-level error.
-func (f *fetchCall) refuse(code int16, rows []kmsg.FetchResponseTopic) {
+// respondError responds with a top-level error.
+func (f *fetchCall) respondError(code int16, rows []kmsg.FetchResponseTopic) {
 	f.r.SetResult(code)
 	resp := kmsg.NewPtrFetchResponse()
 	resp.ErrorCode, resp.Topics = code, rows
@@ -328,9 +328,9 @@ func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 	return topics
 }
 
-// answer responds with what was read. The session decides which partitions the response includes, and whether the
+// respond responds with what was read. The session decides which partitions the response includes, and whether the
 // request is still valid.
-func (f *fetchCall) answer() {
+func (f *fetchCall) respond() {
 	if f.throttled() {
 		return
 	}
@@ -338,7 +338,7 @@ func (f *fetchCall) answer() {
 	id, code := f.ctx.finish(&rows)
 	if code != 0 {
 		f.release()
-		f.refuse(code, nil)
+		f.respondError(code, nil)
 		return
 	}
 	result := int16(0)

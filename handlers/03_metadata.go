@@ -160,9 +160,9 @@ func (v *metadataView) byNames(names []string, create bool) {
 		for _, name := range names {
 			switch {
 			case !v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, name):
-				v.refused(name, false)
+				v.unauthorized(name, false)
 			case creates && v.img.Topic(name) == nil && !v.h.mayCreate(v.r, name):
-				v.refused(name, metadata.IsInternalTopic(name))
+				v.unauthorized(name, metadata.IsInternalTopic(name))
 			default:
 				described = append(described, name)
 			}
@@ -181,7 +181,7 @@ func (h *Handlers) mayCreate(r *wire.Request, topic string) bool {
 	return h.mayCluster(r, kmsg.ACLOperationCreate) || h.mayTopic(r, kmsg.ACLOperationCreate, topic)
 }
 
-func (v *metadataView) refused(name string, internal bool) {
+func (v *metadataView) unauthorized(name string, internal bool) {
 	row := kmsg.NewMetadataResponseTopic()
 	row.ErrorCode, row.Topic, row.IsInternal = kerr.TopicAuthorizationFailed.Code, &name, internal
 	row.AuthorizedOperations = operationsOmitted

@@ -108,7 +108,7 @@ func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t meta
 	if t.Name != nil {
 		topic = img.Topic(*t.Name)
 	} else if topic = img.TopicByID(t.ID); topic == nil {
-		row.Refusal = metadata.Refuse(kerr.UnknownTopicID, "This server does not host this topic ID.")
+		row.Refusal = metadata.NewAPIError(kerr.UnknownTopicID, "This server does not host this topic ID.")
 		return row
 	} else {
 		row.Name = &topic.Name
@@ -119,9 +119,9 @@ func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t meta
 	case !h.mayTopic(r, kmsg.ACLOperationDescribe, *row.Name):
 		row.Name = t.Name
 	case topic == nil:
-		row.Refusal = metadata.Refuse(kerr.UnknownTopicOrPartition, "This server does not host this topic-partition.")
+		row.Refusal = metadata.NewAPIError(kerr.UnknownTopicOrPartition, "This server does not host this topic-partition.")
 		return row
 	}
-	row.Refusal = metadata.Refuse(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
+	row.Refusal = metadata.NewAPIError(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
 	return row
 }

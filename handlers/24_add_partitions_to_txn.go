@@ -13,7 +13,7 @@ import (
 type txnPartitions struct {
 	partitions []storage.TopicPartition
 	codes      []int16
-	refused    bool
+	rejected   bool
 }
 
 // add adds partitions of a topic. allowed is set if the client is authorized to write to it.
@@ -22,7 +22,7 @@ func (t *txnPartitions) add(img *metadata.Image, topic string, partitions []int3
 		code := checkTxnPartition(img, topic, n, allowed)
 		t.partitions, t.codes = append(t.partitions, storage.TopicPartition{Topic: topic, Partition: n}),
 			append(t.codes, code)
-		t.refused = t.refused || code != 0
+		t.rejected = t.rejected || code != 0
 	}
 }
 
@@ -83,7 +83,7 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 		reply()
 		return
 	}
-	if requested.refused {
+	if requested.rejected {
 		requested.markNotAttempted()
 		reply()
 		return
@@ -136,7 +136,7 @@ func (h *Handlers) addPartitionsBatched(r *wire.Request, req *kmsg.AddPartitions
 		}
 		producer := txncoord.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}
 		switch {
-		case a.refused:
+		case a.rejected:
 			a.markNotAttempted()
 			all.done()
 		case t.VerifyOnly:

@@ -18,9 +18,9 @@ const (
 func (h *Handlers) mayAlterACLs(r *wire.Request) error {
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):
-		return metadata.Refuse(kerr.ClusterAuthorizationFailed, clusterNotAllowed)
+		return metadata.NewAPIError(kerr.ClusterAuthorizationFailed, clusterNotAllowed)
 	case h.Authorizer == nil:
-		return metadata.Refuse(kerr.SecurityDisabled, noAuthorizer)
+		return metadata.NewAPIError(kerr.SecurityDisabled, noAuthorizer)
 	}
 	return nil
 }
@@ -41,12 +41,12 @@ func (h *Handlers) createACLs(r *wire.Request) {
 				Permission: int8(c.PermissionType)},
 		})
 	}
-	results := make([]*metadata.Refusal, len(op.ACLs))
+	results := make([]*metadata.APIError, len(op.ACLs))
 	err := h.mayAlterACLs(r)
 	if err == nil && len(op.ACLs) > 0 {
 		var result any
 		if result, err = h.decideWithin(maxAdminWait, op); err == nil {
-			results = result.([]*metadata.Refusal)
+			results = result.([]*metadata.APIError)
 		}
 	}
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)

@@ -39,11 +39,11 @@ func (h *Handlers) describeConfigs(r *wire.Request) {
 		rejected := h.authorizeConfigs(r, kmsg.ACLOperationDescribeConfigs, int8(res.ResourceType), res.ResourceName)
 		switch {
 		case unknown:
-			err = &metadata.Refusal{Kafka: kerr.InvalidRequest, Message: kerr.InvalidRequest.Description}
+			err = &metadata.APIError{Kafka: kerr.InvalidRequest, Message: kerr.InvalidRequest.Description}
 		case rejected != nil:
 			err = rejected
 		case described > maxDescribedConfigs:
-			err = &metadata.Refusal{Kafka: kerr.PolicyViolation,
+			err = &metadata.APIError{Kafka: kerr.PolicyViolation,
 				Message: "The response would be too large. Request fewer resources at a time."}
 		default:
 			row.Configs, err = d.resource(int8(res.ResourceType), res.ResourceName, res.ConfigNames)
@@ -81,7 +81,7 @@ type configDescription struct {
 type configRow = kmsg.DescribeConfigsResponseResourceConfig
 
 func invalidRequest(message string) error {
-	return &metadata.Refusal{Kafka: kerr.InvalidRequest, Message: message}
+	return &metadata.APIError{Kafka: kerr.InvalidRequest, Message: message}
 }
 
 func (d *configDescription) resource(kind int8, name string, wanted []string) ([]configRow, error) {

@@ -41,9 +41,9 @@ type outcome struct {
 func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	outcomes := make([]outcome, len(op.Resources))
 	before := h.Metadata.Image()
-	op = op.Asked(before, h.Static)
+	op = op.ValidatedLocally(before, h.Static)
 	if h.Authorizer != nil {
-		op = op.Permitted(func(res metadata.ConfigResource) *metadata.Refusal {
+		op = op.Authorized(func(res metadata.ConfigResource) *metadata.APIError {
 			if res.Type == metadata.ResourceBrokerLogger {
 				return nil // the operation rejects these for any client
 			}
@@ -59,7 +59,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 		return outcomes
 	}
 	after := h.Metadata.Image()
-	for i, rejected := range result.([]*metadata.Refusal) {
+	for i, rejected := range result.([]*metadata.APIError) {
 		outcomes[i].code, outcomes[i].message = codeAndMessage(rejected)
 		if res := op.Resources[i].Resource; !maps.Equal(before.Configs(res), after.Configs(res)) {
 			h.Log.Info("settings altered", "type", resourceTypeName(res.Type), "name", res.Name, "settings",
@@ -70,7 +70,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 }
 
 // authorizeAlterConfigs returns the error for a client that may not alter the settings of a resource, or nil.
-func (h *Handlers) authorizeAlterConfigs(r *wire.Request, resourceType int8, name string) *metadata.Refusal {
+func (h *Handlers) authorizeAlterConfigs(r *wire.Request, resourceType int8, name string) *metadata.APIError {
 	rejected := h.authorizeConfigs(r, kmsg.ACLOperationAlterConfigs, resourceType, name)
 	if rejected != nil && (resourceType == metadata.ResourceBroker || resourceType == metadata.ResourceBrokerLogger) {
 		rejected.Message = "" // as in Kafka

@@ -68,7 +68,7 @@ func (h *Handlers) moveError(err error) int16 {
 		return kerr.LogDirNotFound.Code
 	case errors.Is(err, dirs.ErrDirCordoned):
 		return kerr.InvalidReplicaAssignment.Code
-	case errors.Is(err, dirs.ErrFolderNameTooLong):
+	case errors.Is(err, dirs.ErrDirNameTooLong):
 		return kerr.InvalidTopicException.Code
 	case errors.Is(err, replica.ErrNotLeader), errors.Is(err, storage.ErrClosed):
 		return kerr.ReplicaNotAvailable.Code

@@ -23,7 +23,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	for _, t := range req.Topics {
 		if names[t.Topic] {
 			rejected = append(rejected, metadata.GrownTopic{Topic: t.Topic,
-				Refusal: &metadata.Refusal{Kafka: kerr.TopicAuthorizationFailed}})
+				Refusal: &metadata.APIError{Kafka: kerr.TopicAuthorizationFailed}})
 			continue
 		}
 		more := metadata.MorePartitions{Topic: t.Topic, Total: t.Count}

@@ -37,11 +37,11 @@ func (h *Handlers) tokensFor(r *wire.Request,
 	client := r.Conn.Session().Principal.String()
 	wanted := func(t *metadata.Token) bool {
 		return owners == nil || slices.ContainsFunc(owners, func(o kmsg.DescribeDelegationTokenRequestOwner) bool {
-			return t.Renews(o.PrincipalType + ":" + o.PrincipalName)
+			return t.CanBeRenewedBy(o.PrincipalType + ":" + o.PrincipalName)
 		})
 	}
 	for t := range h.Metadata.Image().Tokens() {
-		if wanted(&t) && (t.Renews(client) || h.mayDescribeToken(r, &t)) {
+		if wanted(&t) && (t.CanBeRenewedBy(client) || h.mayDescribeToken(r, &t)) {
 			list = append(list, t)
 		}
 	}

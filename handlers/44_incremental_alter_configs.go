@@ -52,9 +52,9 @@ func (h *Handlers) incrementalAlterConfigs(r *wire.Request) {
 
 // alterLoggers changes the levels of this broker's loggers atomically, until the broker stops (KIP-412).
 func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfigsRequestResource,
-	validateOnly bool) *metadata.Refusal {
-	rejected := func(kafka *kerr.Error, message string) *metadata.Refusal {
-		return &metadata.Refusal{Kafka: kafka, Message: message}
+	validateOnly bool) *metadata.APIError {
+	rejected := func(kafka *kerr.Error, message string) *metadata.APIError {
+		return &metadata.APIError{Kafka: kafka, Message: message}
 	}
 	seen := make(map[string]bool, len(res.Configs))
 	for _, c := range res.Configs {
@@ -103,9 +103,9 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 }
 
 // checkLogger returns why a logger's level can't be changed as requested, or nil.
-func (h *Handlers) checkLogger(c kmsg.IncrementalAlterConfigsRequestResourceConfig) *metadata.Refusal {
-	rejected := func(kafka *kerr.Error, message string) *metadata.Refusal {
-		return &metadata.Refusal{Kafka: kafka, Message: message}
+func (h *Handlers) checkLogger(c kmsg.IncrementalAlterConfigsRequestResourceConfig) *metadata.APIError {
+	rejected := func(kafka *kerr.Error, message string) *metadata.APIError {
+		return &metadata.APIError{Kafka: kafka, Message: message}
 	}
 	_, known := h.Loggers.Level(c.Name)
 	switch op := metadata.ConfigOp(c.Op); {

@@ -54,7 +54,7 @@ func (h *Handlers) describeClientQuotas(r *wire.Request) {
 
 // quotaMatches parses the components of a request. none is true if they can't match anything.
 func quotaMatches(components []kmsg.DescribeClientQuotasRequestComponent) (matches []metadata.QuotaMatch, none bool,
-	_ *metadata.Refusal) {
+	_ *metadata.APIError) {
 	types := map[string]bool{}
 	for i := range components {
 		c := &components[i]
@@ -62,19 +62,19 @@ func quotaMatches(components []kmsg.DescribeClientQuotasRequestComponent) (match
 			c.EntityType == metadata.QuotaIP
 		switch {
 		case c.EntityType == "":
-			return nil, false, metadata.Refuse(kerr.InvalidRequest, "Invalid empty entity type.")
+			return nil, false, metadata.NewAPIError(kerr.InvalidRequest, "Invalid empty entity type.")
 		case types[c.EntityType]:
-			return nil, false, metadata.Refuse(kerr.InvalidRequest,
+			return nil, false, metadata.NewAPIError(kerr.InvalidRequest,
 				"Entity type %s cannot appear more than once in the filter.", c.EntityType)
 		case !known:
-			return nil, false, metadata.Refuse(kerr.UnsupportedVersion, "Unsupported entity type %s", c.EntityType)
+			return nil, false, metadata.NewAPIError(kerr.UnsupportedVersion, "Unsupported entity type %s", c.EntityType)
 		}
 		types[c.EntityType] = true
 		m := metadata.QuotaMatch{Type: c.EntityType}
 		switch c.MatchType {
 		case kmsg.QuotasMatchTypeExact:
 			if c.Match == nil {
-				return nil, false, metadata.Refuse(kerr.InvalidRequest,
+				return nil, false, metadata.NewAPIError(kerr.InvalidRequest,
 					"Request specified MATCH_TYPE_EXACT, but set match string to null.")
 			}
 			m.Name = *c.Match
@@ -86,17 +86,18 @@ func quotaMatches(components []kmsg.DescribeClientQuotasRequestComponent) (match
 				if m.Any {
 					name = "MATCH_TYPE_SPECIFIED"
 				}
-				return nil, false, metadata.Refuse(kerr.InvalidRequest,
+				return nil, false, metadata.NewAPIError(kerr.InvalidRequest,
 					"Request specified %s, but also specified a match string.", name)
 			}
 		default:
-			return nil, false, metadata.Refuse(kerr.InvalidRequest, "Unknown match type %d", int8(c.MatchType))
+			return nil, false, metadata.NewAPIError(kerr.InvalidRequest, "Unknown match type %d", int8(c.MatchType))
 		}
 		matches = append(matches, m)
 	}
 	if types[metadata.QuotaIP] && len(types) > 1 {
-		return nil, false, metadata.Refuse(kerr.InvalidRequest, "Invalid entity filter component combination. IP filter "+
-			"component should not be used with user or clientId filter component.")
+		return nil, false, metadata.NewAPIError(kerr.InvalidRequest,
+			"Invalid entity filter component combination. IP filter component should not be used with user or clientId filter "+
+				"component.")
 	}
 	return matches, none, nil
 }

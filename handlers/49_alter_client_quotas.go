@@ -17,15 +17,15 @@ import (
 func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
-	var rejected []*metadata.Refusal
+	var rejected []*metadata.APIError
 	var err error
 	if h.mayCluster(r, kmsg.ACLOperationAlterConfigs) {
 		var result any
 		if result, err = h.decideWithin(maxAdminWait, quotaAlterations(req)); err == nil {
-			rejected = result.([]*metadata.Refusal)
+			rejected = result.([]*metadata.APIError)
 		}
 	} else {
-		err = metadata.Refuse(kerr.ClusterAuthorizationFailed, clusterNotAllowed)
+		err = metadata.NewAPIError(kerr.ClusterAuthorizationFailed, clusterNotAllowed)
 	}
 	responded := map[string]bool{}
 	for i := range req.Entries {

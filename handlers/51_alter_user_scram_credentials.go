@@ -23,7 +23,7 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 			results = append(result.([]metadata.ScramResult), rejected...)
 		}
 	} else {
-		err = metadata.Refuse(kerr.ClusterAuthorizationFailed, "Cluster authorization failed.")
+		err = metadata.NewAPIError(kerr.ClusterAuthorizationFailed, "Cluster authorization failed.")
 	}
 	if err != nil {
 		named := map[string]bool{}
@@ -59,11 +59,12 @@ func (h *Handlers) withoutStaticUsers(op metadata.AlterScramCredentials) (others
 	rejected []metadata.ScramResult) {
 	seen := map[string]bool{}
 	own := func(user string) bool {
-		_, is := h.OwnUsers[user]
+		_, is := h.StaticUsers[user]
 		if is && !seen[user] {
 			seen[user] = true
-			rejected = append(rejected, metadata.ScramResult{User: user, Refusal: metadata.Refuse(kerr.UnacceptableCredential,
-				"The user is set by the broker's --user or --user-file. Change it there and restart the broker.")})
+			rejected = append(rejected, metadata.ScramResult{User: user,
+				Refusal: metadata.NewAPIError(kerr.UnacceptableCredential,
+					"The user is set by the broker's --user or --user-file. Change it there and restart the broker.")})
 		}
 		return is
 	}

@@ -18,10 +18,10 @@ func (h *Handlers) describeProducers(r *wire.Request) {
 		topic.Topic = t.Topic
 		rejected := metadata.CheckTopicName(t.Topic)
 		if rejected == nil && !h.mayTopic(r, kmsg.ACLOperationRead, t.Topic) {
-			rejected = metadata.Refuse(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
+			rejected = metadata.NewAPIError(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
 		}
 		if rejected == nil && img.Topic(t.Topic) == nil {
-			rejected = &metadata.Refusal{Kafka: kerr.UnknownTopicOrPartition,
+			rejected = &metadata.APIError{Kafka: kerr.UnknownTopicOrPartition,
 				Message: "This server does not host this topic-partition."}
 		}
 		topic.Partitions = make([]kmsg.DescribeProducersResponseTopicPartition, 0, len(t.Partitions))

@@ -33,7 +33,7 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 		cursor = *req.Cursor
 		at, found := slices.BinarySearch(names, cursor.Topic)
 		if cursor.Partition < 0 || !found && !all {
-			v.refuse(req.Topics)
+			v.addError(req.Topics)
 			return
 		}
 		names = names[at:]
@@ -77,7 +77,7 @@ func (v *topicPages) rejectTopics(names []string) {
 	}
 }
 
-func (v *topicPages) refuse(topics []kmsg.DescribeTopicPartitionsRequestTopic) {
+func (v *topicPages) addError(topics []kmsg.DescribeTopicPartitionsRequestTopic) {
 	for _, t := range topics {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()
 		row.Topic, row.ErrorCode, row.AuthorizedOperations = &t.Topic, kerr.InvalidRequest.Code, operationsOmitted

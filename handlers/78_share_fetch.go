@@ -34,8 +34,8 @@ type shareRow struct {
 	ack *shareAckPartition // nil if the request has no acknowledgements for the partition
 }
 
-// shareFetching is a share fetch that has no response yet.
-type shareFetching struct {
+// shareFetchCall is a share fetch that has no response yet.
+type shareFetchCall struct {
 	h             *Handlers
 	r             *wire.Request
 	group, member string
@@ -57,12 +57,12 @@ type shareFetching struct {
 
 func (h *Handlers) shareFetch(r *wire.Request) {
 	req := r.Body.(*kmsg.ShareFetchRequest)
-	f := &shareFetching{h: h, r: r, epoch: req.ShareSessionEpoch,
+	f := &shareFetchCall{h: h, r: r, epoch: req.ShareSessionEpoch,
 		maxWait:    time.Duration(req.MaxWaitMillis) * time.Millisecond,
 		maxRecords: int64(req.MaxRecords), batchSize: int64(req.BatchSize), exact: req.ShareAcquireMode == 1}
 	f.maxBytes = min(int64(req.MaxBytes), h.settings.fetchMaxBytes)
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
-	if refused := h.shareRefusal(r, req.GroupID, req.MemberID); refused != nil {
+	if refused := h.checkShareRequest(r, req.GroupID, req.MemberID); refused != nil {
 		f.reject(refused)
 		return
 	}
@@ -101,7 +101,7 @@ func (h *Handlers) shareFetch(r *wire.Request) {
 }
 
 // partitions returns the partitions in the request, and collects its acknowledgements.
-func (f *shareFetching) partitions(req *kmsg.ShareFetchRequest) (asked []share.Key, acknowledges bool) {
+func (f *shareFetchCall) partitions(req *kmsg.ShareFetchRequest) (asked []share.Key, acknowledges bool) {
 	f.acks = newShareAcks(f.group, f.member, f.r.Version, req.IsRenewAck)
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -120,7 +120,7 @@ func (f *shareFetching) partitions(req *kmsg.ShareFetchRequest) (asked []share.K
 }
 
 // session opens or continues the member's session, and returns the partitions to read (SHARE-10, SHARE-11).
-func (f *shareFetching) session(req *kmsg.ShareFetchRequest, asked []share.Key, acknowledges bool) (
+func (f *shareFetchCall) session(req *kmsg.ShareFetchRequest, asked []share.Key, acknowledges bool) (
 	[]share.SessionPartition, *kerr.Error) {
 	s := f.h.SharePartitions
 	if f.epoch != share.OpenEpoch {
@@ -146,7 +146,7 @@ func (f *shareFetching) session(req *kmsg.ShareFetchRequest, asked []share.Key, 
 }
 
 // resolve finds the partitions of the session.
-func (f *shareFetching) resolve(session []share.SessionPartition) {
+func (f *shareFetchCall) resolve(session []share.SessionPartition) {
 	img := f.h.Metadata.Image()
 	f.rows = make([]shareRow, len(session))
 	f.readable = make([]int32, 0, len(session))
@@ -160,7 +160,7 @@ func (f *shareFetching) resolve(session []share.SessionPartition) {
 	}
 }
 
-func (f *shareFetching) find(row *shareRow, img *metadata.Image) int16 {
+func (f *shareFetchCall) find(row *shareRow, img *metadata.Image) int16 {
 	topic := img.TopicByID(row.Topic)
 	if topic == nil {
 		return kerr.UnknownTopicID.Code
@@ -181,7 +181,7 @@ func (f *shareFetching) find(row *shareRow, img *metadata.Image) int16 {
 
 // poll acquires records. It reports whether the fetch can complete: there are records, every partition has an error, or
 // last is set.
-func (f *shareFetching) poll(last bool) bool {
+func (f *shareFetchCall) poll(last bool) bool {
 	if !last && f.minBytes > 1 && !f.enough() {
 		return false
 	}
@@ -211,7 +211,7 @@ func (f *shareFetching) poll(last bool) bool {
 }
 
 // enough reports whether the partitions have the member's minimum number of bytes.
-func (f *shareFetching) enough() bool {
+func (f *shareFetchCall) enough() bool {
 	bytes := int64(0)
 	for _, i := range f.readable {
 		bytes += f.rows[i].held.Available(f.minBytes, f.maxBytes)
@@ -223,7 +223,7 @@ func (f *shareFetching) enough() bool {
 }
 
 // reject responds with a top-level error.
-func (f *shareFetching) reject(err *kerr.Error) {
+func (f *shareFetchCall) reject(err *kerr.Error) {
 	f.r.SetResult(err.Code)
 	resp := kmsg.NewPtrShareFetchResponse()
 	resp.ErrorCode = err.Code
@@ -232,20 +232,20 @@ func (f *shareFetching) reject(err *kerr.Error) {
 
 // rejectLater rejects the request after its maximum wait, so that the member doesn't retry in a tight loop. A stopping
 // broker doesn't wait.
-func (f *shareFetching) rejectLater(err *kerr.Error) {
+func (f *shareFetchCall) rejectLater(err *kerr.Error) {
 	ctx, cancel := context.WithTimeout(f.h.Context, f.maxWait)
 	stop := context.AfterFunc(ctx, func() {
 		cancel()
 		f.reject(err)
 	})
-	f.r.OnGone(func() {
+	f.r.OnDisconnect(func() {
 		stop()
 		cancel()
 	})
 }
 
 // finished responds when both the fetch and the acknowledgements are complete.
-func (f *shareFetching) finished() {
+func (f *shareFetchCall) finished() {
 	if f.unfinished.Add(-1) > 0 {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 func (h *Handlers) shareAcknowledge(r *wire.Request) {
 	req := r.Body.(*kmsg.ShareAcknowledgeRequest)
 	resp := req.ResponseKind().(*kmsg.ShareAcknowledgeResponse)
-	rejected := h.shareRefusal(r, req.GroupID, req.MemberID)
+	rejected := h.checkShareRequest(r, req.GroupID, req.MemberID)
 	if rejected == nil {
 		rejected = h.SharePartitions.Acknowledges(*req.GroupID, *req.MemberID, req.ShareSessionEpoch)
 	}

@@ -41,7 +41,7 @@ func (h *Handlers) decideWithin(timeout time.Duration, op metadata.Operation) (a
 }
 
 // codeAndMessage converts an entry's error to an error code and message.
-func codeAndMessage(r *metadata.Refusal) (code int16, message *string) {
+func codeAndMessage(r *metadata.APIError) (code int16, message *string) {
 	if r == nil {
 		return 0, nil
 	}
@@ -53,7 +53,7 @@ func codeAndMessage(r *metadata.Refusal) (code int16, message *string) {
 
 // failure returns the error code and message of an operation that failed as a whole.
 func (h *Handlers) failure(err error) (code int16, message *string) {
-	var r *metadata.Refusal
+	var r *metadata.APIError
 	if errors.As(err, &r) {
 		return codeAndMessage(r)
 	}

@@ -80,13 +80,13 @@ func (h *Handlers) unauthorizedTopics(r *wire.Request, op kmsg.ACLOperation, nam
 
 // clusterAuthorizationError returns the error for a missing permission on the cluster.
 func clusterAuthorizationError() (code int16, message *string) {
-	return codeAndMessage(metadata.Refuse(kerr.ClusterAuthorizationFailed, "Cluster authorization failed."))
+	return codeAndMessage(metadata.NewAPIError(kerr.ClusterAuthorizationFailed, "Cluster authorization failed."))
 }
 
 // authorizeConfigs returns the error for a client that may not perform op on the settings of a resource, or nil. The
 // settings of brokers, loggers and client metrics belong to the cluster resource.
 func (h *Handlers) authorizeConfigs(r *wire.Request, op kmsg.ACLOperation, resourceType int8,
-	name string) *metadata.Refusal {
+	name string) *metadata.APIError {
 	kafka, allowed := kerr.ClusterAuthorizationFailed, true
 	switch resourceType {
 	case metadata.ResourceTopic:
@@ -99,7 +99,7 @@ func (h *Handlers) authorizeConfigs(r *wire.Request, op kmsg.ACLOperation, resou
 	if allowed {
 		return nil
 	}
-	return metadata.Refuse(kafka, "%s", kafkaMessage(kafka.Code))
+	return metadata.NewAPIError(kafka, "%s", kafkaMessage(kafka.Code))
 }
 
 // mayGroup is like may, for a group.

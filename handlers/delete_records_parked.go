@@ -40,7 +40,7 @@ func (p *parkedDeletion) park(timeout time.Duration) {
 	}
 	p.enter(p.h, timeout, p.over)
 	p.mu.Unlock()
-	p.r.OnGone(p.gone) // called without the mutex: OnGone calls back immediately if the connection is closed
+	p.r.OnDisconnect(p.gone) // called without the mutex: OnDisconnect calls back immediately if the connection is closed
 	p.poll(false)
 }
 

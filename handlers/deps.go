@@ -32,9 +32,9 @@ type Partitions interface {
 type Partition interface {
 	TopicID() metadata.TopicID
 	LeaderEpoch() int32
-	// AppendTogether appends up to storage.MaxTogether batches in order, with the same results as one at a time. With
-	// Acks -1, a batch is committed only when Committed returns true for its last offset.
-	AppendTogether(rs []replica.AppendRequest, done []storage.Appended)
+	// AppendBatches appends up to storage.MaxBatchesPerAppend batches in order, with the same results as one at a time.
+	// With Acks -1, a batch is committed only when Committed returns true for its last offset.
+	AppendBatches(rs []replica.AppendRequest, done []storage.Appended)
 	// AwaitCommitted calls done when the high watermark has passed offset, or with an error when it no longer can, for
 	// example because the leadership of leaderEpoch has ended. leaderEpoch is the append's info.LeaderEpoch. If the
 	// record is already committed, AwaitCommitted returns true and doesn't call done. withdraw cancels the wait.
@@ -112,8 +112,8 @@ type Loggers interface {
 type Replicas interface {
 	// MoveReplica starts moving a replica to another log directory.
 	MoveReplica(topic string, partition int32, dir string) error
-	// ReplicaHeard records that another registered broker has fetched from partitions that this one leads.
-	ReplicaHeard(broker int32)
+	// RecordReplicaFetch records that another registered broker has fetched from partitions that this one leads.
+	RecordReplicaFetch(broker int32)
 }
 
 // ProducerIDs allocates producer IDs. They are unique across brokers and restarts.

@@ -34,7 +34,7 @@ var errorCodes = []struct {
 	{storage.ErrInvalidTxnState, kerr.InvalidTxnState},
 	// The same as when the transaction coordinator isn't ready (TXN-17): the client retries, and the transaction is
 	// verified again.
-	{storage.ErrTxnMoved, kerr.NotEnoughReplicas},
+	{storage.ErrStaleVerification, kerr.NotEnoughReplicas},
 	{storage.ErrCoordinatorFenced, kerr.TransactionCoordinatorFenced},
 	{storage.ErrTooManyProducers, kerr.PolicyViolation},
 	{storage.ErrStorage, kerr.KafkaStorageError},

@@ -90,25 +90,25 @@ func responseCases() []responseCase {
 		return p
 	}
 	return []responseCase{
-		{"nothing new", fetchRow{ask: ask(0), read: offsets},
+		{"nothing new", fetchRow{request: ask(0), read: offsets},
 			func(v int16) kmsg.FetchResponseTopicPartition { return success(0, v, "") }},
-		{"records in one piece", fetchRow{ask: ask(0),
+		{"records in one piece", fetchRow{request: ask(0),
 			read: read(func(r *replica.ReadResult) { r.Records = records("hello") })},
 			func(v int16) kmsg.FetchResponseTopicPartition { return success(0, v, "hello") }},
-		{"records in pieces", fetchRow{ask: ask(0),
+		{"records in pieces", fetchRow{request: ask(0),
 			read: read(func(r *replica.ReadResult) { r.Records = records("he", "l", "lo", string(make([]byte, 300))) })},
 			func(v int16) kmsg.FetchResponseTopicPartition {
 				return success(0, v, "hello"+string(make([]byte, 300)))
 			}},
 		{"FETCH_17 no aborted transactions",
-			fetchRow{ask: ask(0), read: read(
+			fetchRow{request: ask(0), read: read(
 				func(r *replica.ReadResult) { r.Aborted = []storage.AbortedTxn{}; r.Records = records("x") })},
 			func(v int16) kmsg.FetchResponseTopicPartition {
 				p := success(0, v, "x")
 				p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 				return p
 			}},
-		{"FETCH_17 aborted transactions", fetchRow{ask: ask(0), read: read(func(r *replica.ReadResult) {
+		{"FETCH_17 aborted transactions", fetchRow{request: ask(0), read: read(func(r *replica.ReadResult) {
 			for i := range int64(200) { // so many that the array's length takes two bytes
 				r.Aborted = append(r.Aborted, storage.AbortedTxn{ProducerID: 1000 + i, FirstOffset: i, LastOffset: i + 1,
 					LastStableOffset: i + 2})
@@ -124,7 +124,7 @@ func responseCases() []responseCase {
 			return p
 		}},
 		{"FETCH_29 a diverging epoch",
-			fetchRow{ask: ask(0), read: read(func(r *replica.ReadResult) {
+			fetchRow{request: ask(0), read: read(func(r *replica.ReadResult) {
 				r.Diverging = &storage.EpochEnd{Epoch: 4,
 					EndOffset: 1 << 33}
 			})},
@@ -135,29 +135,30 @@ func responseCases() []responseCase {
 				}
 				return p
 			}},
-		{"FETCH_26 another replica is nearer", fetchRow{ask: ask(0), elsewhere: true, preferred: 3, read: offsets},
+		{"FETCH_26 another replica is nearer", fetchRow{request: ask(0), hasPreferred: true, preferred: 3, read: offsets},
 			func(v int16) kmsg.FetchResponseTopicPartition {
 				p := success(0, v, "")
 				p.PreferredReadReplica = 3
 				return p
 			}},
-		{"FETCH_14 an error", fetchRow{ask: ask(5), code: kerr.OffsetOutOfRange.Code},
+		{"FETCH_14 an error", fetchRow{request: ask(5), code: kerr.OffsetOutOfRange.Code},
 			func(int16) kmsg.FetchResponseTopicPartition { return plainRow(5, kerr.OffsetOutOfRange.Code) }},
-		{"FETCH_14 an error whose offsets are known", fetchRow{ask: ask(5), code: kerr.OffsetOutOfRange.Code, read: offsets},
+		{"FETCH_14 an error whose offsets are known", fetchRow{request: ask(5), code: kerr.OffsetOutOfRange.Code,
+			read: offsets},
 			func(int16) kmsg.FetchResponseTopicPartition { return plainRow(5, kerr.OffsetOutOfRange.Code) }},
-		{"FETCH_25 fenced", fetchRow{ask: ask(0), code: kerr.FencedLeaderEpoch.Code},
+		{"FETCH_25 fenced", fetchRow{request: ask(0), code: kerr.FencedLeaderEpoch.Code},
 			func(v int16) kmsg.FetchResponseTopicPartition { return led(0, v, kerr.FencedLeaderEpoch.Code, 2, 20) }},
-		{"FETCH_25 led elsewhere", fetchRow{ask: ask(1), code: kerr.NotLeaderForPartition.Code},
+		{"FETCH_25 led elsewhere", fetchRow{request: ask(1), code: kerr.NotLeaderForPartition.Code},
 			func(v int16) kmsg.FetchResponseTopicPartition {
 				return led(1, v, kerr.NotLeaderForPartition.Code, 3, 21)
 			}},
-		{"FETCH_25 led by nobody there is", fetchRow{ask: ask(2), code: kerr.NotLeaderForPartition.Code},
+		{"FETCH_25 led by nobody there is", fetchRow{request: ask(2), code: kerr.NotLeaderForPartition.Code},
 			func(v int16) kmsg.FetchResponseTopicPartition {
 				return led(2, v, kerr.NotLeaderForPartition.Code, 4, 22)
 			}},
-		{"FETCH_25 led elsewhere, but not known", fetchRow{ask: ask(9), code: kerr.NotLeaderForPartition.Code},
+		{"FETCH_25 led elsewhere, but not known", fetchRow{request: ask(9), code: kerr.NotLeaderForPartition.Code},
 			func(int16) kmsg.FetchResponseTopicPartition { return plainRow(9, kerr.NotLeaderForPartition.Code) }},
-		{"an unknown epoch names nobody", fetchRow{ask: ask(0), code: kerr.UnknownLeaderEpoch.Code},
+		{"an unknown epoch names nobody", fetchRow{request: ask(0), code: kerr.UnknownLeaderEpoch.Code},
 			func(int16) kmsg.FetchResponseTopicPartition { return plainRow(0, kerr.UnknownLeaderEpoch.Code) }},
 	}
 }
@@ -208,8 +209,8 @@ func compareBody(t *testing.T, h *Handlers, v int16, nodes map[int32]*string, ca
 	var rows []fetchRow
 	named := map[int32]bool{}
 	for _, c := range cases {
-		row, ask := c.row, *c.row.ask
-		row.ask = &ask
+		row, ask := c.row, *c.row.request
+		row.request = &ask
 		if v >= 13 {
 			ask.id, rt.TopicID = metadata.TopicID{15: 2}, metadata.TopicID{15: 2}
 		} else {

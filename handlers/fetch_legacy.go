@@ -38,7 +38,7 @@ func (f *fetchCall) rejectsZstdTopic(topic string) bool {
 
 // readLegacy is like Partition.Read, for clients that need message sets.
 func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.ReadResult, error) {
-	enabled := f.h.layers(f.h.Metadata.Image(), row.ask.topic).Topic[config.DownConversionEnable]
+	enabled := f.h.layers(f.h.Metadata.Image(), row.request.topic).Topic[config.DownConversionEnable]
 	if strings.EqualFold(strings.TrimSpace(enabled), "false") {
 		return replica.ReadResult{}, kerr.UnsupportedVersion
 	}
@@ -61,8 +61,8 @@ func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.
 		if err != nil {
 			return replica.ReadResult{}, err
 		}
-		if truncate && stored.Bytes > ask.MaxBytes && int64(len(set)) > int64(row.ask.maxBytes) {
-			set = set[:row.ask.maxBytes]
+		if truncate && stored.Bytes > ask.MaxBytes && int64(len(set)) > int64(row.request.maxBytes) {
+			set = set[:row.request.maxBytes]
 		}
 		// A client only advances its position after a message, so it would fetch the same markers forever.
 		if len(set) == 0 && skipped < maxSkippedReads {

@@ -38,20 +38,20 @@ func (p *parkedFetch) pack() {
 func packRows(all []fetchRow, found int) *packedFetch {
 	topics := 0
 	for i := range all {
-		if i == 0 || !sameTopic(all[i].ask, all[i-1].ask) {
+		if i == 0 || !sameTopic(all[i].request, all[i-1].request) {
 			topics++
 		}
 	}
 	k := &packedFetch{topics: make([]fetchPartition, 0, topics), rows: make([]packedRow, len(all)), found: found}
 	for i := range all {
 		row := &all[i]
-		if i == 0 || !sameTopic(row.ask, all[i-1].ask) {
-			k.topics = append(k.topics, *row.ask)
+		if i == 0 || !sameTopic(row.request, all[i-1].request) {
+			k.topics = append(k.topics, *row.request)
 		}
 		k.rows[i] = packedRow{
-			part: row.part, offset: row.ask.offset, endSegment: row.endSegment, partition: row.ask.partition,
-			maxBytes: row.ask.maxBytes, currentLeaderEpoch: row.ask.currentLeaderEpoch,
-			lastFetchedEpoch: row.ask.lastFetchedEpoch, topic: int32(len(k.topics) - 1), code: row.code,
+			part: row.part, offset: row.request.offset, endSegment: row.endSegment, partition: row.request.partition,
+			maxBytes: row.request.maxBytes, currentLeaderEpoch: row.request.currentLeaderEpoch,
+			lastFetchedEpoch: row.request.lastFetchedEpoch, topic: int32(len(k.topics) - 1), code: row.code,
 		}
 	}
 	return k
@@ -71,7 +71,7 @@ func (p *parkedFetch) unpack() {
 		*ask = k.topics[from.topic]
 		ask.partition, ask.offset, ask.maxBytes = from.partition, from.offset, from.maxBytes
 		ask.currentLeaderEpoch, ask.lastFetchedEpoch = from.currentLeaderEpoch, from.lastFetchedEpoch
-		row.ask, row.part, row.code, row.endSegment, row.looked = ask, from.part, from.code, from.endSegment, i < k.found
+		row.request, row.part, row.code, row.endSegment, row.wasRead = ask, from.part, from.code, from.endSegment, i < k.found
 		if i >= k.found {
 			row.read.Aborted = []storage.AbortedTxn{} // as resolve leaves it
 		}

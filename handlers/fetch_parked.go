@@ -30,9 +30,9 @@ func (f *fetchCall) park() {
 	p.enter(f.h, f.maxWait, p.expire)
 	current := p.ctx.setParked(p)
 	p.mu.Unlock()
-	f.r.OnGone(p.gone) // called without the mutex: OnGone calls back immediately if the connection is closed
+	f.r.OnDisconnect(p.gone) // called without the mutex: OnDisconnect calls back immediately if the connection is closed
 	if !current {
-		p.overtaken()
+		p.superseded()
 		return
 	}
 	p.poll(false)
@@ -78,7 +78,7 @@ func (p *parkedFetch) pollLocked(last bool) {
 			p.leave()
 			p.end()
 			p.reauthorize()
-			p.answer()
+			p.respond()
 			return
 		}
 		found := int64(0)
@@ -96,10 +96,10 @@ func (p *parkedFetch) pollLocked(last bool) {
 // gone drops the fetch because its connection has closed (CONN-19).
 func (p *parkedFetch) gone() { p.drop(p.discard) }
 
-// overtaken rejects the fetch because its session has received a later request (SESS-13).
-func (p *parkedFetch) overtaken() {
+// superseded rejects the fetch because its session has received a later request (SESS-13).
+func (p *parkedFetch) superseded() {
 	if p.drop(p.discard) {
-		p.refuse(kerr.InvalidFetchSessionEpoch.Code, nil)
+		p.respondError(kerr.InvalidFetchSessionEpoch.Code, nil)
 	}
 }
 

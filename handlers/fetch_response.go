@@ -19,8 +19,8 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	size, chunks := 64, 1
 	for i := range rows {
 		size += encodedFetchRow
-		if i == 0 || !sameTopic(rows[i].ask, rows[i-1].ask) {
-			size += encodedFetchTopic + len(rows[i].ask.topic)
+		if i == 0 || !sameTopic(rows[i].request, rows[i-1].request) {
+			size += encodedFetchTopic + len(rows[i].request.topic)
 		}
 		if v >= 12 && rows[i].code != 0 {
 			size += encodedLeader
@@ -40,7 +40,7 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	}
 	topics := 0
 	for i := range rows {
-		if i == 0 || !sameTopic(rows[i].ask, rows[i-1].ask) {
+		if i == 0 || !sameTopic(rows[i].request, rows[i-1].request) {
 			topics++
 		}
 	}
@@ -49,19 +49,19 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	var leaders []int32
 	for i := 0; i < len(rows); {
 		n := 1
-		for i+n < len(rows) && sameTopic(rows[i].ask, rows[i+n].ask) {
+		for i+n < len(rows) && sameTopic(rows[i].request, rows[i+n].request) {
 			n++
 		}
 		if v >= 13 {
-			out.buf = append(out.buf, rows[i].ask.id[:]...)
+			out.buf = append(out.buf, rows[i].request.id[:]...)
 		} else {
-			out.string(rows[i].ask.topic)
+			out.string(rows[i].request.topic)
 		}
 		out.arrayLen(n)
 		for j := i; j < i+n; j++ {
 			var leader *metadata.PartitionInfo
 			if v >= 16 { // FETCH-25
-				if ask := rows[j].ask; f.replicaID >= 0 && rows[j].code == kerr.NotLeaderForPartition.Code {
+				if ask := rows[j].request; f.replicaID >= 0 && rows[j].code == kerr.NotLeaderForPartition.Code {
 					// As in Kafka, a client that fetches with a replica ID always gets the leader.
 					leader = partitionOf(img, ask.topic, ask.id, ask.partition)
 				} else {
@@ -83,7 +83,7 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	}
 	if v < fetchBatchesSince {
 		for i := range rows {
-			body.Made += int(rows[i].read.Records.Bytes)
+			body.AllocatedBytes += int(rows[i].read.Records.Bytes)
 		}
 	}
 	return body
@@ -113,7 +113,7 @@ func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInf
 	if row.code != 0 {
 		highWatermark, lastStable, logStart = -1, -1, -1 // FETCH-14
 	}
-	e.int32(row.ask.partition)
+	e.int32(row.request.partition)
 	e.int16(row.code)
 	e.int64(highWatermark)
 	if v >= fetchBatchesSince {
@@ -124,7 +124,7 @@ func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInf
 		e.aborted(row)
 	}
 	if v >= 11 {
-		if row.elsewhere && row.code == 0 {
+		if row.hasPreferred && row.code == 0 {
 			e.int32(row.preferred)
 		} else {
 			e.int32(-1)
@@ -231,7 +231,7 @@ func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
 			row.release()
 		}
 	}
-	body := wire.Body{Chunks: e.chunks, Made: len(e.buf)}
+	body := wire.Body{Chunks: e.chunks, AllocatedBytes: len(e.buf)}
 	switch len(held) {
 	case 0:
 	case 1:

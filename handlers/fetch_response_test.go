@@ -50,24 +50,24 @@ func TestFetch_responses_are_encoded_as_kmsg_does(t *testing.T) {
 		}
 		for name, rows := range map[string][]fetchRow{
 			"no rows": nil,
-			"records, uncommitted": {{ask: ask("t", id, 0),
+			"records, uncommitted": {{request: ask("t", id, 0),
 				read: replica.ReadResult{Records: read(records...), HighWatermark: 3, LastStableOffset: 3}},
-				{ask: ask("u", other, 0), read: replica.ReadResult{Records: read(records[0]), HighWatermark: 1 << 40,
+				{request: ask("u", other, 0), read: replica.ReadResult{Records: read(records[0]), HighWatermark: 1 << 40,
 					LastStableOffset: 2, LogStartOffset: 1}}},
-			"an empty row between": {{ask: ask("t", id, 2), read: replica.ReadResult{Records: read(records[0])}},
-				{ask: ask("t", id, 0), read: replica.ReadResult{Records: read()}},
-				{ask: ask("t", id, 1), read: replica.ReadResult{Records: read(records[1])}}},
-			"aborted transactions": {{ask: ask("t", id, 0),
+			"an empty row between": {{request: ask("t", id, 2), read: replica.ReadResult{Records: read(records[0])}},
+				{request: ask("t", id, 0), read: replica.ReadResult{Records: read()}},
+				{request: ask("t", id, 1), read: replica.ReadResult{Records: read(records[1])}}},
+			"aborted transactions": {{request: ask("t", id, 0),
 				read: replica.ReadResult{Records: read(records...), HighWatermark: 3, LastStableOffset: 2,
 					Aborted: []storage.AbortedTxn{{ProducerID: 1 << 33, FirstOffset: 7}, {ProducerID: 5, FirstOffset: 9}}}},
-				{ask: ask("t", id, 1), read: replica.ReadResult{Aborted: []storage.AbortedTxn{}}}},
-			"a diverging epoch": {{ask: ask("t", id, 0),
+				{request: ask("t", id, 1), read: replica.ReadResult{Aborted: []storage.AbortedTxn{}}}},
+			"a diverging epoch": {{request: ask("t", id, 0),
 				read: replica.ReadResult{Diverging: &storage.EpochEnd{Epoch: 3, EndOffset: 300}, HighWatermark: 1}}},
-			"errors": {{ask: ask("t", id, 0), code: kerr.OffsetOutOfRange.Code, read: replica.ReadResult{HighWatermark: 7}},
-				{ask: ask("u", other, 0), code: kerr.NotLeaderForPartition.Code},
-				{ask: ask("t", id, 1), code: kerr.FencedLeaderEpoch.Code},
-				{ask: ask("t", id, 99), code: kerr.NotLeaderForPartition.Code}},
-			"topics by turns": {{ask: ask("t", id, 0)}, {ask: ask("u", other, 0)}, {ask: ask("t", id, 1)}},
+			"errors": {{request: ask("t", id, 0), code: kerr.OffsetOutOfRange.Code, read: replica.ReadResult{HighWatermark: 7}},
+				{request: ask("u", other, 0), code: kerr.NotLeaderForPartition.Code},
+				{request: ask("t", id, 1), code: kerr.FencedLeaderEpoch.Code},
+				{request: ask("t", id, 99), code: kerr.NotLeaderForPartition.Code}},
+			"topics by turns": {{request: ask("t", id, 0)}, {request: ask("u", other, 0)}, {request: ask("t", id, 1)}},
 		} {
 			for v := int16(fetchMin); v <= fetchMax; v++ {
 				request := &wire.Request{Version: v, Conn: &wire.Conn{}}
@@ -110,13 +110,13 @@ func expectedFetch(v int16, rows []fetchRow) *kmsg.FetchResponse {
 	want.SessionID = 77
 	named := false
 	for i, row := range rows {
-		if i == 0 || rows[i-1].ask.topic != row.ask.topic {
+		if i == 0 || rows[i-1].request.topic != row.request.topic {
 			rt := kmsg.NewFetchResponseTopic()
-			rt.Topic, rt.TopicID = row.ask.topic, row.ask.id
+			rt.Topic, rt.TopicID = row.request.topic, row.request.id
 			want.Topics = append(want.Topics, rt)
 		}
 		rp := kmsg.NewFetchResponseTopicPartition()
-		rp.Partition, rp.ErrorCode, rp.PreferredReadReplica, rp.RecordBatches = row.ask.partition, row.code, -1, []byte{}
+		rp.Partition, rp.ErrorCode, rp.PreferredReadReplica, rp.RecordBatches = row.request.partition, row.code, -1, []byte{}
 		rp.HighWatermark, rp.LastStableOffset, rp.LogStartOffset = row.read.HighWatermark, row.read.LastStableOffset,
 			row.read.LogStartOffset
 		if row.code != 0 {
@@ -136,7 +136,7 @@ func expectedFetch(v int16, rows []fetchRow) *kmsg.FetchResponse {
 		if d := row.read.Diverging; d != nil {
 			rp.DivergingEpoch.Epoch, rp.DivergingEpoch.EndOffset = d.Epoch, d.EndOffset
 		}
-		if v >= 16 && row.ask.partition < 3 && row.code == kerr.FencedLeaderEpoch.Code {
+		if v >= 16 && row.request.partition < 3 && row.code == kerr.FencedLeaderEpoch.Code {
 			rp.CurrentLeader.LeaderID, rp.CurrentLeader.LeaderEpoch = 1, 0
 			named = true
 		}

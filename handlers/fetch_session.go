@@ -30,8 +30,8 @@ const (
 	maxSessionTopicName = 249
 )
 
-// fetchState is the fetch session cache.
-type fetchState struct {
+// fetchSessionCache is the fetch session cache.
+type fetchSessionCache struct {
 	mu         sync.Mutex
 	sessions   map[int32]*fetchSession
 	byUse      list.List // of *fetchSession, the least recently used first
@@ -45,14 +45,14 @@ type sessionKey struct {
 	partition int32
 }
 
-// fetchSession is one session. mu guards its fields, except for those that fetchState.mu guards.
+// fetchSession is one session. mu guards its fields, except for those that fetchSessionCache.mu guards.
 type fetchSession struct {
 	id      int32
 	byID    bool
 	created time.Time
 
-	// fetchState.mu guards these.
-	size        int // the partition count that is included in fetchState.partitions
+	// fetchSessionCache.mu guards these.
+	size        int // the partition count that is included in fetchSessionCache.partitions
 	lastUsed    time.Time
 	used        *list.Element
 	established bool // at its last use it was older than sessionUnusedTime, so a larger session may evict it
@@ -116,7 +116,7 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (asked []f
 	s.epoch = nextEpoch(s.epoch)
 	f.ctx.session, f.ctx.epoch = s, s.epoch
 	if s.parked != nil {
-		f.h.Host.Go(s.parked.overtaken) // without the session's mutex
+		f.h.Host.Go(s.parked.superseded) // without the session's mutex
 		s.parked = nil
 	}
 	asked = make([]fetchPartition, 0, len(s.partitions))
@@ -131,7 +131,7 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (asked []f
 				t.resolved = known.Name
 			}
 		}
-		asked = append(asked, p.asked(t))
+		asked = append(asked, p.toFetchPartition(t))
 	}
 	return asked, 0
 }
@@ -151,7 +151,7 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			ask := askedFor(t, &t.Partitions[j])
+			ask := requestedPartition(t, &t.Partitions[j])
 			if at := indexOfPartition(requested, places, &ask); at >= 0 {
 				requested[at] = ask
 				continue
@@ -179,7 +179,7 @@ func indexOfPartition(requested []fetchPartition, places map[sessionKey]int, p *
 	})
 }
 
-func askedFor(t *kmsg.FetchRequestTopic, p *kmsg.FetchRequestTopicPartition) fetchPartition {
+func requestedPartition(t *kmsg.FetchRequestTopic, p *kmsg.FetchRequestTopicPartition) fetchPartition {
 	return fetchPartition{
 		topic: t.Topic, id: t.TopicID, partition: p.Partition, offset: p.FetchOffset, maxBytes: p.PartitionMaxBytes,
 		currentLeaderEpoch: p.CurrentLeaderEpoch, lastFetchedEpoch: p.LastFetchedEpoch,
@@ -197,7 +197,7 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 			return false
 		}
 		for j := range t.Partitions {
-			ask := askedFor(t, &t.Partitions[j])
+			ask := requestedPartition(t, &t.Partitions[j])
 			if at := s.find(ask.topic, ask.id, ask.partition); at >= 0 {
 				s.order[at].applyRequest(&ask)
 				continue
@@ -264,7 +264,7 @@ func (s *fetchSession) finish(epoch int32, rows *[]fetchRow) (id int32, code int
 	kept := (*rows)[:0]
 	var last []int // partitions with records go to the end of the order (FETCH-35)
 	for _, row := range *rows {
-		at := s.find(row.ask.topic, row.ask.id, row.ask.partition)
+		at := s.find(row.request.topic, row.request.id, row.request.partition)
 		if at < 0 {
 			kept = append(kept, row)
 			continue
@@ -286,13 +286,13 @@ func (s *fetchSession) finish(epoch int32, rows *[]fetchRow) (id int32, code int
 	return s.id, 0
 }
 
-func (c *fetchState) find(id int32) *fetchSession {
+func (c *fetchSessionCache) find(id int32) *fetchSession {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.sessions[id]
 }
 
-func (c *fetchState) remove(id int32) {
+func (c *fetchSessionCache) remove(id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.sessions[id]; s != nil {
@@ -300,7 +300,7 @@ func (c *fetchState) remove(id int32) {
 	}
 }
 
-func (c *fetchState) drop(s *fetchSession) {
+func (c *fetchSessionCache) drop(s *fetchSession) {
 	delete(c.sessions, s.id)
 	c.byUse.Remove(s.used)
 	c.partitions -= s.size
@@ -308,7 +308,7 @@ func (c *fetchState) drop(s *fetchSession) {
 
 // touch records the use and the size of a session. It returns false if the session was evicted, or has grown so much
 // that touch evicts it.
-func (c *fetchState) touch(s *fetchSession, size int, now time.Time) bool {
+func (c *fetchSessionCache) touch(s *fetchSession, size int, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.sessions[s.id] != s {
@@ -326,15 +326,15 @@ func (c *fetchState) touch(s *fetchSession, size int, now time.Time) bool {
 
 // create opens a session for a full fetch, with the partitions in response order. It returns the session ID, or 0 if
 // the cache is full.
-func (c *fetchState) create(ctx *fetchContext, rows []fetchRow) int32 {
+func (c *fetchSessionCache) create(ctx *fetchContext, rows []fetchRow) int32 {
 	now := ctx.h.Now()
 	s := &fetchSession{byID: ctx.byID, epoch: 1, sessionPartitions: newSessionPartitions(len(rows)), created: now,
 		lastUsed: now, size: len(rows)}
 	for i := range rows {
-		if len(rows[i].ask.topic) > maxSessionTopicName {
+		if len(rows[i].request.topic) > maxSessionTopicName {
 			return 0
 		}
-		s.add(rows[i].ask).recordSent(&rows[i])
+		s.add(rows[i].request).recordSent(&rows[i])
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -356,7 +356,7 @@ func (c *fetchState) create(ctx *fetchContext, rows []fetchRow) int32 {
 
 // evict frees a slot for session s (SESS-11). It removes the least recently used session if that was idle for two
 // minutes, and otherwise the smallest established one that is smaller than s. It returns false if there is none.
-func (c *fetchState) evict(s *fetchSession) bool {
+func (c *fetchSessionCache) evict(s *fetchSession) bool {
 	first := c.byUse.Front()
 	if first == nil {
 		return false

@@ -131,8 +131,8 @@ func (p *sessionPartition) applyRequest(ask *fetchPartition) {
 	p.currentLeaderEpoch, p.lastFetchedEpoch = ask.currentLeaderEpoch, ask.lastFetchedEpoch
 }
 
-// asked returns the partition as a request without a session would list it. t is its topic.
-func (p *sessionPartition) asked(t *sessionTopic) fetchPartition {
+// toFetchPartition returns the partition as a request without a session would list it. t is its topic.
+func (p *sessionPartition) toFetchPartition(t *sessionTopic) fetchPartition {
 	return fetchPartition{
 		topic: t.topic, id: t.id, partition: p.partition, resolved: t.resolved, offset: p.offset, maxBytes: p.maxBytes,
 		currentLeaderEpoch: p.currentLeaderEpoch, lastFetchedEpoch: p.lastFetchedEpoch,
@@ -145,7 +145,7 @@ func (p *sessionPartition) recordSent(row *fetchRow) bool {
 		p.highWatermark = -1 // so that the next response without an error counts as a change
 		return true
 	}
-	news := row.read.Records.Bytes > 0 || row.elsewhere || row.read.HighWatermark != p.highWatermark ||
+	news := row.read.Records.Bytes > 0 || row.hasPreferred || row.read.HighWatermark != p.highWatermark ||
 		row.read.LogStartOffset != p.logStart || row.read.Diverging != nil
 	p.highWatermark, p.logStart = row.read.HighWatermark, row.read.LogStartOffset
 	if row.read.Diverging != nil {

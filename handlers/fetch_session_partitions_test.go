@@ -41,7 +41,7 @@ func TestSessionPartitions_are_those_of_a_plain_list(t *testing.T) {
 		var got []fetchPartition
 		for _, p := range s.order {
 			if !p.removed {
-				got = append(got, p.asked(&s.topics[p.topic]))
+				got = append(got, p.toFetchPartition(&s.topics[p.topic]))
 			}
 		}
 		if !slices.Equal(got, want) {

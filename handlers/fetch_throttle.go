@@ -48,7 +48,7 @@ func (f *fetchCall) throttled() bool {
 	f.r.Throttle(wait)
 	id, code := f.ctx.skip()
 	if code != 0 {
-		f.refuse(code, nil)
+		f.respondError(code, nil)
 		return true
 	}
 	resp := kmsg.NewPtrFetchResponse()

@@ -52,8 +52,8 @@ type Handlers struct {
 	Ingest ingest.Gate
 	// Authorizer authorizes client requests. If it is nil, everything is allowed.
 	Authorizer Authorizer
-	// OwnUsers are the users defined by --user. Their passwords can only be changed by a restart.
-	OwnUsers map[string]config.Secret
+	// StaticUsers are the users defined by --user. Their passwords can only be changed by a restart.
+	StaticUsers map[string]config.Secret
 	// Links is nil if the broker doesn't support cluster links.
 	Links Links
 	// Tokens is nil if delegation tokens are disabled.
@@ -81,7 +81,7 @@ type Handlers struct {
 
 	quotas   *quota.Quotas
 	settings settings
-	fetches  fetchState
+	fetches  fetchSessionCache
 	replicas replicaSessions
 	// markerOrder orders the transaction markers that arrive from coordinators on other brokers.
 	markerOrder txncoord.MarkerOrder

@@ -114,7 +114,7 @@ func (h *Handlers) refreshOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 	if r.Version < 8 {
 		groups = []string{req.Group}
 	}
-	r.FlushAnswers()
+	r.FlushResponses()
 	if h.Links.RefreshOffsets(h.Context, slices.Compact(groups)) || !req.RequireStable {
 		return true
 	}

@@ -82,7 +82,8 @@ func (c *offsetLookups) respond(timeoutMillis int32) {
 	}
 	c.enter(c.h, timeout, func() { c.poll(true) })
 	c.mu.Unlock()
-	c.r.OnGone(func() { c.drop(c.unwatch) }) // without the mutex: OnGone calls this immediately for a closed connection
+	// Without the mutex: OnDisconnect calls this immediately for a closed connection.
+	c.r.OnDisconnect(func() { c.drop(c.unwatch) })
 	c.poll(false)
 }
 

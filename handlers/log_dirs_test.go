@@ -21,7 +21,7 @@ type moving struct {
 	asked []string
 }
 
-func (*moving) ReplicaHeard(int32) {}
+func (*moving) RecordReplicaFetch(int32) {}
 
 func (m *moving) MoveReplica(topic string, partition int32, dir string) error {
 	m.asked = append(m.asked, fmt.Sprint(topic, "-", partition, " ", dir))
@@ -38,7 +38,7 @@ func TestAlterReplicaLogDirs_ADM_01_codes(t *testing.T) {
 	}
 	m.errs = []error{
 		nil, fmt.Errorf("%w: x", dirs.ErrDirNotFound), fmt.Errorf("%w: %w", storage.ErrStorage, dirs.ErrDirOffline),
-		dirs.ErrFolderNameTooLong,
+		dirs.ErrDirNameTooLong,
 		replica.ErrUnknownTopicOrPartition, replica.ErrNotLeader, storage.ErrClosed, dirs.ErrDirCordoned,
 	}
 	for v := int16(1); v <= 2; v++ {

@@ -54,7 +54,7 @@ type mutations struct {
 }
 
 // take charges partitions, and returns an error if the quota is exhausted.
-func (m *mutations) take(partitions int) *metadata.Refusal {
+func (m *mutations) take(partitions int) *metadata.APIError {
 	if !m.strict {
 		m.wait = max(m.wait, m.quotas.Use(quota.Mutations, m.client, float64(partitions)))
 		return nil
@@ -64,7 +64,7 @@ func (m *mutations) take(partitions int) *metadata.Refusal {
 		return nil
 	}
 	m.wait = max(m.wait, wait)
-	return metadata.Refuse(kerr.ThrottlingQuotaExceeded, "")
+	return metadata.NewAPIError(kerr.ThrottlingQuotaExceeded, "")
 }
 
 // dryRun returns the result that an operation would have.
@@ -94,7 +94,7 @@ func (m *mutations) create(op metadata.CreateTopics, do func(metadata.CreateTopi
 		return do(op)
 	}
 	op.Topics = slices.DeleteFunc(slices.Clone(op.Topics), func(t metadata.NewTopic) bool { return rejected[t.Name] })
-	return rest(rows, func(row metadata.CreatedTopic) bool { return rejected[row.Name] }, len(op.Topics),
+	return executeRemaining(rows, func(row metadata.CreatedTopic) bool { return rejected[row.Name] }, len(op.Topics),
 		func() (any, error) { return do(op) })
 }
 
@@ -116,7 +116,7 @@ func (m *mutations) grow(op metadata.CreatePartitions, do func(metadata.CreatePa
 	}
 	op.Topics = slices.DeleteFunc(slices.Clone(op.Topics),
 		func(t metadata.MorePartitions) bool { return rejected[t.Topic] })
-	return rest(rows, func(row metadata.GrownTopic) bool { return rejected[row.Topic] }, len(op.Topics),
+	return executeRemaining(rows, func(row metadata.GrownTopic) bool { return rejected[row.Topic] }, len(op.Topics),
 		func() (any, error) { return do(op) })
 }
 
@@ -140,13 +140,13 @@ func (m *mutations) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopi
 		}
 		return rejected[t.ID]
 	})
-	return rest(rows, func(row metadata.DeletedTopic) bool { return rejected[row.ID] }, len(op.Topics),
+	return executeRemaining(rows, func(row metadata.DeletedTopic) bool { return rejected[row.ID] }, len(op.Topics),
 		func() (any, error) { return do(op) })
 }
 
-// rest executes the remainder of an operation, and merges its entries with the rejected ones. left is the number of
-// remaining topics.
-func rest[R any](rows []R, rejected func(R) bool, left int, do func() (any, error)) (any, error) {
+// executeRemaining executes the remainder of an operation, and merges its entries with the rejected ones. left is the
+// number of remaining topics.
+func executeRemaining[R any](rows []R, rejected func(R) bool, left int, do func() (any, error)) (any, error) {
 	if left == 0 {
 		return rows, nil
 	}

@@ -11,8 +11,8 @@ import (
 // followerFetchSince is the first version in which consumers read from followers.
 const followerFetchSince = 11
 
-// selects reports whether the leader should look for a replica that is closer to the consumer.
-func (f *fetchCall) selects() bool {
+// selectsReplica reports whether the leader should look for a replica that is closer to the consumer.
+func (f *fetchCall) selectsReplica() bool {
 	return f.rack != "" && f.replicaID == consumerReplica && f.r.Version >= followerFetchSince &&
 		f.h.settings.rackAware
 }
@@ -32,7 +32,7 @@ func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok 
 		return 0, false
 	}
 	end := int64(-1)
-	for _, follower := range row.part.SyncFollowers(row.ask.offset) {
+	for _, follower := range row.part.SyncFollowers(row.request.offset) {
 		if follower.End <= end || rackOf(follower.ID) != f.rack {
 			continue
 		}

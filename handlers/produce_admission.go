@@ -79,7 +79,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 	if len(requested) == 0 {
 		return result
 	}
-	p.r.FlushAnswers()
+	p.r.FlushResponses()
 	id, deadline := strings.Clone(*req.TransactionID), p.h.Now().Add(coordinatorTimeout)
 	for len(requested) > 0 {
 		// All batches of a request have the same producer (PROD-08).

@@ -18,7 +18,7 @@ func (p *produceCall) checkRecords(part Partition, topic string, sent *sentBatch
 	if stored, ok := part.(interface{ Log() (*storage.Log, error) }); ok {
 		if log, offline := stored.Log(); offline == nil {
 			header := sent.Header
-			log.SentAway(&header)
+			log.RecordRejectedBatch(&header)
 		}
 	}
 	return &rowError{err, "The topic validates schemas, and the schema registry is unavailable."}

@@ -29,7 +29,7 @@ func (p *parkedProduce) park(timeout time.Duration) {
 	p.mu.Lock()
 	p.enter(p.h, max(timeout, minCommitWait), p.timedOut)
 	p.mu.Unlock()
-	p.r.OnGone(p.gone)
+	p.r.OnDisconnect(p.gone)
 	for i, a := range p.pending {
 		already, withdraw := a.p.AwaitCommitted(a.offset, a.epoch, func(err error) { p.committed(i, err) })
 		if already {

@@ -26,11 +26,11 @@ type rowAppend struct {
 // produceGroup holds the state of a group of requests until they are completed or parked. These structs are pooled,
 // because one is larger than everything else that a small request allocates.
 type produceGroup struct {
-	calls    [storage.MaxTogether]produceCall
-	appends  [storage.MaxTogether]rowAppend
-	rows     [storage.MaxTogether]*rowAppend
-	requests [storage.MaxTogether]replica.AppendRequest
-	done     [storage.MaxTogether]storage.Appended
+	calls    [storage.MaxBatchesPerAppend]produceCall
+	appends  [storage.MaxBatchesPerAppend]rowAppend
+	rows     [storage.MaxBatchesPerAppend]*rowAppend
+	requests [storage.MaxBatchesPerAppend]replica.AppendRequest
+	done     [storage.MaxBatchesPerAppend]storage.Appended
 }
 
 var produceGroups = sync.Pool{New: func() any { return new(produceGroup) }}
@@ -96,11 +96,11 @@ func (round *produceGroup) appendGroup(appends []rowAppend, singlePartition bool
 			break
 		}
 		requests[n] = replica.AppendRequest{Batch: a.batch, Acks: acks, Origin: storage.OriginClient,
-			Verified: a.verified, Lone: singlePartition}
+			Verified: a.verified, SinglePartition: singlePartition}
 		a.part, rows[n] = nil, a
 		n++
 	}
-	part.AppendTogether(requests[:n], done[:n])
+	part.AppendBatches(requests[:n], done[:n])
 	for i, a := range rows[:n] {
 		a.call.appended(a, part, done[i])
 	}

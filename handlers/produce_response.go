@@ -44,12 +44,13 @@ func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 		e.noTags()
 	}
 	if version == 0 { // v0 has no throttle time
-		return wire.Body{Chunks: []vfs.Chunk{{Bytes: e.buf}}, Made: len(e.buf)}
+		return wire.Body{Chunks: []vfs.Chunk{{Bytes: e.buf}}, AllocatedBytes: len(e.buf)}
 	}
 	throttle := len(e.buf)
 	e.int32(0)
 	e.noTags()
-	return wire.Body{Chunks: []vfs.Chunk{{Bytes: e.buf}}, Made: len(e.buf), ThrottleMillis: e.buf[throttle : throttle+4]}
+	return wire.Body{Chunks: []vfs.Chunk{{Bytes: e.buf}}, AllocatedBytes: len(e.buf),
+		ThrottleMillis: e.buf[throttle : throttle+4]}
 }
 
 // encoder appends Kafka's primitive types, in the flexible or the older encoding.

@@ -35,7 +35,7 @@ type failing struct {
 	err error
 }
 
-func (f failing) AppendTogether(_ []replica.AppendRequest, done []storage.Appended) {
+func (f failing) AppendBatches(_ []replica.AppendRequest, done []storage.Appended) {
 	for i := range done {
 		done[i].Err = f.err
 	}

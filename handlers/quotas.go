@@ -44,7 +44,7 @@ func (h *Handlers) charge(r *wire.Request, responseBytes int64) time.Duration {
 	switch kmsg.Key(r.Key) {
 	case kmsg.Produce:
 		wait = h.quotas.Use(quota.Produced, client, float64(r.Bytes))
-		if responseBytes == wire.NoAnswer {
+		if responseBytes == wire.NoResponse {
 			return wait // QUOTA-07
 		}
 	case kmsg.Fetch:

@@ -51,9 +51,9 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 	actual, shown, registered := voterDirectory(h.Metadata.Image(), id)
 	switch {
 	case !registered:
-		return metadata.Refuse(kerr.VoterNotFound, "Node %d is not registered in this cluster.", id)
+		return metadata.NewAPIError(kerr.VoterNotFound, "Node %d is not registered in this cluster.", id)
 	case directory != actual && directory != shown:
-		return metadata.Refuse(kerr.VoterNotFound, "Node %d has the directory ID %s, not %s.", id,
+		return metadata.NewAPIError(kerr.VoterNotFound, "Node %d has the directory ID %s, not %s.", id,
 			base64.RawURLEncoding.EncodeToString(shown[:]), base64.RawURLEncoding.EncodeToString(directory[:]))
 	}
 	q, err := h.DescribeQuorum(ctx)
@@ -72,7 +72,7 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 			return nil
 		}
 		if !wake.Sleep(ctx, voterPollInterval) {
-			return metadata.Refuse(kerr.RequestTimedOut, "The voter change for node %d is stored but has not taken effect "+
+			return metadata.NewAPIError(kerr.RequestTimedOut, "The voter change for node %d is stored but has not taken effect "+
 				"yet. It will take effect once the node has caught up and a majority of the voters is running.", id)
 		}
 	}
@@ -90,14 +90,14 @@ func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
 	}
 	if pin == metadata.VoterAdded {
 		if !running(id) {
-			return metadata.Refuse(kerr.InvalidRequest, "Node %d is not running. Start it first.", id)
+			return metadata.NewAPIError(kerr.InvalidRequest, "Node %d is not running. Start it first.", id)
 		}
 		return nil
 	}
 	remaining := slices.DeleteFunc(slices.Clone(q.Voters), func(v int32) bool { return v == id })
 	up := len(slices.DeleteFunc(slices.Clone(remaining), func(v int32) bool { return !running(v) }))
 	if len(remaining) > 0 && up <= len(remaining)/2 {
-		return metadata.Refuse(kerr.InvalidRequest, "Without node %d, only %d of %d voters would be running. Start the "+
+		return metadata.NewAPIError(kerr.InvalidRequest, "Without node %d, only %d of %d voters would be running. Start the "+
 			"others first.", id, up, len(remaining))
 	}
 	return nil

@@ -78,7 +78,7 @@ func storedUpdates(release config.KafkaVersion, stored map[string]int16, updates
 			problem = "It cannot be set with --kafka-version " + release.String() + "."
 		}
 		if problem != "" {
-			return nil, metadata.Refuse(kerr.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", u.Level,
+			return nil, metadata.NewAPIError(kerr.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", u.Level,
 				u.Name, problem)
 		}
 		if u.Level < stored[u.Name] && u.Type == metadata.Upgrade {

@@ -72,7 +72,7 @@ type replicaSession struct {
 	pass        uint64              // counts the calls of readQueue
 	parked      *replicaFetch       // the parked request, or nil
 	timer       coord.Alarm
-	newsUntil   time.Time           // high watermark updates linger until this time; zero if there are none
+	lingerUntil time.Time           // high watermark updates linger until this time; zero if there are none
 	refreshAt   time.Time           // when to read all partitions again
 	from        []*replicaPartition // the partitions of the entries that readQueue returned
 
@@ -91,12 +91,12 @@ type replicaPartition struct {
 	logStart int64     // the follower's log start offset
 
 	highWatermark, leaderStart int64 // as last sent to the follower
-	named                      bool  // the follower's position isn't recorded yet
+	listed                     bool  // the follower's position isn't recorded yet
 	sent                       bool  // records were sent, and no request has listed the partition since
 	again                      bool  // the follower fetches the same records again, because it couldn't append them
 	removed                    bool
 	pass                       uint64      // the last pass that read it
-	silent                     atomic.Bool // nothing is sent until a request lists it; only changed while s.mu is held
+	awaitingRequest            atomic.Bool // nothing is sent until a request lists it; only changed while s.mu is held
 
 	queued bool // guarded by s.queueMu
 }
@@ -110,15 +110,15 @@ type replicaFetch struct {
 // Wake is called when the partition has changed (replica.Watcher).
 func (p *replicaPartition) Wake(_ int64, mayServe bool) {
 	s := p.s
-	if p.silent.Load() || !s.enqueue(p, true) {
+	if p.awaitingRequest.Load() || !s.enqueue(p, true) {
 		return
 	}
 	if mayServe && s.mu.TryLock() { // responding inline is cheaper than starting a goroutine
 		defer s.mu.Unlock()
-		s.lookAgain()
+		s.onWakeLocked()
 		return
 	}
-	s.h.Host.Go(s.woken)
+	s.h.Host.Go(s.onWake)
 }
 
 // enqueue puts a partition into the queue. If wake is set, it reports whether the caller must wake the parked request.
@@ -142,11 +142,11 @@ func (h *Handlers) replicaFetch(r *wire.Request, req *kmsg.FetchRequest, replica
 	}}
 	s, code := h.replicas.open(h, r, req, replica)
 	if code != 0 {
-		f.refuse(code, nil)
+		f.respondError(code, nil)
 		return
 	}
-	h.Replicas.ReplicaHeard(replica)
-	s.take(f, req, brokerEpoch)
+	h.Replicas.RecordReplicaFetch(replica)
+	s.handle(f, req, brokerEpoch)
 }
 
 // open finds the session of a request, or creates one. A session is closed with the connection that created it.
@@ -216,7 +216,7 @@ func (s *replicaSession) release() {
 
 func (s *replicaSession) remove(p *replicaPartition) {
 	p.removed = true
-	p.silent.Store(true)
+	p.awaitingRequest.Store(true)
 	delete(s.partitions, p.key())
 	last := len(s.all) - 1
 	s.all[p.at], s.all[last].at = s.all[last], p.at
@@ -232,16 +232,16 @@ func (p *replicaPartition) drop() {
 	}
 }
 
-// take handles a request: it completes the previous one, records the positions in this one, and responds or parks it.
-func (s *replicaSession) take(f *replicaFetch, req *kmsg.FetchRequest, brokerEpoch int64) {
+// handle handles a request: it completes the previous one, records the positions in this one, and responds or parks it.
+func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerEpoch int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
-		f.refuse(kerr.FetchSessionIDNotFound.Code, nil)
+		f.respondError(kerr.FetchSessionIDNotFound.Code, nil)
 		return
 	case req.SessionEpoch > initialEpoch && req.SessionEpoch != s.epoch:
-		f.refuse(kerr.InvalidFetchSessionEpoch.Code, nil)
+		f.respondError(kerr.InvalidFetchSessionEpoch.Code, nil)
 		return
 	}
 	s.release()
@@ -249,16 +249,16 @@ func (s *replicaSession) take(f *replicaFetch, req *kmsg.FetchRequest, brokerEpo
 	// If the broker has registered again since its last request, leaders have to record its positions again.
 	registered := brokerEpoch != s.brokerEpoch
 	s.brokerEpoch = brokerEpoch
-	if !s.name(req) {
-		f.refuse(kerr.PolicyViolation.Code, nil)
+	if !s.recordListed(req) {
+		f.respondError(kerr.PolicyViolation.Code, nil)
 		return
 	}
 	now := s.h.Now()
 	if registered || !now.Before(s.refreshAt) {
 		s.refreshAt = now.Add(s.refresh)
 		for _, p := range s.all {
-			if !p.silent.Load() {
-				p.named = true
+			if !p.awaitingRequest.Load() {
+				p.listed = true
 				s.enqueue(p, false)
 			}
 		}
@@ -267,12 +267,13 @@ func (s *replicaSession) take(f *replicaFetch, req *kmsg.FetchRequest, brokerEpo
 	s.proceed(f, now)
 }
 
-// name records the partitions that a request lists. It returns false if the session would have too many. s.mu is held.
-func (s *replicaSession) name(req *kmsg.FetchRequest) bool {
+// recordListed records the partitions that a request lists. It returns false if the session would have too many. s.mu
+// is held.
+func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			ask := askedFor(t, &t.Partitions[j])
+			ask := requestedPartition(t, &t.Partitions[j])
 			p := s.partitions[ask.key()]
 			if p == nil {
 				if len(s.partitions) >= maxReplicaPartitions {
@@ -286,8 +287,8 @@ func (s *replicaSession) name(req *kmsg.FetchRequest) bool {
 			logStart := t.Partitions[j].LogStartOffset // if it has changed, the follower may not have received the records yet
 			p.again = p.sent && p.offset == ask.offset && p.logStart == logStart &&
 				p.currentLeaderEpoch == ask.currentLeaderEpoch
-			p.fetchPartition, p.logStart, p.named, p.sent = ask, logStart, true, false
-			p.silent.Store(false)
+			p.fetchPartition, p.logStart, p.listed, p.sent = ask, logStart, true, false
+			p.awaitingRequest.Store(false)
 			s.enqueue(p, false)
 		}
 	}
@@ -301,15 +302,15 @@ func (s *replicaSession) name(req *kmsg.FetchRequest) bool {
 	return true
 }
 
-// woken re-evaluates the parked request after a partition has changed or a timer has fired.
-func (s *replicaSession) woken() {
+// onWake re-evaluates the parked request after a partition has changed or a timer has fired.
+func (s *replicaSession) onWake() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lookAgain()
+	s.onWakeLocked()
 }
 
-// lookAgain is like onWake, for callers that hold s.mu.
-func (s *replicaSession) lookAgain() {
+// onWakeLocked is like onWake, for callers that hold s.mu.
+func (s *replicaSession) onWakeLocked() {
 	if f := s.parked; f != nil {
 		s.proceed(f, s.h.Now())
 	}
@@ -320,12 +321,12 @@ func (s *replicaSession) lookAgain() {
 func (s *replicaSession) proceed(f *replicaFetch, now time.Time) {
 	s.parked = nil
 	for {
-		rows, enough, again := s.look(f, now)
+		rows, enough, again := s.readQueue(f, now)
 		if enough || !now.Before(f.deadline) {
 			if s.timer != nil {
 				s.timer.Stop()
 			}
-			s.tell(rows, now)
+			s.recordSent(rows, now)
 			f.reply(s.id, rows)
 			return
 		}
@@ -333,15 +334,15 @@ func (s *replicaSession) proceed(f *replicaFetch, now time.Time) {
 			rows[i].release()
 			s.later = append(s.later, p)
 		}
-		if s.sleep(f, now, again) {
+		if s.park(f, now, again) {
 			return
 		}
 	}
 }
 
-// sleep parks a request until a partition changes, or until the time again if that is set. It returns false if a
+// park parks a request until a partition changes, or until the time again if that is set. It returns false if a
 // partition has already changed. s.mu is held.
-func (s *replicaSession) sleep(f *replicaFetch, now, again time.Time) bool {
+func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
 	s.queueMu.Lock()
 	s.awake = len(s.queue) > 0
 	awake := s.awake
@@ -355,16 +356,17 @@ func (s *replicaSession) sleep(f *replicaFetch, now, again time.Time) bool {
 		wait = max(min(wait, again.Sub(now)), 0)
 	}
 	if s.timer == nil {
-		s.timer = s.h.Host.AfterFunc(wait, s.woken)
+		s.timer = s.h.Host.AfterFunc(wait, s.onWake)
 	} else {
 		s.timer.Reset(wait)
 	}
 	return true
 }
 
-// look reads the queued partitions. It returns the response entries, whose partitions are in s.from, and whether they
-// are enough to respond immediately. If not, it returns when to read again, or zero to wait for a change. s.mu is held.
-func (s *replicaSession) look(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, again time.Time) {
+// readQueue reads the queued partitions. It returns the response entries, whose partitions are in s.from, and whether
+// they are enough to respond immediately. If not, it returns when to read again, or zero to wait for a change. s.mu is
+// held.
+func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, again time.Time) {
 	s.queueMu.Lock()
 	queue := s.queue
 	s.queue = s.spare[:0]
@@ -378,10 +380,10 @@ func (s *replicaSession) look(f *replicaFetch, now time.Time) (rows []fetchRow, 
 	}
 	s.pass++
 	s.from = s.from[:0]
-	l := replicaLook{s: s, left: f.maxBytes, atLeastOne: true, lone: len(queue) == 1,
+	l := replicaReadPass{s: s, left: f.maxBytes, atLeastOne: true, singlePartition: len(queue) == 1,
 		throttledUntil: s.h.replicas.throttle(now)}
 	for _, p := range queue {
-		if p.removed || p.pass == s.pass || p.silent.Load() {
+		if p.removed || p.pass == s.pass || p.awaitingRequest.Load() {
 			continue
 		}
 		p.pass = s.pass
@@ -397,24 +399,24 @@ func (s *replicaSession) look(f *replicaFetch, now time.Time) (rows []fetchRow, 
 		return rows, true, again
 	case len(rows) == 0:
 		return nil, false, again
-	case s.newsUntil.IsZero():
-		s.newsUntil = now.Add(highWatermarkLinger)
-	case !now.Before(s.newsUntil):
+	case s.lingerUntil.IsZero():
+		s.lingerUntil = now.Add(highWatermarkLinger)
+	case !now.Before(s.lingerUntil):
 		return rows, true, again
 	}
-	if again.IsZero() || s.newsUntil.Before(again) {
-		again = s.newsUntil
+	if again.IsZero() || s.lingerUntil.Before(again) {
+		again = s.lingerUntil
 	}
 	return rows, false, again
 }
 
-// replicaLook is the state of one pass over the queue.
-type replicaLook struct {
-	s           *replicaSession
-	left, bytes int64
-	atLeastOne  bool
-	lone        bool // the queue has only one partition
-	urgent      bool // the response must not wait
+// replicaReadPass is the state of one pass over the queue.
+type replicaReadPass struct {
+	s               *replicaSession
+	left, bytes     int64
+	atLeastOne      bool
+	singlePartition bool // the queue has only one partition
+	urgent          bool // the response must not wait
 	// throttledUntil is when throttled partitions may be read again, in Unix milliseconds; 0 if now.
 	throttledUntil int64
 	throttled      bool // a partition was skipped because of throttling
@@ -422,13 +424,13 @@ type replicaLook struct {
 
 // read records the follower's position in a partition, and reads from there. It appends a response entry if there is
 // something to send.
-func (l *replicaLook) read(p *replicaPartition, rows []fetchRow) []fetchRow {
+func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow {
 	s := l.s
-	if l.left <= 0 && !p.named {
+	if l.left <= 0 && !p.listed {
 		s.later = append(s.later, p)
 		return rows
 	}
-	row := fetchRow{ask: &p.fetchPartition}
+	row := fetchRow{request: &p.fetchPartition}
 	if row.code = s.find(p); row.code == 0 {
 		row.part = p.part
 		held := l.throttledUntil > 0 && s.throttled(p)
@@ -436,7 +438,7 @@ func (l *replicaLook) read(p *replicaPartition, rows []fetchRow) []fetchRow {
 			ReplicaID: s.replica, ReplicaEpoch: s.brokerEpoch, Offset: p.offset, LogStart: p.logStart,
 			MaxBytes:   min(int64(p.maxBytes), l.left),
 			AtLeastOne: l.atLeastOne && !held, CurrentLeaderEpoch: p.currentLeaderEpoch, LastFetchedEpoch: p.lastFetchedEpoch,
-			Again: p.again, Lone: l.lone,
+			Again: p.again, SinglePartition: l.singlePartition,
 		}
 		if held {
 			r.MaxBytes = 0
@@ -449,7 +451,7 @@ func (l *replicaLook) read(p *replicaPartition, rows []fetchRow) []fetchRow {
 			l.throttled = l.throttled || held
 		}
 	}
-	p.named, p.again = false, false
+	p.listed, p.again = false, false
 	switch {
 	case row.code != 0 || row.read.Diverging != nil:
 		l.urgent = true
@@ -486,13 +488,13 @@ func (s *replicaSession) find(p *replicaPartition) (code int16) {
 	return 0
 }
 
-// tell records what the response sends to the follower. s.mu is held.
-func (s *replicaSession) tell(rows []fetchRow, now time.Time) {
-	s.newsUntil = time.Time{}
+// recordSent records what the response sends to the follower. s.mu is held.
+func (s *replicaSession) recordSent(rows []fetchRow, now time.Time) {
+	s.lingerUntil = time.Time{}
 	for i, p := range s.from {
 		row := &rows[i]
 		if row.code != 0 || row.read.Diverging != nil || row.read.Records.Bytes > 0 {
-			p.silent.Store(true)
+			p.awaitingRequest.Store(true)
 		}
 		p.sent = row.code == 0 && row.read.Records.Bytes > 0
 		if row.code != 0 {

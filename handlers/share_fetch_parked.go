@@ -8,13 +8,13 @@ import (
 // parkedShareFetch is a share fetch that is waiting for records. Its partitions wake such fetches one after another
 // when records may be available (share.Waiter). It responds once.
 type parkedShareFetch struct {
-	*shareFetching
+	*shareFetchCall
 	parking
 }
 
 // park parks the fetch. It then polls once more, so that nothing that arrived in between is missed.
-func (f *shareFetching) park() {
-	p := &parkedShareFetch{shareFetching: f}
+func (f *shareFetchCall) park() {
+	p := &parkedShareFetch{shareFetchCall: f}
 	p.mu.Lock()
 	for _, i := range f.readable {
 		if row := &f.rows[i]; row.code == 0 {
@@ -23,17 +23,17 @@ func (f *shareFetching) park() {
 	}
 	p.enter(f.h, f.maxWait, p.expire)
 	p.mu.Unlock()
-	f.r.OnGone(p.gone) // called without the mutex: OnGone calls back immediately if the connection is closed
+	f.r.OnDisconnect(p.gone) // called without the mutex: OnDisconnect calls back immediately if the connection is closed
 	p.Look()
 }
 
 // Look acquires records and responds if there are any.
-func (p *parkedShareFetch) Look() { p.lookAgain(false) }
+func (p *parkedShareFetch) Look() { p.retryFetch(false) }
 
 // expire ends the wait.
-func (p *parkedShareFetch) expire() { p.lookAgain(true) }
+func (p *parkedShareFetch) expire() { p.retryFetch(true) }
 
-func (p *parkedShareFetch) lookAgain(last bool) {
+func (p *parkedShareFetch) retryFetch(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.left {

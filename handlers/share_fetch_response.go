@@ -13,8 +13,8 @@ import (
 const encodedShareRow, encodedShareTopic, encodedDelivery = 64, 24, 19
 
 // respond sends the acquired records. Within a session, a response includes only partitions with updates.
-func (f *shareFetching) respond() {
-	rows := f.named()
+func (f *shareFetchCall) respond() {
+	rows := f.responseEntries()
 	var failed []share.Key
 	result, leaders := int16(0), shareLeaders{img: f.h.Metadata.Image()}
 	size, chunks := 64, 1
@@ -66,12 +66,12 @@ func (f *shareFetching) respond() {
 	f.shareEndpoints(&out, &leaders)
 	out.noTags()
 	out.appendRecords(nil, 0)
-	f.r.ReplyBody(wire.Body{Chunks: out.chunks, Made: len(out.buf), ThrottleMillis: out.chunks[0].Bytes[:4],
+	f.r.ReplyBody(wire.Body{Chunks: out.chunks, AllocatedBytes: len(out.buf), ThrottleMillis: out.chunks[0].Bytes[:4],
 		Release: releaseShares(rows)})
 }
 
-// named returns the entries of the response, grouped by topic.
-func (f *shareFetching) named() []shareRow {
+// responseEntries returns the entries of the response, grouped by topic.
+func (f *shareFetchCall) responseEntries() []shareRow {
 	rows := make([]shareRow, 0, len(f.rows))
 	for i := range f.rows {
 		row := &f.rows[i]
@@ -141,7 +141,7 @@ func (e *encoder) nullableString(s *string) {
 }
 
 // shareEndpoints encodes the addresses of the current leaders in the response.
-func (f *shareFetching) shareEndpoints(out *fetchEncoder, leaders *shareLeaders) {
+func (f *shareFetchCall) shareEndpoints(out *fetchEncoder, leaders *shareLeaders) {
 	nodes, n := encoder{flexible: true}, 0
 	for _, id := range leaders.ids {
 		host, port, ok := f.h.endpointIn(leaders.img, f.r, id)

@@ -35,8 +35,8 @@ func validShareMember(id string) bool {
 	return len(id) <= maxShareMemberID || len(utf16.Encode([]rune(id))) <= maxShareMemberID
 }
 
-// shareRefusal returns the error for a share group member's request that can't be served, or nil.
-func (h *Handlers) shareRefusal(r *wire.Request, group, member *string) *kerr.Error {
+// checkShareRequest returns the error for a share group member's request that can't be served, or nil.
+func (h *Handlers) checkShareRequest(r *wire.Request, group, member *string) *kerr.Error {
 	switch {
 	case !h.hasShareGroups():
 		return kerr.UnsupportedVersion

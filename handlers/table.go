@@ -139,7 +139,7 @@ func WireAPIsOf(release config.KafkaVersion) []wire.API {
 	for _, a := range APIsOf(release) {
 		out = append(out, wire.API{
 			Key: int16(a.Key), Name: a.Key.Name(), MinVersion: a.Min, MaxVersion: a.Max,
-			ReusesFrame: a.hot, UnsafeStrings: a.hot, ReusesBody: a.hot, MayBlock: a.blocks, RowBytes: a.elementBytes,
+			ReusesFrame: a.hot, UnsafeStrings: a.hot, ReusesBody: a.hot, MayBlock: a.blocks, BytesPerElement: a.elementBytes,
 		})
 	}
 	return out

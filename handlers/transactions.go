@@ -55,9 +55,9 @@ const (
 	endTxnV2Since         = 5
 )
 
-// ask requests a transaction's coordinator to add partitions to it, or to verify that they belong to it. reply gets an
-// error code for each partition.
-func (h *Handlers) ask(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
+// addOrVerify requests a transaction's coordinator to add partitions to it, or to verify that they belong to it. reply
+// gets an error code for each partition.
+func (h *Handlers) addOrVerify(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
 	reply func(codes []int16)) {
 	if add {
 		h.Admission.AddPartitions(&txncoord.AddPartitions{ID: id, Producer: p, Partitions: partitions,
@@ -72,7 +72,7 @@ func (h *Handlers) addOrVerifySync(id string, p txncoord.Producer, partitions []
 	deadline time.Time) []int16 {
 	var response []int16
 	if h.Host.Await(h.Context, deadline.Sub(h.Now()), func(done func()) {
-		h.ask(id, p, partitions, add, func(codes []int16) {
+		h.addOrVerify(id, p, partitions, add, func(codes []int16) {
 			response = codes
 			done()
 		})

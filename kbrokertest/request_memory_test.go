@@ -95,7 +95,7 @@ func TestRequests_CONN_22_take_the_memory_that_they_waited_for(t *testing.T) {
 				for range 4 { // the rest of the process allocates meanwhile, which only adds
 					took = min(took, memoryOf(t, b, frame))
 				}
-				charged := uint64(len(frame)) + uint64(size.Bytes) + uint64(size.Elements*api.RowBytes)
+				charged := uint64(len(frame)) + uint64(size.Bytes) + uint64(size.Elements*api.BytesPerElement)
 				if took > charged*raceFactor+slack {
 					t.Errorf("%s: %d elements took %d bytes, %d each; charged were %d", what, size.Elements, took,
 						took/uint64(size.Elements), charged)

@@ -19,10 +19,10 @@ var (
 	ErrOutOfOrderSequence   = errors.New("out of order sequence number")
 	ErrInvalidProducerEpoch = errors.New("invalid producer epoch")
 	ErrInvalidTxnState      = errors.New("invalid transaction state")
-	// ErrTxnMoved means that a transaction marker of the producer was appended after the transaction's coordinator
-	// verified the record. The verification must be repeated.
-	ErrTxnMoved         = errors.New("the producer's transaction ended concurrently")
-	ErrTooManyProducers = errors.New("too many producers with an open transaction")
+	// ErrStaleVerification means that a transaction marker of the producer was appended after the transaction's
+	// coordinator verified the record. The verification must be repeated.
+	ErrStaleVerification = errors.New("the producer's transaction ended concurrently")
+	ErrTooManyProducers  = errors.New("too many producers with an open transaction")
 	// ErrCoordinatorFenced is the error for a marker from a transaction coordinator that has been replaced by a newer one.
 	ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
 	// errUnexpectedOffset is the error for a follower append whose offsets don't increase, or that starts before the log
@@ -65,9 +65,9 @@ type LeaderAppend struct {
 	// Verified is the producer's state in this log (Log.TxnPoint) when its transaction was found open here, or before the
 	// coordinator verified it. If it is nil, no check is needed.
 	Verified *TxnPoint
-	// RaisedEpoch applies to markers. It requires the marker's producer epoch to be higher than that of the transaction's
+	// BumpedEpoch applies to markers. It requires the marker's producer epoch to be higher than that of the transaction's
 	// records (transaction.version 2).
-	RaisedEpoch bool
+	BumpedEpoch bool
 	// Batch is updated in place with its base offset and leader epoch. The log doesn't retain its bytes.
 	Batch batch.Batch
 }
@@ -87,7 +87,7 @@ type AppendInfo struct {
 	LeaderEpoch int32
 }
 
-// Appended is the result of one batch of AppendTogether.
+// Appended is the result of one batch of AppendBatches.
 type Appended struct {
 	Info AppendInfo
 	Err  error

@@ -14,16 +14,16 @@ import (
 // and so is ErrStorage if Err returns an error, too. After ErrMemoryBudget and ErrNoSpace, later appends may succeed.
 func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 	var done [1]Appended
-	l.AppendTogether([]LeaderAppend{r}, done[:])
+	l.AppendBatches([]LeaderAppend{r}, done[:])
 	return done[0].Info, done[0].Err
 }
 
-// AppendTogether appends up to MaxTogether batches with the same origin and leader epoch, in order. It sets done[i] to
-// the result of rs[i], as if AppendAsLeader had been called for each in turn. Consecutive batches are written with one
-// system call.
-func (l *Log) AppendTogether(rs []LeaderAppend, done []Appended) {
+// AppendBatches appends up to MaxBatchesPerAppend batches with the same origin and leader epoch, in order. It sets
+// done[i] to the result of rs[i], as if AppendAsLeader had been called for each in turn. Consecutive batches are
+// written with one system call.
+func (l *Log) AppendBatches(rs []LeaderAppend, done []Appended) {
 	cfg := l.cfg.Load()
-	var few [MaxTogether]accepted // on the stack
+	var few [MaxBatchesPerAppend]accepted // on the stack
 	batches := few[:len(rs)]
 	for i := range rs {
 		done[i] = Appended{Err: l.accept(&rs[i], cfg, &batches[i])}
@@ -59,19 +59,19 @@ func (l *Log) flushDue(cfg *LogConfig) bool {
 	return l.LogEndOffset()-l.DurableEndOffset() >= cfg.FlushMessages
 }
 
-// SentAway records that a client's batch was rejected with a retriable error. If the log has no state for the producer
-// yet, it would accept any sequence number as the first one. After this call, it rejects the producer's later batches
-// until the missing one arrives.
-func (l *Log) SentAway(h *batch.Header) {
+// RecordRejectedBatch records that a client's batch was rejected with a retriable error. If the log has no state for
+// the producer yet, it would accept any sequence number as the first one. After this call, it rejects the producer's
+// later batches until the missing one arrives.
+func (l *Log) RecordRejectedBatch(h *batch.Header) {
 	l.mu.Lock()
-	l.sentAway(OriginClient, h)
+	l.recordRejectedBatch(OriginClient, h)
 	l.mu.Unlock()
 }
 
-func (l *Log) sentAway(origin Origin, h *batch.Header) {
+func (l *Log) recordRejectedBatch(origin Origin, h *batch.Header) {
 	if origin == OriginClient && h.HasProducerID() && h.BaseSequence != batch.NoSequence &&
 		l.producers.producers[h.ProducerID] == nil {
-		l.producers.expects(h.ProducerID, h.ProducerEpoch, h.BaseSequence)
+		l.producers.recordExpectedSequence(h.ProducerID, h.ProducerEpoch, h.BaseSequence)
 	}
 }
 
@@ -141,11 +141,11 @@ func (l *Log) write(parts [][]byte) error {
 // and the leader epochs. It can't fail.
 func (l *Log) commit(now int64, h *batch.Header, m *marker, pos int64, interval int) {
 	s := l.view.Load().active()
-	s.noteBatch(h.LastOffset(), indexedTime(h), pos, h.Size(), interval)
+	s.indexBatch(h.LastOffset(), indexedTime(h), pos, h.Size(), interval)
 	if pos == 0 {
 		s.firstMillis = h.MaxTimestamp
 	}
-	if h.LeaderEpoch >= 0 && l.epochs.needs(h.LeaderEpoch) {
+	if h.LeaderEpoch >= 0 && l.epochs.needsAssign(h.LeaderEpoch) {
 		l.epochs.assign(h.LeaderEpoch, h.BaseOffset)
 	}
 	l.epochs.idle = false
@@ -181,7 +181,7 @@ func (l *Log) appendError(err error) *AppendError {
 		ErrOutOfOrderSequence:     ErrOutOfOrderSequence,
 		ErrInvalidProducerEpoch:   ErrInvalidProducerEpoch,
 		ErrInvalidTxnState:        ErrInvalidTxnState,
-		ErrTxnMoved:               ErrTxnMoved,
+		ErrStaleVerification:      ErrStaleVerification,
 		ErrCoordinatorFenced:      ErrCoordinatorFenced,
 		ErrTooManyProducers:       ErrTooManyProducers,
 	} {

@@ -7,9 +7,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// MaxTogether is the maximum number of batches per AppendTogether call. Most clients have at most that many requests in
-// flight.
-const MaxTogether = 5
+// MaxBatchesPerAppend is the maximum number of batches per AppendBatches call. Most clients have at most that many
+// requests in flight.
+const MaxBatchesPerAppend = 5
 
 // accepted is a batch that has passed the checks that don't depend on producer state.
 type accepted struct {
@@ -64,7 +64,7 @@ func (b *accepted) continues(a *accepted) bool {
 		b.IsTransactional() != a.IsTransactional() {
 		return false
 	}
-	return !b.HasProducerID() || follows(a.LastSequence(), b.BaseSequence)
+	return !b.HasProducerID() || isNextSequence(a.LastSequence(), b.BaseSequence)
 }
 
 // appendRun appends the first batch in one write with all following batches that are consecutive and fit into the
@@ -78,7 +78,7 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []accepted, don
 	}
 	v := l.view.Load()
 	run := batches[:l.runLength(v, cfg, r.NowMillis, batches, done)]
-	var few [MaxTogether][]byte // on the stack
+	var few [MaxBatchesPerAppend][]byte // on the stack
 	parts := few[:0]
 	next, size := v.leo, 0
 	for i := range run {
@@ -93,7 +93,7 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []accepted, don
 	}
 	if err := l.write(parts); err != nil {
 		for i := range run {
-			l.sentAway(r.Origin, &run[i].Header)
+			l.recordRejectedBatch(r.Origin, &run[i].Header)
 			done[i] = Appended{Err: err}
 		}
 		return len(run)
@@ -134,7 +134,7 @@ func (l *Log) prepareFor(r *LeaderAppend, cfg *LogConfig, b *accepted) (AppendIn
 	}
 	last := v.leo + int64(b.LastOffsetDelta)
 	if err := l.prepare(cfg, r.NowMillis, b.MaxTimestamp, v.leo, last, len(b.bytes)); err != nil {
-		l.sentAway(r.Origin, &b.Header)
+		l.recordRejectedBatch(r.Origin, &b.Header)
 		return AppendInfo{}, err
 	}
 	return info, nil

@@ -66,14 +66,14 @@ func TestAppendBatches(t *testing.T) {
 				pid, now := int64(p.rng.IntN(4)), testNow+p.rng.Int64N(1000)
 				var together []LeaderAppend
 				var alone []Appended
-				for range 1 + p.rng.IntN(MaxTogether) {
+				for range 1 + p.rng.IntN(MaxBatchesPerAppend) {
 					b := p.batch(pid)
 					info, err := appendAsLeader(logs[0], now, 2, OriginClient, append([]byte(nil), b...))
 					alone = append(alone, Appended{info, err})
 					together = append(together, LeaderAppend{NowMillis: now, LeaderEpoch: 2, Batch: batchtest.Parse(b)})
 				}
 				done := make([]Appended, len(together))
-				logs[1].AppendTogether(together, done)
+				logs[1].AppendBatches(together, done)
 				for i := range done {
 					if !reflect.DeepEqual(done[i], alone[i]) {
 						t.Fatalf("batch %d of %d: %+v together, %+v alone", i, len(done), done[i], alone[i])
@@ -117,7 +117,7 @@ func TestAppendBatches_fails(t *testing.T) {
 	}
 	done := make([]Appended, 3)
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite }, vfs.ErrBudget))
-	l.AppendTogether(requests(), done)
+	l.AppendBatches(requests(), done)
 	for i := range done {
 		if !errors.Is(done[i].Err, ErrMemoryBudget) {
 			t.Errorf("batch %d: %+v", i, done[i])
@@ -127,7 +127,7 @@ func TestAppendBatches_fails(t *testing.T) {
 		t.Errorf("the log ends at %d", l.LogEndOffset())
 	}
 	fsys.SetFault(nil)
-	l.AppendTogether(requests(), done)
+	l.AppendBatches(requests(), done)
 	for i := range done {
 		if done[i].Err != nil || done[i].Info.FirstOffset != int64(1+i) {
 			t.Errorf("batch %d: %+v", i, done[i])

@@ -236,7 +236,7 @@ func TestLog_concurrent_readers(t *testing.T) {
 		})
 	}
 	background(func() error { _, err := l.OffsetForTimestamp(testNow, l.LogEndOffset()); return ignoreRange(err) })
-	background(func() error { _, err := l.Retain(testNow, l.LogEndOffset()); return err })
+	background(func() error { _, err := l.ApplyRetention(testNow, l.LogEndOffset()); return err })
 	background(l.Sync)
 	background(func() error { _, err := l.AbortedTxns(l.LogStartOffset(), l.LogEndOffset()); return ignoreRange(err) })
 	for range n {
@@ -377,7 +377,7 @@ func BenchmarkAppend(b *testing.B) {
 					b.Fatal(err)
 				}
 				if i%1000 == 0 {
-					if _, err := l.Retain(testNow, l.LogEndOffset()); err != nil {
+					if _, err := l.ApplyRetention(testNow, l.LogEndOffset()); err != nil {
 						b.Fatal(err)
 					}
 				}

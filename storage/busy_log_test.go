@@ -236,7 +236,7 @@ func (b *busyLog) retain(now int64, change func(*LogConfig)) error {
 	cfg := b.l.Config()
 	change(&cfg)
 	b.l.SetConfig(cfg)
-	_, err := b.l.Retain(now, b.l.HighWatermark())
+	_, err := b.l.ApplyRetention(now, b.l.HighWatermark())
 	return err
 }
 

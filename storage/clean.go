@@ -20,10 +20,10 @@ type CleanRequest struct {
 	Keys *OffsetMap
 	// BufferBytes is the size of the read buffer, and also that of the write buffer; 0 means the default.
 	BufferBytes int
-	// Pace throttles the cleaning. If set, it is called before bytes are read or written. It may block, and an error from
-	// it aborts the cleaning. For a long wait, it returns more = true after a short time. Clean then checks that the log
-	// is still open, and calls it again with 0 bytes.
-	Pace func(bytes int) (more bool, err error)
+	// Throttle throttles the cleaning. If set, it is called before bytes are read or written. It may block, and an error
+	// from it aborts the cleaning. For a long wait, it returns more = true after a short time. Clean then checks that the
+	// log is still open, and calls it again with 0 bytes.
+	Throttle func(bytes int) (more bool, err error)
 }
 
 // CleanResult holds the statistics of a cleaning. Clean also returns it with an error.
@@ -67,7 +67,7 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	if err := l.SyncClosed(); err != nil {
 		return CleanResult{}, err
 	}
-	c := cleaning{log: l, now: r.NowMillis, pace: r.Pace}
+	c := cleaning{log: l, now: r.NowMillis, pace: r.Throttle}
 	c.cfg = l.cfg.Load()
 	size := cmp.Or(r.BufferBytes, defaultCleanBuffer)
 	c.reader.size = max(size, minCleanBuffer)
@@ -78,7 +78,7 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	c.result.RecordsRead, c.result.RecordsKept = c.filter.recordsRead, c.filter.recordsKept
 	c.result.Keys = r.Keys.n
 	if err != nil {
-		err = c.explain(err)
+		err = c.toCleanError(err)
 	}
 	return c.result, err
 }
@@ -122,8 +122,8 @@ func (c *cleaning) step(bytes int) error {
 	}
 }
 
-// explain converts an internal error to the error that Clean returns.
-func (c *cleaning) explain(err error) error {
+// toCleanError converts an internal error to the error that Clean returns.
+func (c *cleaning) toCleanError(err error) error {
 	switch {
 	case errors.Is(err, ErrCleaningAborted), errors.Is(err, ErrStorage), errors.Is(err, ErrClosed):
 	case c.log.shutDown.Load():
@@ -175,7 +175,7 @@ func (c *cleaning) run() error {
 	}
 	c.result.SegmentsRead = last - first
 	for first < last {
-		if v.segments[first].gone.Load() { // retention has deleted it
+		if v.segments[first].deleted.Load() { // retention has deleted it
 			first++
 			continue
 		}
@@ -188,15 +188,16 @@ func (c *cleaning) run() error {
 		}
 		first += n
 	}
-	if err := l.cleanedTo(reached, c.rewinds); err != nil {
+	if err := l.setCleanedOffset(reached, c.rewinds); err != nil {
 		return err
 	}
 	c.result.CleanedTo = reached
 	return nil
 }
 
-// cleanedTo stores the offset up to which the log is clean. It fails if the log was truncated during the cleaning.
-func (l *Log) cleanedTo(offset, rewinds int64) error {
+// setCleanedOffset stores the offset up to which the log is clean. It fails if the log was truncated during the
+// cleaning.
+func (l *Log) setCleanedOffset(offset, rewinds int64) error {
 	l.mu.Lock()
 	if l.rewound.Load() != rewinds {
 		l.mu.Unlock()
@@ -241,7 +242,7 @@ func (c *cleaning) buildMap(v *view, from, to int64) (reached int64, err error) 
 // acquire returns a segment's open files, or errSegmentsGone if the segment was deleted.
 func (c *cleaning) acquire(s *segment) (*handle, error) {
 	h, err := s.acquire()
-	if err != nil && s.gone.Load() {
+	if err != nil && s.deleted.Load() {
 		return nil, errSegmentsGone
 	}
 	return h, err
@@ -319,7 +320,7 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	old := v.segments[first:last]
 	w := cleanedWriter{log: l, dir: old[0].dir, base: old[0].base, buf: c.out, pace: c.step}
 	w.index = indexBuilder{interval: c.cfg.IndexIntervalBytes, base: w.base,
-		newest: timeEntry{timestamp: noTimestamp, rel: -1}}
+		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
 	c.filter.lastOf = l.lastBatches()
 	c.filter.txns.kept = nil
 	cleaned, err := c.cleanInto(&w, v, first, old)
@@ -332,7 +333,7 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 		if l.Err() == nil {
 			w.discard(cleaned)
 		}
-		if errors.Is(err, errSegmentsGone) && old[len(old)-1].gone.Load() && l.rewound.Load() == c.rewinds && !l.Moving() {
+		if errors.Is(err, errSegmentsGone) && old[len(old)-1].deleted.Load() && l.rewound.Load() == c.rewinds && !l.Moving() {
 			// Retention has deleted the whole group, and the transactions in it. If it had deleted only some of its segments,
 			// the rest wouldn't be clean, and the cleaning would have to restart.
 			c.filter.txns = cleanedTxns{}

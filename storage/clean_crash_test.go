@@ -119,7 +119,7 @@ func cleanScript(fsys vfs.FS, h *cleanHistory) error {
 			return err
 		}
 		h.start = at
-		_, err := l.Retain(now, h.end)
+		_, err := l.ApplyRetention(now, h.end)
 		return err
 	}
 	truncate := func() error {

@@ -310,7 +310,7 @@ func (m *cleanModel) deleteRecords(t *rapid.T) {
 	testkit.Check(t, m.l.AdvanceLogStart(at))
 	m.start = max(m.start, at)
 	if rapid.Bool().Draw(t, "retain") {
-		if _, err := m.l.Retain(m.now, m.l.HighWatermark()); err != nil {
+		if _, err := m.l.ApplyRetention(m.now, m.l.HighWatermark()); err != nil {
 			t.Fatal(err)
 		}
 	}

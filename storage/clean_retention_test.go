@@ -72,7 +72,7 @@ func (m *meddled) meddle() {
 		}
 	default:
 		testkit.Check(m.t, m.AdvanceLogStart(min(m.LogStartOffset()+int64(m.r.IntN(5)), m.LogEndOffset())))
-		if _, err := m.Retain(m.now, m.LogEndOffset()); err != nil {
+		if _, err := m.ApplyRetention(m.now, m.LogEndOffset()); err != nil {
 			m.t.Fatal(err)
 		}
 	}
@@ -81,7 +81,7 @@ func (m *meddled) meddle() {
 func (m *meddled) clean() {
 	at := m.r.IntN(12)
 	_, err := m.Clean(CleanRequest{NowMillis: m.now, Keys: NewOffsetMap(1<<20, 0.9), BufferBytes: 1,
-		Pace: func(int) (bool, error) {
+		Throttle: func(int) (bool, error) {
 			if at--; at == 0 || m.r.IntN(15) == 0 {
 				m.meddle()
 			}

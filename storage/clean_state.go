@@ -88,7 +88,7 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 
 // lastStable returns the last stable offset: all records below it are replicated, and their transactions have ended.
 func (l *Log) lastStable(v *view) int64 {
-	limit := min(l.highWater.Load(), v.leo)
+	limit := min(l.highWatermark.Load(), v.leo)
 	if first := l.producers.firstUnstable.Load(); first >= 0 {
 		limit = min(limit, first)
 	}

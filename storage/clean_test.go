@@ -290,7 +290,7 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 			t.Fatal(l.LogStartOffset())
 		}
 		l.want("4-5 5:k2=1", "6-7 7:k3=1", "8-9 9:k4=1", "10-11 10:k=5 11:k5=1")
-		if _, err := l.Retain(l.now, l.LogEndOffset()); err != nil {
+		if _, err := l.ApplyRetention(l.now, l.LogEndOffset()); err != nil {
 			t.Fatal(err)
 		}
 		l.reopen(false)
@@ -305,7 +305,7 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 		l.put(kv{"a", "2"})
 		l.newSegment()
 		steps := 0
-		_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Pace: func(int) (bool, error) {
+		_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Throttle: func(int) (bool, error) {
 			if steps++; steps == 3 { // the map is complete
 				if err := l.TruncateTo(2); err != nil {
 					t.Error(err)
@@ -335,7 +335,7 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 			l.newSegment()
 			var before string
 			steps := 0
-			_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Pace: func(int) (bool, error) {
+			_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Throttle: func(int) (bool, error) {
 				if steps++; steps == step {
 					if err := l.TruncateTo(3); err != nil {
 						t.Error(err)
@@ -379,9 +379,9 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 		l.send(send{records: []kv{{"b", "2"}}, ts: testNow + 5000})
 		l.newSegment()
 		steps := 0
-		r, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Pace: func(int) (bool, error) {
+		r, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Throttle: func(int) (bool, error) {
 			if steps++; steps == 5 {
-				if n, err := l.Retain(testNow+4000, l.LogEndOffset()); n != 2 || err != nil {
+				if n, err := l.ApplyRetention(testNow+4000, l.LogEndOffset()); n != 2 || err != nil {
 					t.Error(n, err)
 				}
 			}

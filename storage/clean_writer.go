@@ -156,8 +156,8 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 	}
 	s := newSegment(w.log, w.base)
 	s.size.Store(w.end)
-	newest := w.index.newest
-	s.newest.Store(&newest)
+	newest := w.index.maxTime
+	s.maxTime.Store(&newest)
 	s.index.Store(x.written())
 	s.handle.Store(h)
 	s.indexBytesPlusOne.Store(besides + 1)

@@ -96,14 +96,14 @@ func (c *Copy) Open(folder string, o OpenOptions) error {
 	f, err := OpenLog(l.fs, folder, l.tp, l.id, cfg, o)
 	if err == nil && c.resumed {
 		var end int64
-		if end, err = c.agreeUpTo(f); err == nil {
+		if end, err = c.matchingEndOffset(f); err == nil {
 			err = f.TruncateTo(end)
 		}
 		if err != nil {
 			f.Discard()
 		}
 	}
-	if err != nil && c.resumed && !DiskFailed(err) && !vfs.NoRoom(err) {
+	if err != nil && c.resumed && !DiskFailed(err) && !vfs.OutOfSpace(err) {
 		c.resumed = false
 		return fmt.Errorf("%w: %w", ErrStaleCopy, err)
 	}
@@ -132,9 +132,10 @@ func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error)
 	return copied + more, err == nil && more < maxBytes, err
 }
 
-// agreeUpTo returns the offset up to which a future log from before a restart equals the source. The source may since
-// have been truncated, have lost records in a crash, or have been compacted, and new records may have been appended.
-func (c *Copy) agreeUpTo(f *Log) (end int64, err error) {
+// matchingEndOffset returns the offset up to which a future log from before a restart equals the source. The source may
+// since have been truncated, have lost records in a crash, or have been compacted, and new records may have been
+// appended.
+func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 	l := c.source
 	v, fv := l.view.Load(), f.view.Load()
 	first := v.segments[v.floor(v.start)].base
@@ -265,7 +266,7 @@ func (c *Copy) followStart(now, base int64) error {
 		if err := f.AdvanceLogStart(min(base, fv.leo)); err != nil {
 			return err
 		}
-		_, err := f.Retain(now, fv.leo)
+		_, err := f.ApplyRetention(now, fv.leo)
 		return err
 	}
 	return nil

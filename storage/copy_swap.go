@@ -40,10 +40,10 @@ type Swap struct {
 	nowMillis int64
 }
 
-// ContinueIn makes the future log's directory durable, including all of the source's state and the file FileMoveMark.
+// SwitchTo makes the future log's directory durable, including all of the source's state and the file FileMoveMark.
 // It then calls rename, which must durably save the offsets and rename the directory to name. From then on the source
 // uses the new directory. After an error, the source is unchanged.
-func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
+func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 	c := s.copy
 	if err := c.complete(s.nowMillis); err != nil {
 		return err
@@ -60,11 +60,11 @@ func (s Swap) ContinueIn(name string, rename func(Offsets) error) error {
 	if err := rename(o); err != nil {
 		return f.fail("renaming to the partition's directory", err)
 	}
-	c.adopt(name)
+	c.switchDir(name)
 	return nil
 }
 
-// Unmark removes FileMoveMark after ContinueIn, once no crash can bring the old directory back. An error is treated
+// Unmark removes FileMoveMark after SwitchTo, once no crash can bring the old directory back. An error is treated
 // like any other write error of the log.
 func (s Swap) Unmark() {
 	l := s.copy.source
@@ -143,8 +143,8 @@ func (c *Copy) copyTxnIndexes(v *view) error {
 	return nil
 }
 
-// adopt switches the log to its new directory. The caller holds all locks of the source.
-func (c *Copy) adopt(name string) {
+// switchDir switches the log to its new directory. The caller holds all locks of the source.
+func (c *Copy) switchDir(name string) {
 	l, f := c.source, c.future.Load()
 	home := f.home.Load()
 	v, fv := l.view.Load(), f.view.Load()
@@ -154,12 +154,12 @@ func (c *Copy) adopt(name string) {
 	}
 	home.files.mu.Unlock()
 	l.dir = name
-	l.shown.Store(&name)
+	l.publishedDir.Store(&name)
 	l.home.Store(home)
 	next := &view{segments: fv.segments, start: v.start, leo: v.leo, size: fv.size, closed: fv.closed}
 	l.view.Store(next)
 	for _, s := range v.segments {
-		s.gone.Store(true)
+		s.deleted.Store(true)
 		s.release()
 	}
 	l.hasAborted.Store(l.hasAborted.Load() || f.hasAborted.Load())

@@ -84,7 +84,7 @@ func TestMove_ADM_01_carries_everything_over(t *testing.T) {
 			l.SetHighWatermark(l.LogEndOffset())
 			testkit.Check(t, l.AdvanceLogStart(c.deleteTo))
 			if c.trimmed {
-				if _, err := l.Retain(testNow, l.LogEndOffset()); err != nil {
+				if _, err := l.ApplyRetention(testNow, l.LogEndOffset()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -172,7 +172,7 @@ func TestMove_follows_deletion_and_truncation(t *testing.T) {
 		}},
 		{"retention beyond what was copied", func(t *testing.T, l *Log) {
 			testkit.Check(t, l.AdvanceLogStart(120))
-			if _, err := l.Retain(testNow, l.LogEndOffset()); err != nil {
+			if _, err := l.ApplyRetention(testNow, l.LogEndOffset()); err != nil {
 				t.Fatal(err)
 			}
 		}},
@@ -180,7 +180,7 @@ func TestMove_follows_deletion_and_truncation(t *testing.T) {
 			cfg := testConfig()
 			cfg.RetentionMillis = 0
 			l.SetConfig(cfg)
-			if _, err := l.Retain(testNow+1e9, l.LogEndOffset()); err != nil || l.LogStartOffset() != l.LogEndOffset() {
+			if _, err := l.ApplyRetention(testNow+1e9, l.LogEndOffset()); err != nil || l.LogStartOffset() != l.LogEndOffset() {
 				t.Fatal(err, l.LogStartOffset())
 			}
 		}},
@@ -246,7 +246,7 @@ func TestMove_FETCH_16_a_transaction_that_began_below_the_log_start(t *testing.T
 	end := l.LogEndOffset()
 	l.SetHighWatermark(end)
 	testkit.Check(t, l.AdvanceLogStart(8))
-	if _, err := l.Retain(testNow, end); err != nil || segmentsOf(l)[0] == 0 {
+	if _, err := l.ApplyRetention(testNow, end); err != nil || segmentsOf(l)[0] == 0 {
 		t.Fatal(err, segmentsOf(l))
 	}
 	// The producer snapshot has that transaction too.

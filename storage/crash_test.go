@@ -122,7 +122,7 @@ func crashScript(fsys vfs.FS, h *history, deletes bool) error {
 				return err
 			}
 			h.start = start
-			_, err := l.Retain(testNow, l.LogEndOffset())
+			_, err := l.ApplyRetention(testNow, l.LogEndOffset())
 			return err
 		},
 		func() error { return some(9) },
@@ -362,10 +362,10 @@ func TestFailure_memory_budget_stops_nothing(t *testing.T) {
 			if last := hs[len(hs)-1]; last.NextOffset() != acked {
 				t.Fatalf("the log ends at %d, acknowledged were %d", last.NextOffset(), acked)
 			}
-			if _, err := l.Retain(testNow, l.LogEndOffset()); err != nil {
+			if _, err := l.ApplyRetention(testNow, l.LogEndOffset()); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := l.Retain(testNow, l.LogEndOffset()); err != nil { // the files' delay is over
+			if _, err := l.ApplyRetention(testNow, l.LogEndOffset()); err != nil { // the files' delay is over
 				t.Fatal(err)
 			}
 			continue

@@ -72,13 +72,13 @@ func TestEarlyDeletion_TakesOnlyClosedSegmentsBelowTheHighWatermark(t *testing.T
 func TestOutlivedAndDeletedDue_PredictTheirOperations(t *testing.T) {
 	l := logOfPairs(t, 3, func(cfg *LogConfig) { cfg.RetentionMillis, cfg.FileDeleteDelayMillis = 10_000, 500 })
 	const expired = testNow + 11_001
-	wantEqual(t, "outlived", []bool{l.Outlived(testNow, 3), l.Outlived(expired, 1), l.Outlived(expired, 3)},
+	wantEqual(t, "outlived", []bool{l.RetentionDue(testNow, 3), l.RetentionDue(expired, 1), l.RetentionDue(expired, 3)},
 		[]bool{false, false, true})
-	wantEqual(t, "due before a deletion", l.DeletedDue(2*testNow), false)
-	wantEqual(t, "deleted", testkit.Must(l.Retain(expired, 3)), 1)
-	wantEqual(t, "due", []bool{l.DeletedDue(expired + 499), l.DeletedDue(expired + 500)}, []bool{false, true})
+	wantEqual(t, "due before a deletion", l.RemovalDue(2*testNow), false)
+	wantEqual(t, "deleted", testkit.Must(l.ApplyRetention(expired, 3)), 1)
+	wantEqual(t, "due", []bool{l.RemovalDue(expired + 499), l.RemovalDue(expired + 500)}, []bool{false, true})
 	l.Discard()
-	wantEqual(t, "outlived after Discard", l.Outlived(2*testNow, 3), false)
+	wantEqual(t, "outlived after Discard", l.RetentionDue(2*testNow, 3), false)
 }
 
 func TestRetain_WithoutSpaceForANewSegmentDeletesTheClosedOnes(t *testing.T) {
@@ -86,8 +86,8 @@ func TestRetain_WithoutSpaceForANewSegmentDeletesTheClosedOnes(t *testing.T) {
 	l.fs.(*vfs.Mem).SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 		return op.Kind == vfs.OpCreate && strings.HasSuffix(op.Name, suffixLog)
 	}, syscall.ENOSPC))
-	wantEqual(t, "deleted", testkit.Must(l.Retain(2*testNow, 5)), 2)
-	if n, err := l.Retain(2*testNow, 5); n != 0 || !errors.Is(err, ErrNoSpace) || l.LogStartOffset() != 4 {
+	wantEqual(t, "deleted", testkit.Must(l.ApplyRetention(2*testNow, 5)), 2)
+	if n, err := l.ApplyRetention(2*testNow, 5); n != 0 || !errors.Is(err, ErrNoSpace) || l.LogStartOffset() != 4 {
 		t.Errorf("the active segment: %d deleted, %v; the log starts at %d", n, err, l.LogStartOffset())
 	}
 }
@@ -114,7 +114,7 @@ func TestTruncateTo_LeavesTheOtherNamesOfAFileUnchanged(t *testing.T) {
 	}
 }
 
-// A successful SyncTogether replaces the syncs of Close. After a failed one, Close syncs the same files as without it.
+// A successful SyncLogs replaces the syncs of Close. After a failed one, Close syncs the same files as without it.
 func TestSyncTogether_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 	closeAfter := func(before func(*Log)) (synced map[string]bool, fsys *vfs.Mem) {
 		l := logOfPairs(t, 3, func(*LogConfig) {})
@@ -137,7 +137,7 @@ func TestSyncTogether_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 		return func(l *Log) {
 			closed := logOfPairs(t, 1, func(*LogConfig) {})
 			closed.Discard()
-			SyncTogether([]*Log{closed, l, logOfPairs(t, 0, func(*LogConfig) {})}, func() bool { return succeeds })
+			SyncLogs([]*Log{closed, l, logOfPairs(t, 0, func(*LogConfig) {})}, func() bool { return succeeds })
 			wantEqual(t, "all is durable", l.DurableEndOffset() == l.LogEndOffset(), succeeds)
 			wantEqual(t, "a closed log's durable end", closed.DurableEndOffset(), 0)
 		}
@@ -157,6 +157,6 @@ func TestSyncTogether_SkipsALogThatItCannotWrite(t *testing.T) {
 	mustAppend(t, l, idem(7, 0, 0, 1))
 	l.fs.(*vfs.Mem).SetFault(vfs.FailWhere(func(op vfs.Op) bool { return strings.Contains(op.Name, suffixSnapshot) },
 		syscall.ENOSPC))
-	SyncTogether([]*Log{l}, func() bool { return true })
+	SyncLogs([]*Log{l}, func() bool { return true })
 	wantEqual(t, "the durable end", l.DurableEndOffset(), 0)
 }

@@ -22,7 +22,7 @@ func (l *Log) Err() error {
 // DiskFailed reports whether an error means that the disk has failed. That excludes a lack of space, memory or file
 // descriptors, a file that another program has open, corrupt data that was read without an error, and a closed log.
 func DiskFailed(err error) bool {
-	return err != nil && !vfs.NoRoom(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
+	return err != nil && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
 		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) &&
 		!errors.Is(err, ErrClosed) && !errors.Is(err, fs.ErrClosed) &&
 		!errors.Is(err, ErrCorruptMessage) && !errors.Is(err, ErrInconsistentTopicID) && !notABatch(err) &&
@@ -86,7 +86,7 @@ func (l *Log) repairBeforeAppend() error {
 	}
 	defer l.syncMu.Unlock()
 	if due > 0 {
-		if err := l.syncAgain(); err != nil {
+		if err := l.retrySync(); err != nil {
 			return err
 		}
 	}

@@ -8,10 +8,10 @@ import "sync"
 // eviction algorithm.
 type FileCache struct {
 	// At softLimit open segments, the cache closes those without unsynced bytes. At hardLimit, it closes any unused ones.
-	max, most int
-	mu        sync.Mutex
-	open      []*segment
-	hand      int
+	softLimit, hardLimit int
+	mu                   sync.Mutex
+	open                 []*segment
+	hand                 int
 	// pause is the number of opens to skip before the next eviction search, because the last search found no file without
 	// unsynced bytes.
 	pause int
@@ -25,13 +25,15 @@ const (
 	maxEvictionSteps = 256
 	// evictionPause is the number of opens that skip the eviction search after a search found nothing to close.
 	evictionPause = 64
-	// givenAtOnce is the number of files that ReleaseDescriptors closes.
-	givenAtOnce = 256
+	// releaseBatchSize is the number of files that ReleaseDescriptors closes.
+	releaseBatchSize = 256
 )
 
 // NewFileCache returns a cache that closes synced files once limit files are open, and also unsynced ones once most
 // files are open.
-func NewFileCache(limit, most int) *FileCache { return &FileCache{max: limit, most: max(limit, most)} }
+func NewFileCache(limit, most int) *FileCache {
+	return &FileCache{softLimit: limit, hardLimit: max(limit, most)}
+}
 
 // add registers a segment that was just opened, and closes others if too many are open. If all are in use, the limit is
 // exceeded. descriptor is the new file's descriptor number. Since a new file gets the lowest free number, the process
@@ -42,11 +44,11 @@ func (c *FileCache) add(s *segment, descriptor int) {
 	defer c.mu.Unlock()
 	if c.pause > 0 {
 		c.pause--
-	} else if len(c.open) >= c.max && !c.evict(c.max, min(2*len(c.open), maxEvictionSteps), false) {
-		c.pause = min(evictionPause, c.max/8)
+	} else if len(c.open) >= c.softLimit && !c.evict(c.softLimit, min(2*len(c.open), maxEvictionSteps), false) {
+		c.pause = min(evictionPause, c.softLimit/8)
 	}
-	limit := c.most
-	if descriptor >= c.most {
+	limit := c.hardLimit
+	if descriptor >= c.hardLimit {
 		limit = max(1, min(limit, len(c.open)-1))
 	}
 	c.evict(limit, 2*len(c.open), true)
@@ -78,11 +80,11 @@ func (c *FileCache) evict(limit, steps int, unsynced bool) (closed bool) {
 	return closed
 }
 
-// GiveWay closes some unused files, because the process needs their descriptors for something else.
-func (c *FileCache) GiveWay() {
+// ReleaseDescriptors closes some unused files, because the process needs their descriptors for something else.
+func (c *FileCache) ReleaseDescriptors() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.evict(max(1, len(c.open)-givenAtOnce), 2*len(c.open), true)
+	c.evict(max(1, len(c.open)-releaseBatchSize), 2*len(c.open), true)
 }
 
 func (c *FileCache) remove(s *segment) {

@@ -19,8 +19,8 @@ func TestFileCache_gives_way_to_others(t *testing.T) {
 		mustAppend(t, l, produce{})
 	}
 	before := len(cache.open)
-	cache.GiveWay()
-	if n := before - len(cache.open); before < logs/2 || n < givenAtOnce || n > givenAtOnce+1 {
+	cache.ReleaseDescriptors()
+	if n := before - len(cache.open); before < logs/2 || n < releaseBatchSize || n > releaseBatchSize+1 {
 		t.Fatalf("%d of %d files were closed", n, before)
 	}
 

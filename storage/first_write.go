@@ -39,6 +39,6 @@ func (l *Log) createDir() error {
 	return nil
 }
 
-// HasFolder reports whether the log's directory exists. It is false until the first write if OpenOptions.LateFolder was
+// HasDir reports whether the log's directory exists. It is false until the first write if OpenOptions.LazyDir was
 // set.
-func (l *Log) HasFolder() bool { return !l.dirMissing.Load() }
+func (l *Log) HasDir() bool { return !l.dirMissing.Load() }

@@ -25,7 +25,7 @@ func TestFirstWrite_a_partition_without_records_has_no_directory(t *testing.T) {
 		if r, err := l.Read(0, 0, 1000, true); err != nil || len(r.Chunks) > 0 {
 			t.Fatalf("reading an empty log: %v, %v", r, err)
 		}
-		if _, err := l.Retain(testNow, 0); err != nil {
+		if _, err := l.ApplyRetention(testNow, 0); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Check(t, l.Sync())

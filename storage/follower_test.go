@@ -131,7 +131,7 @@ func TestRemoveIdleEpochs_KIP_279(t *testing.T) {
 	if got := l.EndOffsetForEpoch(3); got != (EpochEnd{3, 10}) {
 		t.Fatal(got)
 	}
-	l.ForgetIdleEpochs()
+	l.RemoveIdleEpochs()
 	if l.LatestEpoch() != 2 {
 		t.Fatal(l.LatestEpoch())
 	}
@@ -248,7 +248,7 @@ func followScript(fsys vfs.FS, h *followed) error {
 		}
 		h.start = start
 		h.all, h.durable = h.all[h.durable/2:], h.durable-h.durable/2
-		_, err := l.Retain(testNow, l.HighWatermark())
+		_, err := l.ApplyRetention(testNow, l.HighWatermark())
 		return err
 	}
 	for _, step := range []func() error{

@@ -308,8 +308,9 @@ func ParseLeaderEpochs(b []byte) ([]EpochStart, error) {
 	return entries, nil
 }
 
-// Cut describes what recovery removed at the end of a log: either the end of one segment, or all segments after it.
-type Cut struct {
+// Truncation describes what recovery removed at the end of a log: either the end of one segment, or all segments after
+// it.
+type Truncation struct {
 	// Segment is the base offset of the last segment that is left, Position the length of its .log file in bytes, and
 	// Offset the log end offset after the truncation.
 	Segment, Position, Offset int64

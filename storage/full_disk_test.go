@@ -133,7 +133,7 @@ func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, 
 		t.Fatalf("the log starts at %d", l.LogStartOffset())
 	}
 	must("retention", func() error {
-		_, err := l.Retain(testNow, l.LogEndOffset())
+		_, err := l.ApplyRetention(testNow, l.LogEndOffset())
 		return err
 	})
 	some(6)

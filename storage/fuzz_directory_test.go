@@ -149,7 +149,7 @@ func checkDamagedFolder(t *testing.T, built *vfs.Mem, changes []damage, recovery
 	want := goodPrefix(t, fsys, dir)
 	cut := false
 	o := OpenOptions{NowMillis: testNow, CleanShutdown: clean, RecoveryPoint: recoveryPoint,
-		OnCut: func(Cut) { cut = true }}
+		OnTruncation: func(Truncation) { cut = true }}
 	l, err := OpenLog(fsys, dir, testTP, TopicID{}, testConfig(), o)
 	if errors.Is(err, ErrCorruptMessage) && (clean || recoveryPoint > 0 || !plain) {
 		return // damage in data that should be intact is an error, and isn't cut off

@@ -32,8 +32,8 @@ func NewHome(fsys vfs.FS, dir string, files *FileCache, bytes *atomic.Int64, fai
 	return &Home{fs: fsys, dir: dir, files: files, bytes: bytes, failed: failed}
 }
 
-// ownHome returns a Home for a single log.
-func ownHome(fsys vfs.FS, dir string) *Home {
+// standaloneHome returns a Home for a single log.
+func standaloneHome(fsys vfs.FS, dir string) *Home {
 	return NewHome(fsys, dir, NewFileCache(maxOpenSegments, maxOpenSegments), new(atomic.Int64), func(error) {})
 }
 

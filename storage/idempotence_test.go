@@ -145,7 +145,7 @@ func TestIdempotence_IDEM_11_12_expiry_is_by_idle_time_not_by_deletion(t *testin
 	old := idem(1, 0, 0, 1)
 	old.ts = testNow - 10*24*3600*1000 // clients choose the timestamps, so an old one doesn't make the producer idle
 	mustAppend(t, l, old)
-	if n, err := l.Retain(testNow+2000, l.LogEndOffset()); err != nil || n != 1 {
+	if n, err := l.ApplyRetention(testNow+2000, l.LogEndOffset()); err != nil || n != 1 {
 		t.Fatalf("%d segments deleted, %v", n, err)
 	}
 	l.ExpireProducers(testNow + 4999)
@@ -196,14 +196,14 @@ func TestIdempotence_IDEM_11_many_producers_evict_the_longest_idle(t *testing.T)
 			if n := len(l.Producers()); n != 5*most {
 				t.Errorf("%d producers are known, those of the last minutes are %d", n, 5*most)
 			}
-			for range 10 * crowd * most {
+			for range 10 * hardLimitFactor * most {
 				send(next)
 				next++
 			}
-			if n := len(l.Producers()); n != crowd*most {
-				t.Errorf("%d producers are known, and may be %d", n, crowd*most)
+			if n := len(l.Producers()); n != hardLimitFactor*most {
+				t.Errorf("%d producers are known, and may be %d", n, hardLimitFactor*most)
 			}
-			if !send(next - crowd*most).Duplicate {
+			if !send(next - hardLimitFactor*most).Duplicate {
 				t.Error("the longest silent one isn't the oldest")
 			}
 			now += retryMillis
@@ -219,7 +219,7 @@ func TestProducerSnapshot_reads_what_Kafka_writes(t *testing.T) {
 	// One entry in the layout of Kafka's ProducerStateManager.writeSnapshot.
 	var kafka producerState
 	kafka.producers = map[int64]*producer{4: {id: 4, epoch: 2, coordinatorEpoch: 3, lastTimestamp: 99, txnFirstOffset: 10,
-		batches: []sentBatch{{lastOffset: 12, lastSequence: 6, delta: 2, timestamp: 99}}}}
+		batches: []batchMetadata{{lastOffset: 12, lastSequence: 6, delta: 2, timestamp: 99}}}}
 	kafka.open = []openTxn{{producerID: 4, first: 10, last: -1}}
 	b := kafka.encode()
 	if len(b) != 2+4+4+46 {

@@ -22,8 +22,8 @@ const (
 	indexBlock = 4096
 )
 
-// errIndexDamaged means that an index doesn't match its .log file. The index is then rebuilt from the .log.
-var errIndexDamaged = errors.New("index doesn't match the log")
+// errIndexCorrupt means that an index doesn't match its .log file. The index is then rebuilt from the .log.
+var errIndexCorrupt = errors.New("index doesn't match the log")
 
 // offsetEntry means that the batch whose last offset is base+rel begins at position pos of the .log file.
 type offsetEntry struct{ rel, pos int32 }
@@ -162,7 +162,7 @@ func (s *segment) floorTime(h *handle, x *segmentIndex, timestamp int64) (timeEn
 }
 
 // readIndexes reads both index files completely, and checks that the entries increase and that their positions are
-// below size, the length of the .log file. The error is errIndexDamaged if a file is missing, torn, zeroed or refers to
+// below size, the length of the .log file. The error is errIndexCorrupt if a file is missing, torn, zeroed or refers to
 // positions beyond the .log file.
 func (s *segment) readIndexes(size int64) ([]offsetEntry, []timeEntry, error) {
 	ob, err := readIndexFile(s.log.fs, s.path(suffixIndex), s.log.cfg.Load().SegmentIndexBytes)
@@ -174,14 +174,14 @@ func (s *segment) readIndexes(size int64) ([]offsetEntry, []timeEntry, error) {
 		return nil, nil, err
 	}
 	if len(ob)%offsetEntrySize != 0 || len(tb)%timeEntrySize != 0 {
-		return nil, nil, fmt.Errorf("%w: torn entry in segment %d", errIndexDamaged, s.base)
+		return nil, nil, fmt.Errorf("%w: torn entry in segment %d", errIndexCorrupt, s.base)
 	}
 	offsets := make([]offsetEntry, 0, len(ob)/offsetEntrySize)
 	last := offsetEntry{rel: -1, pos: 0}
 	for ; len(ob) > 0; ob = ob[offsetEntrySize:] {
 		e := decodeOffsetEntry(ob)
 		if e.rel <= last.rel || e.pos <= last.pos || int64(e.pos) >= size {
-			return nil, nil, fmt.Errorf("%w: offset entry %d of segment %d", errIndexDamaged, len(offsets), s.base)
+			return nil, nil, fmt.Errorf("%w: offset entry %d of segment %d", errIndexCorrupt, len(offsets), s.base)
 		}
 		offsets, last = append(offsets, e), e
 	}
@@ -190,7 +190,7 @@ func (s *segment) readIndexes(size int64) ([]offsetEntry, []timeEntry, error) {
 	for ; len(tb) > 0; tb = tb[timeEntrySize:] {
 		e := decodeTimeEntry(tb)
 		if e.timestamp <= lastTime.timestamp || e.rel <= lastTime.rel {
-			return nil, nil, fmt.Errorf("%w: time entry %d of segment %d", errIndexDamaged, len(times), s.base)
+			return nil, nil, fmt.Errorf("%w: time entry %d of segment %d", errIndexCorrupt, len(times), s.base)
 		}
 		times, lastTime = append(times, e), e
 	}
@@ -201,7 +201,7 @@ func (s *segment) readIndexes(size int64) ([]offsetEntry, []timeEntry, error) {
 func readIndexFile(fsys vfs.FS, path string, limit int) ([]byte, error) {
 	b, err := vfs.ReadFile(fsys, path, int64(limit)+indexSlack)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrTooLarge) {
-		return nil, fmt.Errorf("%w: %w", errIndexDamaged, err)
+		return nil, fmt.Errorf("%w: %w", errIndexCorrupt, err)
 	}
 	return b, err
 }
@@ -222,7 +222,7 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 		return x, nil
 	}
 	x, err := s.statIndexes(h)
-	if errors.Is(err, errIndexDamaged) {
+	if errors.Is(err, errIndexCorrupt) {
 		x, err = s.rebuildIndexes(h, err)
 	}
 	if err != nil {
@@ -240,7 +240,7 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 	for _, suffix := range []string{suffixIndex, suffixTimes} {
 		f, err := s.indexFile(h, suffix)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%w: %w", errIndexDamaged, err)
+			return nil, fmt.Errorf("%w: %w", errIndexCorrupt, err)
 		}
 		if err != nil {
 			return nil, err
@@ -254,7 +254,7 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 			entry = timeEntrySize
 		}
 		if n%entry != 0 {
-			return nil, fmt.Errorf("%w: torn entry in segment %d", errIndexDamaged, s.base)
+			return nil, fmt.Errorf("%w: torn entry in segment %d", errIndexCorrupt, s.base)
 		}
 		if n == 0 {
 			continue
@@ -266,17 +266,17 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 		if suffix == suffixIndex {
 			e := decodeOffsetEntry(b[:])
 			if e.rel < 0 || e.pos <= 0 || int64(e.pos) >= size {
-				return nil, fmt.Errorf("%w: last offset entry of segment %d", errIndexDamaged, s.base)
+				return nil, fmt.Errorf("%w: last offset entry of segment %d", errIndexCorrupt, s.base)
 			}
 			x.offsets = int(n / entry)
 			continue
 		}
 		e := decodeTimeEntry(b[:])
 		if n > entry && e.timestamp <= 0 && e.rel == 0 { // preallocated zeros that were never truncated
-			return nil, fmt.Errorf("%w: last time entry of segment %d", errIndexDamaged, s.base)
+			return nil, fmt.Errorf("%w: last time entry of segment %d", errIndexCorrupt, s.base)
 		}
 		x.times, x.lastTime = int(n/entry), e.timestamp
-		s.newest.CompareAndSwap(nil, &e)
+		s.maxTime.CompareAndSwap(nil, &e)
 	}
 	return x, nil
 }
@@ -287,7 +287,7 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	s.log.logger.Warn("rebuilding the index of a segment", "partition", s.log.tp.String(), "segment", s.base, "cause",
 		cause)
 	b := indexBuilder{interval: s.log.cfg.Load().IndexIntervalBytes, base: s.base,
-		newest: timeEntry{timestamp: noTimestamp}}
+		maxTime: timeEntry{timestamp: noTimestamp}}
 	w := newWalker(h.log, 0, s.size.Load())
 	defer w.close()
 	for w.next() {
@@ -298,9 +298,9 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	}
 	b.seal()
 	x := b.index()
-	if b.newest.timestamp != noTimestamp {
-		newest := b.newest
-		s.newest.Store(&newest)
+	if b.maxTime.timestamp != noTimestamp {
+		newest := b.maxTime
+		s.maxTime.Store(&newest)
 	}
 	if err := s.writeIndexes(x); err != nil {
 		s.log.logger.Warn("failed to write the rebuilt index", "partition", s.log.tp.String(), "segment", s.base, "err", err)
@@ -326,13 +326,13 @@ type indexBuilder struct {
 	sinceIndex int
 	offsets    []offsetEntry
 	times      []timeEntry
-	newest     timeEntry
+	maxTime    timeEntry
 }
 
 func (b *indexBuilder) add(lastOffset, maxTimestamp int64, pos int32, size int) {
 	rel := int32(lastOffset - b.base)
-	if maxTimestamp > b.newest.timestamp {
-		b.newest = timeEntry{timestamp: maxTimestamp, rel: rel}
+	if maxTimestamp > b.maxTime.timestamp {
+		b.maxTime = timeEntry{timestamp: maxTimestamp, rel: rel}
 	}
 	if b.sinceIndex > b.interval {
 		b.offsets = append(b.offsets, offsetEntry{rel: rel, pos: pos})
@@ -344,11 +344,11 @@ func (b *indexBuilder) add(lastOffset, maxTimestamp int64, pos int32, size int) 
 
 // addTime adds the largest timestamp to the time index, unless its last entry has that already.
 func (b *indexBuilder) addTime() {
-	if b.newest.timestamp == noTimestamp {
+	if b.maxTime.timestamp == noTimestamp {
 		return
 	}
-	if n := len(b.times); n == 0 || b.times[n-1].timestamp < b.newest.timestamp {
-		b.times = append(b.times, b.newest)
+	if n := len(b.times); n == 0 || b.times[n-1].timestamp < b.maxTime.timestamp {
+		b.times = append(b.times, b.maxTime)
 	}
 }
 
@@ -363,19 +363,19 @@ func (b *indexBuilder) index() *segmentIndex {
 	return x
 }
 
-// noteBatch adds a batch that was just written at pos to the active segment's index. The caller holds the log's mu.
-func (s *segment) noteBatch(lastOffset, maxTimestamp int64, pos int64, size, interval int) {
+// indexBatch adds a batch that was just written at pos to the active segment's index. The caller holds the log's mu.
+func (s *segment) indexBatch(lastOffset, maxTimestamp int64, pos int64, size, interval int) {
 	rel := int32(lastOffset - s.base)
-	if n := s.newest.Load(); n == nil || maxTimestamp > n.timestamp {
-		n := s.log.newests.take()
+	if n := s.maxTime.Load(); n == nil || maxTimestamp > n.timestamp {
+		n := s.log.maxTimes.take()
 		*n = timeEntry{timestamp: maxTimestamp, rel: rel}
-		s.newest.Store(n)
+		s.maxTime.Store(n)
 	}
 	if s.sinceIndex > interval {
 		x := s.log.indexes.take()
 		*x = *s.index.Load()
 		x.offTail = append(x.offTail, offsetEntry{rel: rel, pos: int32(pos)})
-		if n := s.newest.Load(); n.timestamp > x.lastTime {
+		if n := s.maxTime.Load(); n.timestamp > x.lastTime {
 			x.timeTail = append(x.timeTail, *n)
 			x.lastTime = n.timestamp
 		}
@@ -392,7 +392,7 @@ func (s *segment) flushIndexes(seal bool) error {
 	if x == nil {
 		return nil // nothing was appended since startup, so the files are complete
 	}
-	if n := s.newest.Load(); seal && n != nil && n.timestamp > x.lastTime {
+	if n := s.maxTime.Load(); seal && n != nil && n.timestamp > x.lastTime {
 		y := *x
 		y.timeTail = append(y.timeTail, *n)
 		y.lastTime = n.timestamp

@@ -55,8 +55,8 @@ func (c *leaderEpochs) moved(path string) {
 	c.unsaved, c.unsynced, c.idle = false, false, false
 }
 
-// owed reports whether the file has to be made durable before the recovery point may advance.
-func (c *leaderEpochs) owed() bool { return (c.unsaved || c.unsynced) && !c.idle }
+// needsSync reports whether the file has to be made durable before the recovery point may advance.
+func (c *leaderEpochs) needsSync() bool { return (c.unsaved || c.unsynced) && !c.idle }
 
 // assignIdle is like assign, for an epoch without records, which begins at the log's end.
 func (c *leaderEpochs) assignIdle(epoch int32, end int64) {
@@ -160,8 +160,8 @@ func (c *leaderEpochs) assign(epoch int32, start int64) bool {
 	return true
 }
 
-// needs reports whether assign has to be called for a batch at the log's end. It allocates nothing.
-func (c *leaderEpochs) needs(epoch int32) bool {
+// needsAssign reports whether assign has to be called for a batch at the log's end. It allocates nothing.
+func (c *leaderEpochs) needsAssign(epoch int32) bool {
 	entries := c.load()
 	return len(entries) == 0 || entries[len(entries)-1].epoch != epoch
 }

@@ -22,17 +22,17 @@ type Log struct {
 	fs vfs.FS
 	// dir is the partition's directory. It changes when the log moves to another data directory, with cleanMu, startMu,
 	// syncMu and mu held, so holding any one of them is enough to read it.
-	dir    string
-	shown  atomic.Pointer[string] // a copy of dir, readable without a lock
-	tp     TopicPartition
-	id     TopicID // the topic's ID, or zero if there is none
-	name   string  // tp as text, for messages
-	logger *slog.Logger
+	dir          string
+	publishedDir atomic.Pointer[string] // a copy of dir, readable without a lock
+	tp           TopicPartition
+	id           TopicID // the topic's ID, or zero if there is none
+	name         string  // tp as text, for messages
+	logger       *slog.Logger
 	// home is the data directory that holds dir. It changes with dir.
 	home         atomic.Pointer[Home]
 	checkpointer Checkpointer
-	// onCut is called for everything that recovery truncates. It may be nil.
-	onCut func(Cut)
+	// onTruncation is called for everything that recovery truncates. It may be nil.
+	onTruncation func(Truncation)
 
 	// cfg is replaced as a whole by SetConfig.
 	cfg    atomic.Pointer[LogConfig]
@@ -42,8 +42,8 @@ type Log struct {
 	durable atomic.Int64
 	// failure is the first I/O error, after which the log accepts no more writes, or nil if there is none.
 	failure atomic.Pointer[error]
-	// highWater is the high watermark as SetHighWatermark or a truncation last set it.
-	highWater atomic.Int64
+	// highWatermark is the high watermark as SetHighWatermark or a truncation last set it.
+	highWatermark atomic.Int64
 	// hasAborted is true if any segment may have a transaction index.
 	hasAborted atomic.Bool
 	// shutDown prevents files from being opened once the log is closed.
@@ -51,8 +51,8 @@ type Log struct {
 	// copy is the Copy that will replace the log's directory, or nil.
 	copy atomic.Pointer[Copy]
 
-	// givenUp is OpenOptions.GivenUp while the log is being opened, nil afterwards.
-	givenUp func() bool
+	// canceled is OpenOptions.Canceled while the log is being opened, nil afterwards.
+	canceled func() bool
 
 	// cleanMu is held during a whole compaction, so there is one at a time. It is taken before all other locks.
 	cleanMu sync.Mutex
@@ -97,9 +97,9 @@ type Log struct {
 	// Home.sync, or 0 if the directory is already durable.
 	dirCreatedChange int64
 	// views, maxTimes and indexes are slab allocators for the values that each append publishes.
-	views   slab[view]
-	newests slab[timeEntry]
-	indexes slab[segmentIndex]
+	views    slab[view]
+	maxTimes slab[timeEntry]
+	indexes  slab[segmentIndex]
 	// pendingDeletions are segments that have left the log and whose files are still to be removed.
 	pendingDeletions []pendingDeletion
 }
@@ -170,8 +170,8 @@ type OpenOptions struct {
 	FirstDirty int64
 	// StoredID is the topic ID in partition.metadata, or zero if the caller hasn't read it.
 	StoredID TopicID
-	// LateFolder means that the log is new, and that its first write creates the directory.
-	LateFolder bool
+	// LazyDir means that the log is new, and that its first write creates the directory.
+	LazyDir bool
 
 	// Home is the log's data directory. If it is nil, the log shares no state with others.
 	Home *Home
@@ -179,11 +179,11 @@ type OpenOptions struct {
 	Checkpointer Checkpointer
 	Logger       *slog.Logger
 
-	// GivenUp is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
+	// Canceled is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
 	// OpenLog returns ErrClosed and leaves the files as a crash at that moment would. It may be nil.
-	GivenUp func() bool
-	// OnCut is called for everything that recovery truncates. It may be nil.
-	OnCut func(Cut)
+	Canceled func() bool
+	// OnTruncation is called for everything that recovery truncates. It may be nil.
+	OnTruncation func(Truncation)
 	// OnMoveMark is called if the directory has the file FileMoveMark. It may be nil.
 	OnMoveMark func()
 }
@@ -197,7 +197,7 @@ const (
 )
 
 // Dir is the partition's directory.
-func (l *Log) Dir() string { return *l.shown.Load() }
+func (l *Log) Dir() string { return *l.publishedDir.Load() }
 
 func (l *Log) Partition() TopicPartition { return l.tp }
 
@@ -244,7 +244,7 @@ func (l *Log) FirstUnstableOffset() (int64, bool) {
 // SetHighWatermark sets the offset up to which the log is replicated. Transactions whose markers are below it no longer
 // hold back the last stable offset (TXN-22). The next checkpoint writes the value to replication-offset-checkpoint.
 func (l *Log) SetHighWatermark(offset int64) {
-	l.highWater.Store(offset)
+	l.highWatermark.Store(offset)
 	if !l.producers.hasUnstable.Load() {
 		return
 	}
@@ -254,7 +254,7 @@ func (l *Log) SetHighWatermark(offset int64) {
 }
 
 // HighWatermark returns the high watermark as SetHighWatermark or a truncation last set it.
-func (l *Log) HighWatermark() int64 { return l.highWater.Load() }
+func (l *Log) HighWatermark() int64 { return l.highWatermark.Load() }
 
 // LatestEpoch returns the latest leader epoch, or -1 if there is none.
 func (l *Log) LatestEpoch() int32 { return l.epochs.latest() }
@@ -296,7 +296,7 @@ func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point Txn
 	defer l.mu.Unlock()
 	p := l.producers.producers[producerID]
 	if p == nil && sequence != batch.NoSequence {
-		l.producers.expects(producerID, epoch, sequence)
+		l.producers.recordExpectedSequence(producerID, epoch, sequence)
 	}
 	return p.point(), p != nil && p.epoch == epoch && p.txnFirstOffset >= 0
 }
@@ -414,7 +414,7 @@ func (l *Log) createSegment(base, now int64) (*segment, error) {
 // setEmpty initializes the index of a segment without batches.
 func (s *segment) setEmpty() {
 	s.index.Store(&segmentIndex{lastTime: noTimestamp})
-	s.newest.Store(&timeEntry{timestamp: noTimestamp, rel: -1})
+	s.maxTime.Store(&timeEntry{timestamp: noTimestamp, rel: -1})
 }
 
 // indexOf returns a segment's index, loading it if necessary.
@@ -481,7 +481,7 @@ func (l *Log) close(now int64) error {
 	err := l.closeClean(now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.shut()
+	l.closeFiles()
 	return err
 }
 
@@ -516,8 +516,8 @@ func (l *Log) closeClean(now int64) error {
 	return l.sync(true)
 }
 
-// shut closes the log without writing anything. The caller holds mu.
-func (l *Log) shut() {
+// closeFiles closes the log without writing anything. The caller holds mu.
+func (l *Log) closeFiles() {
 	held.Check(&l.mu)
 	l.closed = true
 	l.shutDown.Store(true)
@@ -535,5 +535,5 @@ func (l *Log) Discard() {
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.shut()
+	l.closeFiles()
 }

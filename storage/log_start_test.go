@@ -70,7 +70,7 @@ func TestLogStart_the_leader_epochs_begin_with_the_log(t *testing.T) {
 	says("0\n3\n0 3\n1 4\n2 8\n")
 	cfg.RetentionBytes = 600
 	l.SetConfig(cfg)
-	if _, err := l.Retain(testNow, 12); err != nil {
+	if _, err := l.ApplyRetention(testNow, 12); err != nil {
 		t.Fatal(err)
 	}
 	start := l.LogStartOffset()
@@ -107,7 +107,7 @@ func TestLogStart_LOG_10_reads_continue_while_segments_are_deleted(t *testing.T)
 			reads++
 		}
 	})
-	if _, err := l.Retain(testNow, 12); err != nil {
+	if _, err := l.ApplyRetention(testNow, 12); err != nil {
 		t.Fatal(err)
 	}
 	if l.LogStartOffset() < 8 || reads < 50 {
@@ -175,7 +175,7 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 					c.RetentionBytes = rapid.Int64Range(0, 3000).Draw(t, "retention.bytes")
 				}
 				l.SetConfig(c)
-				if _, err := l.Retain(now, high); err != nil {
+				if _, err := l.ApplyRetention(now, high); err != nil {
 					t.Fatal(err)
 				}
 				l.SetConfig(cfg)

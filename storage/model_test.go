@@ -151,7 +151,7 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 				testkit.Check(t, l.AdvanceLogStart(m.start))
 			},
 			"retain": func(t *rapid.T) {
-				if _, err := l.Retain(testNow, m.end); err != nil {
+				if _, err := l.ApplyRetention(testNow, m.end); err != nil {
 					t.Fatal(err)
 				}
 			},

@@ -9,9 +9,9 @@ const (
 	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in the Java client and 5 in
 	// librdkafka (delivery.timeout.ms).
 	retryMillis = 5 * 60 * 1000
-	// crowd times maxProducers is the hard limit on a log's producers, which applies if all were seen within retryMillis.
-	// Above it, the oldest are evicted regardless of their age.
-	crowd = 10
+	// hardLimitFactor times maxProducers is the hard limit on a log's producers, which applies if all were seen within
+	// retryMillis. Above it, the oldest are evicted regardless of their age.
+	hardLimitFactor = 10
 	// evictionBatch is how many producers are evicted at a time, while appends wait.
 	evictionBatch = 10_000
 )
@@ -81,11 +81,11 @@ func (s *producerState) expires(now int64) bool {
 	}
 	p.seenMillis = min(p.seenMillis, now) // the clock may have moved backwards
 	silent, many := now-p.seenMillis, len(s.producers) > s.maxProducers
-	return silent >= s.expiryMillis || many && (silent >= retryMillis || s.crowded(len(s.producers)-1))
+	return silent >= s.expiryMillis || many && (silent >= retryMillis || s.atHardLimit(len(s.producers)-1))
 }
 
-// crowded reports whether n producers reach the hard limit.
-func (s *producerState) crowded(n int) bool { return n/crowd >= s.maxProducers }
+// atHardLimit reports whether n producers reach the hard limit.
+func (s *producerState) atHardLimit(n int) bool { return n/hardLimitFactor >= s.maxProducers }
 
 // ExpireProducers evicts producers that were idle for producer.id.expiration.ms, or less if there are many (IDEM-11).
 // It returns the number of evicted producers.

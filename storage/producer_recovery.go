@@ -26,7 +26,7 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 	rebuilt := false
 	if !clean && l.hasAborted.Load() {
 		err := l.trimTxnIndexes(v, trusted)
-		if errors.Is(err, errTxnIndexDamaged) {
+		if errors.Is(err, errTxnIndexCorrupt) {
 			rebuilt = true
 			err = l.rebuildTxnIndexes(err)
 		}

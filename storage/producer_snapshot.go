@@ -53,7 +53,7 @@ func (p *producer) encode(b []byte) []byte {
 	batches := p.batches
 	if len(batches) == 0 {
 		last, _ := p.last()
-		batches = []sentBatch{last}
+		batches = []batchMetadata{last}
 	}
 	for i, sent := range batches {
 		timestamp, txn := sent.timestamp, int64(-1)
@@ -95,7 +95,7 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 	for ; len(b) > 0; b = b[snapshotEntrySize:] {
 		e := decodeSnapshotEntry(b)
 		id, epoch := e.ProducerID, e.ProducerEpoch
-		sent := sentBatch{lastSequence: e.LastSequence, lastOffset: e.LastOffset, delta: e.OffsetDelta,
+		sent := batchMetadata{lastSequence: e.LastSequence, lastOffset: e.LastOffset, delta: e.OffsetDelta,
 			timestamp: e.TimestampMillis}
 		p := producers[id]
 		if p == nil {

@@ -14,13 +14,13 @@ import (
 // it is acknowledged but not appended (IDEM-03). Clients have at most this many batches in flight.
 const dedupWindow = 5
 
-// sentBatch is the cached metadata of a producer's batch (Kafka's BatchMetadata).
-type sentBatch struct {
+// batchMetadata is the cached metadata of a producer's batch (Kafka's BatchMetadata).
+type batchMetadata struct {
 	lastOffset, timestamp int64
 	lastSequence, delta   int32
 }
 
-func (b sentBatch) firstSequence() int32 {
+func (b batchMetadata) firstSequence() int32 {
 	if b.lastSequence == batch.NoSequence {
 		return batch.NoSequence
 	}
@@ -57,36 +57,36 @@ type producer struct {
 	id               int64
 	epoch            int16
 	coordinatorEpoch int32
-	lastTimestamp    int64       // timestamp of the last batch or marker
-	seenMillis       int64       // when this process last appended for it or loaded it; used for expiration
-	txnFirstOffset   int64       // -1 if there is no open transaction
-	marked           int64       // the offset after the producer's last marker
-	batches          []sentBatch // oldest first, at most dedupWindow; many producers only send one
-	older, newer     *producer   // neighbours in the list of idle producers
+	lastTimestamp    int64           // timestamp of the last batch or marker
+	seenMillis       int64           // when this process last appended for it or loaded it; used for expiration
+	txnFirstOffset   int64           // -1 if there is no open transaction
+	marked           int64           // the offset after the producer's last marker
+	batches          []batchMetadata // oldest first, at most dedupWindow; many producers only send one
+	older, newer     *producer       // neighbours in the list of idle producers
 }
 
-func (p *producer) last() (sentBatch, bool) {
+func (p *producer) last() (batchMetadata, bool) {
 	if len(p.batches) == 0 {
-		return sentBatch{lastOffset: -1, timestamp: noTimestamp, lastSequence: batch.NoSequence}, false
+		return batchMetadata{lastOffset: -1, timestamp: noTimestamp, lastSequence: batch.NoSequence}, false
 	}
 	return p.batches[len(p.batches)-1], true
 }
 
-func (p *producer) add(b sentBatch) {
+func (p *producer) add(b batchMetadata) {
 	switch n := len(p.batches); {
 	case n == dedupWindow:
 		copy(p.batches, p.batches[1:])
 		p.batches = p.batches[:n-1]
 	case n == 1 && cap(p.batches) == 1:
-		p.batches = append(make([]sentBatch, 0, dedupWindow), p.batches...)
+		p.batches = append(make([]batchMetadata, 0, dedupWindow), p.batches...)
 	}
 	p.batches = append(p.batches, b)
 }
 
 // duplicateOf returns the cached batch that has the same epoch and sequences, if there is one.
-func (p *producer) duplicateOf(h *batch.Header) (sentBatch, bool) {
+func (p *producer) duplicateOf(h *batch.Header) (batchMetadata, bool) {
 	if p.epoch != h.ProducerEpoch {
-		return sentBatch{}, false
+		return batchMetadata{}, false
 	}
 	last := h.LastSequence()
 	for _, b := range p.batches {
@@ -94,7 +94,7 @@ func (p *producer) duplicateOf(h *batch.Header) (sentBatch, bool) {
 			return b, true
 		}
 	}
-	return sentBatch{}, false
+	return batchMetadata{}, false
 }
 
 // openTxn is a transaction with records in this log. last is the offset of its marker, -1 while it has none.
@@ -163,9 +163,9 @@ type expectedSequence struct {
 // maxExpected limits the expected sequences. One is needed from a producer's first request to its first record.
 const maxExpected = 1000
 
-// expects records that a producer without records in this log has sent a batch with that sequence (Kafka's
-// VerificationStateEntry).
-func (s *producerState) expects(id int64, epoch int16, sequence int32) {
+// recordExpectedSequence records that a producer without records in this log has sent a batch with that sequence
+// (Kafka's VerificationStateEntry).
+func (s *producerState) recordExpectedSequence(id int64, epoch int16, sequence int32) {
 	e, ok := s.expected[id]
 	switch {
 	case ok && epoch < e.epoch, ok && epoch == e.epoch && sequence >= e.sequence:
@@ -183,7 +183,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 	p := s.producers[h.ProducerID]
 	if r.Verified != nil && h.IsTransactional() && (p == nil || p.txnFirstOffset < 0) && !r.Verified.same(p.point()) {
 		return fmt.Errorf("%w: producer %d was verified before its last marker; record at offset %d in partition %v",
-			ErrTxnMoved, h.ProducerID, offset, s.tp)
+			ErrStaleVerification, h.ProducerID, offset, s.tp)
 	}
 	if p == nil {
 		if h.IsControl() {
@@ -202,7 +202,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 					"(earliest seen sequence)",
 				ErrOutOfOrderSequence, h.ProducerID, offset, s.tp, h.BaseSequence, e.sequence)
 		}
-		if h.IsTransactional() && s.crowded(len(s.open)) {
+		if h.IsTransactional() && s.atHardLimit(len(s.open)) {
 			return fmt.Errorf("%w: partition %v has %d", ErrTooManyProducers, s.tp, len(s.open))
 		}
 		return nil
@@ -212,7 +212,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 			ErrInvalidProducerEpoch, h.ProducerID, offset, s.tp, h.ProducerEpoch, p.epoch)
 	}
 	if h.IsControl() {
-		if r.RaisedEpoch && p.txnFirstOffset >= 0 && h.ProducerEpoch <= p.epoch {
+		if r.BumpedEpoch && p.txnFirstOffset >= 0 && h.ProducerEpoch <= p.epoch {
 			return fmt.Errorf(
 				"%w: Epoch of producer %d at offset %d in %v is %d, which is not larger than the last seen epoch %d",
 				ErrInvalidProducerEpoch, h.ProducerID, offset, s.tp, h.ProducerEpoch, p.epoch) // TXN-33
@@ -247,7 +247,7 @@ func (s *producerState) checkSequence(p *producer, h *batch.Header, offset int64
 		return nil
 	}
 	last, _ := p.last()
-	if follows(last.lastSequence, h.BaseSequence) {
+	if isNextSequence(last.lastSequence, h.BaseSequence) {
 		return nil
 	}
 	return fmt.Errorf(
@@ -256,8 +256,8 @@ func (s *producerState) checkSequence(p *producer, h *batch.Header, offset int64
 		ErrOutOfOrderSequence, h.ProducerID, offset, s.tp, h.BaseSequence, last.lastSequence)
 }
 
-// follows reports whether a batch that begins with sequence next comes right after one that ends with last.
-func follows(last, next int32) bool {
+// isNextSequence reports whether a batch that begins with sequence next comes right after one that ends with last.
+func isNextSequence(last, next int32) bool {
 	return int64(next) == int64(last)+1 || next == 0 && last == math.MaxInt32
 }
 
@@ -295,7 +295,7 @@ func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done compl
 		lastStable = s.complete(done.openTxn)
 		return done, lastStable, true
 	}
-	p.add(sentBatch{lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp, lastSequence: h.LastSequence(),
+	p.add(batchMetadata{lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp, lastSequence: h.LastSequence(),
 		delta: h.LastOffsetDelta})
 	if h.IsTransactional() && p.txnFirstOffset < 0 {
 		p.txnFirstOffset = h.BaseOffset

@@ -164,7 +164,7 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 		return pos, nil
 	}
 	var found int64
-	err := s.trustingIndex(h, func(x *segmentIndex) error {
+	err := s.withIndex(h, func(x *segmentIndex) error {
 		e, ok, err := s.floorOffset(h, x,
 			func(e offsetEntry) bool { return s.base+int64(e.rel) <= offset && int64(e.pos) < size })
 		if err != nil {
@@ -174,14 +174,14 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 		defer w.close()
 		for first := ok; w.next(); first = false {
 			if first && w.header.LastOffset() != s.base+int64(e.rel) {
-				return errIndexDamaged
+				return errIndexCorrupt
 			}
 			if w.header.LastOffset() >= offset {
 				break
 			}
 		}
 		if w.err != nil && w.pos == int64(e.pos) && ok {
-			return errIndexDamaged
+			return errIndexCorrupt
 		}
 		found = w.pos
 		return w.err
@@ -194,7 +194,7 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeastOne bool) (end, next int64,
 	err error) {
 	bound := min(pos+maxBytes, limit)
-	err = s.trustingIndex(h, func(x *segmentIndex) error {
+	err = s.withIndex(h, func(x *segmentIndex) error {
 		e, ok, err := s.floorOffset(h, x, func(e offsetEntry) bool { return int64(e.pos) <= bound && int64(e.pos) < size })
 		if err != nil {
 			return err
@@ -209,7 +209,7 @@ func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeas
 		end, next = from, math.MinInt64
 		for first := true; w.next(); first = false {
 			if first && ok && w.header.LastOffset() != s.base+int64(e.rel) {
-				return errIndexDamaged
+				return errIndexCorrupt
 			}
 			if w.pos+w.size > bound && !(atLeastOne && w.pos == pos) {
 				if next == math.MinInt64 {
@@ -220,16 +220,16 @@ func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeas
 			end, next = w.pos+w.size, w.header.NextOffset()
 		}
 		if w.err != nil && w.pos == from && ok {
-			return errIndexDamaged
+			return errIndexCorrupt
 		}
 		return w.err
 	})
 	return end, next, err
 }
 
-// trustingIndex calls fn with the segment's index. If the index doesn't match the .log file, it calls fn again with a
+// withIndex calls fn with the segment's index. If the index doesn't match the .log file, it calls fn again with a
 // rebuilt index. If that fails too, it calls fn with an empty index, so that fn walks every batch.
-func (s *segment) trustingIndex(h *handle, fn func(x *segmentIndex) error) error {
+func (s *segment) withIndex(h *handle, fn func(x *segmentIndex) error) error {
 	x, err := s.loadIndex(h)
 	if err != nil {
 		return err
@@ -247,7 +247,7 @@ func (s *segment) trustingIndex(h *handle, fn func(x *segmentIndex) error) error
 }
 
 func mayBeIndexError(err error) bool {
-	return errors.Is(err, errIndexDamaged) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed) ||
+	return errors.Is(err, errIndexCorrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed) ||
 		errors.Is(err, vfs.ErrShortRead)
 }
 
@@ -260,7 +260,7 @@ func (s *segment) reindex(h *handle, x *segmentIndex, cause error) (*segmentInde
 		return now, nil
 	}
 	if s == s.log.view.Load().active() {
-		return nil, errIndexDamaged
+		return nil, errIndexCorrupt
 	}
 	y, err := s.rebuildIndexes(h, cause)
 	if err != nil {

@@ -21,7 +21,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 	defer h.unref()
 	size := s.size.Load()
 	b := indexBuilder{interval: l.cfg.Load().IndexIntervalBytes, base: s.base,
-		newest: timeEntry{timestamp: noTimestamp, rel: -1}}
+		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
 	from, lastTrusted := l.trustedStart(s, h, size, recoveryPoint, &b)
 	next, first = s.base, s.base
 	if lastTrusted >= 0 {
@@ -69,7 +69,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 				"position", w.pos,
 				"offset", next, "bytes", size-w.pos, "cause", w.err)
 		}
-		l.reportTruncation(Cut{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err,
+		l.reportTruncation(Truncation{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err,
 			Ahead: ahead})
 		if err := s.truncateLogFile(h, w.pos); err != nil {
 			return 0, 0, false, err
@@ -78,8 +78,8 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 		s.size.Store(size)
 	}
 	s.dirty.Store(true) // the bytes may be in the page cache only
-	s.doubtful = [2]int64{from, size}
-	s.newest.Store(&b.newest)
+	s.unconfirmedRange = [2]int64{from, size}
+	s.maxTime.Store(&b.maxTime)
 	s.sinceIndex = b.sinceIndex
 	b.seal()
 	x := b.index()
@@ -125,7 +125,7 @@ func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *
 	}
 	b.offsets, b.times = offsets[:n-1], times[:m]
 	if m > 0 {
-		b.newest = times[m-1]
+		b.maxTime = times[m-1]
 	}
 	// The walk adds the batch at e again, with its index entry.
 	b.sinceIndex = b.interval + 1

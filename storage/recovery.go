@@ -17,8 +17,8 @@ import (
 // topic's ID, zero if it has none. ErrInconsistentTopicID means that the directory belongs to a topic with another ID.
 func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (*Log, error) {
 	l := &Log{fs: fsys, dir: dir, tp: tp, id: id, name: tp.String(), logger: o.Logger, checkpointer: o.Checkpointer,
-		onCut: o.OnCut}
-	l.shown.Store(&dir)
+		onTruncation: o.OnTruncation}
+	l.publishedDir.Store(&dir)
 	if l.logger == nil {
 		l.logger = slog.New(slog.DiscardHandler)
 	}
@@ -26,7 +26,7 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 		l.checkpointer = noCheckpoints{}
 	}
 	if o.Home == nil {
-		o.Home = ownHome(fsys, path.Dir(dir))
+		o.Home = standaloneHome(fsys, path.Dir(dir))
 	}
 	l.home.Store(o.Home)
 	l.cfg.Store(o.Home.sharedConfig(cfg))
@@ -43,9 +43,9 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	l.firstDirty.Store(max(o.FirstDirty, 0))
 	l.firstNamed.Store(-1)
 	l.startCeiling.Store(noCeiling)
-	l.givenUp = o.GivenUp
+	l.canceled = o.Canceled
 	err := l.load(id, &o)
-	l.givenUp = nil
+	l.canceled = nil
 	if err != nil {
 		o.Home.files.drop(l)
 		if errors.Is(err, vfs.ErrBudget) {
@@ -66,14 +66,14 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 
 // checkNotAbandoned returns ErrClosed once the caller has given up opening the log.
 func (l *Log) checkNotAbandoned() error {
-	if l.givenUp != nil && l.givenUp() {
+	if l.canceled != nil && l.canceled() {
 		return ErrClosed
 	}
 	return nil
 }
 
-// folder lists the contents of a partition's directory. Files are identified by their base offsets.
-type folder struct {
+// dirListing lists the contents of a partition's directory. Files are identified by their base offsets.
+type dirListing struct {
 	segments                        []int64
 	snapshots                       []int64
 	indexed                         []int64 // segments with an index file; may have duplicates
@@ -82,8 +82,8 @@ type folder struct {
 }
 
 // list reads the directory, finishes interrupted swaps of segments, and removes leftover files.
-func (l *Log) list() (folder, error) {
-	var f folder
+func (l *Log) list() (dirListing, error) {
+	var f dirListing
 	entries, err := l.fs.ReadDir(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := l.fs.MkdirAll(l.dir); err != nil {
@@ -156,7 +156,7 @@ func (l *Log) list() (folder, error) {
 func (l *Log) load(id TopicID, o *OpenOptions) error {
 	l.mu.Lock() // the log isn't shared yet, but some functions below require mu
 	defer l.mu.Unlock()
-	if o.LateFolder {
+	if o.LazyDir {
 		l.startWithoutDir(o.NowMillis)
 		return nil
 	}
@@ -243,7 +243,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 }
 
 // begin creates the first segment in an empty directory.
-func (l *Log) begin(f folder, o *OpenOptions) error {
+func (l *Log) begin(f dirListing, o *OpenOptions) error {
 	base := max(o.LogStart, 0)
 	s, err := l.createSegment(base, o.NowMillis)
 	if err != nil {
@@ -290,18 +290,18 @@ func (l *Log) findEnd(v *view) error {
 	if x.offsets > 0 {
 		var ok bool
 		if e, ok, err = s.floorOffset(h, x, func(offsetEntry) bool { return true }); err != nil || !ok {
-			return errors.Join(errIndexDamaged, err)
+			return errors.Join(errIndexCorrupt, err)
 		}
 	}
 	newest := timeEntry{timestamp: noTimestamp, rel: -1}
-	if n := s.newest.Load(); n != nil {
+	if n := s.maxTime.Load(); n != nil {
 		newest = *n
 	}
 	w := newWalker(h.log, int64(e.pos), size)
 	defer w.close()
 	for first := x.offsets > 0; w.next(); first = false {
 		if first && w.header.LastOffset() != s.base+int64(e.rel) {
-			return errIndexDamaged
+			return errIndexCorrupt
 		}
 		if t := indexedTime(&w.header); t > newest.timestamp {
 			newest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
@@ -312,7 +312,7 @@ func (l *Log) findEnd(v *view) error {
 	if w.err != nil {
 		return w.err
 	}
-	s.newest.Store(&newest)
+	s.maxTime.Store(&newest)
 	return nil
 }
 
@@ -359,7 +359,8 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		l.logger.Warn("dropping segments behind a cut or missing end", "partition", l.name, "end", next, "segments",
 			len(v.segments)-i-1,
 			"first", v.segments[i+1].base)
-		l.reportTruncation(Cut{Segment: s.base, Position: s.size.Load(), Offset: next, Segments: len(v.segments) - i - 1})
+		l.reportTruncation(Truncation{Segment: s.base, Position: s.size.Load(), Offset: next,
+			Segments: len(v.segments) - i - 1})
 		for _, lost := range slices.Backward(v.segments[i+1:]) { // remove the last one first, so that a crash leaves no gap
 			if err := l.removeFiles(lost); err != nil {
 				return 0, err
@@ -385,14 +386,14 @@ func (l *Log) reachable(offset int64, s *segment) (bool, error) {
 	return end-1-offset <= MaxRelativeOffset, nil
 }
 
-func (l *Log) reportTruncation(c Cut) {
-	if l.onCut != nil {
-		l.onCut(c)
+func (l *Log) reportTruncation(c Truncation) {
+	if l.onTruncation != nil {
+		l.onTruncation(c)
 	}
 }
 
 func (l *Log) removeFiles(s *segment) error {
-	s.gone.Store(true)
+	s.deleted.Store(true)
 	s.release()
 	for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns} {
 		if err := l.fs.Remove(s.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {

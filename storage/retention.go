@@ -10,11 +10,11 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Retain deletes the oldest segments if they are too old, exceed the log's size limit, or are entirely below the log
-// start (LOG-08 to -11, -14). It deletes nothing above the high watermark. If the whole log is too old, it also closes
-// and deletes the active segment, so that an idle topic becomes empty. It removes the files of earlier deletions whose
-// file.delete.delay.ms has elapsed. It returns how many segments it deleted.
-func (l *Log) Retain(now, highWatermark int64) (deletedSegments int, err error) {
+// ApplyRetention deletes the oldest segments if they are too old, exceed the log's size limit, or are entirely below
+// the log start (LOG-08 to -11, -14). It deletes nothing above the high watermark. If the whole log is too old, it also
+// closes and deletes the active segment, so that an idle topic becomes empty. It removes the files of earlier deletions
+// whose file.delete.delay.ms has elapsed. It returns how many segments it deleted.
+func (l *Log) ApplyRetention(now, highWatermark int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.mu.Lock()
@@ -43,8 +43,8 @@ func (l *Log) Retain(now, highWatermark int64) (deletedSegments int, err error) 
 	return deletedSegments, err
 }
 
-// Outlived reports whether a retention run would delete something.
-func (l *Log) Outlived(now, highWatermark int64) bool {
+// RetentionDue reports whether a retention run would delete something.
+func (l *Log) RetentionDue(now, highWatermark int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.writable() != nil {
@@ -128,7 +128,7 @@ func (l *Log) maxTimestampMillis(v *view, i int) (int64, error) {
 // maxTimeEntry returns the largest timestamp of segment i.
 func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 	s := v.segments[i]
-	if n := s.newest.Load(); n != nil {
+	if n := s.maxTime.Load(); n != nil {
 		return *n, nil
 	}
 	h, err := s.acquire()
@@ -139,7 +139,7 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 	if _, err := s.loadIndex(h); err != nil {
 		return timeEntry{}, err
 	}
-	if n := s.newest.Load(); n != nil {
+	if n := s.maxTime.Load(); n != nil {
 		return *n, nil
 	}
 	// The time index is empty: no batch has a timestamp, or the index was lost.
@@ -154,7 +154,7 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 	if w.err != nil {
 		return timeEntry{}, w.err
 	}
-	s.newest.CompareAndSwap(nil, &newest)
+	s.maxTime.CompareAndSwap(nil, &newest)
 	return newest, nil
 }
 
@@ -221,7 +221,7 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 		}
 		segments, bytes = segments+1, bytes+b
 	}
-	if err := l.epochs.save(l.fs); err != nil && !vfs.NoRoom(err) {
+	if err := l.epochs.save(l.fs); err != nil && !vfs.OutOfSpace(err) {
 		return segments, bytes, err
 	}
 	return segments, bytes, l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[n].base)
@@ -233,10 +233,10 @@ var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
 // them immediately.
 func (l *Log) renameForDeletion(s *segment) error {
 	s.indexBytes(true) // cache their size before they are renamed
-	s.aside.Store(true)
+	s.renamingForDeletion.Store(true)
 	for _, suffix := range segmentFiles {
 		err := l.fs.Rename(s.path(suffix), s.path(suffix)+suffixDeleted)
-		if vfs.NoRoom(err) {
+		if vfs.OutOfSpace(err) {
 			err = l.fs.Remove(s.path(suffix))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -248,7 +248,7 @@ func (l *Log) renameForDeletion(s *segment) error {
 
 // scheduleDeletion schedules the files of a segment that is no longer in the log's view for removal.
 func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err error) {
-	if !s.aside.Load() {
+	if !s.renamingForDeletion.Load() {
 		if err := l.renameForDeletion(s); err != nil {
 			return 0, err
 		}
@@ -257,7 +257,7 @@ func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err er
 	for _, suffix := range segmentFiles {
 		d.files = append(d.files, s.path(suffix)+suffixDeleted)
 	}
-	s.gone.Store(true)
+	s.deleted.Store(true)
 	s.release()
 	l.pendingDeletions = append(l.pendingDeletions, d)
 	l.pendingDeletionBytes.Add(d.bytes)
@@ -288,8 +288,8 @@ func (l *Log) removeScheduled(now int64) error {
 	return nil
 }
 
-// DeletedDue reports whether RemoveDeleted would remove something.
-func (l *Log) DeletedDue(now int64) bool {
+// RemovalDue reports whether RemoveDeleted would remove something.
+func (l *Log) RemovalDue(now int64) bool {
 	if l.pendingDeletionBytes.Load() == 0 {
 		return false
 	}
@@ -346,7 +346,7 @@ func (l *Log) saveLogStart(offset int64) error {
 	l.mu.Unlock()
 	err := l.checkpointer.SaveLogStart(offset)
 	l.mu.Lock()
-	if vfs.NoRoom(err) {
+	if vfs.OutOfSpace(err) {
 		v := l.view.Load()
 		if n := v.floor(offset); n > 0 {
 			if _, _, err := l.dropOldest(n, 0); err != nil {

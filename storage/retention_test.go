@@ -151,7 +151,7 @@ func TestRetain_LOG_08_LOG_09_LOG_10_LOG_11_LOG_14(t *testing.T) {
 				c.change(&cfg)
 				l.SetConfig(cfg) // LOG-15: it applies at once
 				before := len(segmentsOf(l))
-				n, err := l.Retain(c.now, c.high)
+				n, err := l.ApplyRetention(c.now, c.high)
 				testkit.Check(t, err)
 				got := segmentsOf(l)
 				if fmt.Sprint(got) != fmt.Sprint(c.want) || l.LogStartOffset() != c.start || l.LogEndOffset() != 10 {
@@ -198,7 +198,7 @@ func TestRetain_LOG_13_a_time_in_the_future_keeps_its_segment_and_all_behind_it(
 		{testNow + 10*day + 1000, []int64{4}},
 	} {
 		l = reopenCrashed(t, reopenClean(t, l))
-		if _, err := l.Retain(c.now, 4); err != nil {
+		if _, err := l.ApplyRetention(c.now, 4); err != nil {
 			t.Fatal(err)
 		}
 		if got := segmentsOf(l); fmt.Sprint(got) != fmt.Sprint(c.want) || l.LogStartOffset() != c.want[0] {
@@ -216,7 +216,7 @@ func TestRetain_LOG_12_files_go_after_the_delay_and_after_their_readers(t *testi
 	fill(t, l, 10)
 	r, err := l.Read(0, 10, 100, true)
 	testkit.Check(t, err)
-	if n, err := l.Retain(testNow, 10); err != nil || n == 0 {
+	if n, err := l.ApplyRetention(testNow, 10); err != nil || n == 0 {
 		t.Fatal(n, err)
 	}
 	all := len(files(t, fsys, suffixDeleted))
@@ -267,7 +267,7 @@ func TestAdvanceLogStart_DREC_02_DREC_04_DREC_05(t *testing.T) {
 	if hs := headersOf(t, contents(t, r)); hs[0].BaseOffset != 12 {
 		t.Fatal(hs)
 	}
-	if _, err := l.Retain(testNow, 30); err != nil {
+	if _, err := l.ApplyRetention(testNow, 30); err != nil {
 		t.Fatal(err)
 	}
 	if base := segmentsOf(l)[0]; base == 0 || base > 13 {

@@ -27,13 +27,13 @@ type segment struct {
 	// index is the part of the offset and time indexes that is in memory, or nil if it hasn't been loaded yet.
 	index atomic.Pointer[segmentIndex]
 	hints hints
-	// newest is the segment's largest timestamp, with the last offset of its batch, or nil if unknown.
-	newest atomic.Pointer[timeEntry]
+	// maxTime is the segment's largest timestamp, with the last offset of its batch, or nil if unknown.
+	maxTime atomic.Pointer[timeEntry]
 	// dirty means that the .log file holds bytes that no sync has covered.
 	dirty atomic.Bool
-	// doubtful is the byte range that may not be durable although a normal sync would skip it, because an earlier process
-	// wrote it or a sync ran out of space. Guarded by syncMu.
-	doubtful [2]int64
+	// unconfirmedRange is the byte range that may not be durable although a normal sync would skip it, because an earlier
+	// process wrote it or a sync ran out of space. Guarded by syncMu.
+	unconfirmedRange [2]int64
 	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
 	synced int64
 	// dropped means that the last sync ran out of space, so the operating system may have discarded the unwritten bytes.
@@ -42,16 +42,16 @@ type segment struct {
 	// syncAgainMillis is when an append may retry a sync that ran out of space, or 0 if no sync has to be retried. Used in
 	// the active segment.
 	syncAgainMillis atomic.Int64
-	// gone means that the files were renamed or removed.
-	gone atomic.Bool
-	// aside means that the files are being renamed for removal while the segment is still in the log's view. Readers look
-	// for them under both names.
-	aside atomic.Bool
+	// deleted means that the files were renamed or removed.
+	deleted atomic.Bool
+	// renamingForDeletion means that the files are being renamed for removal while the segment is still in the log's view.
+	// Readers look for them under both names.
+	renamingForDeletion atomic.Bool
 	// indexBytesPlusOne is the size of a closed segment's index files, plus one, or 0 if unknown.
 	indexBytesPlusOne atomic.Int64
-	// txnsNow is the transaction index of a segment that compaction is swapping in. If it is nil, the index is read from
+	// swapTxns is the transaction index of a segment that compaction is swapping in. If it is nil, the index is read from
 	// its file.
-	txnsNow atomic.Pointer[[]AbortedTxn]
+	swapTxns atomic.Pointer[[]AbortedTxn]
 	// slot is the segment's index in FileCache.open, or noSlot. Guarded by the cache's mutex.
 	slot int
 
@@ -151,7 +151,7 @@ func (s *segment) open(flag int) (*handle, error) {
 	if s.log.shutDown.Load() {
 		return nil, ErrClosed
 	}
-	if s.gone.Load() {
+	if s.deleted.Load() {
 		return nil, fs.ErrNotExist
 	}
 	f, err := s.openFile(suffixLog, flag)
@@ -176,7 +176,7 @@ func (s *segment) openFile(suffix string, flag int) (vfs.File, error) {
 
 // wasRenamedForDeletion reports whether err may mean that the file was renamed for removal.
 func (s *segment) wasRenamedForDeletion(err error) bool {
-	return err != nil && s.aside.Load() && errors.Is(err, fs.ErrNotExist)
+	return err != nil && s.renamingForDeletion.Load() && errors.Is(err, fs.ErrNotExist)
 }
 
 // release closes the files once their readers are done. They can be opened again, unless the segment is gone or the log

@@ -89,7 +89,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	h := s.handle.Load()
 	h.ref()
 	defer h.unref()
-	s.txnsNow.Store(&txns)
+	s.swapTxns.Store(&txns)
 	l.home.Load().files.add(s, -1)
 	l.home.Load().bytes.Add(s.size.Load() + s.indexBytesPlusOne.Load() - 1)
 
@@ -132,7 +132,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	if err != nil {
 		return err
 	}
-	s.txnsNow.Store(nil)
+	s.swapTxns.Store(nil)
 	if len(txns) == 0 {
 		if err := l.fs.Remove(s.path(suffixTxns)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -37,7 +37,7 @@ func (l *Log) sync(all bool) error {
 		segments, end = segments[:len(segments)-1], v.active().base
 	}
 	// If no batch is durable, the directory needn't be either: after a crash it is created again.
-	if l.durable.Load() >= end && !l.epochs.owed() && (end == 0 || !l.dirUnsynced && l.dirCreatedChange == 0) {
+	if l.durable.Load() >= end && !l.epochs.needsSync() && (end == 0 || !l.dirUnsynced && l.dirCreatedChange == 0) {
 		l.mu.Unlock()
 		return nil
 	}
@@ -78,14 +78,14 @@ func (l *Log) sync(all bool) error {
 // recovery point. It sets dir if the directory has to be synced too. The caller holds mu.
 func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 	held.Check(&l.mu)
-	if l.epochs.owed() {
+	if l.epochs.needsSync() {
 		if err := l.epochs.sync(l.fs); err != nil {
 			return err
 		}
 		*dir = true
 	}
 	for _, s := range segments {
-		if s.aside.Load() { // it is being deleted, which the directory sync makes durable
+		if s.renamingForDeletion.Load() { // it is being deleted, which the directory sync makes durable
 			continue
 		}
 		if err := s.flushTxns(); err != nil {
@@ -140,8 +140,8 @@ func (l *Log) syncError(rest []*segment, err error) error {
 	return fmt.Errorf("%w: %v: syncing: %w", ErrNoSpace, l.tp, err)
 }
 
-// syncAgain retries a sync that ran out of space, before anything is appended. The caller holds syncMu and mu.
-func (l *Log) syncAgain() error {
+// retrySync retries a sync that ran out of space, before anything is appended. The caller holds syncMu and mu.
+func (l *Log) retrySync() error {
 	v := l.view.Load()
 	if rest, err := syncSegments(takeDirty(v.segments)); err != nil {
 		return l.syncError(rest, err)
@@ -154,27 +154,27 @@ func (s *segment) sync() error {
 	h, err := s.acquire()
 	if err != nil {
 		// Deleted, or removed immediately because there was no space to rename it.
-		if s.gone.Load() || s.wasRenamedForDeletion(err) {
+		if s.deleted.Load() || s.wasRenamedForDeletion(err) {
 			return nil
 		}
 		return err
 	}
 	defer h.unref()
 	if s.dropped {
-		if s.doubtful[0] >= s.doubtful[1] {
-			s.doubtful[0] = s.synced
+		if s.unconfirmedRange[0] >= s.unconfirmedRange[1] {
+			s.unconfirmedRange[0] = s.synced
 		}
-		s.doubtful[1] = math.MaxInt64
+		s.unconfirmedRange[1] = math.MaxInt64
 	}
 	end := s.size.Load()
-	if err = s.writeAgain(h); err == nil {
+	if err = s.rewriteUnconfirmed(h); err == nil {
 		err = h.log.Sync()
 	}
 	if err != nil {
 		s.dropped = vfs.NoSpaceToSync(err) || vfs.NoSpace(err)
 		return err
 	}
-	s.synced, s.doubtful, s.dropped = end, [2]int64{}, false
+	s.synced, s.unconfirmedRange, s.dropped = end, [2]int64{}, false
 	s.ahead.syncs.Add(1)
 	return nil
 }
@@ -182,11 +182,11 @@ func (s *segment) sync() error {
 // errDropped means that the file system lost records after it had accepted the write.
 var errDropped = errors.New("the file system ran out of space and dropped records that it had accepted")
 
-// writeAgain rewrites the segment's unconfirmed byte range. After a failed sync, operating systems mark pages as clean
-// that never reached the disk. Most of them can still be read, but a later sync skips them. If some may have been
-// discarded (dropped), it verifies all batches first.
-func (s *segment) writeAgain(h *handle) error {
-	from, end := s.doubtful[0], min(s.doubtful[1], s.size.Load())
+// rewriteUnconfirmed rewrites the segment's unconfirmed byte range. After a failed sync, operating systems mark pages
+// as clean that never reached the disk. Most of them can still be read, but a later sync skips them. If some may have
+// been discarded (dropped), it verifies all batches first.
+func (s *segment) rewriteUnconfirmed(h *handle) error {
+	from, end := s.unconfirmedRange[0], min(s.unconfirmedRange[1], s.size.Load())
 	if from >= end {
 		return nil
 	}

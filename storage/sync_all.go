@@ -2,13 +2,13 @@ package storage
 
 import "golang.org/x/sync/errgroup"
 
-// concurrentSyncs is how many logs SyncTogether prepares concurrently.
+// concurrentSyncs is how many logs SyncLogs prepares concurrently.
 const concurrentSyncs = 16
 
-// SyncTogether makes logs durable with one call of syncAll, which syncs their whole file system and reports whether
+// SyncLogs makes logs durable with one call of syncAll, which syncs their whole file system and reports whether
 // that worked. It first writes what Close would write, so that Close finds nothing left to sync. Close handles any log
 // that it skips or that syncAll fails to sync.
-func SyncTogether(logs []*Log, syncAll func() bool) {
+func SyncLogs(logs []*Log, syncAll func() bool) {
 	var g errgroup.Group
 	g.SetLimit(concurrentSyncs)
 	begun := make([]*pendingSync, len(logs))
@@ -67,24 +67,24 @@ func beginSync(l *Log) *pendingSync {
 }
 
 // write writes what Close would write, and rewrites the bytes that an earlier process may not have made durable (see
-// writeAgain). It returns false on failure. The caller holds the log's syncMu and mu.
+// rewriteUnconfirmed). It returns false on failure. The caller holds the log's syncMu and mu.
 func (p *pendingSync) write() bool {
 	l := p.log
 	if p.view.active().flushIndexes(p.view.size > 0) != nil || l.epochs.save(l.fs) != nil || l.saveSnapshot() != nil {
 		return false
 	}
 	for _, s := range p.view.segments {
-		if s.aside.Load() || s.dropped || s.flushTxns() != nil {
+		if s.renamingForDeletion.Load() || s.dropped || s.flushTxns() != nil {
 			return false
 		}
-		if !s.dirty.Load() || s.doubtful[0] >= s.doubtful[1] {
+		if !s.dirty.Load() || s.unconfirmedRange[0] >= s.unconfirmedRange[1] {
 			continue
 		}
 		h, err := s.acquire()
 		if err != nil {
 			return false
 		}
-		err = s.writeAgain(h)
+		err = s.rewriteUnconfirmed(h)
 		h.unref()
 		if err != nil {
 			return false
@@ -101,7 +101,7 @@ func (p *pendingSync) end(done bool) {
 	defer l.mu.Unlock()
 	if done {
 		for i, s := range p.dirty {
-			s.synced, s.doubtful = p.sizes[i], [2]int64{}
+			s.synced, s.unconfirmedRange = p.sizes[i], [2]int64{}
 		}
 		l.firstNamed.Store(p.view.segments[0].base)
 		l.durable.Store(max(l.durable.Load(), p.view.leo))

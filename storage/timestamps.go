@@ -60,7 +60,7 @@ func (l *Log) firstIn(v *view, i int, timestampMillis int64) (TimestampOffset, e
 	defer h.unref()
 	// All batches up to that of the last time index entry below timestampMillis are older.
 	from := max(v.start, s.base)
-	err = s.trustingIndex(h, func(x *segmentIndex) error {
+	err = s.withIndex(h, func(x *segmentIndex) error {
 		e, ok, err := s.floorTime(h, x, timestampMillis)
 		if ok {
 			from = max(from, s.base+int64(e.rel))

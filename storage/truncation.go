@@ -24,7 +24,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	}
 	v := l.view.Load()
 	if offset >= v.leo {
-		l.forgetIdleEpochs()
+		l.removeIdleEpochs()
 		return nil
 	}
 	if offset <= v.start {
@@ -50,15 +50,15 @@ func (l *Log) TruncateTo(offset int64) error {
 	return nil
 }
 
-// ForgetIdleEpochs removes leader epochs that have no records. A leader that appended nothing leaves such an epoch when
+// RemoveIdleEpochs removes leader epochs that have no records. A leader that appended nothing leaves such an epoch when
 // it becomes a follower.
-func (l *Log) ForgetIdleEpochs() {
+func (l *Log) RemoveIdleEpochs() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.forgetIdleEpochs()
+	l.removeIdleEpochs()
 }
 
-func (l *Log) forgetIdleEpochs() { l.epochs.truncateIdle(l.view.Load().leo) }
+func (l *Log) removeIdleEpochs() { l.epochs.truncateIdle(l.view.Load().leo) }
 
 // batchBase returns the base offset of the batch that contains offset, or offset if none does.
 func (l *Log) batchBase(v *view, offset int64) (int64, error) {
@@ -111,7 +111,7 @@ func (l *Log) lowerDurable(offset int64) error {
 // lowerHighWatermark lowers the high watermark, durably. Otherwise the next start could treat uncommitted records as
 // committed.
 func (l *Log) lowerHighWatermark(offset int64) error {
-	l.highWater.Store(min(l.highWater.Load(), offset))
+	l.highWatermark.Store(min(l.highWatermark.Load(), offset))
 	return l.checkpointer.LowerHighWatermark(offset)
 }
 
@@ -190,14 +190,14 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.createdMillis = old.createdMillis
 	s.size.Store(pos)
 	s.dirty.Store(true)
-	s.doubtful = [2]int64{min(old.doubtful[0], pos), min(old.doubtful[1], pos)}
+	s.unconfirmedRange = [2]int64{min(old.unconfirmedRange[0], pos), min(old.unconfirmedRange[1], pos)}
 	s.synced, s.dropped = min(old.synced, pos), old.dropped
 	s.syncAgainMillis.Store(v.active().syncAgainMillis.Load())
 	if err := old.truncateLogFile(h, pos); err != nil {
 		return err
 	}
 	b := indexBuilder{interval: l.cfg.Load().IndexIntervalBytes, base: s.base,
-		newest: timeEntry{timestamp: noTimestamp, rel: -1}}
+		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
 	w := newWalker(h.log, 0, pos)
 	defer w.close()
 	leo := s.base
@@ -212,11 +212,11 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err := s.writeIndexes(x); err != nil {
 		return err
 	}
-	s.newest.Store(&b.newest)
+	s.maxTime.Store(&b.maxTime)
 	s.sinceIndex = b.sinceIndex
 	s.index.Store(x.written())
 	s.txns, s.txnsUnsynced = old.txns, old.txnsUnsynced
-	old.gone.Store(true)
+	old.deleted.Store(true)
 	old.release()
 	if leo < offset { // there was a gap before offset
 		if err := l.lowerOffsets(leo); err != nil {
@@ -247,7 +247,7 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 		return err
 	}
 	if err := l.trimTxnIndexes(v, v.leo); err != nil {
-		if !errors.Is(err, errTxnIndexDamaged) {
+		if !errors.Is(err, errTxnIndexCorrupt) {
 			return err
 		}
 		if err := l.rebuildTxnIndexes(err); err != nil {
@@ -264,7 +264,7 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 		return err
 	}
 	l.producers.held = false
-	l.producers.replicatedTo(l.highWater.Load())
+	l.producers.replicatedTo(l.highWatermark.Load())
 	return nil
 }
 
@@ -304,7 +304,7 @@ func (l *Log) restartLogged(offset int64) error {
 	if err := l.restart(offset, l.nowMillis); err != nil {
 		return l.failStop("starting anew", err) // partially done, so fatal even if the cause is a lack of space
 	}
-	l.highWater.Store(offset)
+	l.highWatermark.Store(offset)
 	l.needsTruncation = false
 	return nil
 }

@@ -19,7 +19,7 @@ const (
 	maxTxnFile = 1 << 30
 )
 
-var errTxnIndexDamaged = errors.New("transaction index is corrupt")
+var errTxnIndexCorrupt = errors.New("transaction index is corrupt")
 
 func appendTxnEntries(dst []byte, txns []AbortedTxn) []byte {
 	be := binary.BigEndian
@@ -39,7 +39,7 @@ const txnBlock = 1024
 // readTxns returns the entries of a segment's transaction index file, none if there is no file. It stops at the first
 // invalid entry, so a corrupt file takes no more memory than its valid entries need.
 func (s *segment) readTxns() ([]AbortedTxn, error) {
-	if now := s.txnsNow.Load(); now != nil {
+	if now := s.swapTxns.Load(); now != nil {
 		return slices.Clone(*now), nil
 	}
 	f, err := s.openFile(suffixTxns, os.O_RDONLY)
@@ -55,10 +55,10 @@ func (s *segment) readTxns() ([]AbortedTxn, error) {
 		return nil, err
 	}
 	if size > maxTxnFile {
-		return nil, fmt.Errorf("%w: %d bytes in segment %d", errTxnIndexDamaged, size, s.base)
+		return nil, fmt.Errorf("%w: %d bytes in segment %d", errTxnIndexCorrupt, size, s.base)
 	}
 	if size%txnEntrySize != 0 {
-		return nil, fmt.Errorf("%w: torn entry in segment %d", errTxnIndexDamaged, s.base)
+		return nil, fmt.Errorf("%w: torn entry in segment %d", errTxnIndexCorrupt, s.base)
 	}
 	n := size / txnEntrySize
 	txns := make([]AbortedTxn, 0, min(n, txnBlock))
@@ -72,7 +72,7 @@ func (s *segment) readTxns() ([]AbortedTxn, error) {
 		for b := block; len(b) > 0; b = b[txnEntrySize:] {
 			t, version := DecodeTxnIndexEntry(b)
 			if version != 0 || t.LastOffset <= last || t.LastOffset < s.base || t.FirstOffset > t.LastOffset {
-				return nil, fmt.Errorf("%w: entry %d of segment %d", errTxnIndexDamaged, len(txns), s.base)
+				return nil, fmt.Errorf("%w: entry %d of segment %d", errTxnIndexCorrupt, len(txns), s.base)
 			}
 			txns, last = append(txns, t), t.LastOffset
 		}
@@ -105,7 +105,7 @@ func (s *segment) flushTxns() error {
 // that segment must not deliver them.
 func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 	txns, err := l.abortedTxns(from, upTo)
-	if errors.Is(err, errTxnIndexDamaged) {
+	if errors.Is(err, errTxnIndexCorrupt) {
 		l.mu.Lock()
 		err = l.rebuildTxnIndexes(err)
 		l.mu.Unlock()
@@ -159,7 +159,7 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	for i := v.floor(from); i < len(v.segments); i++ {
 		s := v.segments[i]
 		txns, err := s.readTxns()
-		if s.gone.Load() {
+		if s.deleted.Load() {
 			return nil, true, nil
 		}
 		if err != nil {

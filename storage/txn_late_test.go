@@ -24,7 +24,7 @@ func sendTxn(l *Log, p produce, seen *TxnPoint) error {
 
 func marker1(l *Log, epoch int16, raised bool) error {
 	_, err := l.AppendAsLeader(LeaderAppend{
-		NowMillis: testNow, Origin: OriginCoordinator, RaisedEpoch: raised, Batch: batchtest.Parse(batch.EndTxnMarker(testNow,
+		NowMillis: testNow, Origin: OriginCoordinator, BumpedEpoch: raised, Batch: batchtest.Parse(batch.EndTxnMarker(testNow,
 			1, epoch,
 			batch.ControlAbort, 0)),
 	})
@@ -40,17 +40,17 @@ func TestTransactions_TXN_20_nothing_late_opens_one(t *testing.T) {
 		raised bool
 		want   error
 	}{
-		{"first protocol, asked before the end", func(l *Log) error { return nil }, 0, false, ErrTxnMoved},
+		{"first protocol, asked before the end", func(l *Log) error { return nil }, 0, false, ErrStaleVerification},
 		{"first protocol, seen open before the end",
 			func(l *Log) error { return sendTxn(l, txn(1, 0, 0), &TxnPoint{epoch: batch.NoProducerEpoch}) }, 0, false,
-			ErrTxnMoved},
-		{"second protocol, asked before the end", func(l *Log) error { return nil }, 1, true, ErrTxnMoved},
+			ErrStaleVerification},
+		{"second protocol, asked before the end", func(l *Log) error { return nil }, 1, true, ErrStaleVerification},
 		{"second protocol, seen open before the end",
 			func(l *Log) error { return sendTxn(l, txn(1, 0, 0), &TxnPoint{epoch: batch.NoProducerEpoch}) }, 1, true,
-			ErrTxnMoved},
+			ErrStaleVerification},
 		{"known from an earlier transaction", func(l *Log) error {
 			return errors.Join(sendTxn(l, txn(1, 0, 0), &TxnPoint{epoch: batch.NoProducerEpoch}), marker1(l, 0, false))
-		}, 0, false, ErrTxnMoved},
+		}, 0, false, ErrStaleVerification},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
@@ -198,7 +198,7 @@ func TestTransactions_TXN_31_index_after_retention(t *testing.T) {
 		t.Run(r.name, func(t *testing.T) {
 			l := abortedLog(t)
 			testkit.Check(t, l.AdvanceLogStart(18))
-			if n, err := l.Retain(testNow, l.LogEndOffset()); err != nil || n == 0 {
+			if n, err := l.ApplyRetention(testNow, l.LogEndOffset()); err != nil || n == 0 {
 				t.Fatal(n, err)
 			}
 			l = r.fn(t, l)
@@ -242,7 +242,7 @@ func TestTransactions_TXN_31_index_after_compaction(t *testing.T) {
 func TestTransactions_TXN_23_a_marker_is_accepted_when_there_are_too_many_transactions(t *testing.T) {
 	const most = 4
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{MaxProducers: most})
-	for pid := range int64(crowd * most) {
+	for pid := range int64(hardLimitFactor * most) {
 		mustAppend(t, l, txn(pid, 0, 0))
 	}
 	// First records of further transactions are rejected. Their coordinator still writes markers, because it has added the
@@ -260,10 +260,10 @@ func TestTransactions_TXN_23_a_marker_is_accepted_when_there_are_too_many_transa
 		}
 		mustAppend(t, l, idem(1000+pid, 0, 0, 1))
 	}
-	if n := len(l.Producers()); n > crowd*most+2 {
+	if n := len(l.Producers()); n > hardLimitFactor*most+2 {
 		t.Fatalf("%d producers", n)
 	}
-	for pid := range int64(crowd * most) {
+	for pid := range int64(hardLimitFactor * most) {
 		if !ongoing(l, pid, 0) {
 			t.Fatalf("transaction %d is forgotten", pid)
 		}
@@ -395,7 +395,7 @@ func TestAppend_IDEM_07_a_first_batch_that_found_no_space_is_not_overtaken(t *te
 	}
 	// Batches that were rejected before they reached the log count too.
 	missing := batchtest.Parse(produce{producer: true, pid: 2, seq: 0, n: 1, size: 30}.batch())
-	l.SentAway(&missing.Header)
+	l.RecordRejectedBatch(&missing.Header)
 	_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{producer: true, pid: 2, seq: 1, n: 1, size: 30}.batch())
 	if !errors.Is(err, ErrOutOfOrderSequence) {
 		t.Fatalf("behind one that was sent away: %v", err)

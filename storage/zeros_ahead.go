@@ -37,7 +37,7 @@ type ahead struct {
 	// previous window.
 	sinceMillis, sinceSyncs int64
 	often                   bool
-	refused                 bool // there was no space for zeros
+	noSpace                 bool // there was no space for zeros
 }
 
 // syncedOften reports whether the segment was synced often in the last seconds.
@@ -57,7 +57,7 @@ func (a *ahead) syncedOften(now int64) bool {
 func (l *Log) writeAhead(s *segment, h *handle, parts [][]byte) {
 	held.Check(&l.mu)
 	a, size, n := &s.ahead, s.size.Load(), 0
-	if a.syncs.Load() == 0 || a.refused {
+	if a.syncs.Load() == 0 || a.noSpace {
 		return
 	}
 	for _, p := range parts {
@@ -73,7 +73,7 @@ func (l *Log) writeAhead(s *segment, h *handle, parts [][]byte) {
 	}
 	from := max(size, a.end)
 	if _, err := h.log.WriteAt(zeros[:end-from], from); err != nil {
-		a.refused = true
+		a.noSpace = true
 		l.needsTruncation = h.log.Truncate(size) != nil
 		end = 0
 	}

@@ -133,7 +133,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 		s.changed.Wait()
 	}
 	limits := s.limits.Load()
-	most, ok := limits.MaxConnectionsOfIP[c.ip]
+	most, ok := limits.MaxConnectionsPerIPOverrides[c.ip]
 	if !ok {
 		most = limits.MaxConnectionsPerIP
 	}

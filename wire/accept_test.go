@@ -33,10 +33,10 @@ func TestAccept_CONN_18_connections_of_an_address_have_a_bound(t *testing.T) {
 	first.want(first.send(2, apiVersions()))
 	s.dial().wantClosed()
 	first.want(first.send(2, apiVersions()))
-	if n := s.Stats().ConnectionsRefused; n != 1 {
+	if n := s.Stats().ConnectionsRejected; n != 1 {
 		t.Errorf("%d refused", n)
 	}
-	limits.MaxConnectionsOfIP = map[netip.Addr]int{netip.MustParseAddr("127.0.0.1"): 2}
+	limits.MaxConnectionsPerIPOverrides = map[netip.Addr]int{netip.MustParseAddr("127.0.0.1"): 2}
 	s.SetLimits(limits)
 	second := s.dial()
 	second.want(second.send(2, apiVersions()))
@@ -122,7 +122,7 @@ func TestAccept_QUOTA_01_connections_above_the_rate_are_closed_after_a_delay(t *
 		if took := time.Since(began); took != 800*time.Millisecond {
 			t.Errorf("ended after %v", took)
 		}
-		if st := s.Stats(); st.Connections != 1 || st.ConnectionsRefused != 1 {
+		if st := s.Stats(); st.Connections != 1 || st.ConnectionsRejected != 1 {
 			t.Errorf("%+v", st)
 		}
 		third := s.dial()

@@ -17,17 +17,17 @@ type Outcome int
 const (
 	// Replied means that there is a response.
 	Replied Outcome = iota
-	// Silent means that the client expects no response (Produce with acks=0).
-	Silent
+	// NoReplyExpected means that the client expects no response (Produce with acks=0).
+	NoReplyExpected
 	// Closed means that the connection is closed instead of responding. The Err field may hold the reason.
 	Closed
-	// Gone means that the connection closed before there was a response. Interceptors can't change this outcome.
-	Gone
+	// Disconnected means that the connection closed before there was a response. Interceptors can't change this outcome.
+	Disconnected
 )
 
-// Answer is the outcome of an intercepted request, before it is sent to the client. It is valid only during the call
-// that receives it.
-type Answer struct {
+// Completion is the outcome of an intercepted request, before it is sent to the client. It is valid only during the
+// call that receives it.
+type Completion struct {
 	Outcome Outcome
 	Err     error
 
@@ -42,7 +42,7 @@ type Answer struct {
 // Response returns the response, or nil if there is none. Changes to it are sent to the client. Responses to Produce,
 // Fetch and ShareFetch are usually already encoded, and decoding them reads all records into memory. Callers that only
 // read should use Outline.
-func (a *Answer) Response() (kmsg.Response, error) {
+func (a *Completion) Response() (kmsg.Response, error) {
 	if a.resp != nil || a.body.Chunks == nil {
 		return a.resp, nil
 	}
@@ -57,7 +57,7 @@ func (a *Answer) Response() (kmsg.Response, error) {
 // Outline returns the response for read-only use, or nil if there is none. If a records field is larger than keep
 // bytes, it may hold a placeholder with the size instead of the records (see RecordBytes). The response must not be
 // modified or retained.
-func (a *Answer) Outline(keep int64) (kmsg.Response, error) {
+func (a *Completion) Outline(keep int64) (kmsg.Response, error) {
 	if a.resp != nil || a.body.Chunks == nil {
 		return a.resp, nil
 	}
@@ -65,8 +65,8 @@ func (a *Answer) Outline(keep int64) (kmsg.Response, error) {
 }
 
 // setResponse replaces the response, unless the client expects none.
-func (a *Answer) setResponse(resp kmsg.Response) {
-	if a.Outcome == Silent {
+func (a *Completion) setResponse(resp kmsg.Response) {
+	if a.Outcome == NoReplyExpected {
 		return
 	}
 	a.drop()
@@ -75,24 +75,24 @@ func (a *Answer) setResponse(resp kmsg.Response) {
 }
 
 // Close closes the connection instead of responding, after the responses to earlier requests.
-func (a *Answer) Close(err error) {
+func (a *Completion) Close(err error) {
 	a.drop()
 	a.Outcome, a.Err = Closed, err
 }
 
 // Withhold prevents the response from ever being sent. The connection stays open until the client or the server closes
 // it. Its later requests are handled, but their responses are queued behind this one.
-func (a *Answer) Withhold() { a.withheld = true }
+func (a *Completion) Withhold() { a.withheld = true }
 
 // Delay delays the response by d, and with it the connection's later responses. It is sent earlier if the server shuts
 // down.
-func (a *Answer) Delay(d time.Duration) { a.delay += d }
+func (a *Completion) Delay(d time.Duration) { a.delay += d }
 
-// LetGoWith cancels a delay when ctx is done. If the response is withheld, the connection is closed then.
-func (a *Answer) LetGoWith(ctx context.Context) { a.until = ctx }
+// ReleaseWhenDone cancels a delay when ctx is done. If the response is withheld, the connection is closed then.
+func (a *Completion) ReleaseWhenDone(ctx context.Context) { a.until = ctx }
 
 // Size returns the size of the response body in bytes.
-func (a *Answer) Size() (n int64) {
+func (a *Completion) Size() (n int64) {
 	if a.resp != nil {
 		return int64(len(a.resp.AppendTo(nil)))
 	}
@@ -102,7 +102,7 @@ func (a *Answer) Size() (n int64) {
 	return n
 }
 
-func (a *Answer) version() int16 {
+func (a *Completion) version() int16 {
 	if a.r.UnsupportedVersion {
 		return 0
 	}
@@ -123,7 +123,7 @@ func RecordBytes(field []byte) int64 {
 }
 
 // decode decodes an encoded response body. Records fields larger than keep bytes are replaced by a size placeholder.
-func (a *Answer) decode(keep int64) (kmsg.Response, error) {
+func (a *Completion) decode(keep int64) (kmsg.Response, error) {
 	resp := kmsg.ResponseForKey(a.r.Key)
 	resp.SetVersion(a.version())
 	var buf []byte

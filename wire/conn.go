@@ -379,7 +379,7 @@ func (c *Conn) teardown() {
 		}
 		if tap := r.state.interception; tap != nil && !tap.seen {
 			tap.seen = true
-			gone = append(gone, func() { (&Answer{Outcome: Gone, Err: cause, r: r}).runHooks(tap) })
+			gone = append(gone, func() { (&Completion{Outcome: Disconnected, Err: cause, r: r}).runHooks(tap) })
 		}
 		r.state.onDisconnect = nil
 	}

@@ -227,7 +227,7 @@ func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)
 	default:
 		return s.unsupportedError(r.Key, r.Version)
 	}
-	work := int64(size.Bytes) + int64(size.Elements)*int64(a.RowBytes)
+	work := int64(size.Bytes) + int64(size.Elements)*int64(a.BytesPerElement)
 	light := work <= freeWorkBytes || c.internal // client load must not delay requests between brokers
 	if !light {
 		if work > max(maxRequestWork, workFactor*int64(len(frame))) {

@@ -370,7 +370,7 @@ func TestQueue_a_disconnect_is_noticed_while_its_requests_are_held_back(t *testi
 		c.send(1, metadata())
 	}
 	var gone calls
-	park.next(t).OnGone(gone.call)
+	park.next(t).OnDisconnect(gone.call)
 	_ = c.nc.Close()
 	eventually(t, "the connection ends", func() bool { return gone.count() == 1 && s.Stats().Connections == 0 })
 }

@@ -12,7 +12,7 @@ import (
 // Interceptor is called in place of the handler, on the connection's reader, with each decoded request. It can
 //
 //   - change the request, then call handle;
-//   - inspect and change the response (Request.OnAnswer, before it calls handle);
+//   - inspect and change the response (Request.OnCompletion, before it calls handle);
 //   - respond itself, or close the connection, without calling handle;
 //   - hold the request back (Request.hold).
 //
@@ -20,16 +20,17 @@ import (
 //
 // An interceptor must not retain any part of Request.Body: APIs with ReusesBody reuse the struct for a later request,
 // those with ReusesFrame the memory of its byte slices, and those with UnsafeStrings that of its strings. Anything
-// needed later, including in OnAnswer, must be copied before handle is called, because handlers modify Body and set it
-// to nil. Request.ClientID and the numeric fields of Request may be retained. Body is nil if UnsupportedVersion is set.
+// needed later, including in OnCompletion, must be copied before handle is called, because handlers modify Body and set
+// it to nil. Request.ClientID and the numeric fields of Request may be retained. Body is nil if UnsupportedVersion is
+// set.
 type Interceptor func(r *Request, handle func(*Request))
 
-// Place is the position of an interceptor between the client and the handler.
-type Place int
+// InterceptorPosition is the position of an interceptor between the client and the handler.
+type InterceptorPosition int
 
 const (
 	// ClientSide sees requests as the client sent them, and responses as the client receives them.
-	ClientSide Place = iota
+	ClientSide InterceptorPosition = iota
 	// HandlerSide is between ClientSide and the handler.
 	HandlerSide
 	numPositions
@@ -43,11 +44,11 @@ type filteredInterceptor struct {
 
 // SetInterceptor replaces the interceptor at a position; nil removes it. It applies to requests that arrive afterwards.
 // Without interceptors, the cost is one atomic load per request.
-func (s *Server) SetInterceptor(at Place, i Interceptor) { s.Intercept(at, i, nil) }
+func (s *Server) SetInterceptor(at InterceptorPosition, i Interceptor) { s.Intercept(at, i, nil) }
 
 // Intercept is SetInterceptor for an interceptor that sees only the APIs for which wants returns true. Other requests
 // cost almost nothing. The result of wants may change at any time.
-func (s *Server) Intercept(at Place, i Interceptor, wants func(key int16) bool) {
+func (s *Server) Intercept(at InterceptorPosition, i Interceptor, wants func(key int16) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var placed [numPositions]filteredInterceptor
@@ -89,7 +90,7 @@ func (p *filteredInterceptor) forKey(key int16) Interceptor {
 
 // interception is the interceptors' state for a response. Conn.mu guards everything except hooks.
 type interception struct {
-	hooks []func(*Answer)
+	hooks []func(*Completion)
 	seen  bool // the hooks have been called, or are about to be
 	held  bool // the response is ready but held back
 	timer *time.Timer
@@ -98,10 +99,10 @@ type interception struct {
 	released   bool // the response must not be held back, even if interceptors request it
 }
 
-// OnAnswer calls f once, on the responding goroutine, before the response is encoded. It is also called if the
+// OnCompletion calls f once, on the responding goroutine, before the response is encoded. It is also called if the
 // connection closes first (Disconnected). Functions are called in reverse order of registration. f must not block. Only
-// interceptors may call OnAnswer, before they call handle.
-func (r *Request) OnAnswer(f func(*Answer)) {
+// interceptors may call OnCompletion, before they call handle.
+func (r *Request) OnCompletion(f func(*Completion)) {
 	if r.state.interception == nil {
 		r.Conn.mu.Lock() // the request is queued already
 		r.state.interception = new(interception)
@@ -140,7 +141,7 @@ func (r *Request) hold(ctx context.Context) bool {
 }
 
 // intercept passes a response through the interceptors and sends the result.
-func (r *Request) intercept(a *Answer) {
+func (r *Request) intercept(a *Completion) {
 	c, tap := r.Conn, r.state.interception
 	c.mu.Lock()
 	if tap.seen || r.state.completed {
@@ -163,7 +164,7 @@ func (r *Request) intercept(a *Answer) {
 		r.closeConn(errWithheld, false)
 	case a.Outcome == Closed:
 		r.closeConn(a.Err, true)
-	case a.Outcome == Silent:
+	case a.Outcome == NoReplyExpected:
 		r.noReply()
 	default:
 		r.respond(a.resp, a.body)
@@ -190,9 +191,9 @@ func (tap *interception) stopWaiting() {
 	}
 }
 
-// runHooks calls the functions registered with OnAnswer and drops them, because the response may stay queued behind
+// runHooks calls the functions registered with OnCompletion and drops them, because the response may stay queued behind
 // earlier ones.
-func (a *Answer) runHooks(tap *interception) {
+func (a *Completion) runHooks(tap *interception) {
 	hooks := tap.hooks
 	tap.hooks = nil
 	for _, f := range slices.Backward(hooks) {
@@ -213,9 +214,9 @@ func (r *Request) releaseHeld() {
 	c.advanceQueue(r)
 }
 
-// LetGo sends the responses that interceptors have delayed, and closes the connections with a withheld response.
+// ReleaseHeld sends the responses that interceptors have delayed, and closes the connections with a withheld response.
 // Responses to requests that are still pending won't be held back either.
-func (s *Server) LetGo() {
+func (s *Server) ReleaseHeld() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
@@ -245,7 +246,7 @@ func (r *Request) isHeld() bool {
 }
 
 // drop releases a response that won't be sent.
-func (a *Answer) drop() {
+func (a *Completion) drop() {
 	if a.body.Release != nil {
 		a.body.Release()
 	}

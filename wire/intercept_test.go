@@ -53,7 +53,7 @@ func adding(word string) Interceptor {
 	return func(r *Request, handle func(*Request)) {
 		req := r.Body.(*kmsg.MetadataRequest)
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &word})
-		r.OnAnswer(func(a *Answer) {
+		r.OnCompletion(func(a *Completion) {
 			resp, err := a.Response()
 			if err != nil {
 				panic(err)
@@ -70,7 +70,7 @@ func TestInterceptors_stand_between_clients_and_the_handler(t *testing.T) {
 	c := s.dial()
 	ask := func() string { return clusterOf(t, c.want(c.send(9, asking("t")))) }
 	for _, step := range []struct {
-		place Place
+		place InterceptorPosition
 		i     Interceptor
 		want  string
 	}{
@@ -114,7 +114,7 @@ func TestInterceptor_closes_the_connection_after_the_handler(t *testing.T) {
 	handled := make(chan struct{}, 1)
 	s := start(t, Limits{}, func(r *Request) { handled <- struct{}{}; answerEmpty(r) })
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
-		r.OnAnswer(func(a *Answer) { a.Close(nil) })
+		r.OnCompletion(func(a *Completion) { a.Close(nil) })
 		handle(r)
 	})
 	c := s.dial()
@@ -133,7 +133,7 @@ func TestInterceptor_that_withholds_a_response_keeps_the_connection_until_shutdo
 	})
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
 		if r.Key == 3 {
-			r.OnAnswer((*Answer).Withhold)
+			r.OnCompletion((*Completion).Withhold)
 		}
 		handle(r)
 	})
@@ -154,7 +154,7 @@ func TestInterceptor_delays_a_response(t *testing.T) {
 	var delay atomic.Int64
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
 		if r.Key == 3 {
-			r.OnAnswer(func(a *Answer) { a.Delay(time.Duration(delay.Load())) })
+			r.OnCompletion(func(a *Completion) { a.Delay(time.Duration(delay.Load())) })
 		}
 		handle(r)
 	})
@@ -196,7 +196,7 @@ func (s *running) answersHeldBack() int {
 func TestServer_releases_held_responses(t *testing.T) {
 	s := start(t, Limits{}, nil)
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
-		r.OnAnswer(func(a *Answer) {
+		r.OnCompletion(func(a *Completion) {
 			if r.Key == 3 {
 				a.Delay(time.Hour)
 			} else {
@@ -209,7 +209,7 @@ func TestServer_releases_held_responses(t *testing.T) {
 	id := late.send(1, metadata())
 	never.send(1, kmsg.NewPtrFindCoordinatorRequest())
 	eventually(t, "both are held back", func() bool { return s.answersHeldBack() == 2 })
-	s.LetGo()
+	s.ReleaseHeld()
 	late.want(id)
 	never.wantClosed()
 }
@@ -218,13 +218,13 @@ func TestServer_releases_pending_responses(t *testing.T) {
 	park := newParking(3)
 	s := start(t, Limits{}, park.handle)
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
-		r.OnAnswer(func(a *Answer) { a.Delay(time.Hour) })
+		r.OnCompletion(func(a *Completion) { a.Delay(time.Hour) })
 		handle(r)
 	})
 	c := s.dial()
 	id := c.send(1, metadata())
 	r := park.next(t)
-	s.LetGo()
+	s.ReleaseHeld()
 	answerEmpty(r)
 	c.want(id)
 }
@@ -279,7 +279,7 @@ func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
 	})
 	outcomes := make(chan Outcome, 10)
 	s.SetInterceptor(ClientSide, func(r *Request, handle func(*Request)) {
-		r.OnAnswer(func(a *Answer) { outcomes <- a.Outcome })
+		r.OnCompletion(func(a *Completion) { outcomes <- a.Outcome })
 		handle(r)
 	})
 	c := s.dial()
@@ -295,7 +295,7 @@ func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
 	for range 4 {
 		got = append(got, <-outcomes)
 	}
-	if want := []Outcome{Replied, Silent, Closed, Gone}; !slices.Equal(got, want) {
+	if want := []Outcome{Replied, NoReplyExpected, Closed, Disconnected}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -310,7 +310,7 @@ func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 		}
 	})
 	s.SetInterceptor(ClientSide, func(r *Request, handle func(*Request)) {
-		r.OnAnswer(func(*Answer) {})
+		r.OnCompletion(func(*Completion) {})
 		handle(r)
 	})
 	c := s.dial()
@@ -360,7 +360,7 @@ func TestCompletion_with_an_encoded_body_is_outlined_without_its_records(t *test
 		released := 0
 		body := fetchBody(t, version, first, second)
 		body.Release = func() { released++ }
-		a := &Answer{r: &Request{Key: 1, Version: version}, body: body}
+		a := &Completion{r: &Request{Key: 1, Version: version}, body: body}
 		outline, err := a.Outline(0)
 		testkit.Check(t, err)
 		rows := outline.(*kmsg.FetchResponse).Topics[0].Partitions

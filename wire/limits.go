@@ -34,9 +34,9 @@ type Limits struct {
 	MaxConnections int
 	// MaxConnectionsPerIP is max.connections.per.ip. Further connections are closed.
 	MaxConnectionsPerIP int
-	// MaxConnectionsOfIP overrides that limit for individual addresses (max.connections.per.ip.overrides). Here 0 allows
-	// no connections.
-	MaxConnectionsOfIP map[netip.Addr]int
+	// MaxConnectionsPerIPOverrides overrides that limit for individual addresses (max.connections.per.ip.overrides). Here
+	// 0 allows no connections.
+	MaxConnectionsPerIPOverrides map[netip.Addr]int
 	// ConnectionsPerSecond is max.connection.creation.rate, across all listeners. Above it, accepting is throttled.
 	ConnectionsPerSecond int
 	// RateWindows are the windows over which connection rates are measured (quota.window.num and

@@ -20,12 +20,12 @@ import (
 var errMuted = errors.New("the client is throttled")
 
 // Quota returns the throttle time for a request when it is completed. bytes is the size of a response passed to
-// ReplyBody, 0 for one that isn't encoded yet, or NoAnswer. It must not block, or call methods of the connection other
-// than Session.
+// ReplyBody, 0 for one that isn't encoded yet, or NoResponse. It must not block, or call methods of the connection
+// other than Session.
 type Quota func(r *Request, bytes int64) time.Duration
 
-// NoAnswer is the response size of a request that gets no response.
-const NoAnswer = -1
+// NoResponse is the response size of a request that gets no response.
+const NoResponse = -1
 
 // Throttle throttles the client for at least d after the response to this request. It must be called before responding.
 func (r *Request) Throttle(d time.Duration) { r.state.throttle = max(r.state.throttle, d) }
@@ -65,7 +65,7 @@ func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 				bytes += chunk.Len()
 			}
 		} else if resp == nil {
-			bytes = NoAnswer
+			bytes = NoResponse
 		}
 		wait = max(wait, ask(r, bytes))
 	}

@@ -168,7 +168,7 @@ func TestClose_CONN_19_a_disconnect_cancels_parked_requests(t *testing.T) {
 			c.send(1, metadata())
 			r := park.next(t)
 			var gone, closed, withdrawn calls
-			r.OnGone(gone.call)
+			r.OnDisconnect(gone.call)
 			r.Conn.OnClose(closed.call)
 			r.Conn.OnClose(withdrawn.call)()
 			end(c)
@@ -323,7 +323,7 @@ func TestShutdown_returns_when_its_context_is_done(t *testing.T) {
 	c.send(1, metadata())
 	r := park.next(t)
 	var gone calls
-	r.OnGone(gone.call)
+	r.OnDisconnect(gone.call)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := s.Shutdown(ctx); !errors.Is(err, context.Canceled) {

@@ -26,8 +26,8 @@ func (s *Server) SetSuspended(suspended bool) {
 	}
 }
 
-// SetCutOff starts or ends a simulated network outage, during which all existing and new connections are reset.
-func (s *Server) SetCutOff(cut bool) {
+// SetIsolated starts or ends a simulated network outage, during which all existing and new connections are reset.
+func (s *Server) SetIsolated(cut bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.isolated = cut

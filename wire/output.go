@@ -49,7 +49,7 @@ func (b *responseBatch) add(body Body) {
 			b.chunks = append(b.chunks, chunk)
 		}
 	}
-	b.allocatedBytes += body.Made
+	b.allocatedBytes += body.AllocatedBytes
 	if body.Release != nil {
 		b.releases = append(b.releases, body.Release)
 	}

@@ -14,7 +14,7 @@ import (
 //	p := server.Pause()
 //	// from here on, the handler calls p.Hold with each request before anything else
 //	p.AwaitHandlers(ctx)  // what was being handled has been appended or is parked
-//	p.AwaitAnswers(ctx)   // whatever the earlier requests waited for must complete first
+//	p.AwaitResponses(ctx)   // whatever the earlier requests waited for must complete first
 //	p.End()               // Hold returns
 type Pause struct {
 	server *Server
@@ -50,9 +50,9 @@ func (p *Pause) AwaitHandlers(ctx context.Context) {
 	p.await(ctx, func(c *Conn) bool { return c.current == nil })
 }
 
-// AwaitAnswers waits until the responses to all requests except the held ones are passed to the kernel. If ctx is done
-// first, it closes the remaining connections, so that no earlier request gets a response later.
-func (p *Pause) AwaitAnswers(ctx context.Context) {
+// AwaitResponses waits until the responses to all requests except the held ones are passed to the kernel. If ctx is
+// done first, it closes the remaining connections, so that no earlier request gets a response later.
+func (p *Pause) AwaitResponses(ctx context.Context) {
 	completed := func(c *Conn) bool {
 		if c.writing || c.out != nil {
 			return false

@@ -37,7 +37,7 @@ func (r *Request) decodePipelined(frame []byte) *Request {
 		return nil
 	}
 	checked, size, err := guard.Check(next.Key, next.Version, body)
-	if err != nil || int64(size.Bytes)+int64(size.Elements)*int64(a.RowBytes) > freeWorkBytes {
+	if err != nil || int64(size.Bytes)+int64(size.Elements)*int64(a.BytesPerElement) > freeWorkBytes {
 		return nil
 	}
 	if next.decode(a, checked) != nil {

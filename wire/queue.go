@@ -49,7 +49,7 @@ func (r *Request) Reply(resp kmsg.Response) {
 		resp.SetVersion(r.Version)
 	}
 	if r.state.interception != nil {
-		r.intercept(&Answer{r: r, resp: resp})
+		r.intercept(&Completion{r: r, resp: resp})
 		return
 	}
 	r.respond(resp, Body{})
@@ -59,20 +59,20 @@ func (r *Request) Reply(resp kmsg.Response) {
 // connection was closed. Until then b.Chunks must not change.
 func (r *Request) ReplyBody(b Body) {
 	if r.state.interception != nil {
-		r.intercept(&Answer{r: r, body: b})
+		r.intercept(&Completion{r: r, body: b})
 		return
 	}
 	r.respond(nil, b)
 }
 
-// FlushAnswers sends the ready responses to earlier requests. A handler calls it on its connection's goroutine before
+// FlushResponses sends the ready responses to earlier requests. A handler calls it on its connection's goroutine before
 // it blocks.
-func (r *Request) FlushAnswers() { r.Conn.flush() }
+func (r *Request) FlushResponses() { r.Conn.flush() }
 
 // NoReply completes the request without a response (Produce with acks=0).
 func (r *Request) NoReply() {
 	if r.state.interception != nil {
-		r.intercept(&Answer{r: r, Outcome: Silent})
+		r.intercept(&Completion{r: r, Outcome: NoReplyExpected})
 		return
 	}
 	r.noReply()
@@ -94,7 +94,7 @@ func (r *Request) noReply() {
 // requests are dropped.
 func (r *Request) Close(err error) {
 	if r.state.interception != nil {
-		r.intercept(&Answer{r: r, Outcome: Closed, Err: err})
+		r.intercept(&Completion{r: r, Outcome: Closed, Err: err})
 		return
 	}
 	r.closeConn(err, true)
@@ -118,9 +118,9 @@ func (r *Request) closeConn(err error, discardInput bool) {
 // SetResult sets the error code that the metrics show for the request. It must be called before responding.
 func (r *Request) SetResult(code int16) { r.state.result = code }
 
-// OnGone calls f once if the connection closes before the request has a response, or immediately if it is already
+// OnDisconnect calls f once if the connection closes before the request has a response, or immediately if it is already
 // closed. Responding unregisters f, so callbacks don't accumulate on a long-lived connection.
-func (r *Request) OnGone(f func()) {
+func (r *Request) OnDisconnect(f func()) {
 	c := r.Conn
 	c.mu.Lock()
 	if c.dead && !r.state.completed {
@@ -158,7 +158,7 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 	if resp == nil {
 		r.applyThrottle(nil, &b)
 		r.state.body, r.state.hasBody = b, true
-		r.trackResponse(b.Made)
+		r.trackResponse(b.AllocatedBytes)
 		c.advanceQueue(r)
 		return
 	}

@@ -24,9 +24,9 @@ type API struct {
 	// ReusesBody indicates that the handler retains nothing of Body, so the struct can be reused for a later request of
 	// the same API. It requires ReusesFrame.
 	ReusesBody bool
-	// RowBytes is the maximum memory that the handler and its response need for each element of the request's arrays, in
-	// addition to the decoded body. A large request isn't decoded until that memory is available.
-	RowBytes int
+	// BytesPerElement is the maximum memory that the handler and its response need for each element of the request's
+	// arrays, in addition to the decoded body. A large request isn't decoded until that memory is available.
+	BytesPerElement int
 	// MayBlock indicates that the handler may block. Ready responses are therefore sent before it is called.
 	MayBlock bool
 }
@@ -57,8 +57,8 @@ type Body struct {
 	Chunks []vfs.Chunk
 	// Release, if set, is called once after the body was sent or dropped.
 	Release func()
-	// Made is the number of bytes of Chunks that were allocated for this response only.
-	Made int
+	// AllocatedBytes is the number of bytes of Chunks that were allocated for this response only.
+	AllocatedBytes int
 	// ThrottleMillis is the body's throttle time field: 4 bytes of one of the chunks, which the server fills in. It is
 	// nil if the handler has set it, or the version has none.
 	ThrottleMillis []byte

@@ -256,5 +256,5 @@ func (l *saslSession) fail(r *Request, resp kmsg.Response, cause error) {
 		}
 	}
 	delay := time.AfterFunc(l.sasl.FailureDelay, respond)
-	r.OnGone(func() { delay.Stop() })
+	r.OnDisconnect(func() { delay.Stop() })
 }

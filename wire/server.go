@@ -168,9 +168,9 @@ func (s *Server) SetLimits(l Limits) {
 
 // Stats are a server's counters.
 type Stats struct {
-	Connections        int
-	ConnectionsTotal   uint64
-	ConnectionsRefused uint64
+	Connections         int
+	ConnectionsTotal    uint64
+	ConnectionsRejected uint64
 	// FrameMemoryInUse is the number of bytes of the frame budget that are in use. FrameMemory is the size of the budget.
 	FrameMemoryInUse, FrameMemory int64
 	// FramesWaiting is the number of frames waiting for memory.
@@ -181,7 +181,7 @@ type Stats struct {
 
 // Stats returns the current counters.
 func (s *Server) Stats() Stats {
-	st := Stats{ConnectionsTotal: s.accepted.Load(), ConnectionsRefused: s.rejected.Load()}
+	st := Stats{ConnectionsTotal: s.accepted.Load(), ConnectionsRejected: s.rejected.Load()}
 	st.FrameMemoryInUse, st.FrameMemory, st.FramesWaiting = s.budget.state()
 	s.mu.Lock()
 	st.Connections = len(s.conns)

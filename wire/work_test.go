@@ -21,11 +21,11 @@ func wideMetadata(topics int) *kmsg.MetadataRequest {
 	return req
 }
 
-// rowsOf returns the tests' table with this RowBytes in every API.
+// rowsOf returns the tests' table with this BytesPerElement in every API.
 func rowsOf(bytes int) []API {
 	apis := table()
 	for i := range apis {
-		apis[i].RowBytes = bytes
+		apis[i].BytesPerElement = bytes
 	}
 	return apis
 }
@@ -79,7 +79,7 @@ func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testin
 		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) {
 			switch r.Key {
 			case 3:
-				r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: make([]byte, 200<<10)}}, Made: 200 << 10})
+				r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: make([]byte, 200<<10)}}, AllocatedBytes: 200 << 10})
 			case 10:
 				resp := kmsg.NewPtrFindCoordinatorResponse()
 				for range 10 {

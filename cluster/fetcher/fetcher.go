@@ -49,9 +49,9 @@ type Fetcher struct {
 	fetches  int   // fetches in flight
 	inFlight []sentRequest
 
-	request  kmsg.FetchRequest // reused across fetches, as is response
-	response kmsg.FetchResponse
-	places   map[metadata.TopicID]int // index of each topic in a large request
+	request      kmsg.FetchRequest // reused across fetches, as is response
+	response     kmsg.FetchResponse
+	topicIndexes map[metadata.TopicID]int // index of each topic in a large request
 }
 
 // fetchesInFlight is how many fetches to one leader may be in flight.
@@ -62,8 +62,8 @@ const (
 	listOffsetsVersion = 9
 )
 
-// fewFetched is the number of topics in a request up to which a linear search is used instead of a map.
-const fewFetched = 16
+// maxLinearSearchTopics is the number of topics in a request up to which a linear search is used instead of a map.
+const maxLinearSearchTopics = 16
 
 // throttleCheckMillis is how often a throttled partition checks its quota, since the rate may be raised meanwhile.
 const throttleCheckMillis = 1000
@@ -226,7 +226,7 @@ func (f *Fetcher) follow(tp storage.TopicPartition, topic metadata.TopicID, at p
 		return
 	}
 	p.throttled, p.at, p.failures, p.since = throttled, at, 0, 0
-	f.change(p)
+	f.markChanged(p)
 }
 
 // Unfollow stops following a partition and invalidates its work in progress.
@@ -264,8 +264,8 @@ func without(list []*followedPartition, p *followedPartition) []*followedPartiti
 	return list
 }
 
-// change marks a partition to be listed in the next request.
-func (f *Fetcher) change(p *followedPartition) {
+// markChanged marks a partition to be listed in the next request.
+func (f *Fetcher) markChanged(p *followedPartition) {
 	if p.state == followedChanged {
 		p.generation++
 		return
@@ -275,8 +275,8 @@ func (f *Fetcher) change(p *followedPartition) {
 	f.changed = append(f.changed, p)
 }
 
-// wait delays a partition's next fetch, with exponential backoff.
-func (f *Fetcher) wait(now int64, p *followedPartition) {
+// delayPartition delays a partition's next fetch, with exponential backoff.
+func (f *Fetcher) delayPartition(now int64, p *followedPartition) {
 	f.take(p)
 	p.failures++
 	p.state, p.retryAt = followedWaiting, now+f.backoff(p.failures)
@@ -291,26 +291,26 @@ func (f *Fetcher) backoff(failures int) int64 {
 // Connect records that a connection was established. It has no fetch session yet.
 func (f *Fetcher) Connect() {
 	f.connected = true
-	f.forget()
+	f.discardInFlight()
 }
 
 // Disconnect records that connecting failed or the connection closed: the responses in flight are lost. It returns when
 // to reconnect.
 func (f *Fetcher) Disconnect(now int64) (retryAt int64) {
-	f.forget()
+	f.discardInFlight()
 	f.connected = false
 	f.failures++
 	f.retryAt = now + f.backoff(f.failures)
 	return f.retryAt
 }
 
-// forget discards the session and all in-flight requests.
-func (f *Fetcher) forget() {
+// discardInFlight discards the session and all in-flight requests.
+func (f *Fetcher) discardInFlight() {
 	f.inFlight, f.fetches, f.opening, f.urgent = f.inFlight[:0], 0, false, false
 	f.resetSession()
 	for _, p := range f.sorted() {
 		if p.state == followedLookup { // its response is lost
-			f.change(p)
+			f.markChanged(p)
 		}
 	}
 }
@@ -322,7 +322,7 @@ func (f *Fetcher) resetSession() {
 	for _, p := range f.sorted() {
 		p.inSession = false
 		if p.state == followedRequested {
-			f.change(p)
+			f.markChanged(p)
 		}
 	}
 }
@@ -416,9 +416,9 @@ func (f *Fetcher) mayFetch() bool {
 	return len(f.changed) > 0 || len(f.forgotten) > 0 || f.urgent
 }
 
-// Answered processes the body of the response to the oldest request in flight, and appends the resulting actions to
-// work. Their records reference body. After an error the connection must be closed.
-func (f *Fetcher) Answered(now int64, body []byte, work []Work) ([]Work, error) {
+// HandleResponse processes the body of the response to the oldest request in flight, and appends the resulting actions
+// to work. Their records reference body. After an error the connection must be closed.
+func (f *Fetcher) HandleResponse(now int64, body []byte, work []Work) ([]Work, error) {
 	if f.lookupDue() {
 		resp := kmsg.NewPtrListOffsetsResponse()
 		resp.SetVersion(listOffsetsVersion)
@@ -526,7 +526,7 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 		f.lookups = append(f.lookups, p)
 		return work
 	case row.ErrorCode != 0:
-		f.wait(now, p)
+		f.delayPartition(now, p)
 		return work
 	case row.DivergingEpoch.EndOffset >= 0:
 		w.kind = fetchedDiverging
@@ -566,17 +566,17 @@ func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) b
 		p.state = followedFailed
 	case err != nil:
 		p.at.skipsRemote = at.skipsRemote // the disk may be full
-		f.wait(now, p)
+		f.delayPartition(now, p)
 	case p.state == followedBusy:
 		p.at, p.failures, p.errorLogged = at, 0, false
-		f.change(p)
+		f.markChanged(p)
 	// While records are being deleted, the leader waits until followers report the new log start offset.
 	case p.state == followedRequested && at.logStart != p.at.logStart:
 		p.at = at
-		f.change(p)
+		f.markChanged(p)
 	}
 	return true
 }
 
-// AnswersDue reports whether a request is in flight.
-func (f *Fetcher) AnswersDue() bool { return len(f.inFlight) > 0 }
+// HasInFlight reports whether a request is in flight.
+func (f *Fetcher) HasInFlight() bool { return len(f.inFlight) > 0 }

@@ -104,14 +104,14 @@ func (d *driver) command(c scenario.Command, rows []string) {
 		for _, row := range rows {
 			resp.Topics = append(resp.Topics, d.row(scenario.Parse(d.t, row)))
 		}
-		d.answered(d.f.Answered(d.now, resp.AppendTo(nil), nil))
+		d.answered(d.f.HandleResponse(d.now, resp.AppendTo(nil), nil))
 	case "offset":
 		tp, _, offset := d.place(c.Words[0])
 		resp := &kmsg.ListOffsetsResponse{Version: listOffsetsVersion, Topics: []kmsg.ListOffsetsResponseTopic{{
 			Topic: tp.Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Partition: tp.Partition,
 				ErrorCode: d.errorCode(c), Offset: offset, LeaderEpoch: int32(c.Int("epoch", 1))}}}}}
 		if d.f.lookupDue() {
-			d.answered(d.f.Answered(d.now, resp.AppendTo(nil), nil))
+			d.answered(d.f.HandleResponse(d.now, resp.AppendTo(nil), nil))
 		} else {
 			d.answered(d.f.handleLookupResponse(d.now, resp, nil))
 		}

@@ -70,7 +70,7 @@ func (f *Fetcher) handleLookupResponse(now int64, resp *kmsg.ListOffsetsResponse
 		}
 		row := lookupRow(resp, p.tp)
 		if row == nil || row.ErrorCode != 0 || row.Offset < 0 {
-			f.wait(now, p)
+			f.delayPartition(now, p)
 			continue
 		}
 		p.looked = ^p.looked + 1
@@ -111,7 +111,7 @@ func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) [
 	case p.leaderEnd < p.at.offset:
 		w.kind, w.diverging = fetchedDiverging, storage.EpochEnd{Epoch: p.leaderEndEpoch, EndOffset: p.leaderEnd}
 	default:
-		f.wait(now, p)
+		f.delayPartition(now, p)
 		return work
 	}
 	f.take(p)

@@ -29,7 +29,7 @@ func (f *Fetcher) nextFetch() *kmsg.FetchRequest {
 		f.opening = true
 	} else {
 		for _, k := range f.forgotten {
-			f.nameForgotten(k)
+			f.addForgottenTopics(k)
 		}
 		f.epoch = nextSessionEpoch(f.epoch)
 	}
@@ -58,13 +58,13 @@ func (f *Fetcher) clearRequest() {
 		r.ForgottenTopics[i].Partitions = r.ForgottenTopics[i].Partitions[:0]
 	}
 	r.Topics, r.ForgottenTopics = r.Topics[:0], r.ForgottenTopics[:0]
-	clear(f.places)
+	clear(f.topicIndexes)
 }
 
 // addToRequest adds a partition to the request.
 func (f *Fetcher) addToRequest(p *followedPartition) {
 	r := &f.request
-	i := f.placeOf(p.key.topic)
+	i := f.topicIndex(p.key.topic)
 	if i < 0 {
 		i = len(r.Topics)
 		if i < cap(r.Topics) {
@@ -73,11 +73,11 @@ func (f *Fetcher) addToRequest(p *followedPartition) {
 			r.Topics = append(r.Topics, kmsg.FetchRequestTopic{})
 		}
 		r.Topics[i].TopicID = p.key.topic
-		if i >= fewFetched {
-			if f.places == nil {
-				f.places = map[metadata.TopicID]int{}
+		if i >= maxLinearSearchTopics {
+			if f.topicIndexes == nil {
+				f.topicIndexes = map[metadata.TopicID]int{}
 			}
-			f.places[p.key.topic] = i
+			f.topicIndexes[p.key.topic] = i
 		}
 	}
 	t := &r.Topics[i]
@@ -91,24 +91,24 @@ func (f *Fetcher) addToRequest(p *followedPartition) {
 	}
 }
 
-// placeOf returns a topic's index in the request, -1 if it isn't there. It looks at the latest one first.
-func (f *Fetcher) placeOf(topic metadata.TopicID) int {
+// topicIndex returns a topic's index in the request, -1 if it isn't there. It looks at the latest one first.
+func (f *Fetcher) topicIndex(topic metadata.TopicID) int {
 	topics := f.request.Topics
 	if n := len(topics); n > 0 && topics[n-1].TopicID == topic {
 		return n - 1
 	}
-	for i := range min(len(topics), fewFetched) {
+	for i := range min(len(topics), maxLinearSearchTopics) {
 		if topics[i].TopicID == topic {
 			return i
 		}
 	}
-	if i, ok := f.places[topic]; ok {
+	if i, ok := f.topicIndexes[topic]; ok {
 		return i
 	}
 	return -1
 }
 
-func (f *Fetcher) nameForgotten(k Key) {
+func (f *Fetcher) addForgottenTopics(k Key) {
 	r := &f.request
 	if n := len(r.ForgottenTopics); n == 0 || r.ForgottenTopics[n-1].TopicID != k.topic {
 		r.ForgottenTopics = append(r.ForgottenTopics, kmsg.FetchRequestForgottenTopic{TopicID: k.topic})

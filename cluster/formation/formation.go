@@ -39,8 +39,8 @@ const (
 	maxCalls = 64
 )
 
-// ErrRefused means that this node cannot start with its configured identity. The message has the cause and a remedy.
-var ErrRefused = errors.New("this broker cannot start")
+// ErrRejected means that this node cannot start with its configured identity. The message has the cause and a remedy.
+var ErrRejected = errors.New("this broker cannot start")
 
 // Members is the part of *gossip.Gossip that formation needs.
 type Members interface {
@@ -73,7 +73,7 @@ type Config struct {
 }
 
 // Joiner handles a join request. In production it is cluster.Node.Join.
-type Joiner func(ctx context.Context, r cluster.JoinRequest) (cluster.JoinAnswer, error)
+type Joiner func(ctx context.Context, r cluster.JoinRequest) (cluster.JoinResponse, error)
 
 // Formation drives the state machine (core) and performs its I/O. Open reads the data on disk, Run determines this
 // node's identity, and HandleRequest responds to other nodes, during Run and afterwards.
@@ -123,7 +123,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 			return c,
 				fmt.Errorf(
 					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit it, or use another data directory",
-					ErrRefused, found.NodeID, c.nodeID, found.NodeID)
+					ErrRejected, found.NodeID, c.nodeID, found.NodeID)
 		}
 		c.nodeID = found.NodeID
 	}
@@ -132,7 +132,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 			return c,
 				fmt.Errorf(
 					"%w: the data belongs to cluster %s, not %s. Use the data's cluster ID, or another data "+
-						"directory", ErrRefused, found.ClusterID, c.clusterID)
+						"directory", ErrRejected, found.ClusterID, c.clusterID)
 		}
 		c.clusterID = found.ClusterID
 	}
@@ -180,13 +180,13 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 			return c,
 				fmt.Errorf(
 					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit it, or use another data directory",
-					ErrRefused, c.state.Formed.NodeID, c.nodeID, c.state.Formed.NodeID)
+					ErrRejected, c.state.Formed.NodeID, c.nodeID, c.state.Formed.NodeID)
 		}
 		if c.clusterID != "" && c.clusterID != c.state.Formed.ClusterID {
 			return c,
 				fmt.Errorf(
 					"%w: the data belongs to cluster %s, not %s. Use the data's cluster ID, or another data "+
-						"directory", ErrRefused, c.state.Formed.ClusterID, c.clusterID)
+						"directory", ErrRejected, c.state.Formed.ClusterID, c.clusterID)
 		}
 		c.withData = true
 	}
@@ -359,7 +359,7 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 		case err != nil:
 			return nil, err
 		case p.rejected != "":
-			return nil, fmt.Errorf("%w: %s", ErrRefused, p.rejected)
+			return nil, fmt.Errorf("%w: %s", ErrRejected, p.rejected)
 		case p.done != nil:
 			return p.done, f.writeIdentity(p.done)
 		}
@@ -441,9 +441,9 @@ func (f *Formation) SetJoiner(j Joiner) {
 	f.joiner = j
 }
 
-// Answer returns the response to another node's request. It returns nil if the request is invalid or the state can't be
-// stored.
-func (f *Formation) Answer(ctx context.Context, b []byte) []byte {
+// HandleRequest returns the response to another node's request. It returns nil if the request is invalid or the state
+// can't be stored.
+func (f *Formation) HandleRequest(ctx context.Context, b []byte) []byte {
 	r, err := decodeRequest(b)
 	if err != nil {
 		return nil
@@ -494,7 +494,7 @@ func rejection(err error) response {
 	if errors.Is(err, cluster.ErrNodeIDTaken) {
 		return response{Result: resultRejected, Reason: err.Error() + ". Use another --node-id, or omit it"}
 	}
-	var refusal *metadata.Refusal
+	var refusal *metadata.APIError
 	if errors.As(err, &refusal) && refusal.Kafka != nil && !kerr.IsRetriable(refusal.Kafka) {
 		return response{Result: resultRejected, Reason: or(refusal.Message, refusal.Kafka.Message)}
 	}

@@ -77,7 +77,7 @@ func (n *network) call(ctx context.Context, address string, request []byte) ([]b
 	if f == nil {
 		return nil, errors.New("refused")
 	}
-	b := f.Answer(ctx, request)
+	b := f.HandleRequest(ctx, request)
 	if b == nil {
 		return nil, errors.New("no answer")
 	}
@@ -175,12 +175,12 @@ func TestFormation_founders_that_are_given(t *testing.T) {
 		formed, err := f.Run(t.Context(), nil)
 		testkit.Check(t, err)
 		if formed.NodeID != 2 || formed.ClusterID != "cluster" || !slices.Equal(formed.Voters, []int32{1, 2}) ||
-			formed.Newcomer() || f.Directory() != dir("b").Bytes() {
+			formed.JoinedExisting() || f.Directory() != dir("b").Bytes() {
 			t.Errorf("formed as %+v, directory %x", formed, f.Directory())
 		}
 	}
 	if _, err := open(t, &network{at: map[string]*Formation{}}, fs, "a:1",
-		func(c *Config) { given(c); c.NodeID = 1 }); !errors.Is(err, ErrRefused) {
+		func(c *Config) { given(c); c.NodeID = 1 }); !errors.Is(err, ErrRejected) {
 		t.Errorf("node 1 opens node 2's data: %v", err)
 	}
 }
@@ -220,7 +220,7 @@ func TestFormation_a_promise_is_on_disk_before_the_response(t *testing.T) {
 	p := &Proposal{Ballot: Ballot{1, dir("other")}, ClusterID: "C",
 		Founders: []Founder{{dir("other"), 1, "b:1"}, {self, 2, "a:1"}}}
 	said := func(f *Formation, k Kind) verdict {
-		a, err := decodeResponse(f.Answer(t.Context(), request{kind: k, Proposal: p}.encode()))
+		a, err := decodeResponse(f.HandleRequest(t.Context(), request{kind: k, Proposal: p}.encode()))
 		testkit.Check(t, err)
 		return a.Result
 	}
@@ -245,7 +245,7 @@ func TestFormation_no_response_if_the_state_cannot_be_persisted(t *testing.T) {
 	s.Formation.cfg.FS = brokenFS{fs}
 	self := DirectoryText(s.Directory())
 	p := &Proposal{Ballot: Ballot{1, self}, ClusterID: "C", Founders: []Founder{{self, 1, "a:1"}}}
-	if got := s.Answer(t.Context(), request{kind: kindPromise, Proposal: p}.encode()); got != nil {
+	if got := s.HandleRequest(t.Context(), request{kind: kindPromise, Proposal: p}.encode()); got != nil {
 		t.Errorf("it answers %s", got)
 	}
 	if _, err := s.Run(t.Context(), s.members); !errors.Is(err, errBroken) {
@@ -287,7 +287,7 @@ func TestFormation_data_of_another_node_or_cluster_is_rejected(t *testing.T) {
 				}
 				return
 			}
-			if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), tc.want) {
+			if !errors.Is(err, ErrRejected) || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("%v", err)
 			}
 		})
@@ -311,7 +311,7 @@ func TestFormation_join_requests(t *testing.T) {
 	s, err := open(t, n, fs, "a:1", expect(1))
 	testkit.Check(t, err)
 	ask := func(clusterID string) response {
-		a, err := decodeResponse(s.Answer(t.Context(),
+		a, err := decodeResponse(s.HandleRequest(t.Context(),
 			request{kind: kindJoin, ClusterID: clusterID,
 				Join: &joinRequest{NodeID: -1, Directory: DirectoryText(dirs.NewDirectoryID()), Internal: "b:1"}}.encode()))
 		testkit.Check(t, err)
@@ -326,11 +326,11 @@ func TestFormation_join_requests(t *testing.T) {
 		t.Errorf("without a node it says %+v", got)
 	}
 	var answerErr error
-	s.SetJoiner(func(_ context.Context, r cluster.JoinRequest) (cluster.JoinAnswer, error) {
+	s.SetJoiner(func(_ context.Context, r cluster.JoinRequest) (cluster.JoinResponse, error) {
 		if r.NodeID != -1 || r.Internal != "b:1" || r.Directory == (metadata.TopicID{}) {
 			t.Errorf("the node is asked with %+v", r)
 		}
-		return cluster.JoinAnswer{NodeID: 2, ClusterID: formed.ClusterID, Voters: []int32{1}}, answerErr
+		return cluster.JoinResponse{NodeID: 2, ClusterID: formed.ClusterID, Voters: []int32{1}}, answerErr
 	})
 	if got := ask(formed.ClusterID); got.Result != resultJoined || got.Joined.NodeID != 2 ||
 		got.Joined.ClusterID != formed.ClusterID {
@@ -345,8 +345,8 @@ func TestFormation_join_requests(t *testing.T) {
 	}{
 		{errors.New("no controller"), resultRetry},
 		{cluster.ErrNodeIDTaken, resultRejected},
-		{&metadata.Refusal{Kafka: kerr.NotController}, resultRetry},
-		{&metadata.Refusal{Kafka: kerr.DuplicateBrokerRegistration, Message: "no"}, resultRejected},
+		{&metadata.APIError{Kafka: kerr.NotController}, resultRetry},
+		{&metadata.APIError{Kafka: kerr.DuplicateBrokerRegistration, Message: "no"}, resultRejected},
 	} {
 		answerErr = tc.err
 		if got := ask(""); got.Result != tc.want || got.Reason == "" {
@@ -374,7 +374,7 @@ func TestHandleRequest_with_malformed_input(t *testing.T) {
 	testkit.Check(t, err)
 	for _, b := range []string{"", "@", "@{}", "@{", "A{}", "B{\"proposal\":{}}", "C{}", "C{\"join\":{}}", "\x7f{}",
 		"@" + strings.Repeat("x", maxMessageBytes)} {
-		if got := s.Answer(t.Context(), []byte(b)); got != nil {
+		if got := s.HandleRequest(t.Context(), []byte(b)); got != nil {
 			t.Errorf("%.20q is answered with %s", b, got)
 		}
 	}

@@ -83,8 +83,8 @@ type Formed struct {
 	Founders []Founder `json:"founders,omitempty"`
 }
 
-// Newcomer reports whether the node joined an existing cluster rather than bootstrapping it.
-func (f *Formed) Newcomer() bool { return len(f.Voters) > 0 && len(f.Founders) == 0 }
+// JoinedExisting reports whether the node joined an existing cluster rather than bootstrapping it.
+func (f *Formed) JoinedExisting() bool { return len(f.Voters) > 0 && len(f.Founders) == 0 }
 
 func (p *Proposal) formed(self DirectoryID) *Formed {
 	f := &Formed{ClusterID: p.ClusterID, Founders: p.Founders}

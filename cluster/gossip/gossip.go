@@ -146,9 +146,9 @@ func (g *Gossip) Run(ctx context.Context) error {
 	return list.Shutdown()
 }
 
-// LeaveUntold makes Run return without broadcasting a leave message, which would take a few gossip rounds. Use it when
-// all other members are stopping too.
-func (g *Gossip) LeaveUntold() { g.skipLeave.Store(true) }
+// SkipLeaveBroadcast makes Run return without broadcasting a leave message, which would take a few gossip rounds. Use
+// it when all other members are stopping too.
+func (g *Gossip) SkipLeaveBroadcast() { g.skipLeave.Store(true) }
 
 // Changed returns a channel that is signaled when the member list or this member's metadata changes.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed }

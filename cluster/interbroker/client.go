@@ -17,9 +17,9 @@ var (
 	ErrBusy = errors.New("too many requests in flight to the broker")
 	// errTimeout means that a broker did not respond in time. It may or may not have executed the request.
 	errTimeout = errors.New("timed out waiting for the broker's response")
-	// ErrNotServed means that a broker does not support the version of a request, for example because it runs an earlier
-	// release. The request was not sent.
-	ErrNotServed = errors.New("the broker does not support this version of the request")
+	// ErrUnsupportedVersion means that a broker does not support the version of a request, for example because it runs an
+	// earlier release. The request was not sent.
+	ErrUnsupportedVersion = errors.New("the broker does not support this version of the request")
 	// errClosed means that the client was closed.
 	errClosed = errors.New("the client is closed")
 )
@@ -49,8 +49,8 @@ type Config struct {
 	// it.
 	Connections int
 	// ChecksVersions makes the client send ApiVersions when it connects, and reject unsupported requests with
-	// ErrNotServed. A broker would close the connection on such a request, which would fail the other in-flight requests.
-	// Set it if requests may go to a broker that runs an earlier release.
+	// ErrUnsupportedVersion. A broker would close the connection on such a request, which would fail the other in-flight
+	// requests. Set it if requests may go to a broker that runs an earlier release.
 	ChecksVersions bool
 }
 

@@ -94,7 +94,7 @@ func (o *outcome) done(name string) func(kmsg.Response, error) {
 			o.list = append(o.list, name+": timeout")
 		case errors.Is(err, ErrBusy):
 			o.list = append(o.list, name+": busy")
-		case errors.Is(err, ErrNotServed):
+		case errors.Is(err, ErrUnsupportedVersion):
 			o.list = append(o.list, name+": not served")
 		case errors.Is(err, errClosed):
 			o.list = append(o.list, name+": closed")

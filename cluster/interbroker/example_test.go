@@ -43,9 +43,9 @@ func deleted(requested []deletion, r kmsg.Response, err error) {
 // Questions that come while a request is in progress share the next one.
 func ExampleQueue() {
 	peers := &otherBrokers{}
-	q := interbroker.Queue[deletion]{Peers: peers, MaxWaiting: 10_000, Request: deletions, Answered: deleted}
+	q := interbroker.Queue[deletion]{Peers: peers, MaxWaiting: 10_000, Request: deletions, OnResponse: deleted}
 	for partition := range int32(4) {
-		q.Ask(interbroker.Lane{Node: 2, Name: "group"}, deletion{group: "group", partition: partition,
+		q.Enqueue(interbroker.Lane{Node: 2, Name: "group"}, deletion{group: "group", partition: partition,
 			done: func(code int16) { fmt.Printf("partition %d: %d\n", partition, code) }})
 	}
 	peers.answer()

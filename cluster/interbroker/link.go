@@ -125,7 +125,7 @@ func (l *link) write(conn *Conn, ended chan error) error {
 		l.updateReadDeadline(conn)
 		l.mu.Unlock()
 		for _, x := range rejected {
-			x.done(nil, brokerError(l.node, ErrNotServed))
+			x.done(nil, brokerError(l.node, ErrUnsupportedVersion))
 		}
 		if len(calls) == 0 {
 			continue

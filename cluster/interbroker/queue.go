@@ -43,17 +43,17 @@ type Queue[T any] struct {
 	MaxWaiting int
 	// Request builds a request from the first n queries. It is called with at least one query, and must return n >= 1.
 	Request func(queries []T) (r kmsg.Request, n int)
-	// Answered is called with the queries of a request and their response, or with the reason why there is none. No lock
+	// OnResponse is called with the queries of a request and their response, or with the reason why there is none. No lock
 	// is held.
-	Answered func(queries []T, resp kmsg.Response, err error)
+	OnResponse func(queries []T, resp kmsg.Response, err error)
 
 	mu sync.Mutex
 	// waiting holds the waiting queries of each lane that has a request in flight.
 	waiting map[Lane]*[]T
 }
 
-// Ask adds one or more queries. It never blocks. OnResponse may be called before it returns.
-func (q *Queue[T]) Ask(to Lane, queries ...T) {
+// Enqueue adds one or more queries. It never blocks. OnResponse may be called before it returns.
+func (q *Queue[T]) Enqueue(to Lane, queries ...T) {
 	q.mu.Lock()
 	waiting, busy := q.waiting[to]
 	switch {
@@ -65,7 +65,7 @@ func (q *Queue[T]) Ask(to Lane, queries ...T) {
 		q.waiting[to] = waiting
 	case len(*waiting) >= q.MaxWaiting:
 		q.mu.Unlock()
-		q.Answered(slices.Clone(queries), nil, brokerError(to.Node, ErrQueueFull))
+		q.OnResponse(slices.Clone(queries), nil, brokerError(to.Node, ErrQueueFull))
 		return
 	}
 	*waiting = append(*waiting, queries...)
@@ -98,6 +98,6 @@ func (q *Queue[T]) send(to Lane, waiting *[]T) {
 			q.mu.Unlock()
 		}
 		q.send(to, waiting)
-		q.Answered(batch, resp, err)
+		q.OnResponse(batch, resp, err)
 	})
 }

@@ -50,7 +50,7 @@ func newQueueKit() *queueKit {
 		n := min(len(questions), 3)
 		k.log = append(k.log, fmt.Sprint("ask ", questions[:n]))
 		return nil, n
-	}, Answered: func(questions []int, _ kmsg.Response, err error) {
+	}, OnResponse: func(questions []int, _ kmsg.Response, err error) {
 		k.log = append(k.log, fmt.Sprint(errors.Unwrap(err), " ", questions))
 	}}
 	return k
@@ -67,10 +67,10 @@ func (k *queueKit) want(t *testing.T, want ...string) {
 func TestQueue_questions_share_requests_in_order(t *testing.T) {
 	k := newQueueKit()
 	for i := range 5 {
-		k.Ask(Lane{Node: 1}, i)
+		k.Enqueue(Lane{Node: 1}, i)
 	}
-	k.Ask(Lane{Node: 2}, 10, 11)
-	k.Ask(Lane{Node: 1, Name: "other"}, 20)
+	k.Enqueue(Lane{Node: 2}, 10, 11)
+	k.Enqueue(Lane{Node: 1, Name: "other"}, 20)
 	k.want(t, "ask [0]", "ask [10 11]", "ask [20]")
 	k.answer(nil)
 	k.want(t, "ask [1 2 3]", "<nil> [0]")
@@ -89,7 +89,7 @@ func TestQueue_questions_share_requests_in_order(t *testing.T) {
 func TestQueue_is_bounded(t *testing.T) {
 	k := newQueueKit()
 	for i := range 7 {
-		k.Ask(Lane{Node: 1}, i)
+		k.Enqueue(Lane{Node: 1}, i)
 	}
 	k.want(t, "ask [0]", ErrQueueFull.Error()+" [6]")
 }
@@ -98,12 +98,12 @@ func TestQueue_is_bounded(t *testing.T) {
 func TestQueue_what_waits_fails_with_the_request(t *testing.T) {
 	k := newQueueKit()
 	for i := range 5 {
-		k.Ask(Lane{Node: 1}, i)
+		k.Enqueue(Lane{Node: 1}, i)
 	}
-	k.Ask(Lane{Node: 2}, 10)
+	k.Enqueue(Lane{Node: 2}, 10)
 	k.answer(brokerError(1, errTimeout))
 	k.want(t, "ask [0]", "ask [10]", errTimeout.Error()+" [0 1 2 3 4]")
-	k.Ask(Lane{Node: 1}, 5)
+	k.Enqueue(Lane{Node: 1}, 5)
 	k.answer(nil)
 	k.answer(nil)
 	k.want(t, "ask [5]", "<nil> [10]", "<nil> [5]")
@@ -117,7 +117,7 @@ func TestQueue_completes_each_query_once(t *testing.T) {
 	responses := make([]atomic.Int32, askers*each)
 	q := Queue[int]{Peers: &requests, MaxWaiting: len(responses),
 		Request: func(questions []int) (kmsg.Request, int) { return nil, min(len(questions), 7) },
-		Answered: func(questions []int, _ kmsg.Response, _ error) {
+		OnResponse: func(questions []int, _ kmsg.Response, _ error) {
 			for _, x := range questions {
 				responses[x].Add(1)
 			}
@@ -125,7 +125,7 @@ func TestQueue_completes_each_query_once(t *testing.T) {
 	for a := range askers {
 		askerGroup.Go(func() {
 			for i := range each {
-				q.Ask(Lane{Node: int32(i % 2)}, a*each+i)
+				q.Enqueue(Lane{Node: int32(i % 2)}, a*each+i)
 				if i%3 == 0 {
 					requests.answer([]error{nil, errTimeout}[i%2])
 				}
@@ -147,12 +147,12 @@ func BenchmarkQueue(b *testing.B) {
 	var requests heldRequests
 	responded := 0
 	q := Queue[int]{Peers: &requests, MaxWaiting: 100,
-		Request:  func(questions []int) (kmsg.Request, int) { return nil, len(questions) },
-		Answered: func(questions []int, _ kmsg.Response, _ error) { responded += len(questions) }}
+		Request:    func(questions []int) (kmsg.Request, int) { return nil, len(questions) },
+		OnResponse: func(questions []int, _ kmsg.Response, _ error) { responded += len(questions) }}
 	b.ReportAllocs()
 	for b.Loop() {
 		for i := range 100 {
-			q.Ask(Lane{Node: 1}, i)
+			q.Enqueue(Lane{Node: 1}, i)
 		}
 		for requests.answer(nil) {
 		}

@@ -36,7 +36,7 @@ func withRanges(t testing.TB) *Image {
 
 func withACLs(t testing.TB, acls ...ACL) *Image {
 	t.Helper()
-	results, img := decide[[]*Refusal](t, withRanges(t), CreateACLs{acls})
+	results, img := decide[[]*APIError](t, withRanges(t), CreateACLs{acls})
 	for i, r := range results {
 		if r != nil {
 			t.Fatalf("%s: %v", acls[i], r)
@@ -118,7 +118,7 @@ func TestCreateACLs_ACL_14_rejects_bad_entries_individually(t *testing.T) {
 			"Invalid CIDR notation '10.0.0.0/33': Value [33] not in range [0,32]"},
 		{bad(func(a *ACL) { a.Name = long }), kerr.InvalidRequest, ""},
 	} {
-		results, img := decide[[]*Refusal](t, withRanges(t), CreateACLs{[]ACL{c.acl, reader("beside"), c.acl}})
+		results, img := decide[[]*APIError](t, withRanges(t), CreateACLs{[]ACL{c.acl, reader("beside"), c.acl}})
 		wantRefusal(t, results[0], c.kafka, c.text)
 		wantRefusal(t, results[1], nil, "")
 		wantRefusal(t, results[2], c.kafka, c.text)
@@ -131,7 +131,7 @@ func TestCreateACLs_ACL_14_rejects_bad_entries_individually(t *testing.T) {
 		}
 	}
 	old := adminImage(t, 1, FeatureRecord{FeatureMetadataVersion, featureLevelACLRanges - 1})
-	results, _ := decide[[]*Refusal](t, old, CreateACLs{[]ACL{bad(func(a *ACL) { a.Host = "10.0.0.0/8" })}})
+	results, _ := decide[[]*APIError](t, old, CreateACLs{[]ACL{bad(func(a *ACL) { a.Host = "10.0.0.0/8" })}})
 	wantRefusal(t, results[0], kerr.UnsupportedVersion,
 		"CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
 }
@@ -144,16 +144,16 @@ func TestCreateACLs_ACL_14_too_many_are_rejected(t *testing.T) {
 		return op
 	}
 	img := withRanges(t)
-	results, next := decide[[]*Refusal](t, img, many(0, maxACLsPerRequest+1))
+	results, next := decide[[]*APIError](t, img, many(0, maxACLsPerRequest+1))
 	wantRefusal(t, results[0], kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
 	wantRefusal(t, results[maxACLsPerRequest], kerr.PolicyViolation, "")
 	if next.NumACLs() != 0 {
 		t.Error("some were made:", next.NumACLs())
 	}
 	for i := range maxACLs / maxACLsPerRequest {
-		_, img = decide[[]*Refusal](t, img, many(i*maxACLsPerRequest, maxACLsPerRequest))
+		_, img = decide[[]*APIError](t, img, many(i*maxACLsPerRequest, maxACLsPerRequest))
 	}
-	results, img = decide[[]*Refusal](t, img, CreateACLs{[]ACL{reader("t1"), reader("new")}})
+	results, img = decide[[]*APIError](t, img, CreateACLs{[]ACL{reader("t1"), reader("new")}})
 	wantRefusal(t, results[0], nil, "")
 	wantRefusal(t, results[1], kerr.PolicyViolation, "The cluster would exceed the limit of 100000 ACLs.")
 	if img.NumACLs() != maxACLs {
@@ -249,7 +249,7 @@ func TestParseHostRange_ACL_13(t *testing.T) {
 func TestAlterConfigs_ACL_01_super_users_are_set_at_the_start(t *testing.T) {
 	for _, name := range []string{"", "1"} {
 		for _, key := range []string{"super.users", "allow.everyone.if.no.acl.found", "authorizer.class.name"} {
-			results, _ := decide[[]*Refusal](t, adminImage(t, 1), AlterConfigs{Incremental: true, NodeID: 1,
+			results, _ := decide[[]*APIError](t, adminImage(t, 1), AlterConfigs{Incremental: true, NodeID: 1,
 				Resources: []ConfigAlteration{{Resource: ConfigResource{ResourceBroker, name},
 					Changes: []ConfigChange{{Key: key, Value: new("User:alice")}}}}})
 			wantRefusal(t, results[0], kerr.InvalidRequest, "Cannot update these configs dynamically: ["+key+"]")

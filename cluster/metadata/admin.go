@@ -26,15 +26,15 @@ const (
 	maxClientMetricsSubscriptions = 1_000
 )
 
-// Refusal is the error for a rejected admin operation, or for one of its entries: a Kafka error code and a message for
+// APIError is the error for a rejected admin operation, or for one of its entries: a Kafka error code and a message for
 // the user.
-type Refusal struct {
+type APIError struct {
 	Kafka *kerr.Error
 	// Message is sent to the client. If it is empty, the client gets null, as it does from Kafka for some errors.
 	Message string
 }
 
-func (r *Refusal) Error() string {
+func (r *APIError) Error() string {
 	if r.Message == "" {
 		return r.Kafka.Error()
 	}
@@ -42,20 +42,20 @@ func (r *Refusal) Error() string {
 }
 
 // Unwrap returns the Kafka error.
-func (r *Refusal) Unwrap() error { return r.Kafka }
+func (r *APIError) Unwrap() error { return r.Kafka }
 
-// Refuse returns a Refusal with a formatted message.
-func Refuse(kafka *kerr.Error, format string, args ...any) *Refusal {
-	return &Refusal{Kafka: kafka, Message: fmt.Sprintf(format, args...)}
+// NewAPIError returns a Refusal with a formatted message.
+func NewAPIError(kafka *kerr.Error, format string, args ...any) *APIError {
+	return &APIError{Kafka: kafka, Message: fmt.Sprintf(format, args...)}
 }
 
 // MarshalJSON encodes the error for another node.
-func (r *Refusal) MarshalJSON() ([]byte, error) {
+func (r *APIError) MarshalJSON() ([]byte, error) {
 	return json.Marshal(apiErrorJSON{Kafka: r.Kafka.Code, Message: r.Message})
 }
 
 // UnmarshalJSON is the inverse of MarshalJSON.
-func (r *Refusal) UnmarshalJSON(b []byte) error {
+func (r *APIError) UnmarshalJSON(b []byte) error {
 	var j apiErrorJSON
 	if err := json.Unmarshal(b, &j); err != nil {
 		return err

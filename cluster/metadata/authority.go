@@ -39,7 +39,7 @@ type ShareAuthority struct {
 func (op ShareAuthority) Decide(img *Image, _ Env) (d Decision, err error) {
 	if min(len(op.Certificate), len(op.SealedKey)) == 0 ||
 		max(len(op.Certificate), len(op.SealedKey)) > maxAuthorityBytes {
-		return d, Refuse(kerr.InvalidRequest, "A CA requires a certificate and a key of at most %d bytes each.",
+		return d, NewAPIError(kerr.InvalidRequest, "A CA requires a certificate and a key of at most %d bytes each.",
 			maxAuthorityBytes)
 	}
 	r := ConfigResource{Type: resourceAuthority}

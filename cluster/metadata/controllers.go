@@ -130,11 +130,11 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 	old := img.Controller(c.ID)
 	switch {
 	case old != nil && old.Directory != c.Directory && !op.TakesOver:
-		return Decision{}, Refuse(kerr.DuplicateBrokerRegistration, "Another controller is registered with that id.")
+		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "Another controller is registered with that id.")
 	case old != nil && old.Incarnation == c.Incarnation && old.Internal == c.Internal && old.Directory == c.Directory:
 		return Decision{}, nil
 	case old == nil && len(img.controllers) >= maxControllers:
-		return Decision{}, Refuse(kerr.InvalidRegistration, "The cluster already has %d controllers; the limit is %d.",
+		return Decision{}, NewAPIError(kerr.InvalidRegistration, "The cluster already has %d controllers; the limit is %d.",
 			len(img.controllers), maxControllers)
 	}
 	d := Decision{Records: []Record{c.record()}}
@@ -143,10 +143,10 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 		return d, nil
 	}
 	if b.Directory != c.Directory && !b.Fenced {
-		return Decision{}, Refuse(kerr.DuplicateBrokerRegistration, "A broker is registered with that id.")
+		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "A broker is registered with that id.")
 	}
 	for range img.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, c.ID) }) {
-		return Decision{}, Refuse(kerr.InvalidRegistration,
+		return Decision{}, NewAPIError(kerr.InvalidRegistration,
 			"Node %d was a broker and still has replicas. Set process.roles=broker,controller, or move them with "+
 				"kafka-reassign-partitions.", c.ID)
 	}

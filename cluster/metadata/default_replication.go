@@ -58,8 +58,8 @@ func InitialMinISR(brokers int, static *config.Static) int {
 	return matchingMinISR(brokers)
 }
 
-// noteMinISRChoice records that an operator dynamically set the cluster's min.insync.replicas to 1.
-func (a *alteration) noteMinISRChoice(next map[string]string) []Record {
+// recordMinISRChoice records that an operator dynamically set the cluster's min.insync.replicas to 1.
+func (a *alteration) recordMinISRChoice(next map[string]string) []Record {
 	if a.resource != clusterDefaults || next[MinInsyncReplicas] != "1" {
 		return nil
 	}

@@ -114,7 +114,7 @@ func TestMinISR_that_is_set_to_1_at_run_time_stays(t *testing.T) {
 		set := AlterConfigs{Incremental: true,
 			Resources: []ConfigAlteration{{Resource: clusterDefaults,
 				Changes: []ConfigChange{{Key: MinInsyncReplicas, Value: new("1")}}}}}
-		results, img := decide[[]*Refusal](t, img, set)
+		results, img := decide[[]*APIError](t, img, set)
 		wantRefusal(t, results[0], nil, "")
 		_, img = decide[topicGrowth](t, img, GrowInternalTopics{})
 		_, img = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 3)}})

@@ -57,8 +57,8 @@ func newElections(img *Image, env Env) *elections {
 		leaves: noBroker}
 }
 
-// settings loads the settings of a topic, unless they are loaded already.
-func (e *elections) settings(t *TopicInfo) {
+// loadTopicConfig loads the settings of a topic, unless they are loaded already.
+func (e *elections) loadTopicConfig(t *TopicInfo) {
 	if e.topic == t {
 		return
 	}
@@ -103,7 +103,7 @@ func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker} }
 // all other fields. If changed is false, the partition remains old.
 func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo, kind electionKind,
 	lost losses) (settled PartitionInfo, changed bool) {
-	e.settings(t)
+	e.loadTopicConfig(t)
 	completeReassignment(&next)
 	e.keepEligible(old, &next, lost)
 	e.elect(old, &next, kind)

@@ -64,7 +64,7 @@ func (op UpdateFeatures) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	for _, u := range op.Updates {
 		if r := u.check(img, env); r != "" {
-			return Decision{}, Refuse(kerr.InvalidUpdateVersion,
+			return Decision{}, NewAPIError(kerr.InvalidUpdateVersion,
 				"The update failed for all features since the following feature had an error: %s", r)
 		}
 		if img.Features()[u.Name] != u.Level && !op.ValidateOnly {

@@ -373,8 +373,8 @@ func (i *Image) Records() []Record {
 	return i.appendRemoteLogRecords(records)
 }
 
-// Everything returns the delta from an empty image to this one.
-func (i *Image) Everything() Delta {
+// FullDelta returns the delta from an empty image to this one.
+func (i *Image) FullDelta() Delta {
 	d := Delta{Features: len(i.features) > 0}
 	for _, name := range i.TopicNames() {
 		t := i.Topic(name)

@@ -10,7 +10,7 @@ import (
 // between aren't available.
 func (i *Image) Since(old *Image) Delta {
 	if old.ClusterID == "" && old.NumTopics() == 0 && len(old.brokers) == 0 {
-		return i.Everything()
+		return i.FullDelta()
 	}
 	d := Delta{Features: !maps.Equal(old.features, i.features)}
 	for _, name := range old.TopicNames() {

@@ -232,7 +232,7 @@ func TestSnapshot(t *testing.T) {
 		again, err := DecodeSnapshot(encoded)
 		testkit.Check(t, err)
 		if !bytes.Equal(again.EncodeSnapshot(), encoded) || again.Index != img.Index ||
-			!reflect.DeepEqual(again.Everything(), img.Everything()) {
+			!reflect.DeepEqual(again.FullDelta(), img.FullDelta()) {
 			t.Fatalf("%+v became %+v", img, again)
 		}
 		if again.collidingTopic("a_b") != "a.b" || again.NumPartitions() != 4 {

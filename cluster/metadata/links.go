@@ -49,33 +49,33 @@ type Link struct {
 	Ending bool `json:"ending,omitempty"`
 }
 
-// FollowState is the state of a mirror topic, from mirroring to promotion. It is empty for topics that don't belong to
+// MirrorState is the state of a mirror topic, from mirroring to promotion. It is empty for topics that don't belong to
 // a link.
-type FollowState string
+type MirrorState string
 
 const (
 	// Following topics are mirrors: they accept records only from the source.
-	Following FollowState = "following"
+	Following MirrorState = "following"
 	// Stopped topics are mirrors that receive no more records, for a recorded reason.
-	Stopped FollowState = "stopped"
+	Stopped MirrorState = "stopped"
 	// Promoting topics are still mirrored, while producers get retriable errors. They may return to Following.
-	Promoting FollowState = "promoting"
+	Promoting MirrorState = "promoting"
 	// Sealed topics will never be mirrored again. They accept only the markers that end open transactions.
-	Sealed FollowState = "sealed"
+	Sealed MirrorState = "sealed"
 	// Promoted topics are ordinary topics.
-	Promoted FollowState = "promoted"
+	Promoted MirrorState = "promoted"
 )
 
-// Copy reports whether the log is an exact mirror: it has only the source's offsets and leader epochs.
-func (s FollowState) Copy() bool { return s == Following || s == Stopped || s == Promoting }
+// IsMirror reports whether the log is an exact mirror: it has only the source's offsets and leader epochs.
+func (s MirrorState) IsMirror() bool { return s == Following || s == Stopped || s == Promoting }
 
 // InPromotion reports whether a promotion is in progress.
-func (s FollowState) InPromotion() bool { return s == Promoting || s == Sealed }
+func (s MirrorState) InPromotion() bool { return s == Promoting || s == Sealed }
 
-// Followed is the state of a topic that belongs to a link.
-type Followed struct {
+// MirrorTopic is the state of a topic that belongs to a link.
+type MirrorTopic struct {
 	Link  string      `json:"-"`
-	State FollowState `json:"-"`
+	State MirrorState `json:"-"`
 	// SourceID is the topic's ID at the source; zero if the source has no topic IDs.
 	SourceID TopicID `json:"sourceId"`
 	// Reason is why the topic is stopped, why a promotion failed, or what a promotion left behind.
@@ -138,36 +138,36 @@ func (i *Image) Links() (links []Link) {
 	return links
 }
 
-// FollowState returns a topic's state and its link. It allocates nothing.
-func (i *Image) FollowState(topic string) (state FollowState, link string) {
+// MirrorState returns a topic's state and its link. It allocates nothing.
+func (i *Image) MirrorState(topic string) (state MirrorState, link string) {
 	c := i.Configs(ConfigResource{resourceFollowed, topic})
-	return FollowState(c[followedStateKey]), c[followedLinkKey]
+	return MirrorState(c[followedStateKey]), c[followedLinkKey]
 }
 
-// Followed returns a link's state for a topic; ok is false if no link has the topic.
-func (i *Image) Followed(topic string) (f Followed, ok bool) {
+// MirrorTopic returns a link's state for a topic; ok is false if no link has the topic.
+func (i *Image) MirrorTopic(topic string) (f MirrorTopic, ok bool) {
 	details, ok := i.Configs(ConfigResource{resourceFollowed, topic})[followedDetailsKey]
-	f.State, f.Link = i.FollowState(topic)
+	f.State, f.Link = i.MirrorState(topic)
 	return f, ok && json.Unmarshal([]byte(details), &f) == nil
 }
 
-// FollowedTopics lists a link's topics, sorted.
-func (i *Image) FollowedTopics(link string) (topics []string) {
+// MirrorTopics lists a link's topics, sorted.
+func (i *Image) MirrorTopics(link string) (topics []string) {
 	for _, name := range i.ConfigResources(resourceFollowed) {
-		if _, of := i.FollowState(name); of == link {
+		if _, of := i.MirrorState(name); of == link {
 			topics = append(topics, name)
 		}
 	}
 	return topics
 }
 
-// FollowedTopicOf returns the topic whose link state a changed resource holds.
-func FollowedTopicOf(r ConfigResource) (topic string, ok bool) {
+// MirrorTopicOf returns the topic whose link state a changed resource holds.
+func MirrorTopicOf(r ConfigResource) (topic string, ok bool) {
 	return r.Name, r.Type == resourceFollowed
 }
 
-// AboutLinks reports whether a changed resource belongs to a link, its topics or its notes.
-func AboutLinks(r ConfigResource) bool {
+// IsLinkResource reports whether a changed resource belongs to a link, its topics or its notes.
+func IsLinkResource(r ConfigResource) bool {
 	return r.Type == resourceLinks || r.Type == resourceFollowed || r.Type == resourceLinkNote
 }
 
@@ -191,17 +191,17 @@ func (i *Image) LinkNotes(link, prefix string) map[string]string {
 // BrokerNote returns the name of the note with which a broker confirms that it supports links.
 func BrokerNote(broker int32) string { return "broker/" + strconv.Itoa(int(broker)) }
 
-// refusalOfCopy returns the error for a change to a mirror topic, or nil for any other topic.
-func (i *Image) refusalOfCopy(topic string) *Refusal {
-	if state, link := i.FollowState(topic); state.Copy() {
-		return CopyRefusal(topic, link)
+// checkNotMirror returns the error for a change to a mirror topic, or nil for any other topic.
+func (i *Image) checkNotMirror(topic string) *APIError {
+	if state, link := i.MirrorState(topic); state.IsMirror() {
+		return ReadOnlyMirrorError(topic, link)
 	}
 	return nil
 }
 
-// CopyRefusal returns the error for a write to a mirror. It explains how to make the topic writable.
-func CopyRefusal(topic, link string) *Refusal {
-	return Refuse(kerr.PolicyViolation, "Topic %s is a read-only mirror of cluster link %s. "+
+// ReadOnlyMirrorError returns the error for a write to a mirror. It explains how to make the topic writable.
+func ReadOnlyMirrorError(topic, link string) *APIError {
+	return NewAPIError(kerr.PolicyViolation, "Topic %s is a read-only mirror of cluster link %s. "+
 		"'kbroker follow promote %s --topic %s' makes it writable.", topic, link, link, topic)
 }
 
@@ -209,15 +209,15 @@ func noteResource(link, name string) ConfigResource {
 	return ConfigResource{resourceLinkNote, link + "/" + name}
 }
 
-func (f Followed) records(topic string) []Record {
+func (f MirrorTopic) records(topic string) []Record {
 	details, _ := json.Marshal(f) // marshaling this type can't fail
 	r := ConfigResource{resourceFollowed, topic}
 	return []Record{ConfigRecord{r, followedLinkKey, &f.Link}, ConfigRecord{r, followedStateKey, new(string(f.State))},
 		ConfigRecord{r, followedDetailsKey, new(string(details))}}
 }
 
-// unfollowed returns the records that remove a topic from its link.
-func unfollowed(img *Image, topic string) (records []Record) {
+// unlinkTopicRecords returns the records that remove a topic from its link.
+func unlinkTopicRecords(img *Image, topic string) (records []Record) {
 	r := ConfigResource{resourceFollowed, topic}
 	for _, key := range sortedKeys(img.Configs(r)) {
 		records = append(records, ConfigRecord{Resource: r, Key: key})

@@ -21,7 +21,7 @@ func newChangingNode(t testing.TB, static *config.Static, records ...metadata.Re
 	n.NodeSettings = metadata.NodeSettings{NodeID: 1, Static: static,
 		Subscribe: func(fn func(metadata.Delta, *metadata.Image)) {
 			n.subscribers = append(n.subscribers, fn)
-			fn(n.img.Everything(), n.img)
+			fn(n.img.FullDelta(), n.img)
 		}}
 	return n
 }

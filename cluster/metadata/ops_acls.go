@@ -28,7 +28,7 @@ type CreateACLs struct{ ACLs []ACL }
 
 // Decide returns the records of the new ACLs.
 func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
-	results := make([]*Refusal, len(op.ACLs))
+	results := make([]*APIError, len(op.ACLs))
 	d := Decision{Result: results}
 	made := map[ACL]bool{}
 	for i, a := range op.ACLs {
@@ -39,7 +39,7 @@ func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 			continue
 		}
 		if img.NumACLs()+len(made) >= maxACLs {
-			results[i] = Refuse(kerr.PolicyViolation, "The cluster would exceed the limit of %d ACLs.", maxACLs)
+			results[i] = NewAPIError(kerr.PolicyViolation, "The cluster would exceed the limit of %d ACLs.", maxACLs)
 			continue
 		}
 		made[a] = true
@@ -47,7 +47,7 @@ func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 	}
 	if len(made) > maxACLsPerRequest {
 		for i := range results {
-			results[i] = Refuse(kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
+			results[i] = NewAPIError(kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
 		}
 		d.Records = nil
 	}
@@ -56,35 +56,36 @@ func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 
 // check rejects an ACL that cannot be created. As in Kafka, the operation doesn't have to be valid for the resource
 // type.
-func (a ACL) check(img *Image) *Refusal {
+func (a ACL) check(img *Image) *APIError {
 	switch {
 	case a.ResourceType == aclResourceCluster && a.Name != "kafka-cluster":
-		return Refuse(kerr.InvalidRequest, "The only valid name for the CLUSTER resource is kafka-cluster")
+		return NewAPIError(kerr.InvalidRequest, "The only valid name for the CLUSTER resource is kafka-cluster")
 	case a.Name == "":
-		return Refuse(kerr.InvalidRequest, "Invalid empty resource name")
+		return NewAPIError(kerr.InvalidRequest, "Invalid empty resource name")
 	case aclName(aclResources, a.ResourceType) == "":
-		return Refuse(kerr.InvalidRequest, "Invalid resourceType %s", anyOr(a.ResourceType, "UNKNOWN"))
+		return NewAPIError(kerr.InvalidRequest, "Invalid resourceType %s", anyOr(a.ResourceType, "UNKNOWN"))
 	case a.PatternType == aclPatternMatch:
-		return Refuse(kerr.InvalidRequest, "Invalid patternType MATCH")
+		return NewAPIError(kerr.InvalidRequest, "Invalid patternType MATCH")
 	case aclName(aclPatterns, a.PatternType) == "":
-		return Refuse(kerr.InvalidRequest, "Invalid patternType %s", anyOr(a.PatternType, "UNKNOWN"))
+		return NewAPIError(kerr.InvalidRequest, "Invalid patternType %s", anyOr(a.PatternType, "UNKNOWN"))
 	case aclName(aclOperation, a.Operation) == "":
-		return Refuse(kerr.InvalidRequest, "Invalid operation %s", anyOr(a.Operation, "UNKNOWN"))
+		return NewAPIError(kerr.InvalidRequest, "Invalid operation %s", anyOr(a.Operation, "UNKNOWN"))
 	case aclName(aclPermissions, a.Permission) == "":
-		return Refuse(kerr.InvalidRequest, "Invalid permissionType %s", anyOr(a.Permission, "UNKNOWN"))
+		return NewAPIError(kerr.InvalidRequest, "Invalid permissionType %s", anyOr(a.Permission, "UNKNOWN"))
 	case !strings.Contains(a.Principal, ":"):
-		return Refuse(kerr.InvalidRequest, "Could not parse principal from `%s` (no colon is present separating the "+
+		return NewAPIError(kerr.InvalidRequest, "Could not parse principal from `%s` (no colon is present separating the "+
 			"principal type from the principal name)", a.Principal)
 	case len(a.Name)+len(a.Principal)+len(a.Host) > maxACLLength:
-		return Refuse(kerr.InvalidRequest, "The ACL is longer than %d bytes.", maxACLLength)
+		return NewAPIError(kerr.InvalidRequest, "The ACL is longer than %d bytes.", maxACLLength)
 	case a.Host == "":
-		return Refuse(kerr.InvalidRequest, "Host pattern cannot be null or empty")
+		return NewAPIError(kerr.InvalidRequest, "Host pattern cannot be null or empty")
 	case strings.Contains(a.Host, "/"):
 		if img.Features()[FeatureMetadataVersion] < featureLevelACLRanges {
-			return Refuse(kerr.UnsupportedVersion, "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
+			return NewAPIError(kerr.UnsupportedVersion,
+				"CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
 		}
 		if _, err := ParseHostRange(a.Host); err != nil {
-			return Refuse(kerr.InvalidRequest, "Invalid CIDR notation '%s': %s", a.Host, err)
+			return NewAPIError(kerr.InvalidRequest, "Invalid CIDR notation '%s': %s", a.Host, err)
 		}
 	}
 	return nil
@@ -99,8 +100,8 @@ func anyOr(n int8, other string) string {
 
 // DeletedACLs are the ACLs that one filter of DeleteACLs selected, or why it was rejected.
 type DeletedACLs struct {
-	ACLs    []ACL    `json:",omitempty"`
-	Refusal *Refusal `json:",omitempty"`
+	ACLs    []ACL     `json:",omitempty"`
+	Refusal *APIError `json:",omitempty"`
 }
 
 // DeleteACLs removes the ACLs that filters select. The result is []DeletedACLs, one for each filter, in request order.
@@ -119,7 +120,7 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 		if _, exact := f.exact(); !exact {
 			searches++
 			if searches > maxACLSearches {
-				results[i].Refusal = Refuse(kerr.PolicyViolation,
+				results[i].Refusal = NewAPIError(kerr.PolicyViolation,
 					"At most %d filters per request may omit the resource name.", maxACLSearches)
 				continue
 			}
@@ -129,7 +130,7 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 			deleted[a] = true
 			selected++
 			if len(deleted) > maxACLsPerRequest || selected > maxACLs {
-				return Decision{}, Refuse(kerr.InvalidRequest,
+				return Decision{}, NewAPIError(kerr.InvalidRequest,
 					"Cannot remove more than %d acls in a single delete operation.", maxACLsPerRequest)
 			}
 		}
@@ -143,13 +144,13 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 }
 
 // check rejects a filter with unknown enum values.
-func (f *ACLFilter) check() *Refusal {
+func (f *ACLFilter) check() *APIError {
 	known := func(names []string, n int8) bool { return n == aclAny || aclName(names, n) != "" }
 	switch {
 	case !known(aclResources, f.ResourceType) || f.PatternType != aclPatternMatch && !known(aclPatterns, f.PatternType):
-		return Refuse(kerr.InvalidRequest, "Unknown patternFilter.")
+		return NewAPIError(kerr.InvalidRequest, "Unknown patternFilter.")
 	case !known(aclOperation, f.Operation) || !known(aclPermissions, f.Permission):
-		return Refuse(kerr.InvalidRequest, "Unknown entryFilter.")
+		return NewAPIError(kerr.InvalidRequest, "Unknown entryFilter.")
 	}
 	return nil
 }

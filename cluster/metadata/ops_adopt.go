@@ -38,11 +38,12 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	for _, t := range op.Topics {
 		known, r := t.check(img)
 		if r == nil && names[t.Name] {
-			r = Refuse(kerr.InvalidRequest, "Topic '%s' is listed twice.", t.Name)
+			r = NewAPIError(kerr.InvalidRequest, "Topic '%s' is listed twice.", t.Name)
 		}
 		if key, ok := collisionKey(t.Name); ok && r == nil {
 			if other, taken := collisions[key]; taken {
-				r = Refuse(kerr.InvalidTopicException, "Topic '%s' collides with topic '%s', which is also being adopted.", t.Name,
+				r = NewAPIError(kerr.InvalidTopicException, "Topic '%s' collides with topic '%s', which is also being adopted.",
+					t.Name,
 					other)
 			}
 			collisions[key] = t.Name
@@ -50,7 +51,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 		names[t.Name] = true
 		total += len(t.LeaderEpochs)
 		if r == nil && !known && total > MaxPartitionsPerCluster {
-			r = Refuse(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.", total,
+			r = NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.", total,
 				MaxPartitionsPerCluster)
 		}
 		if r != nil {
@@ -68,7 +69,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	}
 	if len(op.Expected) > 0 {
 		if n := len(img.ConfigResources(resourceExpectedTopic)) + len(op.Expected); n > maxExpectedTopics {
-			return Decision{}, Refuse(kerr.PolicyViolation,
+			return Decision{}, NewAPIError(kerr.PolicyViolation,
 				"Groups would have offsets for %d topics that are not adopted; this broker supports %d.", n, maxExpectedTopics)
 		}
 		for _, name := range sortedKeys(op.Expected) {
@@ -85,35 +86,36 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 }
 
 // check reports whether the topic exists already, or why it can't be adopted.
-func (t AdoptedTopic) check(img *Image) (known bool, r *Refusal) {
+func (t AdoptedTopic) check(img *Image) (known bool, r *APIError) {
 	if t.Name == ClusterMetadataTopic {
-		return false, Refuse(kerr.InvalidRequest, "%s is not a topic.", t.Name)
+		return false, NewAPIError(kerr.InvalidRequest, "%s is not a topic.", t.Name)
 	}
 	if r := CheckTopicName(t.Name); r != nil {
 		return false, r
 	}
 	if r := checkTopicConfigs(t.Configs); r != nil {
-		return false, &Refusal{Kafka: r.Kafka, Message: "Topic '" + t.Name + "': " + r.Message}
+		return false, &APIError{Kafka: r.Kafka, Message: "Topic '" + t.Name + "': " + r.Message}
 	}
 	if len(t.LeaderEpochs) == 0 {
-		return false, Refuse(kerr.InvalidPartitions, "Topic '%s' has no partitions.", t.Name)
+		return false, NewAPIError(kerr.InvalidPartitions, "Topic '%s' has no partitions.", t.Name)
 	}
 	if is := img.Topic(t.Name); is != nil {
 		switch {
 		case is.ID != t.ID:
-			return false, Refuse(kerr.TopicAlreadyExists, "Topic '%s' already exists, with another id.", t.Name)
+			return false, NewAPIError(kerr.TopicAlreadyExists, "Topic '%s' already exists, with another id.", t.Name)
 		case len(is.Partitions) != len(t.LeaderEpochs):
-			return false, Refuse(kerr.TopicAlreadyExists, "Topic '%s' already exists, with %d partitions instead of %d.",
+			return false, NewAPIError(kerr.TopicAlreadyExists, "Topic '%s' already exists, with %d partitions instead of %d.",
 				t.Name, len(is.Partitions), len(t.LeaderEpochs))
 		}
 		return true, nil
 	}
 	if other := img.TopicByID(t.ID); other != nil {
-		return false, Refuse(kerr.TopicAlreadyExists, "Topic '%s' has the id of the topic '%s' that exists already.", t.Name,
+		return false, NewAPIError(kerr.TopicAlreadyExists, "Topic '%s' has the id of the topic '%s' that exists already.",
+			t.Name,
 			other.Name)
 	}
 	if other := img.collidingTopic(t.Name); other != "" {
-		return false, Refuse(kerr.InvalidTopicException, "Topic '%s' collides with existing topic: %s", t.Name, other)
+		return false, NewAPIError(kerr.InvalidTopicException, "Topic '%s' collides with existing topic: %s", t.Name, other)
 	}
 	return false, nil
 }

@@ -48,20 +48,21 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	b := op.Broker
 	id, old := b.ID, img.Broker(b.ID)
 	if !op.KnowsLinks && img.HasLinks() {
-		return Decision{}, Refuse(kerr.InvalidRegistration, "The cluster follows another one, which broker %d is too old "+
-			"for. Upgrade it, or end the links with 'kbroker follow stop'.", id)
+		return Decision{}, NewAPIError(kerr.InvalidRegistration,
+			"The cluster follows another one, which broker %d is too old for. Upgrade it, or end the links with 'kbroker "+
+				"follow stop'.", id)
 	}
 	if !op.Tiering && img.NumTieredPartitions() > 0 {
-		return Decision{}, Refuse(kerr.InvalidRegistration, "The cluster has topics with tiered storage, but broker %d "+
+		return Decision{}, NewAPIError(kerr.InvalidRegistration, "The cluster has topics with tiered storage, but broker %d "+
 			"has no object store. Start it with the same --tiered-storage as the other brokers.", id)
 	}
 	if img.Decommissioned(id, b.Directory) {
-		return Decision{}, Refuse(kerr.InvalidRegistration, "Broker %d was decommissioned. To add it to the cluster "+
+		return Decision{}, NewAPIError(kerr.InvalidRegistration, "Broker %d was decommissioned. To add it to the cluster "+
 			"again, start it with empty data directories.", id)
 	}
 	for _, other := range img.Brokers() {
 		if other.ID != id && other.Directory == b.Directory && b.Directory != (TopicID{}) {
-			return Decision{}, Refuse(kerr.InvalidRegistration,
+			return Decision{}, NewAPIError(kerr.InvalidRegistration,
 				"Broker %d is already registered with the directory of broker %d.", other.ID, id)
 		}
 	}
@@ -70,7 +71,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	if old != nil {
 		wiped = old.Directory != b.Directory && old.Directory != (TopicID{})
 		if wiped && !old.Fenced {
-			return Decision{}, Refuse(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
+			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
 		}
 		b.Epoch = max(b.Epoch, old.Epoch+1)
 		if len(op.Lost) > 0 { // an unreadable directory may come back
@@ -87,7 +88,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	}
 	if c := img.Controller(id); c != nil {
 		if c.Directory != b.Directory {
-			return Decision{}, Refuse(kerr.DuplicateBrokerRegistration, "A controller is registered with that id.")
+			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "A controller is registered with that id.")
 		}
 		d.Records = append(d.Records, removeController(id)) // the dedicated controller becomes a combined node
 	}
@@ -110,7 +111,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		}
 		d.Records = e.change(d.Records, t, n, electAny, lost, func(next *PartitionInfo) {
 			next.ISR = withoutID(next.ISR, id)
-			if returned[tp] && t.Partitions[n].regains() {
+			if returned[tp] && t.Partitions[n].recoversFromReturnedDir() {
 				next.ISR = []int32{id}
 			}
 			next.Offline = withoutID(next.Offline, id)
@@ -202,13 +203,13 @@ func (op DrainBroker) Decide(img *Image, env Env) (Decision, error) {
 }
 
 // registered returns the broker if it is registered with that epoch.
-func registered(img *Image, id int32, epoch int64) (*BrokerInfo, *Refusal) {
+func registered(img *Image, id int32, epoch int64) (*BrokerInfo, *APIError) {
 	b := img.Broker(id)
 	switch {
 	case b == nil:
-		return nil, Refuse(kerr.StaleBrokerEpoch, "Broker %d isn't registered", id)
+		return nil, NewAPIError(kerr.StaleBrokerEpoch, "Broker %d isn't registered", id)
 	case b.Epoch != epoch:
-		return nil, Refuse(kerr.StaleBrokerEpoch, "Expected broker epoch %d, but got broker epoch %d", b.Epoch, epoch)
+		return nil, NewAPIError(kerr.StaleBrokerEpoch, "Expected broker epoch %d, but got broker epoch %d", b.Epoch, epoch)
 	}
 	return b, nil
 }
@@ -227,7 +228,7 @@ func (op UnregisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		return Decision{Records: append(clearNodeMarks(img, op.BrokerID), removeController(op.BrokerID))}, nil
 	}
 	if img.Broker(op.BrokerID) == nil {
-		return Decision{}, Refuse(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered", op.BrokerID)
+		return Decision{}, NewAPIError(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered", op.BrokerID)
 	}
 	records := append(newElections(img, env).leave(op.BrokerID), clearNodeMarks(img, op.BrokerID)...)
 	records = append(records, decommission(img, img.Broker(op.BrokerID))...)

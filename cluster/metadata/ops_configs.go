@@ -50,21 +50,22 @@ type AlterConfigs struct {
 	// NodeID is the broker that received the request. Per-broker configs can only be changed through that broker.
 	NodeID int32
 	// Refused holds that broker's errors, one per entry of Resources. It is nil if there are none.
-	Refused []*Refusal
+	Refused []*APIError
 }
 
-// Asked returns the operation with the validation errors of the receiving broker, whose static configuration is static.
-func (op AlterConfigs) Asked(img *Image, static *config.Static) AlterConfigs {
+// ValidatedLocally returns the operation with the validation errors of the receiving broker, whose static configuration
+// is static.
+func (op AlterConfigs) ValidatedLocally(img *Image, static *config.Static) AlterConfigs {
 	op.Refused = nil
 	for i, r := range op.Resources {
 		if r.Resource.Type != ResourceBroker {
 			continue
 		}
 		a := alteration{img: img, op: &op, resource: r.Resource, changes: r.Changes, current: img.Configs(r.Resource),
-			started: static}
+			static: static}
 		if _, refusal := a.decide(&resourceCounts{img: img}); refusal != nil {
 			if op.Refused == nil {
-				op.Refused = make([]*Refusal, len(op.Resources))
+				op.Refused = make([]*APIError, len(op.Resources))
 			}
 			op.Refused[i] = refusal
 		}
@@ -72,10 +73,10 @@ func (op AlterConfigs) Asked(img *Image, static *config.Static) AlterConfigs {
 	return op
 }
 
-// Permitted returns the operation with errors for the resources that the client isn't authorized to alter. As in Kafka,
-// duplicate keys and null values are reported before authorization errors, and all other errors after them.
-func (op AlterConfigs) Permitted(refused func(ConfigResource) *Refusal) AlterConfigs {
-	all := make([]*Refusal, len(op.Resources))
+// Authorized returns the operation with errors for the resources that the client isn't authorized to alter. As in
+// Kafka, duplicate keys and null values are reported before authorization errors, and all other errors after them.
+func (op AlterConfigs) Authorized(refused func(ConfigResource) *APIError) AlterConfigs {
+	all := make([]*APIError, len(op.Resources))
 	copy(all, op.Refused)
 	for i, r := range op.Resources {
 		a := alteration{op: &op}
@@ -96,11 +97,11 @@ func (op AlterConfigs) Decide(img *Image, env Env) (Decision, error) {
 		count[r.Resource]++
 	}
 	var d Decision
-	results := make([]*Refusal, len(op.Resources))
+	results := make([]*APIError, len(op.Resources))
 	counts := resourceCounts{img: img}
 	for i, r := range op.Resources {
 		if count[r.Resource] > 1 {
-			results[i] = Refuse(kerr.InvalidRequest, "Each resource must appear at most once.")
+			results[i] = NewAPIError(kerr.InvalidRequest, "Each resource must appear at most once.")
 			continue
 		}
 		if i < len(op.Refused) && op.Refused[i] != nil {
@@ -132,9 +133,9 @@ type alteration struct {
 	changes  []ConfigChange
 	current  map[string]string
 	env      Env
-	// started is the broker's static configuration when the receiving broker validates the change. It is nil on the
+	// static is the broker's static configuration when the receiving broker validates the change. It is nil on the
 	// controller.
-	started *config.Static
+	static *config.Static
 }
 
 // resourceCounts counts the resources that exist only through their settings, including those that this request adds.
@@ -144,7 +145,7 @@ type resourceCounts struct {
 }
 
 // add counts another resource of a type, or refuses it if there would be too many.
-func (c *resourceCounts) add(resourceType int8) *Refusal {
+func (c *resourceCounts) add(resourceType int8) *APIError {
 	limit := maxConfiguredGroups
 	switch resourceType {
 	case ResourceGroup:
@@ -162,21 +163,22 @@ func (c *resourceCounts) add(resourceType int8) *Refusal {
 		c.counts[resourceType] = n
 	}
 	if n >= limit {
-		return Refuse(kerr.PolicyViolation, "There would be more than %d resources of this type that have settings.", limit)
+		return NewAPIError(kerr.PolicyViolation, "There would be more than %d resources of this type that have settings.",
+			limit)
 	}
 	c.counts[resourceType]++
 	return nil
 }
 
 // decide returns the records for the changes.
-func (a *alteration) decide(counts *resourceCounts) ([]Record, *Refusal) {
+func (a *alteration) decide(counts *resourceCounts) ([]Record, *APIError) {
 	if r := a.checkShape(a.changes); r != nil {
 		return nil, r
 	}
 	if r := a.checkResource(); r != nil {
 		return nil, r
 	}
-	if r := a.img.refusalOfCopy(a.resource.Name); r != nil && a.resource.Type == ResourceTopic {
+	if r := a.img.checkNotMirror(a.resource.Name); r != nil && a.resource.Type == ResourceTopic {
 		return nil, r
 	}
 	next, r := a.apply(a.changes)
@@ -184,7 +186,8 @@ func (a *alteration) decide(counts *resourceCounts) ([]Record, *Refusal) {
 		return nil, r
 	}
 	if len(next) > maxConfigsPerResource {
-		return nil, Refuse(kerr.InvalidConfig, "The resource would have %d settings; at most %d are supported.", len(next),
+		return nil, NewAPIError(kerr.InvalidConfig, "The resource would have %d settings; at most %d are supported.",
+			len(next),
 			maxConfigsPerResource)
 	}
 	if r := a.check(next); r != nil {
@@ -206,7 +209,7 @@ func (a *alteration) decide(counts *resourceCounts) ([]Record, *Refusal) {
 			records = append(records, ConfigRecord{Resource: a.resource, Key: key})
 		}
 	}
-	return append(records, a.noteMinISRChoice(next)...), nil
+	return append(records, a.recordMinISRChoice(next)...), nil
 }
 
 func (a *alteration) has(key, value string) bool {
@@ -215,31 +218,31 @@ func (a *alteration) has(key, value string) bool {
 }
 
 // checkShape rejects changes that are invalid for any resource type.
-func (a *alteration) checkShape(changes []ConfigChange) *Refusal {
+func (a *alteration) checkShape(changes []ConfigChange) *APIError {
 	if r := a.checkKeys(changes); r != nil {
 		return r
 	}
 	for _, c := range changes {
 		if a.op.Incremental && (c.Op < ConfigSet || c.Op > ConfigSubtract) {
 			if a.resource.Type != ResourceBroker { // Kafka fails here with an internal error and no message
-				return &Refusal{Kafka: kerr.InvalidRequest}
+				return &APIError{Kafka: kerr.InvalidRequest}
 			}
-			return Refuse(kerr.InvalidRequest, "Unknown operations type %d", c.Op)
+			return NewAPIError(kerr.InvalidRequest, "Unknown operations type %d", c.Op)
 		}
 		if c.Value != nil && tooLong(*c.Value) {
-			return refusedLength
+			return errValueTooLong
 		}
 	}
 	return nil
 }
 
 // checkKeys rejects duplicate keys and null values. Kafka checks this before authorization.
-func (a *alteration) checkKeys(changes []ConfigChange) *Refusal {
+func (a *alteration) checkKeys(changes []ConfigChange) *APIError {
 	seen := make(map[string]bool, len(changes))
 	var nulls []string
 	for _, c := range changes {
 		if seen[c.Key] {
-			return Refuse(kerr.InvalidRequest, "Error due to duplicate config keys")
+			return NewAPIError(kerr.InvalidRequest, "Error due to duplicate config keys")
 		}
 		seen[c.Key] = true
 		if c.Value == nil && !(a.op.Incremental && c.Op == ConfigDelete) {
@@ -247,14 +250,14 @@ func (a *alteration) checkKeys(changes []ConfigChange) *Refusal {
 		}
 	}
 	if len(nulls) > 0 {
-		return Refuse(kerr.InvalidRequest, "Null value not supported for : %s", joined(nulls, ", "))
+		return NewAPIError(kerr.InvalidRequest, "Null value not supported for : %s", joinTruncated(nulls, ", "))
 	}
 	return nil
 }
 
 // release returns the Kafka release of the node that decides.
 func (a *alteration) release() config.KafkaVersion {
-	return cmp.Or(a.started, a.env.Static).KafkaVersion()
+	return cmp.Or(a.static, a.env.Static).KafkaVersion()
 }
 
 // HasResourceType reports whether a Kafka release has a config resource type.
@@ -263,10 +266,10 @@ func HasResourceType(release config.KafkaVersion, resourceType int8) bool {
 		(resourceType != ResourceClientMetrics || release >= config.Kafka37)
 }
 
-func (a *alteration) checkResource() *Refusal {
+func (a *alteration) checkResource() *APIError {
 	name := a.resource.Name
 	if !HasResourceType(a.release(), a.resource.Type) {
-		return Refuse(kerr.InvalidRequest, "Unknown resource type %d", a.resource.Type)
+		return NewAPIError(kerr.InvalidRequest, "Unknown resource type %d", a.resource.Type)
 	}
 	switch a.resource.Type {
 	case ResourceTopic, ResourceGroup, ResourceClientMetrics:
@@ -277,13 +280,13 @@ func (a *alteration) checkResource() *Refusal {
 		}
 		id, err := strconv.ParseInt(name, 10, 32)
 		if err != nil {
-			return Refuse(kerr.InvalidRequest, "Node id must be an integer, but it is: %s", name)
+			return NewAPIError(kerr.InvalidRequest, "Node id must be an integer, but it is: %s", name)
 		}
 		if int32(id) != a.op.NodeID {
-			return Refuse(kerr.InvalidRequest, "Unexpected broker id, expected %d, but received %s", a.op.NodeID, name)
+			return NewAPIError(kerr.InvalidRequest, "Unexpected broker id, expected %d, but received %s", a.op.NodeID, name)
 		}
 	default:
-		return Refuse(kerr.InvalidRequest, "Unknown resource type %d", a.resource.Type)
+		return NewAPIError(kerr.InvalidRequest, "Unknown resource type %d", a.resource.Type)
 	}
 	return nil
 }
@@ -303,7 +306,7 @@ func (a *alteration) scope() config.Scope {
 }
 
 // apply returns the settings after the changes.
-func (a *alteration) apply(changes []ConfigChange) (map[string]string, *Refusal) {
+func (a *alteration) apply(changes []ConfigChange) (map[string]string, *APIError) {
 	next := map[string]string{}
 	if a.op.Incremental {
 		maps.Copy(next, a.current)
@@ -330,17 +333,18 @@ func (a *alteration) apply(changes []ConfigChange) (map[string]string, *Refusal)
 }
 
 // changeList appends to a list or removes from it. If the setting isn't set, the list starts with the default.
-func (a *alteration) changeList(c ConfigChange) (string, *Refusal) {
+func (a *alteration) changeList(c ConfigChange) (string, *APIError) {
 	key, known := config.Lookup(a.scope(), c.Key)
 	switch broker := a.resource.Type == ResourceBroker; {
 	case !known && broker:
-		return "", Refuse(kerr.InvalidConfig, "Unknown config name: %s", c.Key)
+		return "", NewAPIError(kerr.InvalidConfig, "Unknown config name: %s", c.Key)
 	case (!known || key.Type != config.TypeList) && broker:
-		return "", Refuse(kerr.InvalidConfig, "Config value %s is not allowed for config key: %s",
+		return "", NewAPIError(kerr.InvalidConfig, "Config value %s is not allowed for config key: %s",
 			strings.ToLower(configOpNames[c.Op]), c.Key)
 	case !known || key.Type != config.TypeList || a.resource.Type == ResourceClientMetrics:
 		// Kafka gives this message for unknown keys, too
-		return "", Refuse(kerr.InvalidConfig, "Can't %s to key %s because its type is not LIST.", configOpNames[c.Op], c.Key)
+		return "", NewAPIError(kerr.InvalidConfig, "Can't %s to key %s because its type is not LIST.", configOpNames[c.Op],
+			c.Key)
 	}
 	value, set := a.current[c.Key]
 	if !set && key.HasDefault {
@@ -364,12 +368,12 @@ func listParts(value string) []string {
 }
 
 // check validates the resulting configs.
-func (a *alteration) check(next map[string]string) *Refusal {
+func (a *alteration) check(next map[string]string) *APIError {
 	name := a.resource.Name
 	switch a.resource.Type {
 	case ResourceTopic:
 		if name == "" {
-			return Refuse(kerr.InvalidRequest, "Default topic resources are not allowed.")
+			return NewAPIError(kerr.InvalidRequest, "Default topic resources are not allowed.")
 		}
 		if r := CheckTopicName(name); r != nil {
 			return r
@@ -381,18 +385,18 @@ func (a *alteration) check(next map[string]string) *Refusal {
 			return r
 		}
 		if a.img.Topic(name) == nil {
-			return Refuse(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", name)
+			return NewAPIError(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", name)
 		}
 	case ResourceBroker:
 		return a.checkBroker(next)
 	case ResourceGroup:
 		if name == "" {
-			return Refuse(kerr.InvalidRequest, "Default group resources are not allowed.")
+			return NewAPIError(kerr.InvalidRequest, "Default group resources are not allowed.")
 		}
 		return checkGroupConfigs(next, a.env.Static)
 	case ResourceClientMetrics:
 		if name == "" {
-			return Refuse(kerr.InvalidRequest, "Subscription name can't be empty")
+			return NewAPIError(kerr.InvalidRequest, "Subscription name can't be empty")
 		}
 		return checkClientMetrics(next)
 	}

@@ -15,7 +15,7 @@ const MinInsyncReplicas = "min.insync.replicas"
 
 // checkBroker validates dynamic broker configs (Kafka's DynamicBrokerConfig). Unknown keys are accepted, since they may
 // belong to a plugin.
-func (a *alteration) checkBroker(next map[string]string) *Refusal {
+func (a *alteration) checkBroker(next map[string]string) *APIError {
 	var readOnly, unprefixed, perBroker []string
 	for _, name := range sortedKeys(next) {
 		key, known := config.Lookup(config.Broker, name)
@@ -33,17 +33,18 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 		}
 	}
 	if len(readOnly) > 0 {
-		return Refuse(kerr.InvalidRequest, "Cannot update these configs dynamically: [%s]", joined(readOnly, ", "))
+		return NewAPIError(kerr.InvalidRequest, "Cannot update these configs dynamically: [%s]", joinTruncated(readOnly,
+			", "))
 	}
 	if len(unprefixed) > 0 {
-		return Refuse(kerr.InvalidRequest,
+		return NewAPIError(kerr.InvalidRequest,
 			"These security configs can be dynamically updated only per-listener using the listener prefix: [%s]",
-			joined(unprefixed, ", "))
+			joinTruncated(unprefixed, ", "))
 	}
-	if a.resource.Name != "" && a.started != nil {
+	if a.resource.Name != "" && a.static != nil {
 		for _, name := range sortedKeys(next) {
 			if value := next[name]; requiresRestart(name) && !a.has(name, value) && !a.isStartupValue(name, value) {
-				return Refuse(kerr.InvalidRequest, "%s cannot be changed dynamically; restart the broker with the new value",
+				return NewAPIError(kerr.InvalidRequest, "%s cannot be changed dynamically; restart the broker with the new value",
 					name)
 			}
 		}
@@ -52,13 +53,14 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 		_, base := config.SplitListenerName(name)
 		if key, known := config.Lookup(config.Broker, base); known && !a.has(name, next[name]) {
 			if err := a.release().Key(key).Check(next[name]); err != nil {
-				return Refuse(kerr.InvalidRequest, "%s", err.Error())
+				return NewAPIError(kerr.InvalidRequest, "%s", err.Error())
 			}
 		}
 	}
 	if a.resource.Name == "" && len(perBroker) > 0 {
-		return Refuse(kerr.InvalidRequest,
-			"Cannot update these configs at default cluster level, broker id must be specified: [%s]", joined(perBroker, ", "))
+		return NewAPIError(kerr.InvalidRequest,
+			"Cannot update these configs at default cluster level, broker id must be specified: [%s]", joinTruncated(perBroker,
+				", "))
 	}
 	if r := a.checkBrokerConsistency(next); r != nil {
 		return r
@@ -70,9 +72,9 @@ func (a *alteration) checkBroker(next map[string]string) *Refusal {
 		named := slices.ContainsFunc(a.changes, func(c ConfigChange) bool { return c.Key == MinInsyncReplicas })
 		switch {
 		case a.resource.Name != "" && (named || had):
-			return Refuse(kerr.InvalidConfig, "Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
+			return NewAPIError(kerr.InvalidConfig, "Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
 		case a.resource.Name == "" && had && !has:
-			return Refuse(kerr.InvalidConfig, "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
+			return NewAPIError(kerr.InvalidConfig, "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
 		}
 	}
 	return nil
@@ -93,7 +95,7 @@ func requiresRestart(name string) bool {
 
 // isStartupValue reports whether the broker was started with this value.
 func (a *alteration) isStartupValue(name, value string) bool {
-	v, _ := a.started.Get(name)
+	v, _ := a.static.Get(name)
 	return v == value
 }
 
@@ -109,8 +111,8 @@ var storeKeys = []string{
 
 // checkBrokerConsistency rejects configs that conflict with the broker's other configs, or that aren't a valid
 // transition from the current values.
-func (a *alteration) checkBrokerConsistency(next map[string]string) *Refusal {
-	if a.started == nil || len(next) == 0 && len(a.current) == 0 {
+func (a *alteration) checkBrokerConsistency(next map[string]string) *APIError {
+	if a.static == nil || len(next) == 0 && len(a.current) == 0 {
 		return nil
 	}
 	after, err := a.effectiveConfig(next)
@@ -118,11 +120,11 @@ func (a *alteration) checkBrokerConsistency(next map[string]string) *Refusal {
 		err = after.CheckTogether()
 	}
 	if err != nil {
-		return Refuse(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), config.Origin{}.String()+": "))
+		return NewAPIError(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), config.Origin{}.String()+": "))
 	}
 	before, err := a.effectiveConfig(a.current)
 	if err != nil { // invalid configs that an older version accepted must not block valid changes
-		before = a.started
+		before = a.static
 	}
 	return brokerChange{before: before, after: after}.check()
 }
@@ -145,5 +147,5 @@ func (a *alteration) effectiveConfig(own map[string]string) (*config.Static, err
 			settings = append(settings, config.Setting{Name: name, Value: together[name]})
 		}
 	}
-	return a.started.With(settings...)
+	return a.static.With(settings...)
 }

@@ -32,8 +32,8 @@ var classKeys = []struct{ key, known string }{
 	{"ssl.engine.factory.class", "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"},
 }
 
-func (c brokerChange) check() *Refusal {
-	for _, check := range []func() *Refusal{c.checkThreads, c.checkCleanerThreads, c.checkConnections, c.checkClasses,
+func (c brokerChange) check() *APIError {
+	for _, check := range []func() *APIError{c.checkThreads, c.checkCleanerThreads, c.checkConnections, c.checkClasses,
 		c.checkCordoned, c.checkTiering} {
 		if r := check(); r != nil {
 			return r
@@ -66,16 +66,16 @@ func (c brokerChange) numbers(name string) (before, after int64) {
 	return number(c.before), number(c.after)
 }
 
-func (c brokerChange) checkThreads() *Refusal {
+func (c brokerChange) checkThreads() *APIError {
 	for _, key := range threadKeys {
 		for _, name := range c.names(key) {
 			switch before, after := c.numbers(name); {
 			case after < before/2:
-				return Refuse(kerr.InvalidRequest,
+				return NewAPIError(kerr.InvalidRequest,
 					"Dynamic thread count update validation failed for %s=%d, value should be at least half the current value %d",
 					key, after, before)
 			case after > before*2:
-				return Refuse(kerr.InvalidRequest,
+				return NewAPIError(kerr.InvalidRequest,
 					"Dynamic thread count update validation failed for %s=%d, value should not be greater than double the current "+
 						"value %d", key, after, before)
 			}
@@ -84,26 +84,27 @@ func (c brokerChange) checkThreads() *Refusal {
 	return nil
 }
 
-func (c brokerChange) checkCleanerThreads() *Refusal {
+func (c brokerChange) checkCleanerThreads() *APIError {
 	switch before, after := c.numbers("log.cleaner.threads"); {
 	case after == before:
 	case after < 1:
-		return Refuse(kerr.InvalidRequest, "Log cleaner threads should be at least 1")
+		return NewAPIError(kerr.InvalidRequest, "Log cleaner threads should be at least 1")
 	case after < before/2:
-		return Refuse(kerr.InvalidRequest, "Log cleaner threads cannot be reduced to less than half the current value %d",
+		return NewAPIError(kerr.InvalidRequest,
+			"Log cleaner threads cannot be reduced to less than half the current value %d",
 			before)
 	case after > before*2:
-		return Refuse(kerr.InvalidRequest,
+		return NewAPIError(kerr.InvalidRequest,
 			"Log cleaner threads cannot be increased to more than double the current value %d", before)
 	}
 	return nil
 }
 
-func (c brokerChange) checkConnections() *Refusal {
+func (c brokerChange) checkConnections() *APIError {
 	for _, key := range []string{"max.connections", "max.connection.creation.rate"} {
 		for _, name := range c.names(key) {
 			if before, after := c.numbers(name); after != before && after < 1 {
-				return Refuse(kerr.InvalidRequest, "Invalid %s %d", key, after)
+				return NewAPIError(kerr.InvalidRequest, "Invalid %s %d", key, after)
 			}
 		}
 	}
@@ -112,7 +113,7 @@ func (c brokerChange) checkConnections() *Refusal {
 
 // checkClasses rejects class names, since kbroker cannot load Java classes. Kafka's built-in classes are accepted,
 // because their absence has no effect.
-func (c brokerChange) checkClasses() *Refusal {
+func (c brokerChange) checkClasses() *APIError {
 	for _, k := range classKeys {
 		before, was := c.before.Get(k.key)
 		after, set := c.after.Get(k.key)
@@ -125,7 +126,8 @@ func (c brokerChange) checkClasses() *Refusal {
 		}
 		for _, class := range classes {
 			if class != k.known {
-				return Refuse(kerr.InvalidRequest, "Invalid value %s for configuration %s: Class %s could not be found.", after,
+				return NewAPIError(kerr.InvalidRequest, "Invalid value %s for configuration %s: Class %s could not be found.",
+					after,
 					k.key, class)
 			}
 		}
@@ -134,14 +136,14 @@ func (c brokerChange) checkClasses() *Refusal {
 }
 
 // checkCordoned rejects log directories that the broker does not have.
-func (c brokerChange) checkCordoned() *Refusal {
+func (c brokerChange) checkCordoned() *APIError {
 	const key = "cordoned.log.dirs"
 	paths := logDirs(config.Layers{Static: c.after})
 	var missing []string
 	cordoned := c.after.List(key)
 	if slices.Contains(cordoned, dirs.AllDirs) {
 		if len(cordoned) > 1 {
-			return Refuse(kerr.InvalidRequest, "requirement failed: When %s is set to %s, it must not contain other values",
+			return NewAPIError(kerr.InvalidRequest, "requirement failed: When %s is set to %s, it must not contain other values",
 				key, dirs.AllDirs)
 		}
 		return nil
@@ -152,8 +154,9 @@ func (c brokerChange) checkCordoned() *Refusal {
 		}
 	}
 	if len(missing) > 0 {
-		return Refuse(kerr.InvalidRequest, "All entries in %s must be present in log.dirs or log.dir. Missing entries : %s",
-			key, joined(missing, ", "))
+		return NewAPIError(kerr.InvalidRequest,
+			"All entries in %s must be present in log.dirs or log.dir. Missing entries : %s",
+			key, joinTruncated(missing, ", "))
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 		if c.text == "" {
 			want = nil
 		}
-		got, _ := decide[[]*Refusal](t, img, op.Asked(img, static))
+		got, _ := decide[[]*APIError](t, img, op.ValidatedLocally(img, static))
 		wantRefusal(t, got[0], want, c.text)
 	}
 	for _, c := range []struct{ key, value, text string }{
@@ -112,7 +112,7 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 		}
 		op := AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{broker1, set(c.key, c.value)}}}
 		img := adminImage(t, 1)
-		got, _ := decide[[]*Refusal](t, img, op.Asked(img, static))
+		got, _ := decide[[]*APIError](t, img, op.ValidatedLocally(img, static))
 		wantRefusal(t, got[0], want, c.text)
 	}
 }
@@ -150,7 +150,7 @@ func TestAlterConfigs_CFGAPI_17_CFGG_03_CFGG_04_groups_are_measured_by_the_broke
 			want = nil
 		}
 		op := AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{groupG, set(c.key, c.value)}}}
-		got, _ := decideOn[[]*Refusal](t, adminImage(t, 1), static, op)
+		got, _ := decideOn[[]*APIError](t, adminImage(t, 1), static, op)
 		wantRefusal(t, got[0], want, c.text)
 	}
 }

@@ -39,10 +39,10 @@ const (
 )
 
 // checkGroupConfigs validates a group's config overrides (Kafka's GroupConfig).
-func checkGroupConfigs(set map[string]string, static *config.Static) *Refusal {
+func checkGroupConfigs(set map[string]string, static *config.Static) *APIError {
 	for _, name := range sortedKeys(set) {
 		if _, known := config.Lookup(config.Group, name); !known {
-			return Refuse(kerr.InvalidConfig, "Unknown group config name: %s", name)
+			return NewAPIError(kerr.InvalidConfig, "Unknown group config name: %s", name)
 		}
 	}
 	if r := checkValues(config.Group, set); r != nil {
@@ -55,41 +55,42 @@ func checkGroupConfigs(set map[string]string, static *config.Static) *Refusal {
 		value, most := longOf(config.Group, set, b.key), int64(static.Int(b.most))
 		if b.least == "" {
 			if value > most {
-				return Refuse(kerr.InvalidConfig, "%s must be less than or equal to %d", b.key, most)
+				return NewAPIError(kerr.InvalidConfig, "%s must be less than or equal to %d", b.key, most)
 			}
 			continue
 		}
 		if least := int64(static.Int(b.least)); value < least || value > most {
-			return Refuse(kerr.InvalidConfig, "%s must be in the range %d to %d inclusive.", b.key, least, most)
+			return NewAPIError(kerr.InvalidConfig, "%s must be in the range %d to %d inclusive.", b.key, least, most)
 		}
 	}
 	if value := longOf(config.Group, set, "streams.num.warmup.replicas"); value > maxWarmupReplicas {
-		return Refuse(kerr.InvalidConfig, "streams.num.warmup.replicas must be less than or equal to %d", maxWarmupReplicas)
+		return NewAPIError(kerr.InvalidConfig, "streams.num.warmup.replicas must be less than or equal to %d",
+			maxWarmupReplicas)
 	}
 	if value := longOf(config.Group, set, "streams.task.offset.interval.ms"); value < minTaskOffsetIntervalMillis {
-		return Refuse(kerr.InvalidConfig, "streams.task.offset.interval.ms must be greater than or equal to %d",
+		return NewAPIError(kerr.InvalidConfig, "streams.task.offset.interval.ms must be greater than or equal to %d",
 			minTaskOffsetIntervalMillis)
 	}
 	tags := config.SplitList(set["streams.rack.aware.assignment.tags"])
 	for i, tag := range tags {
 		if slices.Contains(tags[:i], tag) {
-			return Refuse(kerr.InvalidConfig, "streams.rack.aware.assignment.tags must not contain duplicate tag keys.")
+			return NewAPIError(kerr.InvalidConfig, "streams.rack.aware.assignment.tags must not contain duplicate tag keys.")
 		}
 	}
 	for _, kind := range []string{"consumer", "share", "streams"} {
 		session, heartbeat := kind+".session.timeout.ms", kind+".heartbeat.interval.ms"
 		if layers := (config.Layers{Group: set, Static: static}); layers.Long(config.Group,
 			session) <= layers.Long(config.Group, heartbeat) {
-			return Refuse(kerr.InvalidConfig, "%s must be greater than %s", session, heartbeat)
+			return NewAPIError(kerr.InvalidConfig, "%s must be greater than %s", session, heartbeat)
 		}
 	}
 	if name, isSet := set["streams.assignor.name"]; isSet && !slices.Contains(streamsAssignors, strings.TrimSpace(name)) {
-		return Refuse(kerr.InvalidConfig,
+		return NewAPIError(kerr.InvalidConfig,
 			"streams.assignor.name '%s' is not a registered task assignor. Registered assignors are: [%s].", name,
-			joined(streamsAssignors, ", "))
+			joinTruncated(streamsAssignors, ", "))
 	}
 	if strings.HasPrefix(set["errors.deadletterqueue.topic.name"], "__") {
-		return Refuse(kerr.InvalidConfig, "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'")
+		return NewAPIError(kerr.InvalidConfig, "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'")
 	}
 	return nil
 }

@@ -23,15 +23,15 @@ var clientMetricsParams = []string{"client_instance_id", "client_id", "client_so
 	"client_software_version", "client_source_address", "client_source_port"}
 
 // checkClientMetrics checks a client metrics subscription (Kafka's ClientMetricsConfigs).
-func checkClientMetrics(set map[string]string) *Refusal {
+func checkClientMetrics(set map[string]string) *APIError {
 	for _, name := range sortedKeys(set) {
 		if _, known := config.Lookup(config.ClientMetrics, name); !known {
-			return Refuse(kerr.InvalidRequest, "Unknown client metrics configuration: %s", name)
+			return NewAPIError(kerr.InvalidRequest, "Unknown client metrics configuration: %s", name)
 		}
 	}
 	if interval, err := strconv.ParseInt(strings.TrimSpace(set["interval.ms"]), 10, 32); err == nil &&
 		(interval < minMetricsIntervalMillis || interval > maxMetricsIntervalMillis) {
-		return Refuse(kerr.InvalidRequest,
+		return NewAPIError(kerr.InvalidRequest,
 			"Invalid value %d for interval.ms, interval must be between 100 and 3600000 (1 hour)", interval)
 	}
 	if r := checkValues(config.ClientMetrics, set); r != nil {
@@ -43,7 +43,7 @@ func checkClientMetrics(set map[string]string) *Refusal {
 		if !ok || strings.TrimSpace(expression) == "" || strings.Contains(expression, "=") ||
 			!slices.Contains(clientMetricsParams, strings.TrimSpace(param)) ||
 			!isJavaRegexp(strings.TrimSpace(expression)) {
-			return Refuse(kerr.InvalidConfig, "Illegal client matching pattern: %s", pattern)
+			return NewAPIError(kerr.InvalidConfig, "Illegal client matching pattern: %s", pattern)
 		}
 	}
 	return nil

@@ -191,12 +191,12 @@ func TestIncrementalAlterConfigs_CFGAPI_08_09_10_11_12_17_18_21(t *testing.T) {
 			}
 			validated := op
 			validated.ValidateOnly = true
-			got, next := decide[[]*Refusal](t, img, validated.Asked(img, staticOf(t)))
+			got, next := decide[[]*APIError](t, img, validated.ValidatedLocally(img, staticOf(t)))
 			wantRefusal(t, got[0], c.kafka, c.text)
 			if !maps.Equal(next.Configs(c.resource), img.Configs(c.resource)) { // CFGAPI-13
 				t.Errorf("validating changed it to %v", next.Configs(c.resource))
 			}
-			got, next = decide[[]*Refusal](t, img, op.Asked(img, staticOf(t)))
+			got, next = decide[[]*APIError](t, img, op.ValidatedLocally(img, staticOf(t)))
 			wantRefusal(t, got[0], c.kafka, c.text)
 			if got := next.Configs(c.resource); !maps.Equal(got, want) {
 				t.Errorf("settings are %v, want %v", got, want)
@@ -225,7 +225,7 @@ func TestAlterConfigs_CFGAPI_08_11_replaces_all(t *testing.T) {
 		"logger": {ConfigResource{ResourceBrokerLogger, "1"}, set("root", "INFO"), kerr.InvalidRequest, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, next := decide[[]*Refusal](t, configured(t),
+			got, next := decide[[]*APIError](t, configured(t),
 				AlterConfigs{NodeID: 1, Resources: []ConfigAlteration{{c.resource, c.changes}}})
 			wantRefusal(t, got[0], c.kafka, "")
 			if got := next.Configs(c.resource); !maps.Equal(got, c.want) {
@@ -240,7 +240,7 @@ func TestAlterConfigs_CFGAPI_04_10_resources_stand_by_themselves(t *testing.T) {
 		{topicT, set("retention.ms", "5")}, {groupG, set("consumer.session.timeout.ms", "50000")},
 		{ConfigResource{ResourceTopic, "x"}, set("segment.ms", "6")}, {topicT, set("segment.ms", "6")},
 	}}
-	got, next := decide[[]*Refusal](t, configured(t), op)
+	got, next := decide[[]*APIError](t, configured(t), op)
 	const once = "Each resource must appear at most once."
 	wantRefusal(t, got[0], kerr.InvalidRequest, once)
 	wantRefusal(t, got[1], nil, "")
@@ -256,7 +256,7 @@ func TestAlterConfigs_bounds_what_a_resource_can_hold(t *testing.T) {
 	for n := range maxConfigsPerResource + 1 {
 		many = append(many, set("plugin."+strings.Repeat("x", n%10)+string(rune('a'+n%26))+strings.Repeat("y", n/26), "1")...)
 	}
-	got, next := decide[[]*Refusal](t, configured(t),
+	got, next := decide[[]*APIError](t, configured(t),
 		AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{broker1, many}}})
 	wantRefusal(t, got[0], kerr.InvalidConfig, "")
 	if len(next.Configs(broker1)) != 0 {
@@ -268,7 +268,7 @@ func TestAlterConfigs_bounds_what_a_resource_can_hold(t *testing.T) {
 		subscriptions = append(subscriptions,
 			ConfigAlteration{ConfigResource{ResourceClientMetrics, "m" + strings.Repeat("x", n)}, set("interval.ms", "1000")})
 	}
-	got, next = decide[[]*Refusal](t, configured(t), AlterConfigs{Incremental: true, NodeID: 1, Resources: subscriptions})
+	got, next = decide[[]*APIError](t, configured(t), AlterConfigs{Incremental: true, NodeID: 1, Resources: subscriptions})
 	wantRefusal(t, got[maxClientMetricsSubscriptions-1], nil, "")
 	wantRefusal(t, got[maxClientMetricsSubscriptions], kerr.PolicyViolation, "")
 	if n := len(next.ConfigResources(ResourceClientMetrics)); n != maxClientMetricsSubscriptions {

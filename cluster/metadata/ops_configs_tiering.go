@@ -16,10 +16,11 @@ const (
 	sameAsTotal        = -2
 )
 
-var refusedDisabling = Refuse(kerr.InvalidConfig, "It is invalid to disable remote storage without deleting remote "+
-	"data. If you want to keep the remote data and turn to read only, please set "+
-	"`remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable remote storage and delete all "+
-	"remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
+var errCannotDisableTiering = NewAPIError(kerr.InvalidConfig,
+	"It is invalid to disable remote storage without deleting remote "+
+		"data. If you want to keep the remote data and turn to read only, please set "+
+		"`remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable remote storage and delete all "+
+		"remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
 
 func enablesTiering(set map[string]string) bool {
 	return strings.EqualFold(strings.TrimSpace(set[RemoteStorageEnable]), "true")
@@ -27,12 +28,12 @@ func enablesTiering(set map[string]string) bool {
 
 // checkTopicTiering checks a topic's valid settings against the rules of tiered storage, with Kafka's messages. current
 // has its settings before the change; nil for a new topic.
-func checkTopicTiering(img *Image, env Env, current, set map[string]string) *Refusal {
+func checkTopicTiering(img *Image, env Env, current, set map[string]string) *APIError {
 	l := img.Layers(env.Static, env.NodeID, "")
 	l.Topic = set
 	if !enablesTiering(set) {
 		if enablesTiering(current) && !l.Bool(config.Topic, "remote.log.delete.on.disable") {
-			return refusedDisabling
+			return errCannotDisableTiering
 		}
 		return nil
 	}
@@ -42,11 +43,11 @@ func checkTopicTiering(img *Image, env Env, current, set map[string]string) *Ref
 		}
 	}
 	if slices.Contains(l.List(config.Topic, "cleanup.policy"), "compact") {
-		return Refuse(kerr.InvalidConfig,
+		return NewAPIError(kerr.InvalidConfig,
 			"Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.")
 	}
 	bytes, millis := topicRetention(l, "bytes"), topicRetention(l, "ms")
-	for _, r := range []*Refusal{bytes.checkLocal(), millis.checkLocal(), bytes.checkCopyLag(), millis.checkCopyLag()} {
+	for _, r := range []*APIError{bytes.checkLocal(), millis.checkLocal(), bytes.checkCopyLag(), millis.checkCopyLag()} {
 		if r != nil {
 			return r
 		}
@@ -56,8 +57,9 @@ func checkTopicTiering(img *Image, env Env, current, set map[string]string) *Ref
 	}
 	for _, r := range []tieredRetention{bytes, millis} {
 		if r.local != sameAsTotal && r.local != r.total {
-			return Refuse(kerr.InvalidConfig, "When `remote.log.copy.disable` is set to true, the `%s` and `%s` must be set "+
-				"to the identical value because there will be no more logs copied to the remote storage.", r.localName,
+			return NewAPIError(kerr.InvalidConfig,
+				"When `remote.log.copy.disable` is set to true, the `%s` and `%s` must be set "+
+					"to the identical value because there will be no more logs copied to the remote storage.", r.localName,
 				r.totalName)
 		}
 	}
@@ -102,34 +104,35 @@ func brokerRetention(static *config.Static, unit string) tieredRetention {
 }
 
 // checkLocal rejects a local retention that exceeds the total retention.
-func (r tieredRetention) checkLocal() *Refusal {
+func (r tieredRetention) checkLocal() *APIError {
 	switch {
 	case r.total < 0:
 	case r.local == unlimitedRetention:
-		return Refuse(r.refusal, "Invalid value -1 for configuration %s: Value must not be -1 as %s value is set as %d.",
+		return NewAPIError(r.refusal, "Invalid value -1 for configuration %s: Value must not be -1 as %s value is set as %d.",
 			r.localName, r.totalName, r.total)
 	case r.local > r.total:
-		return Refuse(r.refusal, "Invalid value %d for configuration %s: Value must not be more than %s property value: %d",
+		return NewAPIError(r.refusal, "Invalid value %d for configuration %s: Value must not be more than %s property "+
+			"value: %d",
 			r.local, r.localName, r.totalName, r.total)
 	}
 	return nil
 }
 
 // checkCopyLag rejects a copy lag that exceeds the local retention.
-func (r tieredRetention) checkCopyLag() *Refusal {
+func (r tieredRetention) checkCopyLag() *APIError {
 	effective := r.local
 	if r.local == sameAsTotal {
 		effective = r.total
 	}
 	if effective >= 0 && r.copyLag > effective {
-		return Refuse(r.refusal, "Invalid value %d for configuration %s: Value must not exceed %s (effective value: %d)",
+		return NewAPIError(r.refusal, "Invalid value %d for configuration %s: Value must not exceed %s (effective value: %d)",
 			r.copyLag, r.copyLagName, r.localName, effective)
 	}
 	return nil
 }
 
 // checkTiering applies the rules for retention to a broker's defaults.
-func (c brokerChange) checkTiering() *Refusal {
+func (c brokerChange) checkTiering() *APIError {
 	for _, unit := range []string{"ms", "bytes"} {
 		r := brokerRetention(c.after, unit)
 		if refusal := cmp.Or(r.checkLocal(), r.checkCopyLag()); refusal != nil {

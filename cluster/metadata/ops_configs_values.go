@@ -12,9 +12,9 @@ import (
 )
 
 // checkTopicConfigs checks the settings of a topic that comes from another cluster.
-func checkTopicConfigs(set map[string]string) *Refusal {
+func checkTopicConfigs(set map[string]string) *APIError {
 	if enablesTiering(set) {
-		return Refuse(kerr.InvalidConfig, "%s can't be taken over from another cluster, whose remote segments this one "+
+		return NewAPIError(kerr.InvalidConfig, "%s can't be taken over from another cluster, whose remote segments this one "+
 			"can't read. Set it after the topic has been imported.", RemoteStorageEnable)
 	}
 	return checkReleaseTopicConfigs(config.LatestKafka, nil, set)
@@ -22,35 +22,35 @@ func checkTopicConfigs(set map[string]string) *Refusal {
 
 // checkReleaseTopicConfigs checks that a topic's settings exist in a Kafka release and are valid. Configs that are
 // already in current are accepted, because they may have been set under another --kafka-version.
-func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[string]string) *Refusal {
+func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[string]string) *APIError {
 	changed := slices.DeleteFunc(sortedKeys(set), func(name string) bool {
 		before, had := current[name]
 		return had && before == set[name]
 	})
 	for _, name := range changed {
 		if _, known := release.TopicKey(name); !known {
-			return Refuse(kerr.InvalidConfig, "Unknown topic config name: %s", name)
+			return NewAPIError(kerr.InvalidConfig, "Unknown topic config name: %s", name)
 		}
 	}
 	for _, name := range changed {
 		key, _ := release.TopicKey(name)
 		if err := key.Check(set[name]); err != nil {
-			return Refuse(kerr.InvalidConfig, "%s", err.Error())
+			return NewAPIError(kerr.InvalidConfig, "%s", err.Error())
 		}
 	}
 	least, most := longOf(config.Topic, set, "min.compaction.lag.ms"), longOf(config.Topic, set, "max.compaction.lag.ms")
 	if least > most {
-		return Refuse(kerr.InvalidConfig,
+		return NewAPIError(kerr.InvalidConfig,
 			"conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", least, most)
 	}
 	return nil
 }
 
-func checkValues(scope config.Scope, set map[string]string) *Refusal {
+func checkValues(scope config.Scope, set map[string]string) *APIError {
 	for _, name := range sortedKeys(set) {
 		if key, known := config.Lookup(scope, name); known {
 			if err := key.Check(set[name]); err != nil {
-				return Refuse(kerr.InvalidConfig, "%s", err.Error())
+				return NewAPIError(kerr.InvalidConfig, "%s", err.Error())
 			}
 		}
 	}
@@ -74,7 +74,7 @@ func longOf(scope config.Scope, set map[string]string, name string) int64 {
 	return n
 }
 
-var refusedLength = Refuse(kerr.InvalidConfig,
+var errValueTooLong = NewAPIError(kerr.InvalidConfig,
 	"The configuration value cannot be added because it exceeds the maximum value size of %d bytes.", maxConfigValueLength)
 
 // tooLong reports whether a value exceeds maxConfigValueLength. Like Java, it counts UTF-16 code units.
@@ -92,9 +92,9 @@ func tooLong(value string) bool {
 	return units > maxConfigValueLength
 }
 
-// joined joins names for an error message. It truncates long lists, so that a response can't be many times larger than
-// its request.
-func joined(names []string, separator string) string {
+// joinTruncated joins names for an error message. It truncates long lists, so that a response can't be many times
+// larger than its request.
+func joinTruncated(names []string, separator string) string {
 	const most = 20
 	if len(names) > most {
 		names = append(slices.Clone(names[:most]), "...")

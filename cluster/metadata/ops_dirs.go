@@ -42,6 +42,6 @@ func (p *PartitionInfo) Abandoned() bool {
 	return p.Leader == noBroker && len(p.ISR)+len(p.ELR)+len(p.LastKnownELR) == 0
 }
 
-// regains reports whether a replica in a data directory that has returned has all of the partition's records. That is
-// only certain for a single replica, because other replicas may have accepted writes in the meantime.
-func (p *PartitionInfo) regains() bool { return p.Abandoned() && len(p.Replicas) == 1 }
+// recoversFromReturnedDir reports whether a replica in a data directory that has returned has all of the partition's
+// records. That is only certain for a single replica, because other replicas may have accepted writes in the meantime.
+func (p *PartitionInfo) recoversFromReturnedDir() bool { return p.Abandoned() && len(p.Replicas) == 1 }

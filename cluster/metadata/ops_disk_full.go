@@ -51,8 +51,9 @@ func (e *elections) movableFromFullBroker(broker int32) func(p *PartitionInfo) b
 	}
 }
 
-// OthersHaveRoom reports whether SetBrokerFull could move any leadership from this broker to one with free space.
-func OthersHaveRoom(img *Image, broker int32) bool {
+// CanMoveLeadersFromFullBroker reports whether SetBrokerFull could move any leadership from this broker to one with
+// free space.
+func CanMoveLeadersFromFullBroker(img *Image, broker int32) bool {
 	for range img.partitionsWhere(newElections(img, Env{}).movableFromFullBroker(broker)) {
 		return true
 	}

@@ -39,7 +39,7 @@ type AlteredPartition struct {
 	Partition int32
 	// Refusal is set if nothing was changed. The exception is NEW_LEADER_ELECTED: the change completed a reassignment,
 	// and now another broker leads.
-	Refusal *Refusal
+	Refusal *APIError
 	// Info is the new state of the partition, if Refusal is nil.
 	Info *PartitionInfo
 }
@@ -58,7 +58,7 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 		t, p, r := op.check(img, a)
 		switch {
 		case r == nil && altered[key]:
-			r = Refuse(kerr.InvalidUpdateVersion, "Duplicate partition in the request.")
+			r = NewAPIError(kerr.InvalidUpdateVersion, "Duplicate partition in the request.")
 		case r == nil:
 			altered[key] = true
 			next := *p
@@ -75,7 +75,7 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 			}
 			d.Records = append(d.Records, PartitionRecord{TopicID: a.TopicID, Partition: a.Partition, PartitionInfo: settled})
 			if settled.Leader != op.BrokerID {
-				r = Refuse(kerr.NewLeaderElected, "The change completed a reassignment; broker %d is the new leader.",
+				r = NewAPIError(kerr.NewLeaderElected, "The change completed a reassignment; broker %d is the new leader.",
 					settled.Leader)
 			} else {
 				row.Info = &settled
@@ -90,53 +90,55 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 }
 
 // check rejects an invalid change (Kafka's ReplicationControlManager.validateAlterPartitionData).
-func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *PartitionInfo, *Refusal) {
+func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *PartitionInfo, *APIError) {
 	t := img.TopicByID(a.TopicID)
 	switch {
 	case t == nil:
-		return nil, nil, Refuse(kerr.UnknownTopicID, "Unknown topic ID.")
+		return nil, nil, NewAPIError(kerr.UnknownTopicID, "Unknown topic ID.")
 	case a.Partition < 0 || int(a.Partition) >= len(t.Partitions):
-		return nil, nil, Refuse(kerr.UnknownTopicOrPartition, "No such partition as %s-%d", t.Name, a.Partition)
+		return nil, nil, NewAPIError(kerr.UnknownTopicOrPartition, "No such partition as %s-%d", t.Name, a.Partition)
 	}
 	p := t.Partitions[a.Partition]
 	switch {
 	case a.LeaderEpoch > p.LeaderEpoch || a.PartitionEpoch > p.PartitionEpoch:
-		return nil, nil, Refuse(kerr.NotController, "The leader has a newer epoch than this controller.")
+		return nil, nil, NewAPIError(kerr.NotController, "The leader has a newer epoch than this controller.")
 	case a.LeaderEpoch < p.LeaderEpoch:
-		return nil, nil, Refuse(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d", t.Name, a.Partition,
+		return nil, nil, NewAPIError(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d", t.Name, a.Partition,
 			p.LeaderEpoch, a.LeaderEpoch)
 	case op.BrokerID != p.Leader:
-		return nil, nil, Refuse(kerr.InvalidRequest, "The leader of %s-%d is %d", t.Name, a.Partition, p.Leader)
+		return nil, nil, NewAPIError(kerr.InvalidRequest, "The leader of %s-%d is %d", t.Name, a.Partition, p.Leader)
 	case a.PartitionEpoch < p.PartitionEpoch:
-		return nil, nil, Refuse(kerr.InvalidUpdateVersion, "The partition epoch of %s-%d is %d, not %d", t.Name, a.Partition,
+		return nil, nil, NewAPIError(kerr.InvalidUpdateVersion, "The partition epoch of %s-%d is %d, not %d", t.Name,
+			a.Partition,
 			p.PartitionEpoch, a.PartitionEpoch)
 	}
 	leads := false
 	for i, m := range a.ISR {
 		twice := slices.ContainsFunc(a.ISR[:i], func(other ISRMember) bool { return other.BrokerID == m.BrokerID })
 		if twice || !slices.Contains(p.Replicas, m.BrokerID) {
-			return nil, nil, Refuse(kerr.InvalidRequest,
+			return nil, nil, NewAPIError(kerr.InvalidRequest,
 				"The ISR of %s-%d contains %d, which is a duplicate or not a replica", t.Name, a.Partition, m.BrokerID)
 		}
 		leads = leads || m.BrokerID == p.Leader
 	}
 	switch {
 	case !leads:
-		return nil, nil, Refuse(kerr.InvalidRequest, "The ISR of %s-%d does not contain its leader", t.Name, a.Partition)
+		return nil, nil, NewAPIError(kerr.InvalidRequest, "The ISR of %s-%d does not contain its leader", t.Name, a.Partition)
 	case p.Recovering && !a.Recovered && len(a.ISR) > 1:
-		return nil, nil, Refuse(kerr.InvalidRequest, "The ISR of %s-%d must contain only the leader while it recovers",
+		return nil, nil, NewAPIError(kerr.InvalidRequest, "The ISR of %s-%d must contain only the leader while it recovers",
 			t.Name, a.Partition)
 	}
 	for _, m := range a.ISR {
 		switch b := img.Broker(m.BrokerID); {
 		case b == nil || !b.Active():
-			return nil, nil, Refuse(kerr.IneligibleReplica, "Broker %d isn't registered, is fenced or is shutting down",
+			return nil, nil, NewAPIError(kerr.IneligibleReplica, "Broker %d isn't registered, is fenced or is shutting down",
 				m.BrokerID)
 		case slices.Contains(p.Offline, m.BrokerID):
-			return nil, nil, Refuse(kerr.IneligibleReplica, "The replica of %s-%d on broker %d is offline", t.Name, a.Partition,
+			return nil, nil, NewAPIError(kerr.IneligibleReplica, "The replica of %s-%d on broker %d is offline", t.Name,
+				a.Partition,
 				m.BrokerID)
 		case m.BrokerEpoch != -1 && m.BrokerEpoch != b.Epoch:
-			return nil, nil, Refuse(kerr.IneligibleReplica, "Broker %d is registered with the epoch %d, not %d", m.BrokerID,
+			return nil, nil, NewAPIError(kerr.IneligibleReplica, "Broker %d is registered with the epoch %d, not %d", m.BrokerID,
 				b.Epoch, m.BrokerEpoch)
 		}
 	}

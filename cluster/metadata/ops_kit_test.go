@@ -68,7 +68,7 @@ func staticOf(t testing.TB, settings ...string) *config.Static {
 
 // wantRefusal checks a rejection's Kafka error and, unless text is empty, its message. If kafka is nil, there must be
 // no rejection.
-func wantRefusal(t testing.TB, got *Refusal, kafka *kerr.Error, text string) {
+func wantRefusal(t testing.TB, got *APIError, kafka *kerr.Error, text string) {
 	t.Helper()
 	switch {
 	case kafka == nil && got != nil:
@@ -85,10 +85,10 @@ func wantRefusal(t testing.TB, got *Refusal, kafka *kerr.Error, text string) {
 func sameIDs(a, b []int32) bool { return slices.Equal(a, b) }
 
 // refusalOf returns the Refusal in an error, an empty one if there is none.
-func refusalOf(err error) *Refusal {
-	r := &Refusal{}
+func refusalOf(err error) *APIError {
+	r := &APIError{}
 	if !errors.As(err, &r) {
-		return &Refusal{}
+		return &APIError{}
 	}
 	return r
 }

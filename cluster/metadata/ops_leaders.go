@@ -33,24 +33,24 @@ type TopicElections struct {
 // PartitionOutcome is the result for one partition.
 type PartitionOutcome struct {
 	Partition int32
-	Refusal   *Refusal
+	Refusal   *APIError
 }
 
 // Decide returns the records of the new leaders.
 func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 	if op.Type != PreferredElection && op.Type != UncleanElection {
-		return Decision{}, Refuse(kerr.InvalidRequest, "Unknown election type %d", op.Type)
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "Unknown election type %d", op.Type)
 	}
 	var d Decision
 	var results []TopicElections
 	e := newElections(img, env)
 	elected := map[changedPartition]bool{}
-	elect := func(topic *TopicInfo, name string, partition int32) *Refusal {
+	elect := func(topic *TopicInfo, name string, partition int32) *APIError {
 		switch {
 		case topic == nil:
-			return Refuse(kerr.UnknownTopicOrPartition, "No such topic as %s", name)
+			return NewAPIError(kerr.UnknownTopicOrPartition, "No such topic as %s", name)
 		case partition < 0 || int(partition) >= len(topic.Partitions):
-			return Refuse(kerr.UnknownTopicOrPartition, "No such partition as %s-%d", name, partition)
+			return NewAPIError(kerr.UnknownTopicOrPartition, "No such partition as %s-%d", name, partition)
 		case elected[changedPartition{topic.ID, partition}]:
 			return nil
 		}
@@ -84,10 +84,10 @@ func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 }
 
 // electLeader holds an election for one partition, as an operator requested.
-func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType) (PartitionInfo, *Refusal) {
+func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType) (PartitionInfo, *APIError) {
 	p := t.Partitions[partition]
 	if kind == PreferredElection && p.Leader == p.Replicas[0] || kind == UncleanElection && p.Leader != noBroker {
-		return *p, Refuse(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
+		return *p, NewAPIError(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	}
 	how := electPreferred
 	if kind == UncleanElection {
@@ -98,9 +98,9 @@ func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType
 	case changed && next.Leader != noBroker:
 		return next, nil
 	case kind == PreferredElection:
-		return *p, Refuse(kerr.PreferredLeaderNotAvailable, "The preferred leader was not available.")
+		return *p, NewAPIError(kerr.PreferredLeaderNotAvailable, "The preferred leader was not available.")
 	default:
-		return *p, Refuse(kerr.EligibleLeadersNotAvailable, "Eligible topic partition leaders are not available.")
+		return *p, NewAPIError(kerr.EligibleLeadersNotAvailable, "Eligible topic partition leaders are not available.")
 	}
 }
 

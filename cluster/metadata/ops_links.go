@@ -38,23 +38,23 @@ func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 	case err != nil:
 		return Decision{}, err
 	case exists && is.Ending && !op.Link.Ending:
-		return Decision{}, Refuse(kerr.InvalidRequest, "link %s is being stopped", is.Name)
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "link %s is being stopped", is.Name)
 	case exists && op.New:
-		return Decision{}, Refuse(kerr.InvalidRequest, "link %s already exists", is.Name)
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "link %s already exists", is.Name)
 	case !exists && !op.New:
 		return Decision{}, noLink(op.Link.Name)
 	case op.Previous != nil && !reflect.DeepEqual(*op.Previous, is):
-		return Decision{}, Refuse(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", is.Name)
+		return Decision{}, NewAPIError(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", is.Name)
 	case !exists && len(img.Configs(allLinks)) >= maxLinks:
-		return Decision{}, Refuse(kerr.PolicyViolation, "a cluster can have at most %d links", maxLinks)
+		return Decision{}, NewAPIError(kerr.PolicyViolation, "a cluster can have at most %d links", maxLinks)
 	case len(value) > maxLinkBytes:
-		return Decision{}, Refuse(kerr.PolicyViolation, "the link's settings are larger than %d KiB", maxLinkBytes>>10)
+		return Decision{}, NewAPIError(kerr.PolicyViolation, "the link's settings are larger than %d KiB", maxLinkBytes>>10)
 	}
 	return Decision{Records: []Record{ConfigRecord{allLinks, op.Link.Name, new(string(value))}}}, nil
 }
 
-func noLink(name string) *Refusal {
-	return Refuse(kerr.InvalidRequest, "there is no link named %s", name)
+func noLink(name string) *APIError {
+	return NewAPIError(kerr.InvalidRequest, "there is no link named %s", name)
 }
 
 // RemoveLink removes a link whose topics are all promoted. It has no result.
@@ -63,11 +63,11 @@ type RemoveLink struct{ Name string }
 // Decide returns the records that remove the link, its notes and its topics' states.
 func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 	d := Decision{Records: []Record{ConfigRecord{Resource: allLinks, Key: op.Name}}}
-	for _, topic := range img.FollowedTopics(op.Name) {
-		if state, _ := img.FollowState(topic); state != Promoted {
-			return Decision{}, Refuse(kerr.InvalidRequest, "topic %s is still %s", topic, state)
+	for _, topic := range img.MirrorTopics(op.Name) {
+		if state, _ := img.MirrorState(topic); state != Promoted {
+			return Decision{}, NewAPIError(kerr.InvalidRequest, "topic %s is still %s", topic, state)
 		}
-		d.Records = append(d.Records, unfollowed(img, topic)...)
+		d.Records = append(d.Records, unlinkTopicRecords(img, topic)...)
 	}
 	for _, name := range sortedKeys(img.LinkNotes(op.Name, "")) {
 		d.Records = append(d.Records, ConfigRecord{Resource: noteResource(op.Name, name), Key: noteKey})
@@ -91,7 +91,7 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 	}
 	for _, name := range sortedKeys(op.If) {
 		if is, _ := img.LinkNote(op.Link, name); is != op.If[name] {
-			return d, Refuse(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", op.Link)
+			return d, NewAPIError(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", op.Link)
 		}
 	}
 	added := 0
@@ -111,7 +111,8 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 		d.Records = append(d.Records, r)
 	}
 	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.ConfigResources(resourceLinkNote))+added > maxLinkNotes {
-		return Decision{}, Refuse(kerr.PolicyViolation, "the links would exceed the limit of %d stored entries", maxLinkNotes)
+		return Decision{}, NewAPIError(kerr.PolicyViolation, "the links would exceed the limit of %d stored entries",
+			maxLinkNotes)
 	}
 	return d, nil
 }
@@ -145,16 +146,17 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	}
 	for _, b := range img.Brokers() { // fenced brokers are checked when they register again
 		if _, knows := img.LinkNote(op.Link, BrokerNote(b.ID)); !knows && !b.Fenced {
-			return Decision{}, Refuse(kerr.UnsupportedVersion, "broker %d has not confirmed that it keeps mirrors read-only; "+
-				"if it runs an older version, upgrade it", b.ID)
+			return Decision{}, NewAPIError(kerr.UnsupportedVersion,
+				"broker %d has not confirmed that it keeps mirrors read-only; "+
+					"if it runs an older version, upgrade it", b.ID)
 		}
 	}
 	c := topicCreation{img: img, env: env, total: img.NumPartitions()}
-	rejections, keys := make([]*Refusal, len(op.Topics)), map[string]string{}
+	rejections, keys := make([]*APIError, len(op.Topics)), map[string]string{}
 	for i, t := range op.Topics {
 		key, _ := collisionKey(t.Name)
 		if other, taken := keys[key]; taken && key != "" {
-			rejections[i] = Refuse(kerr.InvalidTopicException, "its name collides with that of %s", other)
+			rejections[i] = NewAPIError(kerr.InvalidTopicException, "its name collides with that of %s", other)
 			continue
 		}
 		keys[key] = t.Name
@@ -167,12 +169,12 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	return Decision{Records: c.records, Result: rejections}, nil
 }
 
-func (c *topicCreation) createMirror(link string, t SourceTopic) *Refusal {
+func (c *topicCreation) createMirror(link string, t SourceTopic) *APIError {
 	if other := c.img.TopicByID(t.ID); other != nil {
-		return Refuse(kerr.TopicAlreadyExists, "local topic %s has the same topic ID", other.Name)
+		return NewAPIError(kerr.TopicAlreadyExists, "local topic %s has the same topic ID", other.Name)
 	}
 	if IsInternalTopic(t.Name) {
-		return Refuse(kerr.InvalidTopicException, "it is an internal topic")
+		return NewAPIError(kerr.InvalidTopicException, "it is an internal topic")
 	}
 	wanted := NewTopic{Name: t.Name, Partitions: int32(len(t.LeaderEpochs)), ReplicationFactor: -1, ClampReplicas: true}
 	for _, key := range sortedKeys(t.Configs) {
@@ -187,7 +189,7 @@ func (c *topicCreation) createMirror(link string, t SourceTopic) *Refusal {
 		return r
 	}
 	raiseEpochs(c.records[first:], t.LeaderEpochs)
-	c.records = append(c.records, Followed{Link: link, State: Following, SourceID: t.ID}.records(t.Name)...)
+	c.records = append(c.records, MirrorTopic{Link: link, State: Following, SourceID: t.ID}.records(t.Name)...)
 	return nil
 }
 
@@ -201,12 +203,13 @@ func raiseEpochs(records []Record, epochs []int32) {
 	}
 }
 
-func (c *topicCreation) updateMirror(link string, t SourceTopic) *Refusal {
-	f, followed := c.img.Followed(t.Name)
+func (c *topicCreation) updateMirror(link string, t SourceTopic) *APIError {
+	f, followed := c.img.MirrorTopic(t.Name)
 	switch {
 	case !followed || f.Link != link:
-		return Refuse(kerr.TopicAlreadyExists, "a local topic has the same name. Delete it to mirror the source's, or exclude it")
-	case !f.State.Copy() || f.SourceID != t.ID:
+		return NewAPIError(kerr.TopicAlreadyExists,
+			"a local topic has the same name. Delete it to mirror the source's, or exclude it")
+	case !f.State.IsMirror() || f.SourceID != t.ID:
 		return nil
 	}
 	topic := c.img.Topic(t.Name)
@@ -267,8 +270,8 @@ func withLeaderEpoch(t *TopicInfo, partition int, epoch int32) Record {
 type MoveFollowed struct {
 	Link   string
 	Topics []MovedTopic
-	From   []FollowState
-	To     FollowState
+	From   []MirrorState
+	To     MirrorState
 	// Promotion is the promotion to start. For a move from Promoting to Following or Sealed, it must match the one in
 	// progress.
 	Promotion Promotion
@@ -287,16 +290,16 @@ func (MoveFollowed) Lasting() bool { return true }
 // Decide returns the records of the new states. Sealed partitions get a new leader epoch, above all of the source's.
 func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {
 	for _, t := range op.Topics {
-		f, ok := img.Followed(t.Name)
+		f, ok := img.MirrorTopic(t.Name)
 		topic := img.Topic(t.Name)
 		ends := f.State == Promoting && (op.To == Following || op.To == Sealed)
 		switch {
 		case !ok || f.Link != op.Link || topic == nil:
-			return Decision{}, Refuse(kerr.UnknownTopicOrPartition, "link %s does not mirror topic %s", op.Link, t.Name)
+			return Decision{}, NewAPIError(kerr.UnknownTopicOrPartition, "link %s does not mirror topic %s", op.Link, t.Name)
 		case !slices.Contains(op.From, f.State), ends && !f.Promotion.same(op.Promotion):
-			return Decision{}, Refuse(kerr.InvalidRequest, "topic %s is %s", t.Name, f.State)
+			return Decision{}, NewAPIError(kerr.InvalidRequest, "topic %s is %s", t.Name, f.State)
 		case op.To == Sealed && len(t.Ends) != len(topic.Partitions):
-			return Decision{}, Refuse(kerr.InvalidRequest, "the partition count of topic %s has increased", t.Name)
+			return Decision{}, NewAPIError(kerr.InvalidRequest, "the partition count of topic %s has increased", t.Name)
 		}
 		f.State = op.To
 		if op.To != Promoted {

@@ -68,22 +68,22 @@ func TestLinks_a_mirror_rejects_changes_until_it_is_promoted(t *testing.T) {
 		got.Partitions[1].LeaderEpoch != 0 {
 		t.Fatalf("%+v", got)
 	}
-	changes := func() []*Refusal {
-		return []*Refusal{
+	changes := func() []*APIError {
+		return []*APIError{
 			l.do(CreatePartitions{ValidateOnly: true, Topics: []MorePartitions{{Topic: "orders",
 				Total: 3}}}).([]GrownTopic)[0].Refusal,
 			l.do(AlterConfigs{Resources: []ConfigAlteration{{Resource: ConfigResource{ResourceTopic,
-				"orders"}}}}).([]*Refusal)[0],
+				"orders"}}}}).([]*APIError)[0],
 			l.do(DeleteTopics{Topics: []TopicRef{{Name: new("orders")}}}).([]DeletedTopic)[0].Refusal,
 		}
 	}
 	for _, r := range changes() {
-		wantRefusal(t, r, kerr.PolicyViolation, CopyRefusal("orders", "prod").Message)
+		wantRefusal(t, r, kerr.PolicyViolation, ReadOnlyMirrorError("orders", "prod").Message)
 	}
 	// Each step is made once, whoever repeats it, and none is made backwards after the seal.
-	move := func(from, to FollowState, deadline int64) MoveFollowed {
+	move := func(from, to MirrorState, deadline int64) MoveFollowed {
 		return MoveFollowed{Link: "prod", Topics: []MovedTopic{{Name: "orders", Ends: []int64{1, 2}}},
-			From: []FollowState{from}, To: to, Promotion: Promotion{DeadlineMillis: deadline}}
+			From: []MirrorState{from}, To: to, Promotion: Promotion{DeadlineMillis: deadline}}
 	}
 	for i, step := range []struct {
 		op      Operation
@@ -106,15 +106,16 @@ func TestLinks_a_mirror_rejects_changes_until_it_is_promoted(t *testing.T) {
 		wantRefusal(t, r, nil, "")
 	}
 	l.do(RemoveLink{"prod"})
-	if state, _ := l.img.FollowState("orders"); state != "" || l.img.HasLinks() || len(l.img.LinkNotes("prod", "")) > 0 {
+	if state, _ := l.img.MirrorState("orders"); state != "" || l.img.HasLinks() || len(l.img.LinkNotes("prod", "")) > 0 {
 		t.Error("something of the link is left")
 	}
 }
 
 // Clusters that are upgraded read what an earlier version has stored.
 func TestLinks_are_stored_in_a_fixed_form(t *testing.T) {
-	records := Followed{Link: "prod", State: Sealed, SourceID: TopicID{1}, Reason: "r", Ends: []int64{7}, SealedMillis: 9,
-		Promotion: Promotion{DeadlineMillis: 1, QuietMillis: 2, Force: true, Why: "w"}}.records("t")
+	records := MirrorTopic{Link: "prod", State: Sealed, SourceID: TopicID{1}, Reason: "r", Ends: []int64{7},
+		SealedMillis: 9,
+		Promotion:    Promotion{DeadlineMillis: 1, QuietMillis: 2, Force: true, Why: "w"}}.records("t")
 	const want = `{"sourceId":[1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"reason":"r",` +
 		`"promotion":{"deadlineMillis":1,"quietMillis":2,"force":true,"why":"w"},"ends":[7],"sealedMillis":9}`
 	if got := *records[2].(ConfigRecord).Value; got != want {

@@ -226,7 +226,7 @@ func (m *opsModel) uncleanly(op Operation, next *Image, t *TopicInfo, key change
 	fail func(string)) {
 	m.uncleans++
 	e := newElections(next, m.env)
-	e.settings(t)
+	e.loadTopicConfig(t)
 	elect, requested := op.(ElectLeaders)
 	able := slices.Concat(old.ISR, old.ELR)
 	if r, ok := op.(RegisterBroker); ok {
@@ -285,7 +285,7 @@ func (m *opsModel) step() {
 	case "drain":
 		m.do(DrainBroker{id, epoch})
 	case "full":
-		if m.do(SetBrokerFull{id, epoch, true}); OthersHaveRoom(m.img, id) {
+		if m.do(SetBrokerFull{id, epoch, true}); CanMoveLeadersFromFullBroker(m.img, id) {
 			t.Fatalf("broker %d is full and leads what others have room for", id)
 		}
 	case "room":

@@ -55,12 +55,12 @@ func (op AlterReassignments) Decide(img *Image, env Env) (Decision, error) {
 }
 
 func (op AlterReassignments) reassign(e *elections, topic *TopicInfo, name string,
-	to Reassignment) (next PartitionInfo, differs bool, r *Refusal) {
+	to Reassignment) (next PartitionInfo, differs bool, r *APIError) {
 	if topic == nil {
-		return next, false, Refuse(kerr.UnknownTopicOrPartition, "Unable to find a topic named %s.", name)
+		return next, false, NewAPIError(kerr.UnknownTopicOrPartition, "Unable to find a topic named %s.", name)
 	}
 	if to.Partition < 0 || int(to.Partition) >= len(topic.Partitions) {
-		return next, false, Refuse(kerr.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, to.Partition)
+		return next, false, NewAPIError(kerr.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, to.Partition)
 	}
 	p := topic.Partitions[to.Partition]
 	if to.Replicas == nil {
@@ -74,7 +74,8 @@ func (op AlterReassignments) reassign(e *elections, topic *TopicInfo, name strin
 		return next, false, r
 	}
 	if factor := len(p.Replicas) - len(p.Removing); op.KeepReplicationFactor && len(to.Replicas) != factor {
-		return next, false, Refuse(kerr.InvalidReplicationFactor, "The replication factor is changed from %d to %d", factor,
+		return next, false, NewAPIError(kerr.InvalidReplicationFactor, "The replication factor is changed from %d to %d",
+			factor,
 			len(to.Replicas))
 	}
 	next, differs = e.resolve(topic, p, e.reassigned(p, to.Replicas), electAny, noLosses())
@@ -112,25 +113,25 @@ func (e *elections) reassigned(p *PartitionInfo, target []int32) PartitionInfo {
 
 // cancelled returns the partition with the replicas from before the current reassignment. If only replicas that were
 // being added could lead it, that needs an unclean election.
-func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *Refusal) {
+func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *APIError) {
 	p := t.Partitions[partition]
 	next := *p
 	if !p.Reassigning() {
-		return next, &Refusal{Kafka: kerr.NoReassignmentInProgress}
+		return next, &APIError{Kafka: kerr.NoReassignmentInProgress}
 	}
 	next.Replicas = p.originalReplicas()
 	next.Adding, next.Removing = nil, nil
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
 	if e.losesAllCopies(p, &next) {
-		e.settings(t)
+		e.loadTopicConfig(t)
 		if !e.unclean {
-			return next, Refuse(kerr.InvalidReplicaAssignment,
+			return next, NewAPIError(kerr.InvalidReplicaAssignment,
 				"Unable to revert partition assignment for %s:%d because it would require an unclean leader election.", t.Name,
 				partition)
 		}
 		if !slices.ContainsFunc(next.Replicas, func(id int32) bool { return e.live(&next, id) }) {
-			return next, Refuse(kerr.InvalidReplicaAssignment,
+			return next, NewAPIError(kerr.InvalidReplicaAssignment,
 				"Unable to revert partition assignment for %s:%d because none of its original replicas is available.", t.Name,
 				partition)
 		}

@@ -50,7 +50,7 @@ func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *
 }
 
 func TestAlterReassignments_REPL_08(t *testing.T) {
-	outcome := func(result any) *Refusal { return result.([]TopicElections)[0].Partitions[0].Refusal }
+	outcome := func(result any) *APIError { return result.([]TopicElections)[0].Partitions[0].Refusal }
 	t.Run("new replicas are added, then the old ones go", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e4")
 		s.must(reassign(3, 4), "3,4,1,2 isr 1,2 leader 1 e4 adding 3,4 removing 1,2")

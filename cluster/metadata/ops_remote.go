@@ -126,7 +126,7 @@ func (i *Image) Incarnation(node int32) (TopicID, bool) {
 
 // CheckTieringAvailable returns why remote.storage.enable can't be set to true, or nil. Every registered node must
 // support it, even one that is down: an older one can't read the metadata of a tiered partition.
-func (i *Image) CheckTieringAvailable(env Env) *Refusal {
+func (i *Image) CheckTieringAvailable(env Env) *APIError {
 	const disabled = "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote " +
 		"log storage."
 	var unsupported []int32
@@ -135,7 +135,7 @@ func (i *Image) CheckTieringAvailable(env Env) *Refusal {
 		if env.Static != nil && env.Static.Bool("remote.log.storage.system.enable") {
 			return nil
 		}
-		return Refuse(kerr.InvalidConfig, disabled)
+		return NewAPIError(kerr.InvalidConfig, disabled)
 	}
 	for _, b := range brokers {
 		if !i.SupportsTiering(b.ID, b.Incarnation) {
@@ -143,7 +143,7 @@ func (i *Image) CheckTieringAvailable(env Env) *Refusal {
 		}
 	}
 	if len(unsupported) == len(brokers) {
-		return Refuse(kerr.InvalidConfig, disabled)
+		return NewAPIError(kerr.InvalidConfig, disabled)
 	}
 	for _, c := range i.Controllers() {
 		if !i.SupportsTiering(c.ID, c.Incarnation) {
@@ -151,7 +151,7 @@ func (i *Image) CheckTieringAvailable(env Env) *Refusal {
 		}
 	}
 	if len(unsupported) > 0 {
-		return Refuse(kerr.InvalidConfig, "%s Nodes %v run an older version, or were started without --tiered-storage.",
+		return NewAPIError(kerr.InvalidConfig, "%s Nodes %v run an older version, or were started without --tiered-storage.",
 			disabled, unsupported)
 	}
 	return nil
@@ -168,15 +168,15 @@ type RemoteLogChange struct {
 func (c RemoteLogChange) record(img *Image) (RemoteLogRecord, *RemoteLog, error) {
 	t := img.TopicByID(c.TopicID)
 	if t == nil || c.Partition < 0 || int(c.Partition) >= len(t.Partitions) {
-		return RemoteLogRecord{}, nil, Refuse(kerr.UnknownTopicOrPartition, "The partition does not exist.")
+		return RemoteLogRecord{}, nil, NewAPIError(kerr.UnknownTopicOrPartition, "The partition does not exist.")
 	}
 	p := t.Partitions[c.Partition]
 	if p.LeaderEpoch != c.LeaderEpoch {
-		return RemoteLogRecord{}, nil, Refuse(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d.", t.Name,
+		return RemoteLogRecord{}, nil, NewAPIError(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d.", t.Name,
 			c.Partition, p.LeaderEpoch, c.LeaderEpoch)
 	}
-	if state, _ := img.FollowState(t.Name); !p.Remote.Active() || state.Copy() {
-		return RemoteLogRecord{}, nil, Refuse(kerr.InvalidUpdateVersion, "Topic %s is not tiered.", t.Name)
+	if state, _ := img.MirrorState(t.Name); !p.Remote.Active() || state.IsMirror() {
+		return RemoteLogRecord{}, nil, NewAPIError(kerr.InvalidUpdateVersion, "Topic %s is not tiered.", t.Name)
 	}
 	r := p.Remote
 	return RemoteLogRecord{TopicID: c.TopicID, Partition: c.Partition, Version: r.Version, Start: r.Start, End: r.End}, r,
@@ -205,14 +205,14 @@ func (op AppendRemoteSegments) Decide(img *Image, _ Env) (Decision, error) {
 		return Decision{}, ErrTooManyRemoteSegments()
 	}
 	if len(op.Segments) == 0 || op.StoreID == "" {
-		return Decision{}, Refuse(kerr.InvalidRequest, "The request has no segments or no store ID.")
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "The request has no segments or no store ID.")
 	}
 	for _, s := range op.Segments {
 		if s.Version != old.Version || s.LeaderEpoch != op.LeaderEpoch || op.StoreID != img.RemoteStoreID() {
-			return Decision{}, Refuse(kerr.InvalidUpdateVersion, "The remote log has changed since the upload began.")
+			return Decision{}, NewAPIError(kerr.InvalidUpdateVersion, "The remote log has changed since the upload began.")
 		}
 		if s.Base < r.End || s.End <= s.Base || s.Bytes <= 0 || s.ObjectBytes < s.Bytes {
-			return Decision{}, Refuse(kerr.InvalidRequest, "Segment [%d, %d) does not continue the remote log, which ends "+
+			return Decision{}, NewAPIError(kerr.InvalidRequest, "Segment [%d, %d) does not continue the remote log, which ends "+
 				"at %d.", s.Base, s.End, r.End)
 		}
 		r.End = s.End
@@ -226,9 +226,10 @@ func (op AppendRemoteSegments) Decide(img *Image, _ Env) (Decision, error) {
 }
 
 // ErrTooManyRemoteSegments returns the refusal of an append beyond MaxRemoteSegments.
-func ErrTooManyRemoteSegments() *Refusal {
-	return Refuse(kerr.PolicyViolation, "The cluster has reached its limit of %d remote segments. Lower the retention "+
-		"of tiered topics, and raise segment.bytes.", MaxRemoteSegments)
+func ErrTooManyRemoteSegments() *APIError {
+	return NewAPIError(kerr.PolicyViolation,
+		"The cluster has reached its limit of %d remote segments. Lower the retention "+
+			"of tiered topics, and raise segment.bytes.", MaxRemoteSegments)
 }
 
 // AdvanceRemoteLogStart moves the log start offset of a tiered partition up to Start, for retention and DeleteRecords.

@@ -35,7 +35,8 @@ func (op FormatCluster) Lasting() bool { return true }
 func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	if img.ClusterID != "" {
 		if op.ClusterID != "" && op.ClusterID != img.ClusterID {
-			return Decision{}, Refuse(kerr.InconsistentClusterID, "The cluster ID is %s, not %s", img.ClusterID, op.ClusterID)
+			return Decision{}, NewAPIError(kerr.InconsistentClusterID, "The cluster ID is %s, not %s", img.ClusterID,
+				op.ClusterID)
 		}
 		return Decision{Result: img.ClusterID}, nil
 	}
@@ -105,7 +106,7 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 		next, losses := *old, noLosses()
 		next.Offline = withoutID(old.Offline, b.ID)
 		switch {
-		case returned[tp] && old.regains():
+		case returned[tp] && old.recoversFromReturnedDir():
 			next.ISR = []int32{b.ID}
 		case lost[tp]:
 			next.ISR, next.Offline = withoutID(old.ISR, b.ID), append(next.Offline, b.ID)

@@ -46,7 +46,7 @@ type CreateTopics struct {
 type CreatedTopic struct {
 	Name string
 	// Refusal is set if the topic wasn't created.
-	Refusal    *Refusal
+	Refusal    *APIError
 	ID         TopicID
 	Partitions int32
 	Replicas   int16
@@ -73,13 +73,14 @@ func (op CreateTopics) Decide(img *Image, env Env) (Decision, error) {
 		case 1:
 			result := CreatedTopic{Name: t.Name}
 			if tooMany {
-				result.Refusal = Refuse(kerr.PolicyViolation, "Excessively large number of partitions per request.")
+				result.Refusal = NewAPIError(kerr.PolicyViolation, "Excessively large number of partitions per request.")
 			} else {
 				result.Refusal = c.create(t, &result)
 			}
 			results = append(results, result)
 		default:
-			results = append(results, CreatedTopic{Name: t.Name, Refusal: Refuse(kerr.InvalidRequest, "Duplicate topic name.")})
+			results = append(results, CreatedTopic{Name: t.Name, Refusal: NewAPIError(kerr.InvalidRequest,
+				"Duplicate topic name.")})
 			count[t.Name] = 0
 		}
 	}
@@ -116,18 +117,18 @@ type topicCreation struct {
 	validating bool
 }
 
-func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *Refusal {
+func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 	if t.Name == ClusterMetadataTopic {
-		return Refuse(kerr.InvalidRequest, "Creation of internal topic %s is prohibited.", t.Name)
+		return NewAPIError(kerr.InvalidRequest, "Creation of internal topic %s is prohibited.", t.Name)
 	}
 	if r := CheckTopicName(t.Name); r != nil {
 		return r
 	}
 	if c.img.Topic(t.Name) != nil {
-		return Refuse(kerr.TopicAlreadyExists, "Topic '%s' already exists.", t.Name)
+		return NewAPIError(kerr.TopicAlreadyExists, "Topic '%s' already exists.", t.Name)
 	}
 	if other := c.img.collidingTopic(t.Name); other != "" {
-		return Refuse(kerr.InvalidTopicException, "Topic '%s' collides with existing topic: %s", t.Name, other)
+		return NewAPIError(kerr.InvalidTopicException, "Topic '%s' collides with existing topic: %s", t.Name, other)
 	}
 	configs, r := newTopicConfigs(c.env.Static.KafkaVersion(), t.Configs)
 	if r != nil {
@@ -147,7 +148,7 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *Refusal {
 		return r
 	}
 	if len(partitions) > MaxPartitionsPerCluster-c.total {
-		return Refuse(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.",
+		return NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.",
 			c.total+len(partitions), MaxPartitionsPerCluster)
 	}
 	c.total += len(partitions)
@@ -188,7 +189,7 @@ func (c *topicCreation) matchMinISR(name string, configs map[string]string, repl
 }
 
 // newTopicConfigs checks the settings of a new topic. If a key appears twice, the last one counts.
-func newTopicConfigs(release config.KafkaVersion, configs []ConfigValue) (map[string]string, *Refusal) {
+func newTopicConfigs(release config.KafkaVersion, configs []ConfigValue) (map[string]string, *APIError) {
 	set := make(map[string]string, len(configs))
 	var nulls []string
 	for _, c := range configs {
@@ -199,27 +200,28 @@ func newTopicConfigs(release config.KafkaVersion, configs []ConfigValue) (map[st
 		set[c.Key] = *c.Value
 	}
 	if len(nulls) > 0 {
-		return nil, Refuse(kerr.InvalidConfig, "Null value not supported for topic configs: %s", joined(nulls, ","))
+		return nil, NewAPIError(kerr.InvalidConfig, "Null value not supported for topic configs: %s", joinTruncated(nulls,
+			","))
 	}
 	for _, key := range sortedKeys(set) {
 		if tooLong(set[key]) {
-			return nil, refusedLength
+			return nil, errValueTooLong
 		}
 	}
 	return set, checkReleaseTopicConfigs(release, nil, set)
 }
 
 // partitions places the topic's partitions.
-func (c *topicCreation) partitions(t NewTopic, id TopicID, result *CreatedTopic) ([]PartitionInfo, *Refusal) {
+func (c *topicCreation) partitions(t NewTopic, id TopicID, result *CreatedTopic) ([]PartitionInfo, *APIError) {
 	if len(t.Assignment) > 0 {
 		return c.assigned(t)
 	}
 	if t.ReplicationFactor == 0 || t.ReplicationFactor < -1 {
-		return nil, Refuse(kerr.InvalidReplicationFactor,
+		return nil, NewAPIError(kerr.InvalidReplicationFactor,
 			"Replication factor must be larger than 0, or -1 to use the default value.")
 	}
 	if t.Partitions == 0 || t.Partitions < -1 {
-		return nil, Refuse(kerr.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
+		return nil, NewAPIError(kerr.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
 	}
 	count, replicas := int(t.Partitions), int(t.ReplicationFactor)
 	if count == -1 {
@@ -273,20 +275,21 @@ func placeableBrokers(img *Image, cordoned func(int32) bool) (n int) {
 	return n
 }
 
-func (c *topicCreation) assigned(t NewTopic) ([]PartitionInfo, *Refusal) {
+func (c *topicCreation) assigned(t NewTopic) ([]PartitionInfo, *APIError) {
 	if t.ReplicationFactor != -1 {
-		return nil, Refuse(kerr.InvalidRequest,
+		return nil, NewAPIError(kerr.InvalidRequest,
 			"A manual partition assignment was specified, but replication factor was not set to -1.")
 	}
 	if t.Partitions != -1 {
-		return nil, Refuse(kerr.InvalidRequest,
+		return nil, NewAPIError(kerr.InvalidRequest,
 			"A manual partition assignment was specified, but numPartitions was not set to -1.")
 	}
 	byPartition := make(map[int32]PartitionInfo, len(t.Assignment))
 	replicas := 0
 	for _, a := range t.Assignment {
 		if _, twice := byPartition[a.Partition]; twice {
-			return nil, Refuse(kerr.InvalidReplicaAssignment, "Found multiple manual partition assignments for partition %d",
+			return nil, NewAPIError(kerr.InvalidReplicaAssignment,
+				"Found multiple manual partition assignments for partition %d",
 				a.Partition)
 		}
 		if r := checkAssignment(c.img, a.Replicas, replicas); r != nil {
@@ -303,38 +306,38 @@ func (c *topicCreation) assigned(t NewTopic) ([]PartitionInfo, *Refusal) {
 	for n := range partitions {
 		p, ok := byPartition[int32(n)]
 		if !ok {
-			return nil, Refuse(kerr.InvalidReplicaAssignment, "partitions should be a consecutive 0-based integer sequence")
+			return nil, NewAPIError(kerr.InvalidReplicaAssignment, "partitions should be a consecutive 0-based integer sequence")
 		}
 		partitions[n] = p
 	}
 	return partitions, nil
 }
 
-func allFenced(partition int32) *Refusal {
-	return Refuse(kerr.InvalidReplicaAssignment,
+func allFenced(partition int32) *APIError {
+	return NewAPIError(kerr.InvalidReplicaAssignment,
 		"All brokers specified in the manual partition assignment for partition %d are fenced or in controlled shutdown.",
 		partition)
 }
 
 // checkAssignment checks the replicas that a client chose for a partition. If want is above 0, the replica count must
 // equal it.
-func checkAssignment(img *Image, replicas []int32, want int) *Refusal {
+func checkAssignment(img *Image, replicas []int32, want int) *APIError {
 	if len(replicas) == 0 {
-		return Refuse(kerr.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
+		return NewAPIError(kerr.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
 	}
 	sorted := slices.Sorted(slices.Values(replicas))
 	for i, id := range sorted {
 		if img.Broker(id) == nil {
-			return Refuse(kerr.InvalidReplicaAssignment,
+			return NewAPIError(kerr.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
 		if i > 0 && sorted[i-1] == id {
-			return Refuse(kerr.InvalidReplicaAssignment,
+			return NewAPIError(kerr.InvalidReplicaAssignment,
 				"The manual partition assignment includes the broker %d more than once.", id)
 		}
 	}
 	if want > 0 && len(replicas) != want {
-		return Refuse(kerr.InvalidReplicaAssignment,
+		return NewAPIError(kerr.InvalidReplicaAssignment,
 			"The manual partition assignment includes a partition with %d replica(s), but this is not consistent with "+
 				"previous partitions, which have %d replica(s).",
 			len(replicas), want)
@@ -355,7 +358,7 @@ type DeleteTopics struct{ Topics []TopicRef }
 type DeletedTopic struct {
 	Name    *string
 	ID      TopicID
-	Refusal *Refusal
+	Refusal *APIError
 }
 
 // Decide makes the records that remove the topics.
@@ -373,15 +376,15 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 	var results []DeletedTopic
 	remove := func(t *TopicInfo) {
 		name := t.Name
-		if state, link := img.FollowState(name); state.Copy() && state != Stopped { // the link would re-create it
-			results = append(results, DeletedTopic{Name: &name, ID: t.ID, Refusal: CopyRefusal(name, link)})
+		if state, link := img.MirrorState(name); state.IsMirror() && state != Stopped { // the link would re-create it
+			results = append(results, DeletedTopic{Name: &name, ID: t.ID, Refusal: ReadOnlyMirrorError(name, link)})
 			return
 		}
-		d.Records = append(append(d.Records, RemoveTopicRecord{ID: t.ID}), unfollowed(img, name)...)
+		d.Records = append(append(d.Records, RemoveTopicRecord{ID: t.ID}), unlinkTopicRecords(img, name)...)
 		results = append(results, DeletedTopic{Name: &name, ID: t.ID})
 	}
 	refused := func(t TopicRef, kafka *kerr.Error, message string) {
-		results = append(results, DeletedTopic{Name: t.Name, ID: t.ID, Refusal: &Refusal{Kafka: kafka, Message: message}})
+		results = append(results, DeletedTopic{Name: t.Name, ID: t.ID, Refusal: &APIError{Kafka: kafka, Message: message}})
 	}
 	for _, t := range op.Topics {
 		switch {
@@ -444,7 +447,7 @@ type CreatePartitions struct {
 // GrownTopic is the result for one topic.
 type GrownTopic struct {
 	Topic   string
-	Refusal *Refusal
+	Refusal *APIError
 }
 
 // Decide makes the records of the additional partitions.
@@ -462,14 +465,15 @@ func (op CreatePartitions) Decide(img *Image, env Env) (Decision, error) {
 		case 0: // reported already
 		case 1:
 			records, r := growTopic(img, t, additional, cordoned)
-			if r = cmp.Or(img.refusalOfCopy(t.Topic), r); r == nil {
+			if r = cmp.Or(img.checkNotMirror(t.Topic), r); r == nil {
 				d.Records = append(d.Records, records...)
 				additional += len(records)
 			}
 			results = append(results, GrownTopic{Topic: t.Topic, Refusal: r})
 		default:
 			count[t.Topic] = 0
-			results = append(results, GrownTopic{Topic: t.Topic, Refusal: Refuse(kerr.InvalidRequest, "Duplicate topic name.")})
+			results = append(results, GrownTopic{Topic: t.Topic, Refusal: NewAPIError(kerr.InvalidRequest,
+				"Duplicate topic name.")})
 		}
 	}
 	if op.ValidateOnly {
@@ -479,38 +483,38 @@ func (op CreatePartitions) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bool) ([]Record, *Refusal) {
+func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bool) ([]Record, *APIError) {
 	topic := img.Topic(t.Topic)
 	if topic == nil {
-		return nil, &Refusal{Kafka: kerr.UnknownTopicOrPartition}
+		return nil, &APIError{Kafka: kerr.UnknownTopicOrPartition}
 	}
 	existing := len(topic.Partitions)
 	switch total := int(t.Total); {
 	case total == existing:
-		return nil, Refuse(kerr.InvalidPartitions, "Topic already has %d partition(s).", existing)
+		return nil, NewAPIError(kerr.InvalidPartitions, "Topic already has %d partition(s).", existing)
 	case total < existing:
-		return nil, Refuse(kerr.InvalidPartitions,
+		return nil, NewAPIError(kerr.InvalidPartitions,
 			"The topic %s currently has %d partition(s); %d would not be an increase.", t.Topic, existing, total)
 	case IsInternalTopic(t.Topic):
-		return nil, Refuse(kerr.InvalidRequest,
+		return nil, NewAPIError(kerr.InvalidRequest,
 			"The number of partitions of %s can't change: a group's or transaction's partition follows from it, and what is "+
 				"stored would not be found any more.", t.Topic)
 	case total-existing > MaxPartitionsPerRequest-before:
-		return nil, Refuse(kerr.PolicyViolation, "Excessively large number of additional partitions per request.")
+		return nil, NewAPIError(kerr.PolicyViolation, "Excessively large number of additional partitions per request.")
 	case total-existing > MaxPartitionsPerCluster-img.NumPartitions()-before:
-		return nil, Refuse(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.",
+		return nil, NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.",
 			img.NumPartitions()+before+total-existing, MaxPartitionsPerCluster)
 	}
 	additional := int(t.Total) - existing
 	if t.Assignment != nil && len(t.Assignment) != additional {
-		return nil, Refuse(kerr.InvalidReplicaAssignment,
+		return nil, NewAPIError(kerr.InvalidReplicaAssignment,
 			"Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", additional,
 			len(t.Assignment))
 	}
 	replicas := len(topic.Partitions[0].Replicas)
 	var place *placement
 	if t.Assignment == nil {
-		var r *Refusal
+		var r *APIError
 		if place, r = newPlacement(img, replicas, cordoned); r != nil {
 			return nil, r
 		}

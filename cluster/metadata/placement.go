@@ -26,7 +26,7 @@ type placement struct {
 
 // newPlacement returns a placement for topics with this many replicas, or why there can't be one. Cordoned brokers get
 // no replicas (KIP-1066).
-func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) (*placement, *Refusal) {
+func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) (*placement, *APIError) {
 	p := &placement{follows: map[int32]int{}, pairs: map[[2]int32]int{}}
 	byRack := map[string][]*BrokerInfo{}
 	var racks []string
@@ -57,11 +57,11 @@ func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) 
 	}
 	switch registered := len(p.ring) + len(p.others); {
 	case len(p.ring) == 0:
-		return nil, Refuse(kerr.InvalidReplicationFactor,
+		return nil, NewAPIError(kerr.InvalidReplicationFactor,
 			"Unable to replicate the partition %d time(s): All brokers are currently fenced, or have all their log "+
 				"directories cordoned.", replicas)
 	case replicas > registered:
-		return nil, Refuse(kerr.InvalidReplicationFactor,
+		return nil, NewAPIError(kerr.InvalidReplicationFactor,
 			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached because "+
 				"only %d broker(s) are registered or some brokers have all their log directories cordoned.",
 			replicas, replicas, registered)

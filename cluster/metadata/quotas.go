@@ -161,7 +161,7 @@ type QuotaChange struct {
 
 // Decide returns the records that change the quotas.
 func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
-	results := make([]*Refusal, len(op.Entities))
+	results := make([]*APIError, len(op.Entities))
 	entities := make([]QuotaEntity, len(op.Entities))
 	for i, a := range op.Entities {
 		entities[i], results[i] = quotaEntity(a.Entity)
@@ -175,7 +175,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 		}
 		// As in Kafka, the first entry of an entity is applied, although the response is an error.
 		if before, twice := first[entities[i]]; twice {
-			results[i] = Refuse(kerr.InvalidRequest, "Ignoring duplicate entity %s", entities[i].resource().Name)
+			results[i] = NewAPIError(kerr.InvalidRequest, "Ignoring duplicate entity %s", entities[i].resource().Name)
 			results[before] = results[i]
 			continue
 		}
@@ -191,7 +191,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 				remaining = max(0, maxQuotaEntities-len(img.ConfigResources(resourceQuota)))
 			}
 			if remaining == 0 {
-				results[i] = Refuse(kerr.PolicyViolation, "The limit of %d entities with quotas has been reached.",
+				results[i] = NewAPIError(kerr.PolicyViolation, "The limit of %d entities with quotas has been reached.",
 					maxQuotaEntities)
 				continue
 			}
@@ -208,21 +208,21 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 // maxQuotaName is the maximum length in bytes of a user name or client ID in a quota entity.
 const maxQuotaName = 32767
 
-func quotaEntity(parts []QuotaEntityPart) (e QuotaEntity, _ *Refusal) {
+func quotaEntity(parts []QuotaEntityPart) (e QuotaEntity, _ *APIError) {
 	if len(parts) == 0 {
-		return e, Refuse(kerr.InvalidRequest, "Invalid empty client quota entity")
+		return e, NewAPIError(kerr.InvalidRequest, "Invalid empty client quota entity")
 	}
 	for _, part := range parts {
 		p := e.part(part.Type)
 		switch {
 		case p == nil:
-			return e, Refuse(kerr.InvalidRequest, "Unhandled client quota entity type: %s", part.Type)
+			return e, NewAPIError(kerr.InvalidRequest, "Unhandled client quota entity type: %s", part.Type)
 		case p.Given:
-			return e, Refuse(kerr.InvalidRequest, "Invalid client quota entity, duplicate entity entry %s", part.Type)
+			return e, NewAPIError(kerr.InvalidRequest, "Invalid client quota entity, duplicate entity entry %s", part.Type)
 		case part.Name != nil && *part.Name == "":
-			return e, Refuse(kerr.InvalidRequest, "Empty %s not supported", part.Type)
+			return e, NewAPIError(kerr.InvalidRequest, "Empty %s not supported", part.Type)
 		case part.Name != nil && len(*part.Name) > maxQuotaName:
-			return e, Refuse(kerr.InvalidRequest, "The name of the %s is longer than %d bytes", part.Type, maxQuotaName)
+			return e, NewAPIError(kerr.InvalidRequest, "The name of the %s is longer than %d bytes", part.Type, maxQuotaName)
 		}
 		p.Given = true
 		if part.Name != nil {
@@ -233,11 +233,11 @@ func quotaEntity(parts []QuotaEntityPart) (e QuotaEntity, _ *Refusal) {
 		return e, nil
 	}
 	if e.User.Given || e.ClientID.Given {
-		return e, Refuse(kerr.InvalidRequest,
+		return e, NewAPIError(kerr.InvalidRequest,
 			"Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId")
 	}
 	if _, err := netip.ParseAddr(e.IP.Name); err != nil && e.IP.Name != "" {
-		return e, Refuse(kerr.InvalidRequest, "%s is not a valid IP or resolvable host.", e.IP.Name)
+		return e, NewAPIError(kerr.InvalidRequest, "%s is not a valid IP or resolvable host.", e.IP.Name)
 	}
 	return e, nil
 }
@@ -252,12 +252,12 @@ var quotaLimits = map[string]float64{
 // point numbers.
 const wholeTolerance = 1e-6
 
-func quotaRecords(r ConfigResource, current map[string]string, ofIP bool, changes []QuotaChange) ([]Record, *Refusal) {
+func quotaRecords(r ConfigResource, current map[string]string, ofIP bool, changes []QuotaChange) ([]Record, *APIError) {
 	var records []Record
 	changed := map[string]bool{}
 	for _, c := range changes {
 		if changed[c.Key] {
-			return nil, Refuse(kerr.InvalidRequest, "Duplicate quota key %s", c.Key)
+			return nil, NewAPIError(kerr.InvalidRequest, "Duplicate quota key %s", c.Key)
 		}
 		changed[c.Key] = true
 		old, had := current[c.Key]
@@ -277,21 +277,21 @@ func quotaRecords(r ConfigResource, current map[string]string, ofIP bool, change
 	return records, nil
 }
 
-func checkQuota(key string, value float64, ofIP bool) *Refusal {
+func checkQuota(key string, value float64, ofIP bool) *APIError {
 	most, known := quotaLimits[key]
 	switch {
 	case !known || ofIP != (key == ConnectionCreationRate):
-		return Refuse(kerr.InvalidRequest, "Invalid configuration key %s", key)
+		return NewAPIError(kerr.InvalidRequest, "Invalid configuration key %s", key)
 	case value <= 0:
-		return Refuse(kerr.InvalidRequest, "Quota %s must be greater than 0", key)
+		return NewAPIError(kerr.InvalidRequest, "Quota %s must be greater than 0", key)
 	case most > 0 && value > most:
 		kind := "a LONG"
 		if most == math.MaxInt32 {
 			kind = "an INT"
 		}
-		return Refuse(kerr.InvalidRequest, "Proposed value for %s is too large for %s.", key, kind)
+		return NewAPIError(kerr.InvalidRequest, "Proposed value for %s is too large for %s.", key, kind)
 	case most > 0 && math.Mod(value, 1) > wholeTolerance:
-		return Refuse(kerr.InvalidRequest, "%s cannot be a fractional value.", key)
+		return NewAPIError(kerr.InvalidRequest, "%s cannot be a fractional value.", key)
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *t
 		"long name":        {setQuota(ProducerByteRate, 1, "user", strings.Repeat("n", maxQuotaName+1)), ""},
 	} {
 		good := setQuota(ProducerByteRate, 5, "user", "bob")
-		got, next := decide[[]*Refusal](t, img, AlterClientQuotas{Entities: []QuotaAlteration{c.QuotaAlteration, good}})
+		got, next := decide[[]*APIError](t, img, AlterClientQuotas{Entities: []QuotaAlteration{c.QuotaAlteration, good}})
 		t.Run(name, func(t *testing.T) {
 			wantRefusal(t, got[0], kerr.InvalidRequest, c.message)
 			wantRefusal(t, got[1], nil, "")
@@ -106,7 +106,7 @@ func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *t
 	}
 	twice := AlterClientQuotas{Entities: []QuotaAlteration{setQuota(ProducerByteRate, 1, "user", "a", "client-id", ""),
 		setQuota(ProducerByteRate, 2, "client-id", "", "user", "a")}}
-	got, next := decide[[]*Refusal](t, img, twice)
+	got, next := decide[[]*APIError](t, img, twice)
 	wantRefusal(t, got[0], kerr.InvalidRequest, "")
 	wantRefusal(t, got[1], kerr.InvalidRequest, "")
 	if all := next.MatchingQuotas(nil, false); len(all) != 1 || all[0].Values[ProducerByteRate] != 1 {
@@ -114,9 +114,9 @@ func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *t
 	}
 	both := setQuota(ProducerByteRate, 1, "user", "c")
 	both.Changes = append(both.Changes, both.Changes[0])
-	got, _ = decide[[]*Refusal](t, img, AlterClientQuotas{Entities: []QuotaAlteration{both}})
+	got, _ = decide[[]*APIError](t, img, AlterClientQuotas{Entities: []QuotaAlteration{both}})
 	wantRefusal(t, got[0], kerr.InvalidRequest, "Duplicate quota key producer_byte_rate")
-	got, next = decide[[]*Refusal](t, img,
+	got, next = decide[[]*APIError](t, img,
 		AlterClientQuotas{ValidateOnly: true, Entities: []QuotaAlteration{setQuota(ProducerByteRate, 1, "user", "a")}})
 	wantRefusal(t, got[0], nil, "")
 	if all := next.MatchingQuotas(nil, false); len(all) != 0 {
@@ -130,7 +130,7 @@ func TestQuotas_QUOTA_11_are_found_by_their_parts_and_go_with_null(t *testing.T)
 		setQuota(ProducerByteRate, 1, "user", "a"), setQuota(ProducerByteRate, 2, "user", "a", "client-id", "c"),
 		setQuota(ProducerByteRate, 3, "user", "", "client-id", "c"), setQuota(ProducerByteRate, 4, "user", ""),
 		setQuota(ConnectionCreationRate, 5, "ip", "::1"), setQuota(ProducerByteRate, 6, "client-id", "c")}}
-	_, img = decide[[]*Refusal](t, img, set)
+	_, img = decide[[]*APIError](t, img, set)
 	exactly := func(kind, name string) QuotaMatch { return QuotaMatch{Type: kind, Name: name} }
 	for name, c := range map[string]struct {
 		matches []QuotaMatch
@@ -159,7 +159,7 @@ func TestQuotas_QUOTA_11_are_found_by_their_parts_and_go_with_null(t *testing.T)
 	}
 	remove := AlterClientQuotas{Entities: []QuotaAlteration{{Entity: entityParts("user", "a"),
 		Changes: []QuotaChange{{Key: ProducerByteRate}, {Key: ConsumerByteRate}}}}}
-	got, img := decide[[]*Refusal](t, img, remove)
+	got, img := decide[[]*APIError](t, img, remove)
 	wantRefusal(t, got[0], nil, "")
 	if left := img.MatchingQuotas([]QuotaMatch{exactly("user", "a")}, true); len(left) != 0 {
 		t.Errorf("left: %v", left)

@@ -134,7 +134,7 @@ type ScramUpsertion struct {
 // ScramResult is the result for one user. Refusal is nil on success.
 type ScramResult struct {
 	User    string
-	Refusal *Refusal `json:",omitempty"`
+	Refusal *APIError `json:",omitempty"`
 }
 
 // Decide returns the records that change the credentials.
@@ -142,22 +142,23 @@ func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	var results []ScramResult
 	var records []Record // the records for one user
 	index := map[string]int{}
-	add := func(user string, decide func() (Record, *Refusal)) {
+	add := func(user string, decide func() (Record, *APIError)) {
 		i, twice := index[user]
 		if !twice {
 			r, rejection := decide()
 			index[user] = len(results)
 			results, records = append(results, ScramResult{user, rejection}), append(records, r)
 		} else if results[i].Refusal == nil {
-			results[i].Refusal = Refuse(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
+			results[i].Refusal = NewAPIError(kerr.DuplicateResource,
+				"A user credential cannot be altered twice in the same request")
 		}
 	}
 	for _, d := range op.Deletions {
-		add(d.User, func() (Record, *Refusal) { return d.decide(img) })
+		add(d.User, func() (Record, *APIError) { return d.decide(img) })
 	}
 	room := max(0, maxScramUsers-len(img.ConfigResources(resourceScram)))
 	for _, u := range op.Upsertions {
-		add(u.User, func() (Record, *Refusal) { return u.decide(img, &room) })
+		add(u.User, func() (Record, *APIError) { return u.decide(img, &room) })
 	}
 	d := Decision{Result: results}
 	for i, r := range records {
@@ -168,43 +169,43 @@ func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-func checkScramUser(user string, mechanism int8) *Refusal {
+func checkScramUser(user string, mechanism int8) *APIError {
 	switch {
 	case user == "":
-		return Refuse(kerr.UnacceptableCredential, "Username must not be empty")
+		return NewAPIError(kerr.UnacceptableCredential, "Username must not be empty")
 	case ScramMechanismName(mechanism) == "":
-		return Refuse(kerr.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
+		return NewAPIError(kerr.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
 	}
 	return nil
 }
 
-func (d ScramDeletion) decide(img *Image) (Record, *Refusal) {
+func (d ScramDeletion) decide(img *Image) (Record, *APIError) {
 	if r := checkScramUser(d.User, d.Mechanism); r != nil {
 		return nil, r
 	}
 	resource, key := ConfigResource{resourceScram, d.User}, scramMechanisms[d.Mechanism]
 	if _, ok := img.Configs(resource)[key]; !ok {
-		return nil, Refuse(kerr.ResourceNotFound, "Attempt to delete a user credential that does not exist")
+		return nil, NewAPIError(kerr.ResourceNotFound, "Attempt to delete a user credential that does not exist")
 	}
 	return ConfigRecord{Resource: resource, Key: key}, nil
 }
 
-func (u ScramUpsertion) decide(img *Image, room *int) (Record, *Refusal) {
+func (u ScramUpsertion) decide(img *Image, room *int) (Record, *APIError) {
 	if r := checkScramUser(u.User, u.Mechanism); r != nil {
 		return nil, r
 	}
 	resource, c := ConfigResource{resourceScram, u.User}, u.Credential
 	switch {
 	case c.Iterations < minScramIterations:
-		return nil, Refuse(kerr.UnacceptableCredential, "Too few iterations")
+		return nil, NewAPIError(kerr.UnacceptableCredential, "Too few iterations")
 	case c.Iterations > maxScramIterations:
-		return nil, Refuse(kerr.UnacceptableCredential, "Too many iterations")
+		return nil, NewAPIError(kerr.UnacceptableCredential, "Too many iterations")
 	case len(u.User) > maxScramBytes || len(c.Salt) > maxScramBytes:
-		return nil, Refuse(kerr.UnacceptableCredential, "The name or the salt is longer than %d bytes", maxScramBytes)
+		return nil, NewAPIError(kerr.UnacceptableCredential, "The name or the salt is longer than %d bytes", maxScramBytes)
 	}
 	if len(img.Configs(resource)) == 0 {
 		if *room == 0 {
-			return nil, Refuse(kerr.PolicyViolation, "The limit of %d users with SCRAM credentials has been reached.",
+			return nil, NewAPIError(kerr.PolicyViolation, "The limit of %d users with SCRAM credentials has been reached.",
 				maxScramUsers)
 		}
 		*room--

@@ -42,8 +42,8 @@ type Token struct {
 	IssuedMillis, ExpiresMillis, MaxMillis int64
 }
 
-// Renews reports whether a principal may renew, expire and describe the token.
-func (t *Token) Renews(principal string) bool {
+// CanBeRenewedBy reports whether a principal may renew, expire and describe the token.
+func (t *Token) CanBeRenewedBy(principal string) bool {
 	return t.Owner == principal || slices.Contains(t.Renewers, principal)
 }
 
@@ -133,11 +133,11 @@ func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 	}
 	switch {
 	case len(op.Renewers) > maxRenewers || bytes > maxTokenPrincipals:
-		return Decision{}, Refuse(kerr.InvalidRequest, "The token has too many renewers, or their names are too long.")
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "The token has too many renewers, or their names are too long.")
 	case slices.ContainsFunc(op.Renewers, func(p string) bool { return strings.Contains(p, "\n") }):
-		return Decision{}, Refuse(kerr.InvalidRequest, "A renewer's name must not contain a line break.")
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "A renewer's name must not contain a line break.")
 	case len(img.ConfigResources(resourceToken)) >= maxTokens:
-		return Decision{}, Refuse(kerr.PolicyViolation, "The limit of %d delegation tokens has been reached.",
+		return Decision{}, NewAPIError(kerr.PolicyViolation, "The limit of %d delegation tokens has been reached.",
 			maxTokens)
 	}
 	id := env.NewUUID()
@@ -162,11 +162,11 @@ func (op ChangeToken) Decide(img *Image, env Env) (Decision, error) {
 	t, ok := img.Token(op.ID)
 	switch {
 	case !ok:
-		return Decision{}, &Refusal{Kafka: kerr.DelegationTokenNotFound}
+		return Decision{}, &APIError{Kafka: kerr.DelegationTokenNotFound}
 	case op.Millis >= 0 && t.expired(env.NowMillis):
-		return Decision{}, &Refusal{Kafka: kerr.DelegationTokenExpired}
-	case !t.Renews(op.By):
-		return Decision{}, &Refusal{Kafka: kerr.DelegationTokenOwnerMismatch}
+		return Decision{}, &APIError{Kafka: kerr.DelegationTokenExpired}
+	case !t.CanBeRenewedBy(op.By):
+		return Decision{}, &APIError{Kafka: kerr.DelegationTokenOwnerMismatch}
 	case op.Millis < 0:
 		return Decision{Records: removeToken(op.ID, img.Configs(tokenResource(op.ID))), Result: env.NowMillis}, nil
 	}

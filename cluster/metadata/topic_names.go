@@ -23,9 +23,9 @@ func IsInternalTopic(name string) bool {
 }
 
 // CheckTopicName rejects invalid topic names (Kafka's Topic.validate).
-func CheckTopicName(name string) *Refusal {
-	invalid := func(detail string) *Refusal {
-		return &Refusal{Kafka: kerr.InvalidTopicException, Message: "Topic name is invalid: " + detail}
+func CheckTopicName(name string) *APIError {
+	invalid := func(detail string) *APIError {
+		return &APIError{Kafka: kerr.InvalidTopicException, Message: "Topic name is invalid: " + detail}
 	}
 	switch {
 	case name == "":

@@ -53,14 +53,15 @@ func (op PinVoter) Decide(img *Image, _ Env) (Decision, error) {
 	})
 	switch {
 	case op.Pin != VoterAdded && op.Pin != VoterRemoved:
-		return Decision{}, Refuse(kerr.InvalidRequest, "Unknown voter change %q.", op.Pin)
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "Unknown voter change %q.", op.Pin)
 	case !registered(op.NodeID):
-		return Decision{}, Refuse(kerr.VoterNotFound, "Node %d is not registered.", op.NodeID)
+		return Decision{}, NewAPIError(kerr.VoterNotFound, "Node %d is not registered.", op.NodeID)
 	case op.Pin == VoterRemoved && len(others) == 0:
-		return Decision{}, Refuse(kerr.InvalidRequest, "Node %d is the only voter. Add another controller first.",
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "Node %d is the only voter. Add another controller first.",
 			op.NodeID)
 	case op.Pin == VoterAdded && len(others) >= maxPinnedVoters:
-		return Decision{}, Refuse(kerr.InvalidRequest, "The quorum already has %d voters. Remove one first.", len(others))
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "The quorum already has %d voters. Remove one first.",
+			len(others))
 	}
 	var d Decision
 	if len(img.controllers) > 0 {

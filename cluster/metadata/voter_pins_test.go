@@ -51,7 +51,7 @@ func TestPinVoter_rejects(t *testing.T) {
 		"an unknown pin":  {PinVoter{NodeID: 1, Pin: "x", Voters: []int32{1}}, kerr.InvalidRequest},
 	} {
 		_, err := c.op.Decide(img, Env{})
-		if r, ok := errors.AsType[*Refusal](err); !ok || !errors.Is(r.Kafka, c.want) {
+		if r, ok := errors.AsType[*APIError](err); !ok || !errors.Is(r.Kafka, c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -38,8 +38,8 @@ func (m *MetadataLog) writeSnapshot(index, term uint64, conf *raftpb.ConfState, 
 	return vfs.ReplaceFile(m.fs, m.dir, checkpointName(index, term), b)
 }
 
-// replaceBy replaces the whole log with a snapshot from the leader.
-func (m *MetadataLog) replaceBy(s *raftpb.Snapshot) error {
+// installSnapshot replaces the whole log with a snapshot from the leader.
+func (m *MetadataLog) installSnapshot(s *raftpb.Snapshot) error {
 	meta := s.GetMetadata()
 	if err := m.writeSnapshot(meta.GetIndex(), meta.GetTerm(), meta.GetConfState(), s.GetData()); err != nil {
 		return err
@@ -48,9 +48,9 @@ func (m *MetadataLog) replaceBy(s *raftpb.Snapshot) error {
 	return m.log.Reset(int64(meta.GetIndex()))
 }
 
-// newestSnapshot returns the latest intact snapshot, or nil if there is none. If a later snapshot is corrupt, it
+// latestSnapshot returns the latest intact snapshot, or nil if there is none. If a later snapshot is corrupt, it
 // returns that one as well.
-func (m *MetadataLog) newestSnapshot() (_ *raftpb.Snapshot, corrupt snapshotPoint, err error) {
+func (m *MetadataLog) latestSnapshot() (_ *raftpb.Snapshot, corrupt snapshotPoint, err error) {
 	names, err := m.snapshots()
 	if err != nil {
 		return nil, corrupt, err
@@ -68,15 +68,16 @@ func (m *MetadataLog) newestSnapshot() (_ *raftpb.Snapshot, corrupt snapshotPoin
 	return nil, corrupt, nil
 }
 
-// replaces returns an error unless the log has all entries between the snapshot in use and a later, corrupt snapshot.
-func (m *MetadataLog) replaces(corrupt snapshotPoint) error {
+// checkLogCovers returns an error unless the log has all entries between the snapshot in use and a later, corrupt
+// snapshot.
+func (m *MetadataLog) checkLogCovers(corrupt snapshotPoint) error {
 	if corrupt.Index == 0 ||
 		m.log.LogStartOffset() <= int64(m.checkpoint) && m.log.LogEndOffset() >= int64(corrupt.Index) {
 		return nil
 	}
 	return fmt.Errorf("%w: %s cannot be read, and neither an older checkpoint nor the log has its contents. To recover: "+
 		recoveryAdvice+", or its records can be recovered with kbroker adopt --from DATA_DIR --data-dir NEW_DIR",
-		ErrMetadataDamaged,
+		ErrMetadataCorrupt,
 		checkpointName(corrupt.Index, corrupt.term), m.dir)
 }
 

@@ -64,15 +64,15 @@ type controller struct {
 	// lastReadState is the latest response to a ReadIndex request.
 	lastReadState raft.ReadState
 
-	// newcomer is set while a node that joined an existing cluster catches up. It neither votes nor campaigns: a former
+	// joining is set while a node that joined an existing cluster catches up. It neither votes nor campaigns: a former
 	// node with the same ID may have voted, and acknowledged entries that this node is missing. The log may even start
 	// with that former node as the only voter.
-	newcomer bool
-	// silentTicks counts the ticks since a leader last sent a heartbeat, entries or a snapshot.
-	silentTicks int
-	// unheard holds the nodes that joined the quorum and haven't responded to this leader yet. It maps each Raft ID to the
-	// index of the entry that added the node.
-	unheard map[uint64]uint64
+	joining bool
+	// ticksSinceLeader counts the ticks since a leader last sent a heartbeat, entries or a snapshot.
+	ticksSinceLeader int
+	// awaitingResponse holds the nodes that joined the quorum and haven't responded to this leader yet. It maps each Raft
+	// ID to the index of the entry that added the node.
+	awaitingResponse map[uint64]uint64
 
 	// inFlight is the proposed operation, or nil.
 	inFlight *inFlight
@@ -111,8 +111,8 @@ type controllerState struct {
 	Entries  []*raftpb.Entry
 	// committed is the index up to which entries are known to be committed; 0 means unknown.
 	committed uint64
-	// newcomer initializes the controller's field of the same name.
-	newcomer bool
+	// joining initializes the controller's field of the same name.
+	joining bool
 }
 
 // raftID converts a node ID to a Raft ID. Raft reserves 0 for "no node".
@@ -123,7 +123,8 @@ func newController(nodeID int32, s controllerState, electionTicks int, log *slog
 		id: raftID(nodeID), image: &metadata.Image{}, storage: &raftStorage{raft.NewMemoryStorage(),
 			&raftpb.ConfState{Voters: s.voters}},
 		electionTicks: electionTicks, votedTerm: s.term, votedFor: s.vote,
-		newcomer: s.newcomer, unheard: map[uint64]uint64{}, SnapshotEntries: MaxSnapshotEntries, KeptEntries: KeptEntries,
+		joining: s.joining, awaitingResponse: map[uint64]uint64{}, SnapshotEntries: MaxSnapshotEntries,
+		KeptEntries: KeptEntries,
 	}
 	c.conf = c.storage.bootstrap
 	if s.Snapshot != nil {
@@ -179,7 +180,7 @@ func committedChange(entries []*raftpb.Entry) (index uint64) {
 // campaign starts an election, unless this node has just joined and is still catching up. A sole voter leads as soon as
 // the resulting writes are durable.
 func (c *controller) campaign() error {
-	if c.newcomer {
+	if c.joining {
 		return nil
 	}
 	return c.raft.Campaign()
@@ -216,19 +217,19 @@ func (c *controller) firstFormation() string {
 // anything else.
 const formationEntries = 16
 
-// settled records that the node has caught up with the cluster and may vote.
-func (c *controller) settled() { c.newcomer = false }
+// markCaughtUp records that the node has caught up with the cluster and may vote.
+func (c *controller) markCaughtUp() { c.joining = false }
 
 // Tick advances time by one tick. A joining node doesn't tick Raft, because followers only use ticks to start
 // elections.
 func (c *controller) Tick() {
-	if !c.newcomer {
+	if !c.joining {
 		c.raft.Tick()
 	}
 	// In Raft, a learner never times out its leader. But the leader may have removed this node from the quorum, and then
 	// sends it nothing more. So forget an unresponsive leader, which makes the node send a new join request.
-	c.silentTicks++
-	if c.silentTicks >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
+	c.ticksSinceLeader++
+	if c.ticksSinceLeader >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
 	}
 }
@@ -239,7 +240,7 @@ func (c *controller) step(m *raftpb.Message) error {
 	switch m.GetType() {
 	// ReadIndex responses do not count: a leader also responds to nodes that it has removed.
 	case raftpb.MsgHeartbeat, raftpb.MsgApp, raftpb.MsgSnap:
-		c.silentTicks = 0
+		c.ticksSinceLeader = 0
 	}
 	// A leader's heartbeat has a commit index that this node has acknowledged. Raft panics if the log ends before it.
 	if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.raft.BasicStatus().GetTerm() {
@@ -247,7 +248,7 @@ func (c *controller) step(m *raftpb.Message) error {
 		if err != nil {
 			return err
 		}
-		if m.GetCommit() > last && c.newcomer {
+		if m.GetCommit() > last && c.joining {
 			return nil // a delayed heartbeat for the previous node with this ID
 		}
 		if m.GetCommit() > last {
@@ -259,11 +260,11 @@ func (c *controller) step(m *raftpb.Message) error {
 	case raftpb.MsgSnap:
 		c.joinSnapshot(m.GetSnapshot().GetMetadata().GetConfState())
 	case raftpb.MsgAppResp:
-		if c.isLate(m) {
+		if c.isFromPreviousNode(m) {
 			return nil
 		}
 	case raftpb.MsgVote, raftpb.MsgPreVote, raftpb.MsgTimeoutNow:
-		if c.newcomer {
+		if c.joining {
 			return nil
 		}
 	case raftpb.MsgReadIndex:
@@ -274,19 +275,19 @@ func (c *controller) step(m *raftpb.Message) error {
 	return c.raft.Step(m)
 }
 
-// isLate reports whether a response is a delayed message from a previous node with the sender's ID. Counting it would
-// credit the new node with entries that it doesn't have. The leader first sends a new node its latest entries. The new
-// node either rejects them, because it is missing earlier ones, or has everything up to the entry that added it. So a
-// response that accepts less must come from the previous node.
-func (c *controller) isLate(m *raftpb.Message) bool {
-	entry, unheard := c.unheard[m.GetFrom()]
+// isFromPreviousNode reports whether a response is a delayed message from a previous node with the sender's ID.
+// Counting it would credit the new node with entries that it doesn't have. The leader first sends a new node its latest
+// entries. The new node either rejects them, because it is missing earlier ones, or has everything up to the entry that
+// added it. So a response that accepts less must come from the previous node.
+func (c *controller) isFromPreviousNode(m *raftpb.Message) bool {
+	entry, unheard := c.awaitingResponse[m.GetFrom()]
 	if !unheard {
 		return false
 	}
 	if !m.GetReject() && m.GetIndex()+1 < entry {
 		return true
 	}
-	delete(c.unheard, m.GetFrom())
+	delete(c.awaitingResponse, m.GetFrom())
 	return false
 }
 
@@ -308,12 +309,12 @@ func (c *controller) unreachable(id uint64) {
 // forgetLeader clears this node's leader, so that it may vote for another one immediately.
 func (c *controller) forgetLeader() error { return c.raft.ForgetLeader() }
 
-// askReadIndex requests the leader's commit index, for CaughtUp. The response may never arrive.
-func (c *controller) askReadIndex() { c.ask([]byte{1}) }
+// requestReadIndex requests the leader's commit index, for CaughtUp. The response may never arrive.
+func (c *controller) requestReadIndex() { c.sendReadIndex([]byte{1}) }
 
-// ask sends a ReadIndex request for the leader's current commit index. name identifies the request for hasAppliedRead.
-// The response may never arrive.
-func (c *controller) ask(name []byte) {
+// sendReadIndex sends a ReadIndex request for the leader's current commit index. name identifies the request for
+// hasAppliedRead. The response may never arrive.
+func (c *controller) sendReadIndex(name []byte) {
 	if !c.commitIndexIsStale() {
 		c.raft.ReadIndex(name)
 	}
@@ -326,14 +327,14 @@ func (c *controller) commitIndexIsStale() bool {
 	return len(c.conf.GetVoters()) == 1 && c.Leader() == c.id && !c.Leads()
 }
 
-// knows reports whether this node has applied everything that was committed when the ReadIndex request with this name
-// was sent. Only the latest response counts.
-func (c *controller) knows(name []byte) bool {
+// hasAppliedRead reports whether this node has applied everything that was committed when the ReadIndex request with
+// this name was sent. Only the latest response counts.
+func (c *controller) hasAppliedRead(name []byte) bool {
 	return bytes.Equal(c.lastReadState.RequestCtx, name) && c.applied >= c.lastReadState.Index
 }
 
-// CaughtUp reports whether this node has applied everything that was committed when askReadIndex got its response or,
-// on the leader, when it was elected.
+// CaughtUp reports whether this node has applied everything that was committed when requestReadIndex got its response
+// or, on the leader, when it was elected.
 func (c *controller) CaughtUp() bool {
 	return c.Leads() || c.readIndex > 0 && c.applied >= c.readIndex
 }
@@ -518,9 +519,9 @@ func (c *controller) apply(e *raftpb.Entry) (b appliedBatch, ok bool, err error)
 			return appliedBatch{}, false, fmt.Errorf("metadata entry %d: %w", e.GetIndex(), err)
 		}
 		if id := change.GetNodeId(); c.Member(nodeOfRaftID(id)) {
-			delete(c.unheard, id)
+			delete(c.awaitingResponse, id)
 		} else {
-			c.unheard[id] = e.GetIndex()
+			c.awaitingResponse[id] = e.GetIndex()
 		}
 		c.conf = c.raft.ApplyConfChange(change)
 		return appliedBatch{Own: own != nil}, own != nil, nil

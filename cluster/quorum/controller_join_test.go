@@ -105,7 +105,7 @@ func TestController_delayed_responses_of_a_node_that_was_replaced_do_not_count(t
 		t.Errorf("it is taken to have entry %d", p.Match)
 	}
 	delete(q.cut, raftID(1))
-	q.disks[1] = controllerState{voters: q.disks[0].voters, newcomer: true}
+	q.disks[1] = controllerState{voters: q.disks[0].voters, joining: true}
 	q.restart(1)
 	if err := q.cores[1].step(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &leader, To: &late, Term: &term,
 		Commit: &index}); err != nil {

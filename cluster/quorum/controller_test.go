@@ -238,7 +238,7 @@ func TestController_three_nodes(t *testing.T) {
 		}
 	})
 	t.Run("what comes while the leadership is handed over is for the next leader", func(t *testing.T) {
-		testkit.Check(t, q.cores[1].proposeChange(VoterChange{Kind: handOver, Node: 0}))
+		testkit.Check(t, q.cores[1].proposeChange(VoterChange{Kind: transferLeader, Node: 0}))
 		if _, _, err := q.cores[1].propose(metadatatest.Records(metadatatest.TopicRecords("early", 3, 1)...),
 			metadata.Env{}); !errors.Is(err,
 			ErrNotController) {
@@ -306,7 +306,7 @@ func TestController_the_only_voter_is_not_caught_up_before_its_first_entry_is_du
 		_, err = c.written(out.write)
 		testkit.Check(t, err)
 	}
-	c.askReadIndex()
+	c.requestReadIndex()
 	_, err := c.work()
 	testkit.Check(t, err)
 	if c.CaughtUp() {

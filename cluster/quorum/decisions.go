@@ -77,7 +77,7 @@ func (c *controller) proposeChange(v VoterChange) error {
 		return ErrNotController
 	}
 	id := raftID(v.Node)
-	if v.Kind == handOver {
+	if v.Kind == transferLeader {
 		c.transferLeadership(v.Node)
 		return nil
 	}

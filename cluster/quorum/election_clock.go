@@ -63,7 +63,7 @@ func (c *electionClock) timeoutMillis(s clockState) int64 {
 	if s.leaderKnown || s.term <= c.ledTerm {
 		return c.raftMillis * slowdown
 	}
-	return max(doubled(c.electionMillis, c.failedElections(s.term)+1, maxElectionBackoff*c.electionMillis),
+	return max(exponentialBackoff(c.electionMillis, c.failedElections(s.term)+1, maxElectionBackoff*c.electionMillis),
 		c.electionMillis*slowdown)
 }
 

@@ -39,21 +39,21 @@ type peerTracker struct {
 	// leader is the last known leader, or -1.
 	leader      int32
 	leaderHeard int64 // time of leader's last message
-	// losses has the nodes whose process has exited, by ID.
-	losses map[int32]loss
-	// silent has the brokers whose heartbeats are overdue at the controller.
-	silent   map[int32]lastContact
+	// exits has the nodes whose process has exited, by ID.
+	exits map[int32]reportedExit
+	// overdue has the brokers whose heartbeats are overdue at the controller.
+	overdue  map[int32]lastContact
 	election *fastElection // nil if no fast election is in progress
 	// holdUntil is the earliest time to campaign again, after a slow write of a vote.
-	holdUntil int64
-	leftAt    int64 // when a fast election was last abandoned
+	holdUntil   int64
+	abandonedAt int64 // when a fast election was last abandoned
 }
 
 // lastContact is when the active controller last heard from a broker that was registered with epoch (0: unknown).
 type lastContact struct{ at, epoch int64 }
 
-// loss is a reported exit.
-type loss struct {
+// reportedExit is a reported exit.
+type reportedExit struct {
 	exit  ProcessExit
 	at    int64
 	index uint64 // metadata index at that time; a broker that registered later is a new process
@@ -82,17 +82,18 @@ type electionStep struct {
 }
 
 func newPeerTracker(self int32) *peerTracker {
-	return &peerTracker{self: self, leader: -1, losses: map[int32]loss{}, silent: map[int32]lastContact{},
-		leftAt: -fastElectionCooldownMillis}
+	return &peerTracker{self: self, leader: -1, exits: map[int32]reportedExit{}, overdue: map[int32]lastContact{},
+		abandonedAt: -fastElectionCooldownMillis}
 }
 
-// heard records a message from another node. leads is set if that node leads the quorum, as far as this node knows.
-func (p *peerTracker) heard(now int64, node int32, leads bool) {
+// recordMessage records a message from another node. leads is set if that node leads the quorum, as far as this node
+// knows.
+func (p *peerTracker) recordMessage(now int64, node int32, leads bool) {
 	if leads {
 		p.leader, p.leaderHeard = node, now
 	}
-	if l, lost := p.losses[node]; lost && now-l.at >= staleMessageMillis {
-		delete(p.losses, node)
+	if l, lost := p.exits[node]; lost && now-l.at >= staleMessageMillis {
+		delete(p.exits, node)
 		if p.election != nil && p.election.lost == node {
 			p.election = nil // a false alarm
 		}
@@ -100,16 +101,16 @@ func (p *peerTracker) heard(now int64, node int32, leads bool) {
 }
 
 // recordOverdue records the overdue brokers from a heartbeat response.
-func (p *peerTracker) recordOverdue(now int64, list []Silence) {
-	clear(p.silent)
+func (p *peerTracker) recordOverdue(now int64, list []OverdueBroker) {
+	clear(p.overdue)
 	for _, s := range list {
-		p.silent[s.BrokerID] = lastContact{now - s.Millis, s.BrokerEpoch}
+		p.overdue[s.BrokerID] = lastContact{now - s.Millis, s.BrokerEpoch}
 	}
 }
 
 // hasExited reports whether a node's process has exited and no new one has registered in img since.
 func (p *peerTracker) hasExited(node int32, img *metadata.Image) bool {
-	l, lost := p.losses[node]
+	l, lost := p.exits[node]
 	b := img.Broker(node)
 	return lost && l.exit.Concerns(img) && (b == nil || uint64(b.Epoch) <= l.index)
 }
@@ -120,7 +121,7 @@ func (p *peerTracker) onLost(now int64, exit ProcessExit, img *metadata.Image, q
 	if node == p.self {
 		return electionStep{}
 	}
-	p.losses[node] = loss{exit: exit, at: now, index: img.Index}
+	p.exits[node] = reportedExit{exit: exit, at: now, index: img.Index}
 	if node == q.LeaderID && slices.Contains(q.Voters, p.self) && (p.election == nil || p.election.lost != node) {
 		turn := p.turn(img, q)
 		p.election = &fastElection{lost: node, since: now, turn: turn,
@@ -142,7 +143,7 @@ func (p *peerTracker) turn(img *metadata.Image, q Quorum) (turn int64) {
 // onCandidacy is called when this node has become a candidate through Raft's timeout and there is a competing
 // candidate. Each candidate then campaigns once more in its turn, rather than after another election timeout.
 func (p *peerTracker) onCandidacy(now int64, img *metadata.Image, q Quorum) electionStep {
-	if p.election != nil || now-p.leftAt < fastElectionCooldownMillis {
+	if p.election != nil || now-p.abandonedAt < fastElectionCooldownMillis {
 		return electionStep{}
 	}
 	turn := p.turn(img, q)
@@ -192,7 +193,7 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 		step.Campaign = !candidate || h.split
 		h.tries++
 		if h.tries >= maxFastElectionTries || candidate && h.split {
-			p.election, p.leftAt = nil, now
+			p.election, p.abandonedAt = nil, now
 			return step
 		}
 		h.next = now + electionRetryMillis
@@ -206,17 +207,17 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 
 // takeover returns the initial state for a new supervisor on this node: the overdue brokers, and those whose process
 // has exited. img is the latest image.
-func (p *peerTracker) takeover(now int64, img *metadata.Image) (silent []Silence, lost []int32) {
-	for _, id := range slices.Sorted(maps.Keys(p.silent)) {
-		if last := p.silent[id]; id != p.leader {
-			silent = append(silent, Silence{BrokerID: id, BrokerEpoch: last.epoch, Millis: max(now-last.at, 0)})
+func (p *peerTracker) takeover(now int64, img *metadata.Image) (silent []OverdueBroker, lost []int32) {
+	for _, id := range slices.Sorted(maps.Keys(p.overdue)) {
+		if last := p.overdue[id]; id != p.leader {
+			silent = append(silent, OverdueBroker{BrokerID: id, BrokerEpoch: last.epoch, Millis: max(now-last.at, 0)})
 		}
 	}
 	if p.leader >= 0 && p.leader != p.self {
-		silent = append(silent, Silence{BrokerID: p.leader, Millis: max(now-p.leaderHeard, 0)})
+		silent = append(silent, OverdueBroker{BrokerID: p.leader, Millis: max(now-p.leaderHeard, 0)})
 	}
-	for _, id := range slices.Sorted(maps.Keys(p.losses)) {
-		if p.hasExited(id, img) && now-p.losses[id].at < exitMemoryMillis {
+	for _, id := range slices.Sorted(maps.Keys(p.exits)) {
+		if p.hasExited(id, img) && now-p.exits[id].at < exitMemoryMillis {
 			lost = append(lost, id)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func runFastElection(self int32, q Quorum,
 	events map[int64]func(p *peerTracker, q *Quorum)) (campaigns []int64, forgets int) {
 	p := newPeerTracker(self)
-	p.heard(900, 3, true)
+	p.recordMessage(900, 3, true)
 	note := func(now int64, step electionStep) {
 		if step.Forget {
 			forgets++
@@ -62,10 +62,11 @@ func TestFastElection(t *testing.T) {
 		{"a leader that is lost to nobody's surprise is another node", 1, Quorum{LeaderID: 2, Voters: []int32{1, 2, 3}}, nil,
 			nil, false},
 		{"a message that was on its way is no sign of life", 1, following,
-			events{1050: func(p *peerTracker, q *Quorum) { p.heard(1050, 3, true); q.LeaderID = 3 }},
+			events{1050: func(p *peerTracker, q *Quorum) { p.recordMessage(1050, 3, true); q.LeaderID = 3 }},
 			[]int64{1010, 1160, 1310, 1460, 1610, 1760, 1910, 2060}, true},
 		{"a later one is", 1, following,
-			events{1150: func(p *peerTracker, q *Quorum) { p.heard(1150, 3, true); q.LeaderID = 3 }}, []int64{1010}, true},
+			events{1150: func(p *peerTracker, q *Quorum) { p.recordMessage(1150, 3, true); q.LeaderID = 3 }}, []int64{1010},
+			true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			campaigns, forgets := runFastElection(c.self, c.q, c.events)
@@ -134,13 +135,13 @@ func TestFastElection(t *testing.T) {
 
 func TestFastElection_initial_state_of_the_next_controller(t *testing.T) {
 	p := newPeerTracker(1)
-	p.heard(5000, 3, true)
-	p.recordOverdue(5000, []Silence{{BrokerID: 2, Millis: 700}, {BrokerID: 3, Millis: 5}})
+	p.recordMessage(5000, 3, true)
+	p.recordOverdue(5000, []OverdueBroker{{BrokerID: 2, Millis: 700}, {BrokerID: 3, Millis: 5}})
 	// Older news, which the last controller has acted on.
 	p.onLost(1000, ProcessExit{Node: 5}, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
 	p.onLost(6000, ProcessExit{Node: 3}, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
 	silent, lost := p.takeover(6100, &metadata.Image{})
-	if want := []Silence{{BrokerID: 2, Millis: 1800}, {BrokerID: 3, Millis: 1100}}; !slices.Equal(silent, want) {
+	if want := []OverdueBroker{{BrokerID: 2, Millis: 1800}, {BrokerID: 3, Millis: 1100}}; !slices.Equal(silent, want) {
 		t.Errorf("silent %v, not %v", silent, want)
 	}
 	if !slices.Equal(lost, []int32{3}) {

@@ -34,8 +34,8 @@ const (
 	HeartbeatStaleEpoch
 )
 
-// HeartbeatAnswer is the active controller's response to a Heartbeat.
-type HeartbeatAnswer struct {
+// HeartbeatResponse is the active controller's response to a Heartbeat.
+type HeartbeatResponse struct {
 	Status HeartbeatStatus
 	// Fenced is set if the broker is fenced.
 	Fenced bool
@@ -44,11 +44,11 @@ type HeartbeatAnswer struct {
 	// MayStop is set when a controlled shutdown is complete.
 	MayStop bool
 	// Silent lists the brokers whose heartbeats are overdue, so that the next controller can continue their sessions.
-	Silent []Silence
+	Silent []OverdueBroker
 }
 
-// Silence describes a broker whose heartbeats are overdue, with the time since its last one.
-type Silence struct {
+// OverdueBroker describes a broker whose heartbeats are overdue, with the time since its last one.
+type OverdueBroker struct {
 	BrokerID int32
 	Millis   int64
 	// BrokerEpoch identifies the broker's registration. Older controllers omit it.

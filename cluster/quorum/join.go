@@ -24,8 +24,8 @@ type JoinRequest struct {
 	Formation string `json:",omitempty"`
 }
 
-// JoinAnswer is the response to a JoinRequest. It holds what the node needs to start in the cluster.
-type JoinAnswer struct {
+// JoinResponse is the response to a JoinRequest. It holds what the node needs to start in the cluster.
+type JoinResponse struct {
 	NodeID    int32
 	ClusterID string
 	// Voters are the initial voters of the metadata log. The log has all later changes.

@@ -27,18 +27,18 @@ type leaderBalance struct {
 	at       int64 // end of the current interval
 	pending  bool  // brokers have come back since leadership was last balanced
 	since    int64 // when pending was set
-	// lookAt is when to check the partitions next.
-	lookAt int64
+	// checkAt is when to check the partitions next.
+	checkAt int64
 }
 
 func (l *leaderBalance) begin(at, interval int64) {
 	l.interval, l.at = interval, at+interval
-	l.returned(at) // the previous controller may have left work undone
+	l.onBrokerReturned(at) // the previous controller may have left work undone
 }
 
-// returned records that a broker may lead again.
-func (l *leaderBalance) returned(at int64) {
-	l.pending, l.since, l.lookAt = true, at, at+balanceSettleMillis
+// onBrokerReturned records that a broker may lead again.
+func (l *leaderBalance) onBrokerReturned(at int64) {
+	l.pending, l.since, l.checkAt = true, at, at+balanceSettleMillis
 }
 
 // due reports whether it is time to balance. The caller must then do so.
@@ -47,18 +47,18 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 		l.at = s.at + l.interval
 		return true
 	}
-	if !l.pending || s.at < l.lookAt {
+	if !l.pending || s.at < l.checkAt {
 		return false
 	}
 	for _, info := range img.Brokers() {
 		b := s.brokers[info.ID]
 		if info.Draining && !info.Fenced || !info.Fenced &&
-			s.at-b.since < doubled(balanceSettleMillis, b.fencings.recent(s.at), l.interval) {
-			l.lookAt = s.at + balanceCheckMillis
+			s.at-b.since < exponentialBackoff(balanceSettleMillis, b.fencings.recent(s.at), l.interval) {
+			l.checkAt = s.at + balanceCheckMillis
 			return false
 		}
 	}
-	l.lookAt = s.at + balanceCheckMillis
+	l.checkAt = s.at + balanceCheckMillis
 	ready, waiting := misplacedLeaders(img)
 	if ready == 0 && waiting == 0 {
 		l.pending = false
@@ -68,8 +68,8 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 	return ready > 0 && (waiting == 0 || s.at-l.since >= balanceMaxWaitMillis)
 }
 
-// doubled returns millis * 2^(times-1), capped at most.
-func doubled(millis int64, times int, most int64) int64 {
+// exponentialBackoff returns millis * 2^(times-1), capped at most.
+func exponentialBackoff(millis int64, times int, most int64) int64 {
 	for range times - 1 {
 		millis = min(2*millis, most)
 	}

@@ -10,21 +10,21 @@ import (
 const (
 	// HeartbeatTimeoutMillis is how long a broker waits for a response before it sends the next heartbeat.
 	HeartbeatTimeoutMillis = 500
-	// heartbeatAgainMillis is the backoff after a heartbeat that failed or found no controller.
-	heartbeatAgainMillis = 100
+	// heartbeatRetryMillis is the backoff after a heartbeat that failed or found no controller.
+	heartbeatRetryMillis = 100
 	// drainHeartbeatMillis is the heartbeat interval during a controlled shutdown.
 	drainHeartbeatMillis = 50
-	// registerAgainMillis is the backoff after a failed registration. It doubles up to maxRegisterAgainMillis.
-	registerAgainMillis    = 100
-	maxRegisterAgainMillis = 2_000
-	// RegisterRefusedMillis is how long a broker retries a rejected registration: the broker that it replaces may not be
+	// registerBackoffMillis is the backoff after a failed registration. It doubles up to maxRegisterBackoffMillis.
+	registerBackoffMillis    = 100
+	maxRegisterBackoffMillis = 2_000
+	// RegisterRejectedMillis is how long a broker retries a rejected registration: the broker that it replaces may not be
 	// fenced yet.
-	RegisterRefusedMillis = 15_000
+	RegisterRejectedMillis = 15_000
 	// drainMillis is the maximum duration of a controlled shutdown.
 	drainMillis = 8_000
-	// drainSilenceMillis is how long a draining broker waits for an unresponsive controller: the whole cluster may be
+	// drainUnresponsiveMillis is how long a draining broker waits for an unresponsive controller: the whole cluster may be
 	// stopping.
-	drainSilenceMillis = 3_000
+	drainUnresponsiveMillis = 3_000
 )
 
 // BrokerState is a state in a broker's lifecycle.
@@ -68,7 +68,7 @@ func (s BrokerState) String() string {
 // broker for missing heartbeats. Without a lease a broker must not act as a leader for clients: its partitions may have
 // new leaders, and it may be the last to learn that. So an isolated broker rejects its clients rather than keep them
 // waiting for acknowledgements that cannot come. The lease runs on the broker's own clock, which includes pauses of the
-// process. It does not cover partitions that are moved deliberately or after a reported exit: see AwaitNewest.
+// process. It does not cover partitions that are moved deliberately or after a reported exit: see AwaitLatestMetadata.
 type Lifecycle struct {
 	nodeID int32
 	// heartbeat is the interval between heartbeats.
@@ -77,13 +77,13 @@ type Lifecycle struct {
 	session int64
 
 	// epoch is the broker epoch, or -1 if the broker isn't registered.
-	epoch       int64
-	again       bool // this process has registered the broker before
-	registering bool
-	registerAt  int64 // when to register next
-	registerGap int64
-	refusedAt   int64 // when the controller started to reject the registration, or 0
-	err         error // why the broker has given up, or nil
+	epoch           int64
+	again           bool // this process has registered the broker before
+	registering     bool
+	registerAt      int64 // when to register next
+	registerBackoff int64
+	rejectedAt      int64 // when the controller started to reject the registration, or 0
+	err             error // why the broker has given up, or nil
 
 	sent     int64 // when the latest heartbeat was sent
 	waiting  bool  // the latest heartbeat has no response yet
@@ -129,7 +129,7 @@ type lifecycleStep struct {
 
 func NewLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64) *Lifecycle {
 	return &Lifecycle{nodeID: nodeID, heartbeat: heartbeatMillis, session: sessionMillis, epoch: -1,
-		registerGap: registerAgainMillis}
+		registerBackoff: registerBackoffMillis}
 }
 
 // State returns the broker's state.
@@ -190,10 +190,10 @@ func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 	step.WakeAt = now + l.heartbeat
 	if l.drain && !l.mayStop {
 		from := max(l.drainAt, l.lastResponseAt)
-		if l.epoch < 0 || l.Alone() || now-l.drainAt >= drainMillis || now-from >= drainSilenceMillis {
+		if l.epoch < 0 || l.AllOthersStopping() || now-l.drainAt >= drainMillis || now-from >= drainUnresponsiveMillis {
 			l.mayStop = true
 		}
-		step.WakeAt = min(l.drainAt+drainMillis, from+drainSilenceMillis)
+		step.WakeAt = min(l.drainAt+drainMillis, from+drainUnresponsiveMillis)
 	}
 	if l.mayStop || l.err != nil {
 		return step
@@ -254,27 +254,27 @@ func (l *Lifecycle) sendSoon(now int64) { l.nextAt = min(l.nextAt, now) }
 func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	l.registering = false
 	if err == nil {
-		l.epoch, l.again, l.registerGap, l.refusedAt = epoch, true, registerAgainMillis, 0
+		l.epoch, l.again, l.registerBackoff, l.rejectedAt = epoch, true, registerBackoffMillis, 0
 		l.heard, l.waiting, l.leaseEnd, l.unfenced, l.nextAt = false, false, 0, false, now
 		l.MetadataApplied(now, l.applied, l.info) // the image may have the registration already
 		return
 	}
-	l.registerAt = now + l.registerGap
-	l.registerGap = min(2*l.registerGap, maxRegisterAgainMillis)
-	if rejection := (*metadata.Refusal)(nil); !errors.As(err, &rejection) {
-		l.refusedAt = 0
+	l.registerAt = now + l.registerBackoff
+	l.registerBackoff = min(2*l.registerBackoff, maxRegisterBackoffMillis)
+	if rejection := (*metadata.APIError)(nil); !errors.As(err, &rejection) {
+		l.rejectedAt = 0
 		return
 	}
-	if l.refusedAt == 0 {
-		l.refusedAt = now
+	if l.rejectedAt == 0 {
+		l.rejectedAt = now
 	}
-	if now-l.refusedAt >= RegisterRefusedMillis {
+	if now-l.rejectedAt >= RegisterRejectedMillis {
 		l.err = err
 	}
 }
 
-// Answered handles the response to the heartbeat with the given send time, in the given epoch.
-func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
+// OnHeartbeatResponse handles the response to the heartbeat with the given send time, in the given epoch.
+func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, a HeartbeatResponse) {
 	if epoch != l.epoch {
 		return // the response belongs to an earlier registration
 	}
@@ -287,7 +287,7 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 		l.epoch, l.leaseEnd, l.unfenced, l.waiting, l.registerAt = -1, 0, false, false, now
 		return
 	default:
-		l.nextAt = now + min(heartbeatAgainMillis, l.interval())
+		l.nextAt = now + min(heartbeatRetryMillis, l.interval())
 		return
 	}
 	l.lastResponseAt = max(l.lastResponseAt, now)
@@ -315,7 +315,7 @@ func (l *Lifecycle) Answered(now, sent, epoch int64, a HeartbeatAnswer) {
 func (l *Lifecycle) Failed(now, sent int64) {
 	if sent == l.sent && l.waiting {
 		l.waiting = false
-		l.nextAt = now + min(heartbeatAgainMillis, l.interval())
+		l.nextAt = now + min(heartbeatRetryMillis, l.interval())
 	}
 }
 
@@ -343,8 +343,8 @@ func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.Brok
 	}
 }
 
-// Awaited reports that another broker's controlled shutdown waits for this one to report its applied index.
-func (l *Lifecycle) Awaited(now int64) { l.sendSoon(now) }
+// OnReportRequested reports that another broker's controlled shutdown waits for this one to report its applied index.
+func (l *Lifecycle) OnReportRequested(now int64) { l.sendSoon(now) }
 
 // SetReady reports that the broker can serve clients.
 func (l *Lifecycle) SetReady(now int64) {
@@ -370,11 +370,11 @@ func (l *Lifecycle) SetStalled(now int64, stalled bool) {
 	}
 }
 
-// OthersAre sets the IDs and epochs of the other active brokers.
-func (l *Lifecycle) OthersAre(others map[int32]int64) { l.others = others }
+// SetOtherBrokers sets the IDs and epochs of the other active brokers.
+func (l *Lifecycle) SetOtherBrokers(others map[int32]int64) { l.others = others }
 
-// OtherStops records that another broker, registered with the given epoch, is shutting down.
-func (l *Lifecycle) OtherStops(id int32, epoch int64) {
+// OnBrokerStopping records that another broker, registered with the given epoch, is shutting down.
+func (l *Lifecycle) OnBrokerStopping(id int32, epoch int64) {
 	if epoch < 0 {
 		return
 	}
@@ -386,19 +386,19 @@ func (l *Lifecycle) OtherStops(id int32, epoch int64) {
 	}
 }
 
-// OtherGone records that another broker's process has exited. It comes back with another epoch.
-func (l *Lifecycle) OtherGone(id int32) {
+// OnBrokerExited records that another broker's process has exited. It comes back with another epoch.
+func (l *Lifecycle) OnBrokerExited(id int32) {
 	if epoch, ok := l.others[id]; ok {
-		l.OtherStops(id, epoch)
+		l.OnBrokerStopping(id, epoch)
 	}
 }
 
 // maxStopping limits the number of remembered stopping brokers that aren't in this node's metadata.
 const maxStopping = 1024
 
-// Alone reports whether all other brokers have exited or are shutting down too, so that none can take over. When a
-// whole cluster is stopped, the last brokers have no majority that could approve their shutdown.
-func (l *Lifecycle) Alone() bool {
+// AllOthersStopping reports whether all other brokers have exited or are shutting down too, so that none can take over.
+// When a whole cluster is stopped, the last brokers have no majority that could approve their shutdown.
+func (l *Lifecycle) AllOthersStopping() bool {
 	for id, epoch := range l.others {
 		if said, stops := l.stopping[id]; !stops || said != epoch {
 			return false

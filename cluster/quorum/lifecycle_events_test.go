@@ -13,21 +13,23 @@ func TestLifecycle_SendsAHeartbeatEarlyOnlyForNews(t *testing.T) {
 		event func(*Lifecycle)
 		next  int64
 	}{
-		"nothing":             {func(*Lifecycle) {}, 1300},
-		"other metadata":      {func(l *Lifecycle) { l.MetadataApplied(1100, 9, unchanged) }, 1300},
-		"ready again":         {func(l *Lifecycle) { l.SetReady(1100) }, 1300},
-		"still not stalled":   {func(l *Lifecycle) { l.SetStalled(1100, false) }, 1300},
-		"a late failure":      {func(l *Lifecycle) { l.Failed(1100, 1050) }, 1300},
-		"a stalled disk":      {func(l *Lifecycle) { l.SetStalled(1100, true) }, 1100},
-		"another's shutdown":  {func(l *Lifecycle) { l.Awaited(1100) }, 1100},
-		"a new controller":    {func(l *Lifecycle) { l.Next(1300); l.ControllerMoved(1100) }, 1100},
-		"its removal":         {func(l *Lifecycle) { l.MetadataApplied(1100, 9, nil) }, 1100},
-		"a newer process":     {func(l *Lifecycle) { l.MetadataApplied(1100, 9, newer) }, 1100},
-		"no response":         {func(l *Lifecycle) { l.Next(1300) }, 1800},
-		"a failure":           {func(l *Lifecycle) { l.Failed(1310, l.Next(1300).Sent) }, 1410},
-		"an earlier failure":  {func(l *Lifecycle) { l.Next(1300); l.Failed(1310, 1050) }, 1800},
-		"a timely response":   {func(l *Lifecycle) { l.Answered(2300, l.Next(2290).Sent, 7, HeartbeatAnswer{}) }, 2540},
-		"a response too late": {func(l *Lifecycle) { l.Answered(2301, l.Next(2290).Sent, 7, HeartbeatAnswer{}) }, 2301},
+		"nothing":            {func(*Lifecycle) {}, 1300},
+		"other metadata":     {func(l *Lifecycle) { l.MetadataApplied(1100, 9, unchanged) }, 1300},
+		"ready again":        {func(l *Lifecycle) { l.SetReady(1100) }, 1300},
+		"still not stalled":  {func(l *Lifecycle) { l.SetStalled(1100, false) }, 1300},
+		"a late failure":     {func(l *Lifecycle) { l.Failed(1100, 1050) }, 1300},
+		"a stalled disk":     {func(l *Lifecycle) { l.SetStalled(1100, true) }, 1100},
+		"another's shutdown": {func(l *Lifecycle) { l.OnReportRequested(1100) }, 1100},
+		"a new controller":   {func(l *Lifecycle) { l.Next(1300); l.ControllerMoved(1100) }, 1100},
+		"its removal":        {func(l *Lifecycle) { l.MetadataApplied(1100, 9, nil) }, 1100},
+		"a newer process":    {func(l *Lifecycle) { l.MetadataApplied(1100, 9, newer) }, 1100},
+		"no response":        {func(l *Lifecycle) { l.Next(1300) }, 1800},
+		"a failure":          {func(l *Lifecycle) { l.Failed(1310, l.Next(1300).Sent) }, 1410},
+		"an earlier failure": {func(l *Lifecycle) { l.Next(1300); l.Failed(1310, 1050) }, 1800},
+		"a timely response": {func(l *Lifecycle) { l.OnHeartbeatResponse(2300, l.Next(2290).Sent, 7, HeartbeatResponse{}) },
+			2540},
+		"a response too late": {func(l *Lifecycle) { l.OnHeartbeatResponse(2301, l.Next(2290).Sent, 7, HeartbeatResponse{}) },
+			2301},
 	} {
 		l := aliveBroker(t)
 		c.event(l)
@@ -41,7 +43,7 @@ func TestLifecycle_SendsAHeartbeatEarlyOnlyForNews(t *testing.T) {
 func TestLifecycle_StandingFollowsTheLease(t *testing.T) {
 	l := NewLifecycle(2, 250, 2500)
 	l.Registered(10, 0, nil)
-	l.Answered(10, l.Next(10).Sent, 0, HeartbeatAnswer{Fenced: true})
+	l.OnHeartbeatResponse(10, l.Next(10).Sent, 0, HeartbeatResponse{Fenced: true})
 	if l.Standing(10) != StandingCurrent || l.State() != BrokerFenced {
 		t.Errorf("before its first lease, the broker is %v with standing %v", l.State(), l.Standing(10))
 	}
@@ -49,7 +51,7 @@ func TestLifecycle_StandingFollowsTheLease(t *testing.T) {
 	if l.Standing(3549) != StandingCurrent || l.Standing(3550) != StandingLeaseExpired {
 		t.Error("the standing doesn't change when the lease ends")
 	}
-	l.Answered(3600, l.Next(3600).Sent, 7, HeartbeatAnswer{Fenced: true})
+	l.OnHeartbeatResponse(3600, l.Next(3600).Sent, 7, HeartbeatResponse{Fenced: true})
 	if l.Standing(3600) != StandingFenced {
 		t.Errorf("a fenced broker's standing is %v", l.Standing(3600))
 	}

@@ -25,7 +25,7 @@ func aliveBroker(t *testing.T) *Lifecycle {
 		*h != (Heartbeat{BrokerID: 2, BrokerEpoch: 7, Applied: 7, Ready: true, HeardMillis: -1}) {
 		t.Fatalf("heartbeat %+v", h)
 	}
-	l.Answered(1040, s.Sent, 7, HeartbeatAnswer{Fenced: true})
+	l.OnHeartbeatResponse(1040, s.Sent, 7, HeartbeatResponse{Fenced: true})
 	if l.MayLead(1040) || l.State() != BrokerFenced {
 		t.Fatal("a fenced broker leads")
 	}
@@ -34,7 +34,7 @@ func aliveBroker(t *testing.T) *Lifecycle {
 	if s.Heartbeat == nil || s.Heartbeat.HeardMillis != 20 {
 		t.Fatal("it doesn't ask for a lease as soon as it is unfenced", s)
 	}
-	l.Answered(1060, s.Sent, 7, HeartbeatAnswer{LeaseMillis: 2500})
+	l.OnHeartbeatResponse(1060, s.Sent, 7, HeartbeatResponse{LeaseMillis: 2500})
 	if !l.MayLead(1060) || l.State() != BrokerUnfenced {
 		t.Fatal("it has no lease", l.State())
 	}
@@ -49,23 +49,29 @@ func TestLifecycle_lease(t *testing.T) {
 	}{
 		{"is counted from when the heartbeat was sent", func(*Lifecycle) {}, 3550},
 		{"goes on with the next answer",
-			func(l *Lifecycle) { l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{LeaseMillis: 2500}) }, 3800},
+			func(l *Lifecycle) {
+				l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{LeaseMillis: 2500})
+			}, 3800},
 		{"isn't shortened by one that promises less",
-			func(l *Lifecycle) { l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{LeaseMillis: 100}) }, 3550},
+			func(l *Lifecycle) {
+				l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{LeaseMillis: 100})
+			}, 3550},
 		{"doesn't go on with one that promises nothing",
-			func(l *Lifecycle) { l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{}) }, 3550},
+			func(l *Lifecycle) { l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{}) }, 3550},
 		{"ends with the news that the broker is fenced",
-			func(l *Lifecycle) { l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{Fenced: true}) }, 1400},
+			func(l *Lifecycle) { l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{Fenced: true}) }, 1400},
 		{"ends with the metadata that say so",
 			func(l *Lifecycle) { l.MetadataApplied(1400, 9, &metadata.BrokerInfo{ID: 2, Epoch: 7, Fenced: true}) }, 1400},
 		{"ends when the broker isn't known", func(l *Lifecycle) {
-			l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{Status: HeartbeatUnknownBroker, Fenced: true})
+			l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{Status: HeartbeatUnknownBroker, Fenced: true})
 		}, 1400},
 		{"isn't renewed by the answer to an earlier life's",
-			func(l *Lifecycle) { l.Answered(1400, l.Next(1300).Sent, 6, HeartbeatAnswer{LeaseMillis: 2500}) }, 3550},
+			func(l *Lifecycle) {
+				l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 6, HeartbeatResponse{LeaseMillis: 2500})
+			}, 3550},
 		{"isn't ended by an answer that was overtaken", func(l *Lifecycle) {
-			l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{LeaseMillis: 2500})
-			l.Answered(1410, 1040, 7, HeartbeatAnswer{Fenced: true})
+			l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{LeaseMillis: 2500})
+			l.OnHeartbeatResponse(1410, 1040, 7, HeartbeatResponse{Fenced: true})
 		}, 3800},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -84,7 +90,7 @@ func TestLifecycle_a_lease_that_ended_before_it_came(t *testing.T) {
 	l := aliveBroker(t)
 	sent := l.Next(1300).Sent
 	l.Next(3700)
-	l.Answered(9000, sent, 7, HeartbeatAnswer{LeaseMillis: 2500})
+	l.OnHeartbeatResponse(9000, sent, 7, HeartbeatResponse{LeaseMillis: 2500})
 	if l.LeaseEnd() != 0 || l.MayLead(9000) {
 		t.Error("a lease of the past is taken")
 	}
@@ -99,7 +105,7 @@ func TestLifecycle_heartbeats(t *testing.T) {
 			if s.Heartbeat != nil {
 				sent = append(sent, now)
 				if response {
-					l.Answered(now, s.Sent, 7, HeartbeatAnswer{LeaseMillis: 2500})
+					l.OnHeartbeatResponse(now, s.Sent, 7, HeartbeatResponse{LeaseMillis: 2500})
 				}
 			}
 			if s.WakeAt <= now {
@@ -128,7 +134,7 @@ func TestLifecycle_heartbeats(t *testing.T) {
 	// The controller doesn't count a heartbeat from a broker that got no response for so long, so the next one follows at
 	// once.
 	s := l.Next(3610)
-	l.Answered(3620, s.Sent, 7, HeartbeatAnswer{})
+	l.OnHeartbeatResponse(3620, s.Sent, 7, HeartbeatResponse{})
 	if s := l.Next(3620); s.Heartbeat == nil || s.Heartbeat.HeardMillis != 10 {
 		t.Error("it waits with the heartbeat that counts", s)
 	}
@@ -142,7 +148,7 @@ func TestLifecycle_a_full_disk_is_reported_immediately(t *testing.T) {
 		t.Fatal("the controller isn't told", s)
 	}
 	l.SetFull(1080, false)
-	l.Answered(1090, s.Sent, 7, HeartbeatAnswer{LeaseMillis: 2500})
+	l.OnHeartbeatResponse(1090, s.Sent, 7, HeartbeatResponse{LeaseMillis: 2500})
 	if s := l.Next(1090); s.Heartbeat == nil || s.Heartbeat.Full {
 		t.Error("it isn't told that there is room again", s)
 	}
@@ -151,7 +157,7 @@ func TestLifecycle_a_full_disk_is_reported_immediately(t *testing.T) {
 func TestLifecycle_registers_again(t *testing.T) {
 	for _, status := range []HeartbeatStatus{HeartbeatUnknownBroker, HeartbeatStaleEpoch} {
 		l := aliveBroker(t)
-		l.Answered(1400, l.Next(1300).Sent, 7, HeartbeatAnswer{Status: status})
+		l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{Status: status})
 		s := l.Next(1400)
 		if !s.Register || !s.Again || l.State() != BrokerUnregistered {
 			t.Error(status, s, l.State())
@@ -163,7 +169,7 @@ func TestLifecycle_registers_again(t *testing.T) {
 		if s := l.Next(1420); s.Heartbeat == nil || s.Heartbeat.BrokerEpoch != 9 || s.Heartbeat.HeardMillis != -1 {
 			t.Error("after another registration", s.Heartbeat)
 		}
-		l.Answered(1430, 1300, 7, HeartbeatAnswer{Status: status})
+		l.OnHeartbeatResponse(1430, 1300, 7, HeartbeatResponse{Status: status})
 		if l.State() == BrokerUnregistered {
 			t.Error("an answer to the earlier life ends this one")
 		}
@@ -182,7 +188,7 @@ func TestLifecycle_continues_with_a_registration(t *testing.T) {
 }
 
 func TestLifecycle_a_registration_that_is_rejected(t *testing.T) {
-	taken := metadata.Refuse(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
+	taken := metadata.NewAPIError(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
 	l := NewLifecycle(2, 250, 2500)
 	tries, last := 0, int64(0)
 	for now := int64(1000); now < 40_000; now += 10 {
@@ -205,22 +211,25 @@ func TestLifecycle_a_registration_that_is_rejected(t *testing.T) {
 func TestLifecycle_drain_REPL_09(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		answer func(now int64) (HeartbeatAnswer, bool)
+		answer func(now int64) (HeartbeatResponse, bool)
 		stops  int64
 	}{
-		{"it stops when it may", func(now int64) (HeartbeatAnswer, bool) {
-			return HeartbeatAnswer{MayStop: now >= 2300},
+		{"it stops when it may", func(now int64) (HeartbeatResponse, bool) {
+			return HeartbeatResponse{MayStop: now >= 2300},
 				true
 		}, 2300},
-		{"it doesn't wait for ever", func(int64) (HeartbeatAnswer, bool) { return HeartbeatAnswer{LeaseMillis: 2500}, true },
+		{"it doesn't wait for ever", func(int64) (HeartbeatResponse, bool) {
+			return HeartbeatResponse{LeaseMillis: 2500},
+				true
+		},
 			2000 + drainMillis},
-		{"nor for a controller that is gone", func(int64) (HeartbeatAnswer, bool) { return HeartbeatAnswer{}, false },
-			2000 + drainSilenceMillis},
-		{"a controller that answers again is waited for", func(now int64) (HeartbeatAnswer, bool) {
-			return HeartbeatAnswer{MayStop: now >= 7000}, now < 3000 || now >= 5500
+		{"nor for a controller that is gone", func(int64) (HeartbeatResponse, bool) { return HeartbeatResponse{}, false },
+			2000 + drainUnresponsiveMillis},
+		{"a controller that answers again is waited for", func(now int64) (HeartbeatResponse, bool) {
+			return HeartbeatResponse{MayStop: now >= 7000}, now < 3000 || now >= 5500
 		}, 7000},
-		{"a broker that isn't registered any more has nothing to wait for", func(int64) (HeartbeatAnswer, bool) {
-			return HeartbeatAnswer{Status: HeartbeatUnknownBroker}, true
+		{"a broker that isn't registered any more has nothing to wait for", func(int64) (HeartbeatResponse, bool) {
+			return HeartbeatResponse{Status: HeartbeatUnknownBroker}, true
 		}, 2000},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -234,7 +243,7 @@ func TestLifecycle_drain_REPL_09(t *testing.T) {
 						t.Fatal("it doesn't say that it wants to stop")
 					}
 					if a, ok := c.answer(now); ok {
-						l.Answered(now, s.Sent, 7, a)
+						l.OnHeartbeatResponse(now, s.Sent, 7, a)
 					}
 				}
 				l.Next(now)
@@ -269,12 +278,12 @@ func TestLifecycle_REPL_07_the_last_broker_does_not_wait(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := NewLifecycle(1, 250, 2000)
 			l.Registered(1, 10, nil)
-			l.OthersAre(c.others)
+			l.SetOtherBrokers(c.others)
 			for id, epoch := range c.stopping {
-				l.OtherStops(id, epoch)
+				l.OnBrokerStopping(id, epoch)
 			}
 			for _, id := range c.gone {
-				l.OtherGone(id)
+				l.OnBrokerExited(id)
 			}
 			l.Next(2)
 			if l.State() != BrokerFenced {

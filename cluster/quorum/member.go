@@ -24,8 +24,8 @@ const (
 	// RaftTick is one tick of Raft's clock. A leader sends a heartbeat every heartbeatTicks. For the election timeout see
 	// electionClock.
 	RaftTick = 100 * time.Millisecond
-	// supervisionPause is the supervisor's backoff after one of its operations has failed.
-	supervisionPause = 100 * time.Millisecond
+	// supervisorBackoff is the supervisor's backoff after one of its operations has failed.
+	supervisorBackoff = 100 * time.Millisecond
 	// readIndexRetry is the interval at which a ReadIndex request is repeated.
 	readIndexRetry = 200 * time.Millisecond
 	// snapshotTimeout is the time without a response after which a snapshot sent to a follower counts as lost.
@@ -65,8 +65,8 @@ type MemberConfig struct {
 	ClusterID string
 	// Voters are the initial voters of a new metadata log. If it is nil, this node is the only voter.
 	Voters []int32
-	// Newcomer is set if the node has joined an existing cluster. It does not vote until it has caught up.
-	Newcomer bool
+	// JoinedExisting is set if the node has joined an existing cluster. It does not vote until it has caught up.
+	JoinedExisting bool
 	// Directory is the ID of the node's metadata directory. Internal is the address at which other nodes reach it.
 	Directory metadata.TopicID
 	Internal  string
@@ -82,8 +82,8 @@ type MemberConfig struct {
 	Random io.Reader
 	// Former is the metadata that clients may still have cached from before a reset, or nil.
 	Former *metadata.Former
-	// Together is set if all voters start at the same moment, so that none will find an existing leader.
-	Together bool
+	// SimultaneousStart is set if all voters start at the same moment, so that none will find an existing leader.
+	SimultaneousStart bool
 	// NowMillis is a monotonic clock. WallMillis is the wall-clock time in Unix milliseconds.
 	NowMillis, WallMillis func() int64
 	// Send sends a Raft message to another node without blocking; nil for a standalone node.
@@ -98,7 +98,7 @@ type MemberConfig struct {
 	// Disk runs a function that does I/O concurrently with the owner, which calls DiskJobDone and Drive when it has
 	// returned. Only a node in a cluster needs it.
 	Disk  func(func())
-	Reads *NewestReads
+	Reads *ReadIndexQueue
 	// SnapshotEntries is the number of entries between metadata snapshots; 0 selects the default. KeptEntries is the
 	// number of entries before a snapshot that stay in the log. It applies only if SnapshotEntries is set.
 	SnapshotEntries, KeptEntries int
@@ -119,9 +119,9 @@ type clusterState struct {
 	sup    *supervisor // nil unless this node is the controller
 	wakeAt int64       // when to call the supervisor next, at the latest
 	// supervised is the supervisor's last proposal, until its outcome has been checked.
-	supervised *Proposal
-	pausedTo   int64 // the supervisor isn't called before this time
-	asked      int64 // when a starting node last requested the commit index
+	supervised      *Proposal
+	pausedTo        int64 // the supervisor isn't called before this time
+	readIndexSentAt int64 // when a starting node last requested the commit index
 	// heard has the time of each node's last message.
 	heard       map[int32]int64
 	snapshotsTo map[uint64]int64 // when a snapshot was sent, by Raft ID
@@ -143,9 +143,9 @@ type clusterState struct {
 	stallMillis int64
 	// resignAgainAt is the earliest time for the next attempt to transfer leadership because of a stalled disk.
 	resignAgainAt int64
-	// allotted holds the node IDs assigned to joining nodes, by metadata directory. An ID belongs to the node that
+	// assignedIDs holds the node IDs assigned to joining nodes, by metadata directory. An ID belongs to the node that
 	// received it last.
-	allotted map[metadata.TopicID]allotment
+	assignedIDs map[metadata.TopicID]assignedID
 }
 
 // StoredSnapshot is the outcome of storing a snapshot.
@@ -154,20 +154,20 @@ type StoredSnapshot struct {
 	err   error
 }
 
-// OpenMember opens the metadata log. Continue with StartAlone or StartAmongOthers.
+// OpenMember opens the metadata log. Continue with StartStandalone or StartInCluster.
 func OpenMember(cfg MemberConfig) (*Member, error) {
 	m := &Member{cfg: cfg, snapshots: make(chan StoredSnapshot, 1), replaying: true,
 		env: metadata.Env{NodeID: cfg.NodeID, NewUUID: metadata.RandomUUIDs(cfg.Random), Static: cfg.Static,
 			Former: cfg.Former}}
 	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{},
 		peers:  newPeerTracker(cfg.NodeID),
-		leader: -1, allotted: map[metadata.TopicID]allotment{}, asked: -readIndexRetry.Milliseconds()}
+		leader: -1, assignedIDs: map[metadata.TopicID]assignedID{}, readIndexSentAt: -readIndexRetry.Milliseconds()}
 	var voters []uint64
 	for _, v := range cfg.Voters {
 		voters = append(voters, raftID(v))
 	}
 	log, state, err := openMetadataLog(cfg.FS, path.Join(cfg.MetadataDir, MetadataTopic+"-0"), raftID(cfg.NodeID), voters,
-		cfg.Newcomer, cfg.Send != nil || cfg.Sync, cfg.WallMillis, cfg.Logger)
+		cfg.JoinedExisting, cfg.Send != nil || cfg.Sync, cfg.WallMillis, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +177,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	if cfg.SnapshotEntries > 0 {
 		m.core.SnapshotEntries, m.core.KeptEntries = cfg.SnapshotEntries, cfg.KeptEntries
 	}
-	if cfg.Together {
+	if cfg.SimultaneousStart {
 		m.fastElectionAt = m.peers.onStart(cfg.NowMillis(), m.core.Image(), m.core.quorum())
 	}
 	m.log, m.disk.closing = log, make(chan struct{})
@@ -201,9 +201,10 @@ func (m *Member) Close(ended error) error {
 	return m.log.Close()
 }
 
-// StartAlone starts a standalone node: it wins the election, replays the log, registers the node and loads the image.
-// register returns the operation, or why the node cannot start with this metadata.
-func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) (metadata.Operation, error)) error {
+// StartStandalone starts a standalone node: it wins the election, replays the log, registers the node and loads the
+// image. register returns the operation, or why the node cannot start with this metadata.
+func (m *Member) StartStandalone(ctx context.Context, register func(*metadata.Image) (metadata.Operation,
+	error)) error {
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
 		return err
 	}
@@ -242,9 +243,9 @@ func (m *Member) StartAlone(ctx context.Context, register func(*metadata.Image) 
 // finishReplay ends the replay and passes the image to the node.
 func (m *Member) finishReplay() error {
 	m.replaying = false
-	m.core.settled()
+	m.core.markCaughtUp()
 	m.sessions.observe(m.cfg.NowMillis(), m.core.Image())
-	m.disk.queued = append(m.disk.queued, diskJob{run: m.log.settled, done: func(err error) error {
+	m.disk.queued = append(m.disk.queued, diskJob{run: m.log.markCaughtUp, done: func(err error) error {
 		if err != nil { // harmless: after a restart, the node catches up again before it votes
 			m.cfg.Logger.Warn("cannot store the state of the metadata quorum", "error", err)
 		}
@@ -282,7 +283,7 @@ func (m *Member) Receive(from int32, b []byte) {
 	if t := message.GetType(); t == raftpb.MsgVote || t == raftpb.MsgVoteResp && message.GetReject() {
 		m.contestedTerm = max(m.contestedTerm, message.GetTerm())
 	}
-	defer func() { m.peers.heard(now, from, m.core.Leader() == raftID(from)) }()
+	defer func() { m.peers.recordMessage(now, from, m.core.Leader() == raftID(from)) }()
 	err := m.core.step(message)
 	if errors.Is(err, ErrLogBehind) {
 		m.failed = fmt.Errorf(
@@ -323,7 +324,7 @@ func (m *Member) Propose(p *Proposal) {
 		return
 	}
 	if p.change != nil {
-		if err := m.core.proposeChange(*p.change); err != nil || p.change.Kind == handOver {
+		if err := m.core.proposeChange(*p.change); err != nil || p.change.Kind == transferLeader {
 			p.Finish(nil, err)
 			return
 		}
@@ -457,7 +458,7 @@ func (m *Member) send(messages []*raftpb.Message) {
 func (m *Member) publishQuorum() {
 	q := m.core.quorum()
 	m.leader = q.LeaderID
-	m.noteTerm()
+	m.trackTerm()
 	m.cfg.Changed(q)
 }
 

@@ -16,12 +16,12 @@ import (
 // maxSupervisedPerTurn is how many of the supervisor's operations are committed before the owner handles other events.
 const maxSupervisedPerTurn = 16
 
-// firstAllottedID is the lowest node ID that is assigned to a joining node.
-const firstAllottedID int32 = 1
+// firstAssignedID is the lowest node ID that is assigned to a joining node.
+const firstAssignedID int32 = 1
 
-// StartAmongOthers starts a node in a cluster. The only voter of a quorum campaigns immediately, and so does the first
+// StartInCluster starts a node in a cluster. The only voter of a quorum campaigns immediately, and so does the first
 // voter of a new quorum.
-func (m *Member) StartAmongOthers(ctx context.Context) error {
+func (m *Member) StartInCluster(ctx context.Context) error {
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
 		return err
 	}
@@ -54,8 +54,8 @@ func (m *Member) clockState() clockState {
 		writing: !m.disk.idle(), slowdown: m.sessions.sessionMillis(m.cfg.NowMillis()) / m.sessions.baseMillis}
 }
 
-// noteTerm tracks the last term that had a leader, and logs elections that have failed.
-func (m *Member) noteTerm() {
+// trackTerm tracks the last term that had a leader, and logs elections that have failed.
+func (m *Member) trackTerm() {
 	term := m.core.currentTerm()
 	if m.leader >= 0 {
 		m.clock.ledTerm = term
@@ -113,7 +113,7 @@ func (m *Member) UntilWake() time.Duration {
 		sooner(m.fastElectionAt)
 	}
 	if len(m.readIndex.waiters) > 0 {
-		sooner(m.readIndex.askedAt + readIndexRetry.Milliseconds())
+		sooner(m.readIndex.sentAt + readIndexRetry.Milliseconds())
 	}
 	if at < 0 {
 		return never
@@ -175,9 +175,9 @@ func (m *Member) advanceFastElection(ctx context.Context, now int64) error {
 // catchUp ends the replay once the node has everything that was committed when it started.
 func (m *Member) catchUp(ctx context.Context, now int64) error {
 	if !m.core.CaughtUp() {
-		if m.leader >= 0 && now-m.asked >= readIndexRetry.Milliseconds() {
-			m.asked = now
-			m.core.askReadIndex()
+		if m.leader >= 0 && now-m.readIndexSentAt >= readIndexRetry.Milliseconds() {
+			m.readIndexSentAt = now
+			m.core.requestReadIndex()
 			return m.Drive(ctx)
 		}
 		return nil
@@ -210,7 +210,7 @@ func (m *Member) supervise(ctx context.Context) error {
 		cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
 			MinInSyncReplicas: strconv.Itoa(metadata.InitialMinISR(brokers, m.cfg.Static)),
 			Formation:         fmt.Sprintf("%x %d", m.cfg.Directory, m.cfg.WallMillis())}
-		cfg.Silent, cfg.Lost = m.peers.takeover(now, m.core.Image())
+		cfg.Overdue, cfg.Lost = m.peers.takeover(now, m.core.Image())
 		m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
 	}
 	if session := m.sessions.sessionMillis(m.cfg.NowMillis()); session != m.sup.cfg.SessionMillis {
@@ -263,12 +263,12 @@ func (m *Member) checkSupervised(now int64) {
 	if !errors.Is(p.err, ErrNotController) && !errors.Is(p.err, ErrControllerMoved) {
 		m.cfg.Logger.Warn("controller operation failed; retrying", "operation", fmt.Sprintf("%T", p.op), "error", p.err)
 	}
-	m.pausedTo = now + supervisionPause.Milliseconds()
+	m.pausedTo = now + supervisorBackoff.Milliseconds()
 }
 
 // JoinStep returns the next voter change that is needed for a node to join. If none is needed, it returns the response
 // for the node.
-func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err error) {
+func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, err error) {
 	img := m.core.Image()
 	if !m.core.Leads() || img.ClusterID == "" {
 		return nil, a, ErrNotController
@@ -283,7 +283,7 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 		return nil, a, fmt.Errorf("%w: broker %d was decommissioned. To add it again, start it with empty data directories",
 			ErrNodeIDTaken, r.NodeID)
 	}
-	allotted, known := m.allotted[r.Directory]
+	allotted, known := m.assignedIDs[r.Directory]
 	id := allotted.id
 	if !known || r.NodeID >= 0 {
 		id = m.nodeIDFor(r)
@@ -306,32 +306,32 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinAnswer, err
 	}
 	// A node without metadata is not the voter that had its ID, even in the same directory. It keeps the ID that it was
 	// assigned until it registers, since it may repeat its request.
-	other = (other || r.New) && (!known || allotted != allotment{id, epoch})
+	other = (other || r.New) && (!known || allotted != assignedID{id, epoch})
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the requesting node has been replaced
 		return nil, a, fmt.Errorf("%w: node ID %d belongs to the broker that was last seen at %s", ErrNodeIDTaken, id, at)
 	case member && other: // the member has lost its data, including its votes
 		return &VoterChange{Kind: removeVoter, Node: id}, a, nil
 	case !member:
-		if len(m.allotted) >= maxAllotted {
-			clear(m.allotted)
+		if len(m.assignedIDs) >= maxAssignedIDs {
+			clear(m.assignedIDs)
 		}
-		maps.DeleteFunc(m.allotted, func(_ metadata.TopicID, other allotment) bool { return other.id == id })
-		m.allotted[r.Directory] = allotment{id, epoch}
+		maps.DeleteFunc(m.assignedIDs, func(_ metadata.TopicID, other assignedID) bool { return other.id == id })
+		m.assignedIDs[r.Directory] = assignedID{id, epoch}
 		return &VoterChange{Kind: addLearner, Node: id}, a, nil
 	}
-	return nil, JoinAnswer{NodeID: id, ClusterID: img.ClusterID, Voters: m.log.Voters()}, nil
+	return nil, JoinResponse{NodeID: id, ClusterID: img.ClusterID, Voters: m.log.Voters()}, nil
 }
 
-// allotment is a node ID that was assigned to a joining node, with the epoch of the broker that was registered with
+// assignedID is a node ID that was assigned to a joining node, with the epoch of the broker that was registered with
 // that ID at the time, or -1.
-type allotment struct {
+type assignedID struct {
 	id    int32
 	epoch int64
 }
 
-// maxAllotted is the maximum number of assigned IDs that are remembered.
-const maxAllotted = 1024
+// maxAssignedIDs is the maximum number of assigned IDs that are remembered.
+const maxAssignedIDs = 1024
 
 // nodeIDFor returns the ID for a node: the requested one, its previous one, or the lowest free one.
 func (m *Member) nodeIDFor(r JoinRequest) int32 {
@@ -349,10 +349,10 @@ func (m *Member) nodeIDFor(r JoinRequest) int32 {
 		}
 	}
 	promised := map[int32]bool{} // assigned to other nodes that aren't members yet
-	for directory, a := range m.allotted {
+	for directory, a := range m.assignedIDs {
 		promised[a.id] = promised[a.id] || directory != r.Directory
 	}
-	id := firstAllottedID
+	id := firstAssignedID
 	for m.core.Image().Broker(id) != nil || m.core.Image().Controller(id) != nil || m.core.Member(id) || promised[id] {
 		id++
 	}
@@ -381,32 +381,34 @@ func (m *Member) Successor() *VoterChange {
 	m.sup.voters.update(m.sup, now, img, q)
 	q.Voters = slices.DeleteFunc(q.Voters, func(id int32) bool { return m.peers.hasExited(id, img) })
 	if heir := m.sup.voters.successor(m.sup, img, q); heir >= 0 {
-		return &VoterChange{Kind: handOver, Node: heir}
+		return &VoterChange{Kind: transferLeader, Node: heir}
 	}
 	return nil
 }
 
 // Heartbeat handles a broker's heartbeat and returns the controller's response.
-func (m *Member) Heartbeat(h Heartbeat) HeartbeatAnswer {
+func (m *Member) Heartbeat(h Heartbeat) HeartbeatResponse {
 	if !m.core.Leads() || m.sup == nil {
-		return HeartbeatAnswer{Status: HeartbeatNotController}
+		return HeartbeatResponse{Status: HeartbeatNotController}
 	}
 	m.wakeAt = 0
 	now := m.cfg.NowMillis()
 	if m.current != nil { // the supervisor is not called meanwhile, and a slow commit must not shorten the lease
 		q := m.core.quorum()
 		q.Progress = m.core.progress(m.heard)
-		m.sup.seeQuorum(now, q)
+		m.sup.observeQuorum(now, q)
 	}
 	return m.sup.heartbeat(now, m.core.Image(), h)
 }
 
-// Misses records the overdue brokers from a heartbeat response.
-func (m *Member) Misses(silent []Silence) { m.peers.recordOverdue(m.cfg.NowMillis(), silent) }
+// RecordOverdue records the overdue brokers from a heartbeat response.
+func (m *Member) RecordOverdue(silent []OverdueBroker) {
+	m.peers.recordOverdue(m.cfg.NowMillis(), silent)
+}
 
-// Described returns the state of the quorum with each node's progress, which only the controller knows. Times are in
-// Unix milliseconds.
-func (m *Member) Described() (Quorum, error) {
+// DescribeQuorum returns the state of the quorum with each node's progress, which only the controller knows. Times are
+// in Unix milliseconds.
+func (m *Member) DescribeQuorum() (Quorum, error) {
 	if !m.core.Leads() {
 		return Quorum{}, ErrNotController
 	}

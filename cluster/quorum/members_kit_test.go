@@ -50,7 +50,7 @@ type node struct {
 	fs             *vfs.Mem
 	process        uint64
 	life           *quorum.Lifecycle
-	reads          *quorum.NewestReads
+	reads          *quorum.ReadIndexQueue
 	image          *metadata.Image // nil until it is loaded
 	// failure is the error that has stopped the node.
 	failure error
@@ -89,7 +89,7 @@ func (c *cluster) add(id int32) *node {
 func (n *node) open(changes ...func(*quorum.MemberConfig)) error {
 	c := n.c
 	c.processes++
-	n.process, n.image, n.diskJob, n.failure, n.reads = c.processes, nil, nil, nil, quorum.NewNewestReads()
+	n.process, n.image, n.diskJob, n.failure, n.reads = c.processes, nil, nil, nil, quorum.NewReadIndexQueue()
 	n.life = quorum.NewLifecycle(n.id, quorum.HeartbeatMillis(c.static), quorum.SessionMillis(c.static))
 	apply := func(img *metadata.Image) {
 		n.image = img
@@ -128,7 +128,7 @@ func (n *node) open(changes ...func(*quorum.MemberConfig)) error {
 func (n *node) start(changes ...func(*quorum.MemberConfig)) {
 	n.c.t.Helper()
 	testkit.Check(n.c.t, n.open(changes...))
-	testkit.Check(n.c.t, n.StartAmongOthers(n.c.t.Context()))
+	testkit.Check(n.c.t, n.StartInCluster(n.c.t.Context()))
 	n.busy = true
 }
 
@@ -151,7 +151,7 @@ func (c *cluster) running() []*node {
 // controller returns the active controller among the nodes that aren't isolated, or nil.
 func (c *cluster) controller() *node {
 	for _, n := range c.running() {
-		if _, err := n.Described(); err == nil && !n.isolated {
+		if _, err := n.DescribeQuorum(); err == nil && !n.isolated {
 			return n
 		}
 	}
@@ -221,7 +221,7 @@ func (n *node) work() (worked bool) {
 	select {
 	case stored := <-n.Snapshots():
 		testkit.Check(n.c.t, n.SnapshotStored(stored))
-	case <-n.reads.Came():
+	case <-n.reads.Arrived():
 	default:
 		if !n.busy && n.c.now < n.wakeAt {
 			return false
@@ -273,8 +273,8 @@ func (n *node) runBroker() {
 	default:
 		answer := controller.Heartbeat(*next.Heartbeat)
 		controller.busy = true
-		life.Answered(c.now, next.Sent, next.Heartbeat.BrokerEpoch, answer)
-		n.Misses(answer.Silent)
+		life.OnHeartbeatResponse(c.now, next.Sent, next.Heartbeat.BrokerEpoch, answer)
+		n.RecordOverdue(answer.Silent)
 	}
 }
 

@@ -46,7 +46,7 @@ func TestOnlyTheControllerDecidesAndAllNodesApply(t *testing.T) {
 	if follower.Heartbeat(quorum.Heartbeat{}).Status != quorum.HeartbeatNotController || follower.Successor() != nil {
 		t.Error("a follower acts as the controller")
 	}
-	q := testkit.Must(controller.Described())
+	q := testkit.Must(controller.DescribeQuorum())
 	if want := (quorum.ReplicaProgress{Match: index, LastContactMillis: c.now + wallOffset}); q.Progress[1] != want ||
 		q.Progress[0].LastContactMillis != 0 || q.HighWatermark != int64(index) || q.LogEndOffset != int64(index) {
 		t.Errorf("the quorum is %+v, want the progress %+v", q, want)
@@ -73,7 +73,7 @@ func TestVotersThatStartTogetherElectAControllerAtOnce(t *testing.T) {
 		n.losePower()
 	}
 	for _, n := range c.nodes {
-		n.start(func(cfg *quorum.MemberConfig) { cfg.Together = true })
+		n.start(func(cfg *quorum.MemberConfig) { cfg.SimultaneousStart = true })
 		if n.CaughtUp() || n.Formation() != formation {
 			t.Errorf("before an election, node %d is caught up: %t, in formation %q", n.id, n.CaughtUp(), n.Formation())
 		}
@@ -188,7 +188,7 @@ func TestStalledBrokersAreFencedOnlyWhileTheyAreAMinority(t *testing.T) {
 		}
 	}
 	stall(true, 1, 2)
-	if got := testkit.Must(controller.Described()).StalledDisks; !slices.Equal(got, []int32{1, 2}) ||
+	if got := testkit.Must(controller.DescribeQuorum()).StalledDisks; !slices.Equal(got, []int32{1, 2}) ||
 		!controller.fences(1) || controller.fences(2) {
 		t.Errorf("the stalled disks are %v; fenced: %t, %t", got, controller.fences(1), controller.fences(2))
 	}
@@ -204,7 +204,7 @@ func TestStalledBrokersAreFencedOnlyWhileTheyAreAMinority(t *testing.T) {
 	stall(true, 2)
 	c.nodes[2].losePower()
 	c.run(3 * time.Second)
-	if got := testkit.Must(controller.Described()).StalledDisks; got != nil {
+	if got := testkit.Must(controller.DescribeQuorum()).StalledDisks; got != nil {
 		t.Errorf("a broker that has stopped still counts as stalled: %v", got)
 	}
 }
@@ -229,7 +229,7 @@ func TestAwaitNewestWaitsForWhatWasCommitted(t *testing.T) {
 	follower, waiting := c.nodes[2], errors.New("still waiting")
 	await := func() *error {
 		result := new(waiting)
-		follower.reads.AwaitNewest(func(err error) { *result = err })
+		follower.reads.AwaitLatestMetadata(func(err error) { *result = err })
 		c.settle()
 		return result
 	}
@@ -283,7 +283,7 @@ func TestAFollowerBehindTheLogCatchesUpFromASnapshot(t *testing.T) {
 }
 
 // join repeats JoinStep until the node is admitted.
-func (c *cluster) join(r quorum.JoinRequest) (answer quorum.JoinAnswer, changes int, err error) {
+func (c *cluster) join(r quorum.JoinRequest) (answer quorum.JoinResponse, changes int, err error) {
 	for ; changes < 5; changes++ {
 		change, answer, err := c.controller().JoinStep(r)
 		if change == nil {
@@ -374,7 +374,7 @@ func TestNodesThatJoinBecomeVoters(t *testing.T) {
 		n := c.add(id)
 		answer, _, err := c.join(quorum.JoinRequest{NodeID: id, Directory: n.directory, New: true})
 		testkit.Check(t, err)
-		n.start(func(cfg *quorum.MemberConfig) { cfg.Voters, cfg.Newcomer = answer.Voters, true })
+		n.start(func(cfg *quorum.MemberConfig) { cfg.Voters, cfg.JoinedExisting = answer.Voters, true })
 	}
 	c.await("three voters", 10*time.Second, func() bool { return len(c.nodes[2].Quorum().Voters) == 3 && c.healthy() })
 	for _, n := range c.nodes {

@@ -25,8 +25,8 @@ import (
 //	has a valid checksum, or valid batches after it  fail
 //	is the last one                                  truncate there: its write may have been interrupted
 
-// ErrMetadataDamaged means that starting would lose metadata. The message has the location and the remedies.
-var ErrMetadataDamaged = errors.New("the metadata log is corrupt")
+// ErrMetadataCorrupt means that starting would lose metadata. The message has the location and the remedies.
+var ErrMetadataCorrupt = errors.New("the metadata log is corrupt")
 
 // recoveryAdvice is the remedy that applies to any corruption.
 const recoveryAdvice = "in a cluster, move the directory %s away and restart; the other nodes have the metadata. " +
@@ -50,18 +50,18 @@ type corruptionSearch struct {
 	term int32
 }
 
-// FindDamage runs the startup check for corruption on the log in dir. It may modify the log, so tools call it on an
+// FindCorruption runs the startup check for corruption on the log in dir. It may modify the log, so tools call it on an
 // overlay file system.
-func FindDamage(fsys vfs.FS, dir string, out *slog.Logger) error {
+func FindCorruption(fsys vfs.FS, dir string, out *slog.Logger) error {
 	m := &MetadataLog{fs: fsys, dir: dir, out: slog.New(slog.DiscardHandler)}
-	s, _, err := m.newestSnapshot()
+	s, _, err := m.latestSnapshot()
 	if err != nil {
 		return err
 	}
 	return findCorruption(fsys, dir, int64(s.GetMetadata().GetIndex()), out)
 }
 
-// findCorruption returns ErrMetadataDamaged if opening the log would lose entries from offset covered on that were once
+// findCorruption returns ErrMetadataCorrupt if opening the log would lose entries from offset covered on that were once
 // written completely. It removes corrupt data below that offset.
 func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) error {
 	s := &corruptionSearch{fs: fsys, dir: dir, covered: covered, out: out}
@@ -74,7 +74,7 @@ func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) er
 			if base <= covered {
 				return s.beginAt(base, nil)
 			}
-			return s.refuse(i, 0, "the previous segment does not end at this segment's base offset")
+			return s.corruptionError(i, 0, "the previous segment does not end at this segment's base offset")
 		}
 		b, err := vfs.ReadFile(fsys, s.segment(base), MaxStoredFileBytes)
 		if err != nil {
@@ -153,15 +153,15 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	case last && good == len(b) && s.next < s.covered && s.closed <= s.covered:
 		return nil // the log continues after the checkpoint
 	case s.next < s.closed:
-		return s.refuse(i, bad, "it had been completely written to disk")
+		return s.corruptionError(i, bad, "it had been completely written to disk")
 	case !last:
-		return s.refuse(i, bad, "further segments follow")
+		return s.corruptionError(i, bad, "further segments follow")
 	case neverWritten(b, bad, good):
 		return nil
 	case whole:
-		return s.refuse(i, bad, "its offset or term is inconsistent with the previous entry")
+		return s.corruptionError(i, bad, "its offset or term is inconsistent with the previous entry")
 	case good < len(b):
-		return s.refuse(i, bad, "valid entries follow")
+		return s.corruptionError(i, bad, "valid entries follow")
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
 	return findCorruption(s.fs, s.dir, s.covered, s.out)
 }
 
-func (s *corruptionSearch) refuse(i, pos int, why string) error {
+func (s *corruptionSearch) corruptionError(i, pos int, why string) error {
 	file := s.segment(s.bases[i])
 	cut := fmt.Sprintf("truncate -s %d %s", pos, file)
 	if later := slices.Clone(s.bases[i+1:]); pos == 0 && s.bases[i] != s.next {
@@ -215,7 +215,7 @@ func (s *corruptionSearch) refuse(i, pos int, why string) error {
 	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+
 		recoveryAdvice+
 		", or all changes from that entry on can be discarded, which turns later topics into stray directories: %s",
-		ErrMetadataDamaged, s.next+1,
+		ErrMetadataCorrupt, s.next+1,
 		pos, file, why, s.dir, cut)
 }
 

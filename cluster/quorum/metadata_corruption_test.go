@@ -69,7 +69,7 @@ func TestMetadataLog_one_bad_byte_loses_no_entry_without_a_word(t *testing.T) {
 					continue
 				}
 				left, _ := vfs.ReadFile(after, damagedDir+"/"+damagedSegment, MaxStoredFileBytes)
-				if !errors.Is(err, ErrMetadataDamaged) || !bytes.Equal(left, b) {
+				if !errors.Is(err, ErrMetadataCorrupt) || !bytes.Equal(left, b) {
 					t.Fatalf("closed %v, byte %d is %#x: %d entries, %d of %d bytes are left: %v", closed, at, bad, last,
 						len(left), len(b), err)
 				}
@@ -99,7 +99,7 @@ func TestMetadataLog_corruption_that_a_checkpoint_covers_loses_nothing(t *testin
 		b := slices.Clone(good)
 		b[at] ^= 0x80
 		after, last, err := openWith(t, fs, damagedSegment, b)
-		if inTerm := at%(len(good)/damagedEntries)/4 == 3; inTerm && errors.Is(err, ErrMetadataDamaged) {
+		if inTerm := at%(len(good)/damagedEntries)/4 == 3; inTerm && errors.Is(err, ErrMetadataCorrupt) {
 			continue // a term that is too high makes the next entry look wrong
 		}
 		if err != nil || last != damagedEntries {
@@ -116,7 +116,7 @@ func TestMetadataLog_zeros_are_a_loss_of_power_only_after_the_last_clean_stop(t 
 		fs, b := logToDamage(t, 0, closed)
 		size := len(b) / damagedEntries
 		clear(b[2*size : 3*size])
-		if _, last, err := openWith(t, fs, damagedSegment, b); closed != errors.Is(err, ErrMetadataDamaged) ||
+		if _, last, err := openWith(t, fs, damagedSegment, b); closed != errors.Is(err, ErrMetadataCorrupt) ||
 			!closed && last != 2 {
 			t.Errorf("closed %v: %d entries: %v", closed, last, err)
 		}
@@ -129,7 +129,7 @@ func TestMetadataLog_the_log_replaces_its_first_checkpoint(t *testing.T) {
 	if err != nil || last != damagedEntries {
 		t.Fatalf("%d entries: %v", last, err)
 	}
-	if _, last, err := openWith(t, fs, damagedSegment, b[:len(b)/2]); !errors.Is(err, ErrMetadataDamaged) {
+	if _, last, err := openWith(t, fs, damagedSegment, b[:len(b)/2]); !errors.Is(err, ErrMetadataCorrupt) {
 		t.Fatalf("with a log that ends before the checkpoint: %d entries: %v", last, err)
 	}
 }

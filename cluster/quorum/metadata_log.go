@@ -68,15 +68,15 @@ type MetadataLog struct {
 	checkpoint uint64
 	// fresh is set if this process created the log, for a standalone node.
 	fresh bool
-	// found is set while the log may hold entries that an earlier process wrote and did not fsync.
-	found  bool
-	stored quorumState // the contents of QuorumStateFile
+	// maybeUnsynced is set while the log may hold entries that an earlier process wrote and did not fsync.
+	maybeUnsynced bool
+	stored        quorumState // the contents of QuorumStateFile
 	// voters are the log's initial voters, as Raft IDs.
 	voters []uint64
-	// newcomer mirrors the controller's field of the same name.
-	newcomer bool
-	builder  *batch.Builder
-	value    []byte
+	// joining mirrors the controller's field of the same name.
+	joining bool
+	builder *batch.Builder
+	value   []byte
 }
 
 type quorumState struct {
@@ -99,7 +99,8 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	cfg.SegmentBytes, cfg.SegmentMillis = metadataSegmentBytes, math.MaxInt64
 	cfg.RetentionMillis, cfg.RetentionBytes, cfg.FileDeleteDelayMillis = -1, -1, 0
 	cfg.MaxMessageBytes = maxProposalBytes + metadataReadBytes
-	m := &MetadataLog{fs: fsys, dir: dir, sync: sync, self: self, found: true, now: now, out: out, newcomer: newcomer,
+	m := &MetadataLog{fs: fsys, dir: dir, sync: sync, self: self, maybeUnsynced: true, now: now, out: out,
+		joining: newcomer,
 		builder: batch.NewBuilder()}
 	var state controllerState
 	var corrupt snapshotPoint
@@ -107,7 +108,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 		if err := m.createDir(); err != nil {
 			return err
 		}
-		if state.Snapshot, corrupt, err = m.newestSnapshot(); err != nil {
+		if state.Snapshot, corrupt, err = m.latestSnapshot(); err != nil {
 			return err
 		}
 		m.checkpoint = state.Snapshot.GetMetadata().GetIndex()
@@ -128,7 +129,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newc
 	}
 	m.space.fs = m.fs
 	m.space.ensureReserve()
-	if err = m.replaces(corrupt); err == nil {
+	if err = m.checkLogCovers(corrupt); err == nil {
 		err = m.load(&state, voters)
 	}
 	if err != nil {
@@ -161,16 +162,16 @@ func (m *MetadataLog) load(s *controllerState, voters []uint64) (err error) {
 	if err := m.readQuorumState(s, m.self, voters); err != nil {
 		return err
 	}
-	m.voters, s.newcomer = s.voters, m.newcomer
+	m.voters, s.joining = s.voters, m.joining
 	return nil
 }
 
-// settled persists that the node has caught up after joining.
-func (m *MetadataLog) settled() error {
-	if !m.newcomer {
+// markCaughtUp persists that the node has caught up after joining.
+func (m *MetadataLog) markCaughtUp() error {
+	if !m.joining {
 		return nil
 	}
-	m.newcomer = false
+	m.joining = false
 	return m.writeQuorumState(m.stored.Term, m.stored.Vote, m.stored.Committed)
 }
 
@@ -197,9 +198,9 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 			err = fmt.Errorf("version %d with %d voters", q.Version, len(q.Voters))
 		}
 	}
-	m.newcomer = false
+	m.joining = false
 	if err == nil {
-		m.stored, m.newcomer = q, q.Newcomer
+		m.stored, m.joining = q, q.Newcomer
 		s.committed = q.Committed
 		s.term, s.vote, s.voters = max(q.Term, lastTerm), q.Vote, q.Voters
 		if q.Term < lastTerm {
@@ -207,10 +208,10 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 		}
 		return nil
 	}
-	if len(voters) > 0 || !onlyVoter(self, s) && !(missing && m.barelyBegun(s)) {
+	if len(voters) > 0 || !wasOnlyVoter(self, s) && !(missing && m.nothingCommitted(s)) {
 		return fmt.Errorf("%s: %w: %w", QuorumStateFile, err, errVoteLost)
 	}
-	if !missing { // see leavesState
+	if !missing { // see maySkipStateFile
 		m.out.Warn("cannot read the quorum state; the only voter continues from its log", "file",
 			QuorumStateFile, "error", err)
 	}
@@ -218,20 +219,20 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	return nil
 }
 
-// leavesState reports whether QuorumStateFile may stay unchanged or missing although the term has changed. That is true
-// for a standalone node that does not fsync: no other node has ever voted, so its own votes do not matter, and startup
-// takes the term from the last entry. The first process creates the file when it exits. If it is still missing, a later
-// process creates it at startup.
-func (m *MetadataLog) leavesState() bool {
+// maySkipStateFile reports whether QuorumStateFile may stay unchanged or missing although the term has changed. That is
+// true for a standalone node that does not fsync: no other node has ever voted, so its own votes do not matter, and
+// startup takes the term from the last entry. The first process creates the file when it exits. If it is still missing,
+// a later process creates it at startup.
+func (m *MetadataLog) maySkipStateFile() bool {
 	return !m.sync && (m.fresh || m.stored.Version != 0 && slices.Equal(m.stored.Voters, []uint64{m.self}) &&
 		m.stored.Committed == 0 && !m.stored.Newcomer)
 }
 
 func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
-	q := quorumState{Version: 1, Term: term, Vote: vote, Voters: m.voters, Committed: committed, Newcomer: m.newcomer}
+	q := quorumState{Version: 1, Term: term, Vote: vote, Voters: m.voters, Committed: committed, Newcomer: m.joining}
 	// Voters isn't compared: the initial voters never change.
 	if m.stored.Version == q.Version && m.stored.Term == term && m.stored.Vote == vote &&
-		m.stored.Committed == committed && m.stored.Newcomer == m.newcomer {
+		m.stored.Committed == committed && m.stored.Newcomer == m.joining {
 		return nil
 	}
 	contents, err := json.Marshal(q)
@@ -268,13 +269,13 @@ func (m *MetadataLog) Write(w *logWrite) error {
 
 func (m *MetadataLog) write(w *logWrite) error {
 	if w.snapshot != nil {
-		if err := m.replaceBy(w.snapshot); err != nil {
+		if err := m.installSnapshot(w.snapshot); err != nil {
 			return err
 		}
 		w.snapshot = nil
 	}
 	if w.newState {
-		if !m.leavesState() {
+		if !m.maySkipStateFile() {
 			if err := m.writeQuorumState(w.term, w.vote, m.stored.Committed); err != nil {
 				return err
 			}
@@ -301,11 +302,11 @@ func (m *MetadataLog) write(w *logWrite) error {
 		}
 		w.entries, w.appended = w.entries[1:], true
 	}
-	if m.sync && (w.appended || m.found) || w.durable && w.appended {
+	if m.sync && (w.appended || m.maybeUnsynced) || w.durable && w.appended {
 		if err := m.log.Sync(); err != nil {
 			return err
 		}
-		m.found = false
+		m.maybeUnsynced = false
 	}
 	if w.changed > m.stored.Committed && m.stored.Version != 0 {
 		return m.writeQuorumState(m.stored.Term, m.stored.Vote, w.changed)
@@ -428,7 +429,7 @@ func (m *MetadataLog) trim(index, snapshot uint64) error {
 		if err := m.log.AdvanceLogStart(start); err != nil {
 			return err
 		}
-		if _, err := m.log.Retain(m.now(), m.log.LogEndOffset()); err != nil {
+		if _, err := m.log.ApplyRetention(m.now(), m.log.LogEndOffset()); err != nil {
 			return err
 		}
 	}
@@ -459,7 +460,7 @@ func (m *MetadataLog) Close() error {
 	// findCorruption takes the files of a closed log as proof that its entries were durable. Closing reports the error.
 	_ = m.log.Sync()
 	err := m.log.Close(m.now())
-	if term := m.log.LatestEpoch(); err == nil && m.stored.Version == 0 && m.leavesState() && term > 0 {
+	if term := m.log.LatestEpoch(); err == nil && m.stored.Version == 0 && m.maySkipStateFile() && term > 0 {
 		err = m.writeQuorumState(uint64(term), m.self, 0)
 	}
 	return err

@@ -20,10 +20,10 @@ var errVoteLost = errors.New(
 		"Restore the file as it was when the node stopped, or start with an empty data directory and --join to " +
 		"rejoin the cluster")
 
-// onlyVoter reports whether the metadata log proves that self has been the only voter since the latest snapshot, or
+// wasOnlyVoter reports whether the metadata log proves that self has been the only voter since the latest snapshot, or
 // since the beginning if there is none. The log doesn't contain the initial voters, but every other node is added by an
 // entry before its broker registers.
-func onlyVoter(self uint64, s *controllerState) bool {
+func wasOnlyVoter(self uint64, s *controllerState) bool {
 	member := map[uint64]bool{self: true}
 	registered := false
 	if s.Snapshot != nil {
@@ -62,9 +62,9 @@ func onlyVoter(self uint64, s *controllerState) bool {
 	return registered
 }
 
-// barelyBegun reports whether the previous process was a standalone node that exited before it committed anything. A
-// cluster node can be ruled out, because it first stores how its cluster was formed.
-func (m *MetadataLog) barelyBegun(s *controllerState) bool {
+// nothingCommitted reports whether the previous process was a standalone node that exited before it committed anything.
+// A cluster node can be ruled out, because it first stores how its cluster was formed.
+func (m *MetadataLog) nothingCommitted(s *controllerState) bool {
 	_, err := m.fs.Stat(path.Join(path.Dir(m.dir), dirs.FormationFile))
 	return errors.Is(err, fs.ErrNotExist) && s.Snapshot == nil &&
 		!slices.ContainsFunc(s.Entries, func(e *raftpb.Entry) bool { return len(e.GetData()) > 0 })

@@ -10,40 +10,40 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// readIndexTimeoutMillis is how long AwaitNewest waits for the controller. It is about the duration of a lease.
+// readIndexTimeoutMillis is how long AwaitLatestMetadata waits for the controller. It is about the duration of a lease.
 const readIndexTimeoutMillis = 2_000
 
-// NewestReads queues the callers of AwaitNewest for which no ReadIndex request has been sent yet. It is safe for
-// concurrent use.
-type NewestReads struct {
-	mu      sync.Mutex
-	waiting []func(error)
-	ended   error // error for later callers; nil while the Member is open
-	came    chan struct{}
+// ReadIndexQueue queues the callers of AwaitLatestMetadata for which no ReadIndex request has been sent yet. It is safe
+// for concurrent use.
+type ReadIndexQueue struct {
+	mu        sync.Mutex
+	waiting   []func(error)
+	closedErr error // error for later callers; nil while the Member is open
+	arrived   chan struct{}
 }
 
-// NewNewestReads returns a NewestReads for a Member.
-func NewNewestReads() *NewestReads { return &NewestReads{came: make(chan struct{}, 1)} }
+// NewReadIndexQueue returns a ReadIndexQueue for a Member.
+func NewReadIndexQueue() *ReadIndexQueue { return &ReadIndexQueue{arrived: make(chan struct{}, 1)} }
 
-// Came returns a channel that is signaled when there are new callers. The Member's owner then calls Drive and Poll.
-func (r *NewestReads) Came() <-chan struct{} { return r.came }
+// Arrived returns a channel that is signaled when there are new callers. The Member's owner then calls Drive and Poll.
+func (r *ReadIndexQueue) Arrived() <-chan struct{} { return r.arrived }
 
 // readIndexRequest is the ReadIndex request in flight. The Member owns it.
 type readIndexRequest struct {
 	waiters []func(error) // empty if there is no request
 	name    []byte        // unique among all requests, including those of other processes
 	serial  uint64
-	// since is when the request was first sent, askedAt when it was last repeated.
-	since, askedAt int64
-	leader         int32 // the leader that the request was last sent to
+	// since is when the request was first sent, proposedAt when it was last repeated.
+	since, sentAt int64
+	leader        int32 // the leader that the request was last sent to
 }
 
-// AwaitNewest calls done(nil) once this node has applied everything that was committed at the time of the call. If the
-// broker is still the leader according to that metadata, it had not been replaced at that time. done gets
+// AwaitLatestMetadata calls done(nil) once this node has applied everything that was committed at the time of the call.
+// If the broker is still the leader according to that metadata, it had not been replaced at that time. done gets
 // ErrNoController if no controller responds in time.
-func (r *NewestReads) AwaitNewest(done func(error)) {
+func (r *ReadIndexQueue) AwaitLatestMetadata(done func(error)) {
 	r.mu.Lock()
-	ended := r.ended
+	ended := r.closedErr
 	if ended == nil {
 		r.waiting = append(r.waiting, done)
 	}
@@ -52,11 +52,11 @@ func (r *NewestReads) AwaitNewest(done func(error)) {
 		done(ended)
 		return
 	}
-	wake.Signal(r.came)
+	wake.Signal(r.arrived)
 }
 
 // take removes and returns the waiting callers.
-func (r *NewestReads) take() []func(error) {
+func (r *ReadIndexQueue) take() []func(error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	taken := r.waiting
@@ -68,7 +68,7 @@ func (r *NewestReads) take() []func(error) {
 func (m *Member) endReads(ended error) {
 	r := m.cfg.Reads
 	r.mu.Lock()
-	r.ended = ended
+	r.closedErr = ended
 	r.mu.Unlock()
 	m.readIndex.waiters = append(m.readIndex.waiters, r.take()...)
 	m.completeReads(ended)
@@ -102,17 +102,17 @@ func (m *Member) read(ctx context.Context, now int64) error {
 				return err
 			}
 			q.since = now
-		case m.core.knows(q.name):
+		case m.core.hasAppliedRead(q.name):
 			m.completeReads(nil)
 			continue
 		case now-q.since >= readIndexTimeoutMillis:
 			m.completeReads(ErrNoController)
 			continue
-		case q.leader == m.leader && now-q.askedAt < readIndexRetry.Milliseconds():
+		case q.leader == m.leader && now-q.sentAt < readIndexRetry.Milliseconds():
 			return nil
 		}
-		q.askedAt, q.leader = now, m.leader
-		m.core.ask(q.name)
+		q.sentAt, q.leader = now, m.leader
+		m.core.sendReadIndex(q.name)
 		if err := m.Drive(ctx); err != nil {
 			return err
 		}

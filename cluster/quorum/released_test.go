@@ -108,7 +108,7 @@ func newcomersState(t *testing.T) quorumState {
 	m, state := open(nil)
 	released.Same(t, "a newcomer's "+QuorumStateFile, m.stored,
 		quorumState{Version: 1, Voters: voters(1, 2, 3), Newcomer: true})
-	if !state.newcomer {
+	if !state.joining {
 		t.Error("after a start it isn't a newcomer any more")
 	}
 	return m.stored

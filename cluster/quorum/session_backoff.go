@@ -49,7 +49,7 @@ func newSessionBackoff(static *config.Static) *sessionBackoff {
 
 // sessionMillis returns how long a broker may currently be unresponsive before it is fenced.
 func (b *sessionBackoff) sessionMillis(now int64) int64 {
-	return doubled(b.baseMillis, b.premature.recent(now), b.maxMillis)
+	return exponentialBackoff(b.baseMillis, b.premature.recent(now), b.maxMillis)
 }
 
 // observe processes an image in which brokers have changed.
@@ -67,7 +67,7 @@ func (b *sessionBackoff) observe(now int64, img *metadata.Image) {
 			state.suspended, state.fencedAt = !info.Draining, now
 			state.overlaps = state.suspended && b.anySuspendedSince(now-quick)
 		case old.suspended && (old.overlaps || now-old.fencedAt <= quick):
-			b.premature.note(now)
+			b.premature.add(now)
 		}
 		b.brokers[info.ID] = state
 	}

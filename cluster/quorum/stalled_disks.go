@@ -40,7 +40,7 @@ func (s *supervisor) fencesStall(img *metadata.Image, id int32) bool {
 // diskRecovered reports whether a broker's disk has worked for long enough to unfence it.
 func (s *supervisor) diskRecovered(img *metadata.Image, id int32) bool {
 	b := s.brokers[id]
-	settle := doubled(stallSettleMillis, b.stalls.recent(s.at), maxStallSettleMillis)
+	settle := exponentialBackoff(stallSettleMillis, b.stalls.recent(s.at), maxStallSettleMillis)
 	return b.stalledAt == 0 || !b.stalled && s.at-b.stalledAt >= settle || !s.othersCanLead(img, id)
 }
 
@@ -68,7 +68,7 @@ func (m *Member) resignIfStalled(now int64) bool {
 		m.cfg.Logger.Warn("transferring the active controller role because the disk is stalled", "successor", id)
 		m.core.transferLeadership(id)
 		m.resignAgainAt = now + m.stallMillis/2
-		m.pausedTo = now + supervisionPause.Milliseconds() // Raft drops proposals during the transfer
+		m.pausedTo = now + supervisorBackoff.Milliseconds() // Raft drops proposals during the transfer
 		return true
 	}
 	return false

@@ -32,7 +32,7 @@ func (n *node) startAlone(changes ...func(*quorum.MemberConfig)) error {
 	if err := n.open(append(changes, func(cfg *quorum.MemberConfig) { cfg.Send, cfg.Disk = nil, nil })...); err != nil {
 		return err
 	}
-	return n.StartAlone(n.c.t.Context(), func(*metadata.Image) (metadata.Operation, error) {
+	return n.StartStandalone(n.c.t.Context(), func(*metadata.Image) (metadata.Operation, error) {
 		return metadata.FormatCluster{ClusterID: clusterID, MinInSyncReplicas: "1"}, nil
 	})
 }

@@ -33,8 +33,8 @@ const (
 	drainTimeoutMillis = 5_000
 	// growSettleMillis is the delay between the last broker becoming active and adding replicas to internal topics.
 	growSettleMillis = 2_000
-	// growAgainMillis is the interval at which the supervisor checks whether internal topics can get more replicas.
-	growAgainMillis = 5_000
+	// growCheckMillis is the interval at which the supervisor checks whether internal topics can get more replicas.
+	growCheckMillis = 5_000
 	// freeSpaceSettleMillis is how long a broker whose disk was full must have free space before it leads again. It
 	// doubles each further time that the disk fills up within recentWindowMillis.
 	freeSpaceSettleMillis = 30_000
@@ -51,8 +51,8 @@ type supervisorConfig struct {
 	BalanceMillis int64
 	// Format is the operation that formats a new cluster with an empty image. If it is nil, the supervisor doesn't format.
 	Format metadata.Operation
-	// Silent are the brokers whose heartbeats were overdue at the previous controller.
-	Silent []Silence
+	// Overdue are the brokers whose heartbeats were overdue at the previous controller.
+	Overdue []OverdueBroker
 	// Lost are the nodes whose process is known to have exited.
 	Lost []int32
 }
@@ -110,8 +110,8 @@ type supervisor struct {
 	voters  voterWatch
 	// growAt is when to check next whether internal topics can grow.
 	growAt int64
-	// askedAt is when Format was last proposed.
-	askedAt int64
+	// formatProposedAt is when Format was last proposed.
+	formatProposedAt int64
 }
 
 // brokerSession is what the controller knows of a registered broker in addition to the metadata. Its times are on the
@@ -149,21 +149,21 @@ type brokerSession struct {
 	// fullAt is when it last reported a full disk, or when this controller first saw it.
 	fullAt int64
 
-	fencings recentTimes // times of recent fencings, except for controlled shutdowns
-	fillings recentTimes // times at which its disk recently became full
-	askedAt  int64       // when the last operation for it was proposed
-	asked    metadata.Operation
+	fencings      recentTimes // times of recent fencings, except for controlled shutdowns
+	diskFullTimes recentTimes // times at which its disk recently became full
+	proposedAt    int64       // when the last operation for it was proposed
+	proposed      metadata.Operation
 }
 
 // newSupervisor returns a supervisor for the brokers of img.
 func newSupervisor(cfg supervisorConfig, now int64, img *metadata.Image) *supervisor {
 	s := &supervisor{cfg: cfg, at: now, lastNow: now, startedAt: now, quorumSeen: now,
-		brokers: map[int32]*brokerSession{}, askedAt: now - proposalRetryMillis}
+		brokers: map[int32]*brokerSession{}, formatProposedAt: now - proposalRetryMillis}
 	s.balance.begin(now, cfg.BalanceMillis)
 	s.voters.begin(now)
 	s.growAt = now + growSettleMillis
 	s.syncBrokers(img)
-	for _, silence := range cfg.Silent {
+	for _, silence := range cfg.Overdue {
 		if b := s.brokers[silence.BrokerID]; b != nil && (silence.BrokerEpoch == 0 || silence.BrokerEpoch == b.epoch) {
 			b.contact = max(now-silence.Millis, now-cfg.SessionMillis+min(takeoverGraceMillis, cfg.SessionMillis))
 		}
@@ -186,26 +186,26 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 		b := s.brokers[info.ID]
 		if b == nil || b.epoch != info.Epoch {
 			fresh := &brokerSession{epoch: info.Epoch, fenced: info.Fenced, since: s.at, contact: s.at, fullAt: s.at,
-				askedAt: s.at - proposalRetryMillis}
+				proposedAt: s.at - proposalRetryMillis}
 			if b != nil {
-				fresh.fencings, fresh.fillings, fresh.alarms = b.fencings, b.fillings, b.alarms
+				fresh.fencings, fresh.diskFullTimes, fresh.alarms = b.fencings, b.diskFullTimes, b.alarms
 				if !b.fenced && info.Fenced && b.drainFrom == 0 {
-					fresh.fencings.note(s.at)
+					fresh.fencings.add(s.at)
 				}
 			}
 			b = fresh
 			s.brokers[info.ID] = b
 			if !b.fenced {
-				s.returned()
+				s.onBrokerReturned()
 			}
 		}
 		if b.fenced != info.Fenced {
 			b.fenced, b.since = info.Fenced, s.at
 			switch {
 			case !b.fenced:
-				s.returned()
+				s.onBrokerReturned()
 			case !info.Draining:
-				b.fencings.note(s.at)
+				b.fencings.add(s.at)
 			}
 		}
 		if info.Draining && b.drainFrom == 0 {
@@ -214,9 +214,9 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 		if b.full != info.Full {
 			b.full = info.Full
 			if b.full {
-				b.fillings.note(s.at)
+				b.diskFullTimes.add(s.at)
 			} else {
-				s.returned()
+				s.onBrokerReturned()
 			}
 		}
 	}
@@ -227,10 +227,10 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 	}
 }
 
-// returned records that another broker may lead, which delays balancing and the growth of internal topics until the
-// brokers are stable.
-func (s *supervisor) returned() {
-	s.balance.returned(s.at)
+// onBrokerReturned records that another broker may lead, which delays balancing and the growth of internal topics until
+// the brokers are stable.
+func (s *supervisor) onBrokerReturned() {
+	s.balance.onBrokerReturned(s.at)
 	s.growAt = s.at + growSettleMillis
 }
 
@@ -244,7 +244,7 @@ const (
 // recentTimes are the times of the last maxRecentEvents events of one kind.
 type recentTimes []int64
 
-func (r *recentTimes) note(at int64) {
+func (r *recentTimes) add(at int64) {
 	*r = append(*r, at)
 	if len(*r) > maxRecentEvents {
 		*r = slices.Delete(*r, 0, 1)
@@ -289,18 +289,18 @@ func (s *supervisor) markExited(node int32) {
 }
 
 // heartbeat handles a broker's heartbeat and returns the response. img is the latest image.
-func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) HeartbeatAnswer {
+func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) HeartbeatResponse {
 	s.advance(now)
 	s.syncBrokers(img)
 	info := img.Broker(h.BrokerID)
 	switch {
 	case info == nil:
-		return HeartbeatAnswer{Status: HeartbeatUnknownBroker, Fenced: true}
+		return HeartbeatResponse{Status: HeartbeatUnknownBroker, Fenced: true}
 	case info.Epoch != h.BrokerEpoch:
-		return HeartbeatAnswer{Status: HeartbeatStaleEpoch, Fenced: true}
+		return HeartbeatResponse{Status: HeartbeatStaleEpoch, Fenced: true}
 	}
 	b := s.brokers[h.BrokerID]
-	a := HeartbeatAnswer{Fenced: info.Fenced, Silent: s.overdueBrokers(h.BrokerID)}
+	a := HeartbeatResponse{Fenced: info.Fenced, Silent: s.overdueBrokers(h.BrokerID)}
 	if b.lost && s.at-b.lostAt < lostGuardMillis {
 		return a // the heartbeat may have been sent before the process exited
 	}
@@ -320,7 +320,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 	b.heard, b.applied, b.ready, b.wantDrain, b.reportsFull = true, h.Applied, h.Ready, h.WantDrain, h.Full
 	if h.Stalled {
 		if !b.stalled {
-			b.stalls.note(s.at)
+			b.stalls.add(s.at)
 		}
 		b.stalledAt = s.at
 	}
@@ -333,13 +333,13 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 }
 
 // overdueBrokers lists the brokers other than the requester whose heartbeats are overdue.
-func (s *supervisor) overdueBrokers(asker int32) (list []Silence) {
+func (s *supervisor) overdueBrokers(asker int32) (list []OverdueBroker) {
 	for id, b := range s.brokers {
 		if age := s.at - b.contact; id != asker && !b.fenced && (b.lost || age > s.cfg.SessionMillis/4) {
-			list = append(list, Silence{BrokerID: id, BrokerEpoch: b.epoch, Millis: age})
+			list = append(list, OverdueBroker{BrokerID: id, BrokerEpoch: b.epoch, Millis: age})
 		}
 	}
-	slices.SortFunc(list, func(a, b Silence) int { return int(a.BrokerID) - int(b.BrokerID) })
+	slices.SortFunc(list, func(a, b OverdueBroker) int { return int(a.BrokerID) - int(b.BrokerID) })
 	return list
 }
 
@@ -349,8 +349,8 @@ func (s *supervisor) quorumAge(now int64) int64 {
 	return s.quorumAgeMillis + max(now-s.quorumSeen, 0)
 }
 
-// seeQuorum measures the age of the last contact with a majority.
-func (s *supervisor) seeQuorum(now int64, q Quorum) {
+// observeQuorum measures the age of the last contact with a majority.
+func (s *supervisor) observeQuorum(now int64, q Quorum) {
 	ages := make([]int64, 0, len(q.Voters))
 	for _, id := range q.Voters {
 		switch contact := q.Progress[id].LastContactMillis; {
@@ -383,7 +383,7 @@ func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *
 	if !s.drained(img, info.ID, b) {
 		return false
 	}
-	return info.ID != s.cfg.NodeID || !s.voters.canHandOver // otherwise the next controller approves the shutdown
+	return info.ID != s.cfg.NodeID || !s.voters.canTransferLeader // otherwise the next controller approves the shutdown
 }
 
 // drained reports whether a draining broker leads nothing any more and all active brokers have applied that change.
@@ -426,14 +426,14 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 	wakeAt int64) {
 	s.advance(now)
 	if img.ClusterID == "" {
-		if s.cfg.Format != nil && s.at-s.askedAt >= proposalRetryMillis {
-			s.askedAt = s.at
+		if s.cfg.Format != nil && s.at-s.formatProposedAt >= proposalRetryMillis {
+			s.formatProposedAt = s.at
 			return s.cfg.Format, nil, now
 		}
 		return nil, nil, now + checkIntervalMillis
 	}
 	s.syncBrokers(img)
-	s.seeQuorum(now, q)
+	s.observeQuorum(now, q)
 	s.voters.update(s, now, img, q)
 	wake := s.at + checkIntervalMillis
 	for _, info := range img.Brokers() {
@@ -452,7 +452,7 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 		return metadata.BalanceLeaders{}, nil, now
 	}
 	if s.at >= s.growAt {
-		s.growAt = s.at + growAgainMillis
+		s.growAt = s.at + growCheckMillis
 		return metadata.GrowInternalTopics{}, nil, now
 	}
 	return nil, nil, now + max(wake-s.at, 1)
@@ -471,9 +471,11 @@ func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (
 	case info.Fenced && b.heard && b.ready && !b.wantDrain && !b.lost && s.at < expires &&
 		b.applied >= uint64(info.Epoch) && s.diskRecovered(img, info.ID):
 		op = metadata.UnfenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
-	case b.reportsFull && (!info.Full || s.at >= b.askedAt+proposalRetryMillis && metadata.OthersHaveRoom(img, info.ID)):
+	case b.reportsFull && (!info.Full || s.at >= b.proposedAt+proposalRetryMillis &&
+		metadata.CanMoveLeadersFromFullBroker(img, info.ID)):
 		op = metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch, Full: true}
-	case info.Full && b.heard && !b.reportsFull && s.at-b.fullAt >= doubled(freeSpaceSettleMillis, b.fillings.recent(s.at),
+	case info.Full && b.heard && !b.reportsFull && s.at-b.fullAt >= exponentialBackoff(freeSpaceSettleMillis,
+		b.diskFullTimes.recent(s.at),
 		recentWindowMillis):
 		op = metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch}
 	case !info.Fenced:
@@ -481,10 +483,10 @@ func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (
 	default:
 		return nil, wake
 	}
-	if again := b.askedAt + proposalRetryMillis; op == b.asked && s.at < again {
+	if again := b.proposedAt + proposalRetryMillis; op == b.proposed && s.at < again {
 		return nil, min(wake, again)
 	}
-	b.asked, b.askedAt = op, s.at
+	b.proposed, b.proposedAt = op, s.at
 	return op, s.at
 }
 

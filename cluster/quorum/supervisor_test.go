@@ -26,7 +26,7 @@ type supervised struct {
 	q    Quorum
 	self int32
 	sup  *supervisor
-	news []Silence // for the next controller: supervisorConfig.Silent and Lost
+	news []OverdueBroker // for the next controller: supervisorConfig.Overdue and Lost
 	lost []int32
 
 	brokers map[int32]*supervisedBroker
@@ -115,7 +115,7 @@ func describeOperation(op metadata.Operation) string {
 
 // change makes a change of the quorum. A change of the members takes effect when the clock next moves.
 func (s *supervised) change(c VoterChange) {
-	if c.Kind == handOver {
+	if c.Kind == transferLeader {
 		s.say("hand over to %d", c.Node)
 		s.takeOver(c.Node)
 		return
@@ -148,7 +148,7 @@ func (s *supervised) takeOver(id int32) {
 	// The times in the scripts are for this session timeout, unless a script sets another one.
 	cfg := newSupervisorConfig(id,
 		metadatatest.Static(s.t, append([]string{"broker.session.timeout.ms", "2500"}, s.static...)...))
-	cfg.Silent, cfg.Lost = s.news, s.lost
+	cfg.Overdue, cfg.Lost = s.news, s.lost
 	s.news, s.lost = nil, nil
 	s.sup = newSupervisor(cfg, s.now, s.img)
 	for _, b := range s.brokers {
@@ -317,7 +317,7 @@ func (s *supervised) command(line string) []string {
 		s.takeOver(int32(c.Number(0)))
 	case "silent": // the next controller knows that this broker has been silent for so many milliseconds
 		ids := c.IDs(c.Words...)
-		s.news = append(s.news, Silence{BrokerID: ids[0], Millis: int64(ids[1])})
+		s.news = append(s.news, OverdueBroker{BrokerID: ids[0], Millis: int64(ids[1])})
 	case "gone": // the next controller knows that these processes are gone
 		s.lost = c.IDs(c.Words...)
 	case "run":

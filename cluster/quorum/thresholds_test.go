@@ -28,8 +28,8 @@ func flipsAt(t *testing.T, what string, at int64, holds func(int64) bool) {
 }
 
 func TestLifecycle_Thresholds(t *testing.T) {
-	refusal := metadata.Refuse(kerr.DuplicateBrokerRegistration, "taken")
-	flipsAt(t, "it gives up registering", RegisterRefusedMillis, func(after int64) bool {
+	refusal := metadata.NewAPIError(kerr.DuplicateBrokerRegistration, "taken")
+	flipsAt(t, "it gives up registering", RegisterRejectedMillis, func(after int64) bool {
 		l := NewLifecycle(2, 250, 2500)
 		l.Registered(1, 0, refusal)
 		l.Registered(1+after, 0, refusal)
@@ -37,7 +37,7 @@ func TestLifecycle_Thresholds(t *testing.T) {
 	})
 	flipsAt(t, "it asks the next node for the controller", 1400, func(now int64) bool {
 		l := aliveBroker(t)
-		l.Answered(1300, l.Next(1300).Sent, 7, HeartbeatAnswer{Status: HeartbeatNotController})
+		l.OnHeartbeatResponse(1300, l.Next(1300).Sent, 7, HeartbeatResponse{Status: HeartbeatNotController})
 		return l.Next(now).Heartbeat != nil
 	})
 	flipsAt(t, "it registers at a new controller", 20, func(now int64) bool {
@@ -48,7 +48,7 @@ func TestLifecycle_Thresholds(t *testing.T) {
 	})
 	flipsAt(t, "a response counts", 1050, func(sent int64) bool {
 		l := aliveBroker(t)
-		l.Answered(1100, sent, 7, HeartbeatAnswer{Fenced: true})
+		l.OnHeartbeatResponse(1100, sent, 7, HeartbeatResponse{Fenced: true})
 		return !l.MayLead(1100)
 	})
 	flipsAt(t, "a registered broker drains", 0, func(epoch int64) bool {
@@ -59,20 +59,20 @@ func TestLifecycle_Thresholds(t *testing.T) {
 	})
 	flipsAt(t, "another's shutdown counts", 0, func(epoch int64) bool {
 		l := aliveBroker(t)
-		l.OtherStops(3, epoch) // before the metadata have it
-		l.OthersAre(map[int32]int64{3: epoch})
-		return l.Alone()
+		l.OnBrokerStopping(3, epoch) // before the metadata have it
+		l.SetOtherBrokers(map[int32]int64{3: epoch})
+		return l.AllOthersStopping()
 	})
 	flipsAt(t, "an unknown broker's shutdown is dropped", maxStopping, func(known int64) bool {
 		l := aliveBroker(t)
 		for id := range int32(known) {
-			l.OtherStops(10+id, 1)
+			l.OnBrokerStopping(10+id, 1)
 		}
-		l.OtherStops(3, 5)
-		l.OthersAre(map[int32]int64{3: 5})
-		dropped := !l.Alone()
-		l.OtherStops(3, 5)
-		return dropped && l.Alone()
+		l.OnBrokerStopping(3, 5)
+		l.SetOtherBrokers(map[int32]int64{3: 5})
+		dropped := !l.AllOthersStopping()
+		l.OnBrokerStopping(3, 5)
+		return dropped && l.AllOthersStopping()
 	})
 }
 
@@ -83,7 +83,7 @@ func TestSupervisor_Thresholds(t *testing.T) {
 		cfg.NodeID, cfg.SessionMillis = 1, session
 		return newSupervisor(cfg, start, img)
 	}
-	beat := func(s *supervisor, after int64, id int32) HeartbeatAnswer {
+	beat := func(s *supervisor, after int64, id int32) HeartbeatResponse {
 		s.advance(start + after/2)
 		return s.heartbeat(start+after, img, Heartbeat{BrokerID: id, BrokerEpoch: 1})
 	}
@@ -94,7 +94,7 @@ func TestSupervisor_Thresholds(t *testing.T) {
 		return len(beat(with(supervisorConfig{}), after, 2).Silent) == 2
 	})
 	for epoch, counts := range map[int64]bool{0: true, 1: true, 2: false} {
-		s := with(supervisorConfig{Silent: []Silence{{BrokerID: 9, BrokerEpoch: 1},
+		s := with(supervisorConfig{Overdue: []OverdueBroker{{BrokerID: 9, BrokerEpoch: 1},
 			{BrokerID: 3, BrokerEpoch: epoch, Millis: 900}}})
 		if silent := beat(s, 0, 2).Silent; len(silent) == 1 != counts {
 			t.Errorf("with a silence of epoch %d, the overdue brokers are %v", epoch, silent)
@@ -165,14 +165,14 @@ func TestPeerTracker_Thresholds(t *testing.T) {
 	img, q := metadatatest.Image(t, 0), Quorum{LeaderID: 0, Voters: []int32{0, 1, 2}}
 	afterExit := func() *peerTracker { // of the controller, seen by the second in line
 		p := newPeerTracker(2)
-		p.heard(start, 0, true)
+		p.recordMessage(start, 0, true)
 		p.onLost(start, ProcessExit{Node: 0}, img, q)
 		return p
 	}
 	const turn = fastElectionDelayMillis + electionTurnMillis
 	flipsAt(t, "a message disproves an exit", staleMessageMillis, func(after int64) bool {
 		p := afterExit()
-		p.heard(start+after, 0, true)
+		p.recordMessage(start+after, 0, true)
 		return !p.hasExited(0, img)
 	})
 	flipsAt(t, "a second report keeps the turn", turn, func(after int64) bool {
@@ -195,7 +195,7 @@ func TestPeerTracker_Thresholds(t *testing.T) {
 	flipsAt(t, "the leader is forgotten for the next attempt", turn+electionRetryMillis, forgets)
 	flipsAt(t, "an exit is too old for a new controller", exitMemoryMillis, func(after int64) bool {
 		silent, lost := afterExit().takeover(start+after, img)
-		return len(lost) == 0 && slices.Equal(silent, []Silence{{BrokerID: 0, Millis: after}})
+		return len(lost) == 0 && slices.Equal(silent, []OverdueBroker{{BrokerID: 0, Millis: after}})
 	})
 }
 

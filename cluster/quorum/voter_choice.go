@@ -39,7 +39,7 @@ func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (Voter
 	}
 	if w.mustResign(s, img) {
 		if successor := w.successor(s, img, q); successor >= 0 {
-			return VoterChange{Kind: handOver, Node: successor}, true
+			return VoterChange{Kind: transferLeader, Node: successor}, true
 		}
 	}
 	if change, ok := c.applyPins(); ok {
@@ -55,7 +55,7 @@ func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (Voter
 	// leader first.
 	if next, ok := c.bestLearner(); ok && !next.standIn && w.member(s, img, q, s.cfg.NodeID).standIn {
 		if successor := w.successor(s, img, q); successor >= 0 && img.Broker(successor) == nil {
-			return VoterChange{Kind: handOver, Node: successor}, true
+			return VoterChange{Kind: transferLeader, Node: successor}, true
 		}
 	}
 	return VoterChange{}, false
@@ -132,13 +132,13 @@ func (c voterChoice) improve() (VoterChange, bool) {
 	return VoterChange{}, false
 }
 
-func isDead(m quorumMember) bool     { return m.silence >= deadVoterMillis }
+func isDead(m quorumMember) bool     { return m.idleMillis >= deadVoterMillis }
 func isUnpinned(m quorumMember) bool { return m.pin != metadata.VoterAdded }
 
 // downFor counts the voters that have been unresponsive for at least millis.
 func (c voterChoice) downFor(millis int64) (n int) {
 	for _, m := range c.voters {
-		if m.silence >= millis {
+		if m.idleMillis >= millis {
 			n++
 		}
 	}
@@ -241,7 +241,7 @@ func (c voterChoice) demote(allowed func(quorumMember) bool) (VoterChange, bool)
 	votes := rackCounts(c.img, c.voterIDs())
 	m := slices.MinFunc(candidates, func(a, b quorumMember) int {
 		if !a.live && !b.live {
-			return cmp.Or(cmp.Compare(b.silence, a.silence), cmp.Compare(b.id, a.id))
+			return cmp.Or(cmp.Compare(b.idleMillis, a.idleMillis), cmp.Compare(b.id, a.id))
 		}
 		return cmp.Or(compareBools(a.live, b.live), compareBools(b.draining, a.draining), compareBools(a.serves, b.serves),
 			compareBools(b.standIn, a.standIn), cmp.Compare(votes[b.rack], votes[a.rack]), cmp.Compare(a.match, b.match),

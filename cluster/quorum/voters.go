@@ -31,18 +31,18 @@ const (
 	unregisteredMillis = 10_000
 	// unknownMillis is the same for a node that this controller has never seen registered: it may be about to register.
 	unknownMillis = 120_000
-	// changeAgainMillis is how long the controller waits for a change to take effect before it proposes the change again.
-	changeAgainMillis = 2_000
+	// changeRetryMillis is how long the controller waits for a change to take effect before it proposes the change again.
+	changeRetryMillis = 2_000
 )
 
 // voterWatch tracks the quorum's members for the controller. Times are on the clock of supervisor.at.
 type voterWatch struct {
-	members   map[int32]*memberWatch
-	evenSince int64       // when the number of voters became even, or 0 while it is odd
-	asked     VoterChange // the last change that was proposed, at proposedAt
-	askedAt   int64
-	// canHandOver is set if another voter could become the controller.
-	canHandOver bool
+	members    map[int32]*memberWatch
+	evenSince  int64       // when the number of voters became even, or 0 while it is odd
+	proposed   VoterChange // the last change that was proposed, at proposedAt
+	proposedAt int64
+	// canTransferLeader is set if another voter could become the controller.
+	canTransferLeader bool
 }
 
 // memberWatch is the observed state of a voter or learner.
@@ -55,7 +55,7 @@ type memberWatch struct {
 }
 
 func (w *voterWatch) begin(at int64) {
-	w.members, w.askedAt = map[int32]*memberWatch{}, at-changeAgainMillis
+	w.members, w.proposedAt = map[int32]*memberWatch{}, at-changeRetryMillis
 }
 
 // update refreshes the state of all members.
@@ -102,7 +102,7 @@ func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quo
 	case w.evenSince == 0:
 		w.evenSince = s.at
 	}
-	w.canHandOver = w.successor(s, img, q) >= 0
+	w.canTransferLeader = w.successor(s, img, q) >= 0
 }
 
 // next returns the voter change to make now, if any, and when to check again (0 for no particular time). Changes are
@@ -112,10 +112,10 @@ func (w *voterWatch) next(s *supervisor, img *metadata.Image, q Quorum) (change 
 	if !ok {
 		return nil, 0
 	}
-	if again := w.askedAt + changeAgainMillis; c == w.asked && s.at < again {
+	if again := w.proposedAt + changeRetryMillis; c == w.proposed && s.at < again {
 		return nil, again
 	}
-	w.asked, w.askedAt = c, s.at
+	w.proposed, w.proposedAt = c, s.at
 	return &c, 0
 }
 
@@ -123,13 +123,13 @@ func (w *voterWatch) next(s *supervisor, img *metadata.Image, q Quorum) (change 
 type quorumMember struct {
 	id int32
 	// self is set for this node, the active controller.
-	self     bool
-	live     bool
-	steady   bool // live and caught up for steadyMillis
-	serves   bool // it is an active broker or a dedicated controller
-	silence  int64
-	match    uint64
-	draining bool
+	self       bool
+	live       bool
+	steady     bool // live and caught up for steadyMillis
+	serves     bool // it is an active broker or a dedicated controller
+	idleMillis int64
+	match      uint64
+	draining   bool
 	// standIn is set for a broker in a cluster with dedicated controllers, which take precedence.
 	standIn bool
 	rack    string
@@ -170,9 +170,9 @@ func (w *voterWatch) removeUnregistered(s *supervisor, q Quorum, c voterChoice) 
 // member gathers what the rules depend on for one voter or learner.
 func (w *voterWatch) member(s *supervisor, img *metadata.Image, q Quorum, id int32) quorumMember {
 	m := w.members[id]
-	r := quorumMember{id: id, self: id == s.cfg.NodeID, silence: s.at - m.contact, match: q.Progress[id].Match}
+	r := quorumMember{id: id, self: id == s.cfg.NodeID, idleMillis: s.at - m.contact, match: q.Progress[id].Match}
 	r.rack, r.pin = rackOf(img, id), img.VoterPin(id)
-	r.live = r.silence < voterLiveMillis
+	r.live = r.idleMillis < voterLiveMillis
 	r.steady = m.steadySince != 0 && s.at-m.steadySince >= steadyMillis
 	if b := img.Broker(id); b != nil {
 		r.serves, r.draining = !b.Fenced && !b.Draining, b.Draining
@@ -212,8 +212,8 @@ const (
 	demoteVoter
 	// removeVoter removes a voter or learner from the quorum.
 	removeVoter
-	// handOver makes another voter the leader. The members stay the same.
-	handOver
+	// transferLeader makes another voter the leader. The members stay the same.
+	transferLeader
 )
 
 // voterChangeKind is the type of a VoterChange.
@@ -229,7 +229,7 @@ func (k voterChangeKind) String() string {
 		return "demote"
 	case removeVoter:
 		return "remove"
-	case handOver:
+	case transferLeader:
 		return "transfer leadership to"
 	default:
 		return "unknown change of"

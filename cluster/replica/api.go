@@ -40,15 +40,15 @@ type AppendRequest struct {
 	// LeaderEpoch, if set, is the only leader epoch in which the batch may be appended; in any other, the append fails
 	// with ErrFencedLeaderEpoch. It is for callers whose decision depends on the log of that epoch.
 	LeaderEpoch *int32
-	// Verified and RaisedEpoch are as in storage.LeaderAppend.
+	// Verified and BumpedEpoch are as in storage.LeaderAppend.
 	Verified    *storage.TxnPoint
-	RaisedEpoch bool
+	BumpedEpoch bool
 	// Lazy indicates that the caller doesn't wait for the commit. The append doesn't start a sync: the batch is synced
 	// with the next append, by the first AwaitCommitted, or after LazySyncMillis.
 	Lazy bool
-	// Lone indicates that the request appends to no other partition, so watchers may complete their fetches within this
-	// call.
-	Lone bool
+	// SinglePartition indicates that the request appends to no other partition, so watchers may complete their fetches
+	// within this call.
+	SinglePartition bool
 }
 
 // ReadRequest is a request to read from a partition.

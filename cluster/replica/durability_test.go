@@ -131,7 +131,7 @@ func TestOnlyAShortageLetsALogBeOpenedAgain(t *testing.T) {
 		n.host.OnOpenFailure = func(*replica.Partition, error) { failures++ }
 		n.openErr = cause
 		for _, err := range []error{n.tryAppend(1), n.p.Serving(), errOf(n.read(consumerRead(0))), *n.await(0),
-			errOf(n.p.MaxTimestamp()), errOf(n.p.CopyPosition()), errOf(n.p.DeleteRecords(0))} {
+			errOf(n.p.MaxTimestamp()), errOf(n.p.MirrorPosition()), errOf(n.p.DeleteRecords(0))} {
 			wantErr(t, "while the log can't be opened", err, cause)
 		}
 		_, ongoing := n.p.TxnPoint(7, 0, 0)

@@ -26,12 +26,12 @@ func truncationOffset(leaderEnd storage.EpochEnd, end int64, local func(epoch in
 	}
 }
 
-// followedHighWatermark returns a follower's new high watermark after its leader sent its own. It never exceeds the
+// followerHighWatermark returns a follower's new high watermark after its leader sent its own. It never exceeds the
 // follower's log end offset, and decreases only if the log was truncated below it.
-func followedHighWatermark(own, leaders, end int64) int64 { return min(max(own, leaders), end) }
+func followerHighWatermark(own, leaders, end int64) int64 { return min(max(own, leaders), end) }
 
-// followedLogStart returns a follower's new log start offset after its leader sent its own. It never exceeds the
+// followerLogStart returns a follower's new log start offset after its leader sent its own. It never exceeds the
 // follower's high watermark.
-func followedLogStart(own, leaders, highWatermark int64) int64 {
+func followerLogStart(own, leaders, highWatermark int64) int64 {
 	return max(own, min(leaders, highWatermark))
 }

@@ -68,14 +68,14 @@ func TestFollowedOffsets(t *testing.T) {
 	for _, c := range []struct{ own, leaders, end, want int64 }{
 		{0, 10, 20, 10}, {0, 30, 20, 20}, {15, 10, 20, 15}, {15, 10, 12, 12}, {0, -1, 20, 0},
 	} {
-		if got := followedHighWatermark(c.own, c.leaders, c.end); got != c.want {
+		if got := followerHighWatermark(c.own, c.leaders, c.end); got != c.want {
 			t.Errorf("REPL_13 a high watermark of %d, the leader's %d, a log of %d: %d, want %d", c.own, c.leaders, c.end, got,
 				c.want)
 		}
 	}
 	for _, c := range []struct{ own, leaders, highWatermark, want int64 }{{0, 10, 20, 10}, {0, 30, 20, 20},
 		{15, 10, 20, 15}, {0, -1, 20, 0}} {
-		if got := followedLogStart(c.own, c.leaders, c.highWatermark); got != c.want {
+		if got := followerLogStart(c.own, c.leaders, c.highWatermark); got != c.want {
 			t.Errorf("DREC_05 a log start of %d, the leader's %d: %d, want %d", c.own, c.leaders, got, c.want)
 		}
 	}

@@ -94,55 +94,55 @@ func newMirror(t *testing.T, replicas ...int32) *node {
 	return n
 }
 
-func (n *node) mirrorPosition() replica.CopyPosition { return testkit.Must(n.p.CopyPosition()) }
+func (n *node) mirrorPosition() replica.MirrorPosition { return testkit.Must(n.p.MirrorPosition()) }
 
 func TestAMirrorKeepsTheOffsetsAndEpochsOfItsSource(t *testing.T) {
 	n := newMirror(t, 1, 2)
 	empty := n.mirrorPosition()
-	want(t, "the position", empty, replica.CopyPosition{LastEpoch: -1})
-	wantErr(t, "a later epoch", n.p.AppendCopied(empty, stored(0, 0, 3)), replica.ErrEpochAhead)
-	testkit.Check(t, n.p.AppendCopied(empty, nil))
-	testkit.Check(t, n.p.AppendCopied(empty, stored(0, 0, 0, 2)))
-	want(t, "the position", n.mirrorPosition(), replica.CopyPosition{End: 3, LastEpoch: 2})
+	want(t, "the position", empty, replica.MirrorPosition{LastEpoch: -1})
+	wantErr(t, "a later epoch", n.p.AppendMirrored(empty, stored(0, 0, 3)), replica.ErrEpochAhead)
+	testkit.Check(t, n.p.AppendMirrored(empty, nil))
+	testkit.Check(t, n.p.AppendMirrored(empty, stored(0, 0, 0, 2)))
+	want(t, "the position", n.mirrorPosition(), replica.MirrorPosition{End: 3, LastEpoch: 2})
 	want(t, "counters", []int64{n.stats.MessagesIn.Load(), n.stats.BytesIn.Load()}, []int64{3, 3 * batchBytes})
-	for _, outdated := range []replica.CopyPosition{empty, {End: 2, LastEpoch: 2}, {End: 3, LastEpoch: 1}} {
-		wantErr(t, "AppendCopied", n.p.AppendCopied(outdated, stored(3, 2)), replica.ErrCopyMoved)
-		wantErr(t, "RestartCopy", n.p.RestartCopy(outdated, 9), replica.ErrCopyMoved)
+	for _, outdated := range []replica.MirrorPosition{empty, {End: 2, LastEpoch: 2}, {End: 3, LastEpoch: 1}} {
+		wantErr(t, "AppendCopied", n.p.AppendMirrored(outdated, stored(3, 2)), replica.ErrMirrorMoved)
+		wantErr(t, "RestartCopy", n.p.RestartMirror(outdated, 9), replica.ErrMirrorMoved)
 	}
 	n.fetch(2, 2)
 	var consumer watcher
 	n.p.Watch(&consumer)
-	testkit.Check(t, n.p.AdvanceCopyStart(0))
+	testkit.Check(t, n.p.AdvanceMirrorStart(0))
 	want(t, "woken without a change", consumer.woken(), false)
-	testkit.Check(t, n.p.AdvanceCopyStart(1))
+	testkit.Check(t, n.p.AdvanceMirrorStart(1))
 	want(t, "woken", consumer.woken(), true)
 
 	waiter := n.await(2)
-	testkit.Check(t, n.p.CutCopy(n.mirrorPosition(), storage.EpochEnd{Epoch: 0, EndOffset: 2}))
-	want(t, "after the truncation", n.mirrorPosition(), replica.CopyPosition{Start: 1, End: 2, LastEpoch: 0})
+	testkit.Check(t, n.p.TruncateMirror(n.mirrorPosition(), storage.EpochEnd{Epoch: 0, EndOffset: 2}))
+	want(t, "after the truncation", n.mirrorPosition(), replica.MirrorPosition{Start: 1, End: 2, LastEpoch: 0})
 	wantErr(t, "a waiter for a removed record", *waiter, replica.ErrNotLeader)
 	want(t, "the follower's position is forgotten", n.p.FollowerLags()[0].Records, -1)
-	wantErr(t, "another last epoch", n.p.AppendCopied(replica.CopyPosition{End: 2, LastEpoch: 1}, nil),
-		replica.ErrCopyMoved)
+	wantErr(t, "another last epoch", n.p.AppendMirrored(replica.MirrorPosition{End: 2, LastEpoch: 1}, nil),
+		replica.ErrMirrorMoved)
 	f := n.replicaRead(2, 1)
 	f.LastFetchedEpoch = 2 // the follower still has the removed epoch
 	want(t, "diverging", testkit.Must(n.p.ReadAsReplica(f)).Diverging, &storage.EpochEnd{Epoch: 0, EndOffset: 2})
 	f.LastFetchedEpoch = 0
 	want(t, "diverging", testkit.Must(released(n.p.ReadAsReplica(f))).Diverging, nil)
 
-	testkit.Check(t, n.p.RestartCopy(n.mirrorPosition(), 50))
+	testkit.Check(t, n.p.RestartMirror(n.mirrorPosition(), 50))
 	f.Offset = 50
 	want(t, "diverging from an empty log", testkit.Must(n.p.ReadAsReplica(f)).Diverging, nil)
-	testkit.Check(t, n.p.AppendCopied(replica.CopyPosition{End: 50, LastEpoch: 0}, stored(50, 1)))
-	testkit.Check(t, n.p.AdvanceCopyStart(51)) // not committed yet
+	testkit.Check(t, n.p.AppendMirrored(replica.MirrorPosition{End: 50, LastEpoch: 0}, stored(50, 1)))
+	testkit.Check(t, n.p.AdvanceMirrorStart(51)) // not committed yet
 	n.wantOffsets(50, 50, 51)
 	n.diskErr = storage.ErrNoSpace
-	wantErr(t, "a full disk", n.p.AppendCopied(n.mirrorPosition(), stored(51, 1)), storage.ErrNoSpace)
+	wantErr(t, "a full disk", n.p.AppendMirrored(n.mirrorPosition(), stored(51, 1)), storage.ErrNoSpace)
 }
 
 func TestAMirrorAcceptsLocalWritesOnlyAfterItsPromotion(t *testing.T) {
-	readOnly := metadata.CopyRefusal("orders", "link")
-	for state, c := range map[metadata.FollowState]struct{ client, marker, mirroring error }{
+	readOnly := metadata.ReadOnlyMirrorError("orders", "link")
+	for state, c := range map[metadata.MirrorState]struct{ client, marker, mirroring error }{
 		metadata.Following: {readOnly, storage.ErrInvalidProducerEpoch, nil},
 		metadata.Promoting: {replica.ErrNotLeader, storage.ErrInvalidProducerEpoch, nil},
 		metadata.Sealed:    {replica.ErrNotLeader, nil, replica.ErrNotLeader},
@@ -152,8 +152,8 @@ func TestAMirrorAcceptsLocalWritesOnlyAfterItsPromotion(t *testing.T) {
 			n := newMirror(t, 1)
 			n.follow = state
 			n.elect(1)
-			wantErr(t, "AppendCopied", n.p.AppendCopied(replica.CopyPosition{}, nil), c.mirroring)
-			wantErr(t, "AdvanceCopyStart", n.p.AdvanceCopyStart(0), c.mirroring)
+			wantErr(t, "AppendCopied", n.p.AppendMirrored(replica.MirrorPosition{}, nil), c.mirroring)
+			wantErr(t, "AdvanceCopyStart", n.p.AdvanceMirrorStart(0), c.mirroring)
 			want(t, "a client's append", n.tryAppend(1), c.client)
 			want(t, "DeleteRecords", errOf(n.p.DeleteRecords(0)), c.client)
 			marker := request(-1, batch.EndTxnMarker(1, 7, 0, batch.ControlAbort, 0))

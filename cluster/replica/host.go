@@ -27,7 +27,7 @@ type Host struct {
 	// Tier serves tiered partitions; nil if the node has no object store.
 	Tier Tier
 	// Disk reports whether there is space for appends. If it is nil, space is unlimited.
-	Disk DiskRoom
+	Disk DiskSpace
 	// OnOpen is called, without locks, for each log that was opened after a crash; may be nil.
 	OnOpen func(p *Partition)
 	// OnOpenFailure is called when a log can't be opened, unless that was for lack of memory or disk space; may be nil.
@@ -56,9 +56,9 @@ type Host struct {
 	// Superseded reports whether newer metadata ended this epoch's leadership; nil if partitions get new metadata without
 	// delay.
 	Superseded func(p *Partition, leaderEpoch int32) bool
-	// FollowState returns a topic's mirror state in the image that is being applied. If it is nil, there are no cluster
+	// MirrorState returns a topic's mirror state in the image that is being applied. If it is nil, there are no cluster
 	// links.
-	FollowState func(topic string) (state metadata.FollowState, link string)
+	MirrorState func(topic string) (state metadata.MirrorState, link string)
 
 	recovery *recovery // nil unless the previous process crashed
 	// replicated is set once any partition has more than one replica.
@@ -75,12 +75,12 @@ func (h *Host) wallMillis() int64 {
 // Replicated reports whether any partition has ever had more than one replica.
 func (h *Host) Replicated() bool { return h.replicated.Load() }
 
-// DiskRoom decides whether records may be appended. Its methods may be called from any goroutine.
-type DiskRoom interface {
+// DiskSpace decides whether records may be appended. Its methods may be called from any goroutine.
+type DiskSpace interface {
 	// Admit returns storage.ErrNoSpace if there is no space for an append.
 	Admit(origin storage.Origin, bytes int) error
-	// NoRoom records that a write failed because the file system is full.
-	NoRoom(err error)
+	// RecordNoSpace records that a write failed because the file system is full.
+	RecordNoSpace(err error)
 }
 
 func (h *Host) admit(origin storage.Origin, bytes int) error {
@@ -90,9 +90,9 @@ func (h *Host) admit(origin storage.Origin, bytes int) error {
 	return h.Disk.Admit(origin, bytes)
 }
 
-func (h *Host) noRoom(err error) {
+func (h *Host) recordNoSpace(err error) {
 	if h.Disk != nil {
-		h.Disk.NoRoom(err)
+		h.Disk.RecordNoSpace(err)
 	}
 }
 

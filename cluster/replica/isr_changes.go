@@ -33,7 +33,7 @@ type ISRChanges struct {
 	nowMillis func() int64
 	interval  time.Duration
 	due       chan struct{} // a change may be ready to send; capacity 1
-	look      chan struct{} // call Tick of all leaders now; capacity 1
+	tickNow   chan struct{} // call Tick of all leaders now; capacity 1
 
 	mu      sync.Mutex
 	changed []*Partition // partitions with a change to send, oldest first, without duplicates
@@ -45,7 +45,7 @@ func NewISRChanges(lagMillis int64, nowMillis func() int64,
 	send func(ctx context.Context, changes []metadata.AlterPartition) ([]metadata.AlteredPartition, error)) *ISRChanges {
 	return &ISRChanges{
 		send: send, nowMillis: nowMillis, interval: max(time.Millisecond, min(isrTick, SaturatedMillis(lagMillis/2))),
-		due: make(chan struct{}, 1), look: make(chan struct{}, 1), led: map[*Partition]struct{}{},
+		due: make(chan struct{}, 1), tickNow: make(chan struct{}, 1), led: map[*Partition]struct{}{},
 	}
 }
 
@@ -57,8 +57,8 @@ func (c *ISRChanges) Add(p *Partition) {
 	wake.Signal(c.due)
 }
 
-// Note tracks whether this node leads the partition and the partition has followers. It implements Host.OnRoleChange.
-func (c *ISRChanges) Note(p *Partition) {
+// Track tracks whether this node leads the partition and the partition has followers. It implements Host.OnRoleChange.
+func (c *ISRChanges) Track(p *Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The state is loaded under the lock, so that the last call sees the latest one.
@@ -68,12 +68,12 @@ func (c *ISRChanges) Note(p *Partition) {
 	}
 	c.led[p] = struct{}{}
 	if len(c.led) == 1 {
-		wake.Signal(c.look)
+		wake.Signal(c.tickNow)
 	}
 }
 
 // BrokersChanged makes every leader check immediately which replicas may be in sync.
-func (c *ISRChanges) BrokersChanged() { wake.Signal(c.look) }
+func (c *ISRChanges) BrokersChanged() { wake.Signal(c.tickNow) }
 
 // Tick periodically calls Partition.Tick of all leaders until ctx is done.
 func (c *ISRChanges) Tick(ctx context.Context) {
@@ -86,7 +86,7 @@ func (c *ISRChanges) Tick(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-		case <-c.look:
+		case <-c.tickNow:
 		}
 		led = led[:0]
 		c.mu.Lock()
@@ -154,8 +154,8 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 		if err == nil && i < len(rows) && rows[i].TopicID == changes[i].TopicID && rows[i].Partition == changes[i].Partition {
 			answer = &rows[i]
 		}
-		p.ISRAnswered(now, changes[i], answer)
-		if changeOutcomeOf(answer) == changeTaken {
+		p.OnISRResponse(now, changes[i], answer)
+		if changeOutcomeOf(answer) == changeAccepted {
 			removed.add(p, removals[i])
 		}
 	}
@@ -173,7 +173,7 @@ func changeOutcomeOf(row *metadata.AlteredPartition) changeOutcome {
 	}
 	switch r := row.Refusal; {
 	case r == nil:
-		return changeTaken
+		return changeAccepted
 	case errors.Is(r.Kafka, kerr.InvalidUpdateVersion), errors.Is(r.Kafka, kerr.FencedLeaderEpoch),
 		errors.Is(r.Kafka, kerr.NewLeaderElected),
 		errors.Is(r.Kafka, kerr.UnknownTopicID), errors.Is(r.Kafka, kerr.UnknownTopicOrPartition):
@@ -200,7 +200,7 @@ func (p *Partition) Tick(now int64) {
 			p.leader.checkContacts(now, p.host.Contacts)
 		}
 		w.readable = p.leader.tick(now, p.host.eligible)
-		p.settle(l, before, &w)
+		p.publishLeaderChanges(l, before, &w)
 		p.startsMoved(&w) // the low watermark doesn't wait for dead replicas
 	}
 	p.mu.Unlock()
@@ -233,9 +233,9 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	return a, true
 }
 
-// ISRAnswered passes the outcome of a change to the leader. The response is nil if none was received. If the change was
-// accepted, Update should be called first.
-func (p *Partition) ISRAnswered(now int64, a metadata.AlterPartition, answer *metadata.AlteredPartition) {
+// OnISRResponse passes the outcome of a change to the leader. The response is nil if none was received. If the change
+// was accepted, Update should be called first.
+func (p *Partition) OnISRResponse(now int64, a metadata.AlterPartition, answer *metadata.AlteredPartition) {
 	l := p.opened.Load()
 	if l == nil {
 		return
@@ -244,8 +244,8 @@ func (p *Partition) ISRAnswered(now int64, a metadata.AlterPartition, answer *me
 	p.mu.Lock()
 	if p.leads {
 		before := p.leader.highWatermark
-		w.readable = p.leader.answered(now, a.LeaderEpoch, a.PartitionEpoch, changeOutcomeOf(answer))
-		p.settle(l, before, &w)
+		w.readable = p.leader.onChangeResponse(now, a.LeaderEpoch, a.PartitionEpoch, changeOutcomeOf(answer))
+		p.publishLeaderChanges(l, before, &w)
 	}
 	p.mu.Unlock()
 	p.wake(&w)

@@ -97,8 +97,8 @@ func (l *leader) take() (metadata.AlterPartition, bool) {
 type changeOutcome int8
 
 const (
-	// changeTaken means that the change was accepted, and this node's metadata already includes it.
-	changeTaken changeOutcome = iota
+	// changeAccepted means that the change was accepted, and this node's metadata already includes it.
+	changeAccepted changeOutcome = iota
 	// changeStale means that the controller has a newer leader epoch or partition epoch. It rejected this request, but may
 	// have accepted an earlier attempt.
 	changeStale
@@ -109,35 +109,36 @@ const (
 	changeUnknown
 )
 
-// answered handles the response to the request that was based on partitionEpoch in leaderEpoch.
-func (l *leader) answered(now int64, leaderEpoch, partitionEpoch int32, a changeOutcome) (readable int64) {
+// onChangeResponse handles the response to the request that was based on partitionEpoch in leaderEpoch.
+func (l *leader) onChangeResponse(now int64, leaderEpoch, partitionEpoch int32, a changeOutcome) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
 	if l.change.state != changeSent || leaderEpoch != l.epoch || partitionEpoch != l.change.partitionEpoch {
 		return 0
 	}
 	switch a {
-	case changeTaken:
-		l.settle(true)
+	case changeAccepted:
+		l.finishChange(true)
 	case changeStale:
 		l.change.state = changeAwaited
 	case changeIneligible:
-		l.again()
+		l.retryChange()
 		if !l.change.reverting {
 			l.change.reverting, l.change.retryMillis = true, l.nowMillis
 		}
 	case changeUnknown:
-		l.again()
+		l.retryChange()
 	}
 	return l.advance()
 }
 
-// again schedules the change to be sent again after a backoff.
-func (l *leader) again() {
+// retryChange schedules the change to be sent again after a backoff.
+func (l *leader) retryChange() {
 	l.change.state, l.change.retryMillis = changeDue, l.nowMillis+isrRetryMillis
 }
 
-// settle clears the change once its outcome is known. If it had no effect, the next change is delayed by a backoff.
-func (l *leader) settle(useless bool) {
+// finishChange clears the change once its outcome is known. If it had no effect, the next change is delayed by a
+// backoff.
+func (l *leader) finishChange(useless bool) {
 	next := int64(0)
 	if useless {
 		next = l.nowMillis + isrRetryMillis

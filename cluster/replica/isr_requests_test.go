@@ -55,16 +55,16 @@ func TestALaggingFollowerIsReportedUntilTheControllerDecides(t *testing.T) {
 						requests <- sent[0].ISR
 						row := metadata.AlteredPartition{TopicID: sent[0].TopicID, Partition: sent[0].Partition}
 						if c.refusal != nil {
-							row.Refusal = &metadata.Refusal{Kafka: c.refusal}
+							row.Refusal = &metadata.APIError{Kafka: c.refusal}
 						}
 						if len(requests) > 1 {
-							row.Refusal = &metadata.Refusal{Kafka: kerr.FencedLeaderEpoch}
+							row.Refusal = &metadata.APIError{Kafka: kerr.FencedLeaderEpoch}
 						}
 						return []metadata.AlteredPartition{row}, c.err
 					})
 				var log testkit.Output
 				changes.Log = slog.New(slog.NewTextHandler(&log, nil))
-				n.host.OnISRChange, n.host.OnRoleChange = changes.Add, changes.Note
+				n.host.OnISRChange, n.host.OnRoleChange = changes.Add, changes.Track
 				var running sync.WaitGroup
 				t.Cleanup(running.Wait)
 				running.Go(func() { changes.Run(t.Context()) })

@@ -101,7 +101,7 @@ func (l *leader) lead(now int64, info *metadata.PartitionInfo, minISR int, end, 
 	l.end, l.durable, l.highWatermark = end, durable, highWatermark
 	l.members, l.unread = nil, nil
 	l.change, l.checkedMillis = isrChange{}, 0
-	return l.follow(info, minISR, eligible)
+	return l.updateMetadata(info, minISR, eligible)
 }
 
 // resign ends the leadership.
@@ -111,10 +111,10 @@ func (l *leader) resign() {
 	l.recovering = false
 }
 
-// follow applies a metadata change within the same leader epoch.
-func (l *leader) follow(info *metadata.PartitionInfo, minISR int, eligible eligibility) (readable int64) {
+// updateMetadata applies a metadata change within the same leader epoch.
+func (l *leader) updateMetadata(info *metadata.PartitionInfo, minISR int, eligible eligibility) (readable int64) {
 	if info.PartitionEpoch != l.partitionEpoch || info.LeaderEpoch != l.epoch {
-		l.settle(l.change.reverting) // the partition epoch advanced, so the change was accepted or is obsolete
+		l.finishChange(l.change.reverting) // the partition epoch advanced, so the change was accepted or is obsolete
 	}
 	l.partitionEpoch, l.minISR, l.recovering = info.PartitionEpoch, minISR, info.Recovering
 	l.isrSize = len(info.ISR)
@@ -205,19 +205,19 @@ func (l *leader) synced(durable int64) (readable int64) {
 // committable returns the offset up to which every member of the maximal ISR has replicated the log.
 func (l *leader) committable() int64 {
 	if l.fsync {
-		return l.shared(min(l.end, l.durable))
+		return l.minReplicatedOffset(min(l.end, l.durable))
 	}
-	return l.shared(l.end)
+	return l.minReplicatedOffset(l.end)
 }
 
 // needsSyncBelow reports whether syncing this log would commit records below offset that were acknowledged before they
 // were synced.
 func (l *leader) needsSyncBelow(offset int64) bool {
-	return l.fsync && l.highWatermark < offset && l.highWatermark < l.shared(l.end)
+	return l.fsync && l.highWatermark < offset && l.highWatermark < l.minReplicatedOffset(l.end)
 }
 
-// shared is like committable, with low as the end of this node's own log.
-func (l *leader) shared(low int64) int64 {
+// minReplicatedOffset is like committable, with low as the end of this node's own log.
+func (l *leader) minReplicatedOffset(low int64) int64 {
 	if l.belowMinISR() {
 		return l.highWatermark
 	}
@@ -258,9 +258,9 @@ func (l *leader) belowMinISR() bool { return l.isrSize < l.minISR }
 // behind reports whether the high watermark may still be below the one that an earlier leader announced (KIP-207).
 func (l *leader) behind() bool { return l.highWatermark < l.epochStart }
 
-// lowStart returns the smallest log start offset of this log (start) and all live replicas (KIP-107); -1 if one of them
-// has not reported its own. A replica whose data directory has failed does not count: it has nothing to delete.
-func (l *leader) lowStart(start int64, alive func(id int32) bool) int64 {
+// lowWatermark returns the smallest log start offset of this log (start) and all live replicas (KIP-107); -1 if one of
+// them has not reported its own. A replica whose data directory has failed does not count: it has nothing to delete.
+func (l *leader) lowWatermark(start int64, alive func(id int32) bool) int64 {
 	low := start
 	for i := range l.members {
 		if m := &l.members[i]; !m.offline && alive(m.id) {

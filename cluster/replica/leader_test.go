@@ -49,8 +49,9 @@ type leaderDriver struct {
 	events   scenario.Events
 }
 
-var changeAnswers = map[string]changeOutcome{"taken": changeTaken, "stale": changeStale, "ineligible": changeIneligible,
-	"unknown": changeUnknown}
+var changeAnswers = map[string]changeOutcome{"taken": changeAccepted, "stale": changeStale,
+	"ineligible": changeIneligible,
+	"unknown":    changeUnknown}
 
 func (d *leaderDriver) run(line string) []string {
 	c, l, eligible := scenario.Parse(d.t, line), &d.p.leader, d.host.eligible
@@ -67,7 +68,7 @@ func (d *leaderDriver) run(line string) []string {
 	case "isr":
 		d.info.ISR, d.info.Offline, d.info.Recovering = c.IDs(c.Words[0]), c.IDs(c.Text("offline", "")), false
 		d.info.PartitionEpoch++
-		d.settle("", l.follow(&d.info, d.minISR, eligible))
+		d.settle("", l.updateMetadata(&d.info, d.minISR, eligible))
 	case "append":
 		d.settle("", l.appended(c.Number(0), c.Int("bytes", 100)))
 	case "sync":
@@ -80,7 +81,7 @@ func (d *leaderDriver) run(line string) []string {
 		d.settle("", l.fetched(d.now, id, 10*int64(id), offset, c.Int("start", 0), eligible))
 	case "answer":
 		to := c.IDs(c.Text("to", fmt.Sprintf("%d,%d", l.epoch, l.change.partitionEpoch)))
-		d.settle("", l.answered(d.now, to[0], to[1], changeAnswers[c.Words[0]]))
+		d.settle("", l.onChangeResponse(d.now, to[0], to[1], changeAnswers[c.Words[0]]))
 	case "broker":
 		b := &metadata.BrokerInfo{Epoch: 10 * c.Number(0), Fenced: c.Has("fenced"), Draining: c.Has("stopping"),
 			Full: c.Has("full")}
@@ -104,7 +105,10 @@ func (d *leaderDriver) run(line string) []string {
 		connected := c.IDs(c.Words...)
 		d.contacts.Send = func(id int32, done func(bool)) { done(slices.Contains(connected, id)) }
 	case "low-start":
-		d.events.Add("%d", l.lowStart(c.Number(0), func(id int32) bool { return slices.Contains(c.IDs(c.Words[1:]...), id) }))
+		d.events.Add("%d", l.lowWatermark(c.Number(0), func(id int32) bool {
+			return slices.Contains(c.IDs(c.Words[1:]...),
+				id)
+		}))
 	case "show":
 		d.events.Add("high watermark %d, behind %t, unsynced %t, lags %v", l.highWatermark, l.behind(), l.unsynced(),
 			d.p.FollowerLags())
@@ -166,7 +170,7 @@ func TestLeader_never_lets_the_high_watermark_fall_nor_bytes_get_lost(t *testing
 			case 2:
 				epoch++
 				isr := [][]int32{{1}, {1, 2}, {1, 2, 3}}[rapid.IntRange(0, 2).Draw(t, "isr")]
-				out += l.follow(&metadata.PartitionInfo{Leader: 1, LeaderEpoch: 3, PartitionEpoch: epoch,
+				out += l.updateMetadata(&metadata.PartitionInfo{Leader: 1, LeaderEpoch: 3, PartitionEpoch: epoch,
 					Replicas: []int32{1, 2, 3}, ISR: isr}, l.minISR, all)
 			case 3:
 				out += l.fetched(l.nowMillis+rapid.Int64Range(0, 60).Draw(t, "millis"), rapid.Int32Range(2, 3).Draw(t, "id"), 1,
@@ -179,7 +183,7 @@ func TestLeader_never_lets_the_high_watermark_fall_nor_bytes_get_lost(t *testing
 				t.Fatalf("high watermark from %d to %d", before, l.highWatermark)
 			}
 		}
-		out += l.follow(&metadata.PartitionInfo{Leader: 1, LeaderEpoch: 3, PartitionEpoch: epoch + 1, Replicas: alone,
+		out += l.updateMetadata(&metadata.PartitionInfo{Leader: 1, LeaderEpoch: 3, PartitionEpoch: epoch + 1, Replicas: alone,
 			ISR: alone}, 1, all)
 		out += l.synced(end)
 		if in != out || l.highWatermark != end || len(l.unread) != 0 {

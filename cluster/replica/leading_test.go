@@ -66,7 +66,7 @@ func TestWaitersFailWhenTheirRecordMayBeLost(t *testing.T) {
 			waiter := n.await(0)
 			c.event(n)
 			want(t, "the consumer is woken", consumer.woken(), true)
-			want(t, "gone", n.p.Gone(), name == "stopped")
+			want(t, "gone", n.p.Stopped(), name == "stopped")
 			for call, err := range map[string]error{"the waiter": *waiter, "a new waiter": *n.await(0),
 				"Append": n.tryAppend(1), "Read": errOf(n.read(consumerRead(0))), "Serving": n.p.Serving(),
 				"DeleteRecords": errOf(n.p.DeleteRecords(0)), "LowWatermark": errOf(n.p.LowWatermark()),
@@ -136,7 +136,7 @@ func TestBatchesAppendedTogetherHaveTheirOwnResults(t *testing.T) {
 	n.append(1, 1)
 	consumer.woken()
 	done := make([]storage.Appended, 4)
-	n.p.AppendTogether([]replica.AppendRequest{numbered(0), numbered(0), numbered(5), numbered(1)}, done)
+	n.p.AppendBatches([]replica.AppendRequest{numbered(0), numbered(0), numbered(5), numbered(1)}, done)
 	want(t, "offsets", []int64{done[0].Info.FirstOffset, done[1].Info.FirstOffset, done[3].Info.FirstOffset},
 		[]int64{1, 1, 2})
 	wantErr(t, "a gap", done[2].Err, storage.ErrOutOfOrderSequence)
@@ -177,7 +177,7 @@ func TestReadCommittedEndsAtTheLastStableOffset(t *testing.T) {
 	got = testkit.Must(n.read(r))
 	want(t, "after the marker", []int64{got.Records.Next, int64(len(got.Aborted))}, []int64{3, 1})
 	want(t, "aborted, for read_uncommitted", testkit.Must(n.read(consumerRead(0))).Aborted, nil)
-	start, highWatermark, lastStable := n.p.Marks()
+	start, highWatermark, lastStable := n.p.OffsetsNoSync()
 	want(t, "marks", []int64{start, highWatermark, lastStable}, []int64{0, 3, 3})
 }
 
@@ -269,14 +269,14 @@ func TestRetentionStopsAtTheHighWatermark(t *testing.T) {
 	n.create(1, 1, 2)
 	want(t, "cleanable before the log is open", n.p.Cleanable(), nil)
 	n.append(1, 3)
-	want(t, "outlived before the commit", n.p.Outlived(5000), false)
+	want(t, "outlived before the commit", n.p.RetentionDue(5000), false)
 	n.fetch(2, 2)
 	got := testkit.Must(n.read(consumerRead(1)))
 	want(t, "a read of an older segment", []any{got.OlderSegment, got.EndSegment}, []any{true, int64(2)})
 	var consumer watcher
 	n.p.Watch(&consumer)
-	want(t, "too early", []any{n.p.Retain(1000), consumer.woken()}, []any{0, false})
-	want(t, "expired", []any{n.p.Outlived(5000), n.p.Retain(5000), consumer.woken()}, []any{true, 2, true})
+	want(t, "too early", []any{n.p.ApplyRetention(1000), consumer.woken()}, []any{0, false})
+	want(t, "expired", []any{n.p.RetentionDue(5000), n.p.ApplyRetention(5000), consumer.woken()}, []any{true, 2, true})
 	n.wantOffsets(2, 2, 3)
 	n.fetch(2, 3)
 	want(t, "a new segment makes consumers read again", consumer, watcher{wakes: 1})

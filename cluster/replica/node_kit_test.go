@@ -30,7 +30,7 @@ type node struct {
 	now   int64
 	// minISR and follow take effect at the next change of the metadata.
 	minISR  int
-	follow  metadata.FollowState
+	follow  metadata.MirrorState
 	info    metadata.PartitionInfo
 	brokers map[int32]*metadata.BrokerInfo
 	// background has the work that hasn't run yet, and flushes the delays of the requested flushes.
@@ -51,7 +51,7 @@ func newNode(t *testing.T) *node {
 		Background:  func(f func()) { n.background = append(n.background, f) },
 		FlushLater:  func(_ *replica.Partition, after int64) { n.flushes = append(n.flushes, after) },
 		Broker:      func(id int32) *metadata.BrokerInfo { return n.brokers[id] },
-		FollowState: func(string) (metadata.FollowState, string) { return n.follow, "link" },
+		MirrorState: func(string) (metadata.MirrorState, string) { return n.follow, "link" },
 		Open: func(p *replica.Partition) (*storage.Log, error) {
 			if n.openErr != nil {
 				return nil, n.openErr
@@ -62,7 +62,7 @@ func newNode(t *testing.T) *node {
 }
 
 func (n *node) Admit(storage.Origin, int) error { return n.diskErr }
-func (n *node) NoRoom(error)                    { n.noRoom++ }
+func (n *node) RecordNoSpace(error)             { n.noRoom++ }
 
 // create creates the partition in leader epoch 0, with all replicas in sync. Its log isn't open yet.
 func (n *node) create(leader int32, replicas ...int32) *node {

@@ -22,7 +22,7 @@ import (
 //   - leadership is held for reading by every append and for writing by every change of state, so nothing is appended
 //     under an old leader epoch or to a deleted log.
 //   - openMu is held while the log is opened, which may take minutes after a crash.
-//   - upMu is held while an opened log receives the latest metadata and configs.
+//   - activateMu is held while an opened log receives the latest metadata and configs.
 //   - mu guards the leader state machine, the commit waiters and the watchers.
 //
 // No lock is held while a watcher or waiter is called. Applying metadata doesn't take openMu, except to stop the
@@ -36,12 +36,12 @@ type Partition struct {
 	leadership sync.RWMutex
 	state      atomic.Pointer[partitionState]
 
-	openMu   sync.Mutex
-	openErr  error // why the log can't be opened; permanent
-	shortage error // the last attempt to open the log lacked memory, disk space or the directory; retriable
-	upMu     sync.Mutex
-	opened   atomic.Pointer[storage.Log]
-	late     *LogSettings // settings that arrived while the log was being opened
+	openMu           sync.Mutex
+	openErr          error // why the log can't be opened; permanent
+	retriableOpenErr error // the last attempt to open the log lacked memory, disk space or the directory; retriable
+	activateMu       sync.Mutex
+	opened           atomic.Pointer[storage.Log]
+	pendingSettings  *LogSettings // settings that arrived while the log was being opened
 	// offline is the failure of the data directory: nothing can be read or written until the next restart.
 	offline atomic.Pointer[error]
 	// IsNew is set if the partition was created while this process runs, so no data directory has a log of it.
@@ -83,9 +83,9 @@ type partitionState struct {
 	minISR int // effective min.insync.replicas
 	// since is the first leader epoch of this node's uninterrupted leadership, or -1 while it doesn't lead.
 	since int32
-	// follow and link are set if the partition is mirrored from another cluster.
-	follow metadata.FollowState
-	link   string
+	// mirrorState and link are set if the partition is mirrored from another cluster.
+	mirrorState metadata.MirrorState
+	link        string
 	// behindTier is set, and since is -1, while this node is the elected leader but its log contradicts the remote log.
 	behindTier bool
 	// err is set once the partition has been stopped permanently; all calls return it.
@@ -147,15 +147,15 @@ func (p *Partition) leading(allowed bool) (*partitionState, error) {
 // wakeups collects the watchers and waiters to call once no lock is held. It lives on the caller's stack; up to four
 // watchers need no allocation.
 type wakeups struct {
-	readable int64 // bytes that became readable; 0 means that watchers must check the partition
-	epoch    int32 // leader epoch of the append
-	propose  bool  // request an ISR change
-	lone     bool  // no other partition is part of the same request
-	err      error // result for the waiters; nil means committed
-	waiters  []*commitWaiter
-	n        int
-	few      [4]Watcher
-	more     []Watcher
+	readable        int64 // bytes that became readable; 0 means that watchers must check the partition
+	epoch           int32 // leader epoch of the append
+	propose         bool  // request an ISR change
+	singlePartition bool  // no other partition is part of the same request
+	err             error // result for the waiters; nil means committed
+	waiters         []*commitWaiter
+	n               int
+	few             [4]Watcher
+	more            []Watcher
 }
 
 func (w *wakeups) add(x Watcher) {
@@ -175,11 +175,11 @@ func (p *Partition) committed(l *storage.Log, w *wakeups) {
 	if p.waiters.first != nil {
 		w.waiters = p.waiters.take(w.waiters, p.leader.highWatermark)
 	}
-	p.watching(w)
+	p.collectWatchers(w)
 }
 
-// watching collects all watchers. mu is held.
-func (p *Partition) watching(w *wakeups) {
+// collectWatchers collects all watchers. mu is held.
+func (p *Partition) collectWatchers(w *wakeups) {
 	held.Check(&p.mu)
 	p.watchers.collect(w)
 	p.endWatchers.collect(w)
@@ -197,7 +197,7 @@ func (p *Partition) wake(w *wakeups) {
 			waiter.done(err)
 		}
 	}
-	mayServe := w.lone && len(w.more) == 0
+	mayServe := w.singlePartition && len(w.more) == 0
 	for _, x := range w.few[:w.n] {
 		x.Wake(w.readable, mayServe)
 	}
@@ -233,7 +233,7 @@ func (p *Partition) Reason(l *storage.Log, err error) error {
 	case errors.Is(err, storage.ErrStorage):
 		p.fail(l, err)
 	case errors.Is(err, storage.ErrNoSpace):
-		p.host.noRoom(err)
+		p.host.recordNoSpace(err)
 	}
 	return err
 }
@@ -250,11 +250,11 @@ func (p *Partition) fail(l *storage.Log, err error) {
 			err = fmt.Errorf("%w: %w", storage.ErrStorage, err)
 		}
 	}
-	p.end(err)
+	p.failWaiters(err)
 }
 
-// end fails all commit waiters with err, and wakes all watchers.
-func (p *Partition) end(err error) {
+// failWaiters fails all commit waiters with err, and wakes all watchers.
+func (p *Partition) failWaiters(err error) {
 	p.mu.Lock()
 	waiters := p.waiters.takeAll(nil)
 	p.mu.Unlock()
@@ -336,7 +336,7 @@ func (p *Partition) Unwatch(w Watcher) {
 func (p *Partition) WakeAll() {
 	p.mu.Lock()
 	var w wakeups
-	p.watching(&w)
+	p.collectWatchers(&w)
 	p.mu.Unlock()
 	p.wake(&w)
 }

@@ -9,19 +9,19 @@ import (
 // ErrUnknownTopicOrPartition (deleted), ErrShuttingDown.
 func (p *Partition) Append(r AppendRequest) (storage.AppendInfo, error) {
 	var done [1]storage.Appended
-	p.AppendTogether([]AppendRequest{r}, done[:])
+	p.AppendBatches([]AppendRequest{r}, done[:])
 	return done[0].Info, done[0].Err
 }
 
-// AppendTogether appends up to storage.MaxTogether batches in order. It sets done[i] to the result of rs[i], as if
-// Append had been called for each in turn. The requests differ only in Batch and Verified.
-func (p *Partition) AppendTogether(rs []AppendRequest, done []storage.Appended) {
+// AppendBatches appends up to storage.MaxBatchesPerAppend batches in order. It sets done[i] to the result of rs[i], as
+// if Append had been called for each in turn. The requests differ only in Batch and Verified.
+func (p *Partition) AppendBatches(rs []AppendRequest, done []storage.Appended) {
 	l, err := p.logFor(rs[0].Origin)
 	if err != nil {
-		refuse(done, err)
+		rejectAll(done, err)
 		return
 	}
-	w := wakeups{lone: rs[0].Lone}
+	w := wakeups{singlePartition: rs[0].SinglePartition}
 	p.append(l, rs, done, &w)
 	p.wake(&w)
 	for i := range done {
@@ -36,12 +36,12 @@ func (p *Partition) AppendTogether(rs []AppendRequest, done []storage.Appended) 
 func recordRejected(l *storage.Log, rs []AppendRequest) {
 	for i := range rs {
 		if rs[i].Origin == storage.OriginClient {
-			l.SentAway(&rs[i].Batch.Header)
+			l.RecordRejectedBatch(&rs[i].Batch.Header)
 		}
 	}
 }
 
-func refuse(done []storage.Appended, err error) {
+func rejectAll(done []storage.Appended, err error) {
 	for i := range done {
 		done[i] = storage.Appended{Err: err}
 	}
@@ -52,36 +52,36 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	defer p.leadership.RUnlock()
 	s, err := p.usable()
 	if err == nil {
-		err = s.refusal(p.tp.Topic, rs[0].Origin)
+		err = s.checkMirrorAppend(p.tp.Topic, rs[0].Origin)
 	}
 	if err != nil {
 		// The client may have learned of this node's leadership before the node itself. Its next batch may arrive after the
 		// node has become the leader.
 		recordRejected(l, rs)
-		refuse(done, err)
+		rejectAll(done, err)
 		return
 	}
 	r := &rs[0]
 	if r.LeaderEpoch != nil && *r.LeaderEpoch != s.info.LeaderEpoch {
-		refuse(done, ErrFencedLeaderEpoch)
+		rejectAll(done, ErrFencedLeaderEpoch)
 		return
 	}
 	if err := p.admit(s, rs); err != nil {
 		recordRejected(l, rs)
-		refuse(done, err)
+		rejectAll(done, err)
 		return
 	}
 	w.epoch = s.info.LeaderEpoch
-	var few [storage.MaxTogether]storage.LeaderAppend // on the stack
+	var few [storage.MaxBatchesPerAppend]storage.LeaderAppend // on the stack
 	batches, now := few[:len(rs)], p.host.wallMillis()
 	for i := range rs {
 		batches[i] = storage.LeaderAppend{NowMillis: now, LeaderEpoch: s.info.LeaderEpoch, Origin: r.Origin,
-			Verified: rs[i].Verified, RaisedEpoch: r.RaisedEpoch, Batch: rs[i].Batch}
+			Verified: rs[i].Verified, BumpedEpoch: r.BumpedEpoch, Batch: rs[i].Batch}
 	}
 	p.writes.Begin(p.host.NowMillis)
-	l.AppendTogether(batches, done)
+	l.AppendBatches(batches, done)
 	p.writes.End(p.host.NowMillis)
-	info, told := sum(done)
+	info, told := combineResults(done)
 	if remote := s.remote(); remote != nil {
 		reportLogStart(remote, done)
 	}
@@ -118,9 +118,9 @@ func (p *Partition) admit(s *partitionState, rs []AppendRequest) error {
 	return p.host.admit(rs[0].Origin, bytes)
 }
 
-// sum combines the results of the appended batches, which are contiguous. Its Bytes are 0 if nothing was appended. The
-// second result is the last offset returned to the producers, including duplicates; -1 if there is none.
-func sum(done []storage.Appended) (info storage.AppendInfo, told int64) {
+// combineResults combines the results of the appended batches, which are contiguous. Its Bytes are 0 if nothing was
+// appended. The second result is the last offset returned to the producers, including duplicates; -1 if there is none.
+func combineResults(done []storage.Appended) (info storage.AppendInfo, told int64) {
 	told = -1
 	for i := range done {
 		d := &done[i]

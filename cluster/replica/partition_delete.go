@@ -18,7 +18,7 @@ type DeletedRecords struct {
 // node when the call returns. An offset above the high watermark or below -1 fails with storage.ErrOffsetOutOfRange. An
 // offset at or below the log start changes nothing (DREC-02).
 func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
-	l, err := p.logInTime()
+	l, err := p.logForClient()
 	if err != nil {
 		return DeletedRecords{}, err
 	}
@@ -44,7 +44,7 @@ func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedReco
 	defer p.leadership.RUnlock()
 	s, err := p.usable()
 	if err == nil {
-		err = s.refusal(p.tp.Topic, storage.OriginClient)
+		err = s.checkMirrorAppend(p.tp.Topic, storage.OriginClient)
 	}
 	if err != nil {
 		return DeletedRecords{}, nil, false, err
@@ -71,7 +71,7 @@ func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedReco
 // LowWatermark returns the smallest log start of the live replicas, as this leader knows it. Errors are those of
 // Serving.
 func (p *Partition) LowWatermark() (int64, error) {
-	l, err := p.logInTime()
+	l, err := p.logForClient()
 	if err != nil {
 		return -1, err
 	}
@@ -90,7 +90,7 @@ func (p *Partition) LowWatermark() (int64, error) {
 func (p *Partition) lowWatermark(l *storage.Log) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.leader.lowStart(p.logStart(l), p.host.alive)
+	return p.leader.lowWatermark(p.logStart(l), p.host.alive)
 }
 
 // WatchStarts wakes w, until UnwatchStarts, when the low watermark may have moved or this node stopped leading the

@@ -24,21 +24,21 @@ func (p *Partition) Cleanable() *storage.Log {
 // TakeOffline fails all waiters and all later calls with err, which is a storage error.
 func (p *Partition) TakeOffline(err error) {
 	p.offline.CompareAndSwap(nil, &err)
-	p.end(err)
+	p.failWaiters(err)
 }
 
-// Outlived reports whether a retention run would delete something.
-func (p *Partition) Outlived(now int64) bool {
+// RetentionDue reports whether a retention run would delete something.
+func (p *Partition) RetentionDue(now int64) bool {
 	l, highWatermark := p.OpenedLog(), p.highWatermark.Load()
 	if remote := p.RemoteLog(); remote != nil {
 		return l.LogStartOffset() < min(remote.Start, highWatermark) || l.OutlivedLocal(now, highWatermark, p.CopiedEnd())
 	}
-	return l.Outlived(now, highWatermark)
+	return l.RetentionDue(now, highWatermark)
 }
 
-// Retain deletes segments that are too old or exceed the log's size limit, never above the high watermark. It returns
-// the number of deleted segments. For a tiered partition the limits are those of local retention.
-func (p *Partition) Retain(now int64) (segments int) {
+// ApplyRetention deletes segments that are too old or exceed the log's size limit, never above the high watermark. It
+// returns the number of deleted segments. For a tiered partition the limits are those of local retention.
+func (p *Partition) ApplyRetention(now int64) (segments int) {
 	l := p.OpenedLog()
 	if l.Err() != nil {
 		return 0
@@ -48,7 +48,7 @@ func (p *Partition) Retain(now int64) (segments int) {
 	if remote := p.RemoteLog(); remote != nil {
 		segments, err = p.retainTiered(l, remote, now)
 	} else {
-		segments, err = l.Retain(now, p.highWatermark.Load())
+		segments, err = l.ApplyRetention(now, p.highWatermark.Load())
 	}
 	if l.LogStartOffset() != before {
 		p.WakeAll()

@@ -194,7 +194,7 @@ func (m *replicaModel) change(n *modelReplica) {
 			}
 			answered = true
 			m.learn(n, max(n.seen, at))
-			n.p.ISRAnswered(m.now, a, row)
+			n.p.OnISRResponse(m.now, a, row)
 		})
 	}
 	m.events = append(m.events, modelEvent{answer(nil, 0), true})

@@ -73,9 +73,9 @@ var ErrRecovering = fmt.Errorf("%w: its log is still being recovered", ErrNotLea
 // attempt may succeed.
 var ErrDirMissing = fmt.Errorf("%w: its data directory is missing", ErrNotLeader)
 
-// logSoon is like Log, for callers that work on many partitions and can try again. If opening the log may take minutes,
-// it starts that in the background and returns ErrRecovering, or the reason why the last attempt failed.
-func (p *Partition) logSoon() (*storage.Log, error) {
+// logNoWait is like Log, for callers that work on many partitions and can try again. If opening the log may take
+// minutes, it starts that in the background and returns ErrRecovering, or the reason why the last attempt failed.
+func (p *Partition) logNoWait() (*storage.Log, error) {
 	if !p.recovers() || p.opened.Load() != nil || p.offline.Load() != nil {
 		return p.Log()
 	}
@@ -86,8 +86,8 @@ func (p *Partition) logSoon() (*storage.Log, error) {
 		return nil, ErrRecovering
 	}
 	err, told := p.openErr, ErrRecovering
-	if p.shortage != nil {
-		told = p.shortage
+	if p.retriableOpenErr != nil {
+		told = p.retriableOpenErr
 	}
 	p.openMu.Unlock()
 	if err != nil {
@@ -109,12 +109,12 @@ func (p *Partition) logSoon() (*storage.Log, error) {
 // that its other partitions aren't held up.
 const RecoveryWait = 5 * time.Second
 
-// logInTime is like Log, for client requests. It waits for recovery only within the RecoveryWait period.
-func (p *Partition) logInTime() (*storage.Log, error) {
-	l, err := p.logSoon()
+// logForClient is like Log, for client requests. It waits for recovery only within the RecoveryWait period.
+func (p *Partition) logForClient() (*storage.Log, error) {
+	l, err := p.logNoWait()
 	for errors.Is(err, ErrRecovering) {
 		changed := p.host.recovery.opened.Wait()
-		if l, err = p.logSoon(); !errors.Is(err, ErrRecovering) {
+		if l, err = p.logNoWait(); !errors.Is(err, ErrRecovering) {
 			break
 		}
 		select {
@@ -130,14 +130,14 @@ func (p *Partition) logInTime() (*storage.Log, error) {
 // markers of many transactions in sequence, and retries.
 func (p *Partition) logFor(o storage.Origin) (*storage.Log, error) {
 	if o == storage.OriginCoordinator {
-		return p.logSoon()
+		return p.logNoWait()
 	}
-	return p.logInTime()
+	return p.logForClient()
 }
 
 // Recovering reports whether the log is still being recovered.
 func (p *Partition) Recovering() bool {
-	_, err := p.logSoon()
+	_, err := p.logNoWait()
 	return errors.Is(err, ErrRecovering)
 }
 
@@ -159,12 +159,12 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 			return nil, gone
 		}
 		if errors.Is(err, ErrDirMissing) {
-			p.shortage = err
+			p.retriableOpenErr = err
 			return nil, err
 		}
 		if errors.Is(err, storage.ErrMemoryBudget) || errors.Is(err, storage.ErrNoSpace) {
-			p.host.noRoom(err)
-			p.shortage = err // the next attempt may succeed
+			p.host.recordNoSpace(err)
+			p.retriableOpenErr = err // the next attempt may succeed
 			return nil, err
 		}
 		p.openErr = fmt.Errorf("%w: %w", storage.ErrStorage, err)
@@ -178,9 +178,9 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 
 // openAndActivate opens the log, however long that takes, and activates it. openMu is held.
 func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
-	p.upMu.Lock()
-	p.late = nil // Host.Open uses the latest settings
-	p.upMu.Unlock()
+	p.activateMu.Lock()
+	p.pendingSettings = nil // Host.Open uses the latest settings
+	p.activateMu.Unlock()
 	if p.IsNew { // there is nothing to recover, so it should be quick
 		p.writes.Begin(p.host.NowMillis)
 		defer p.writes.End(p.host.NowMillis)
@@ -199,25 +199,25 @@ func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 
 // activate applies the latest metadata and settings to the opened log and makes it available.
 func (p *Partition) activate(l *storage.Log, w *wakeups) error {
-	p.upMu.Lock()
-	defer p.upMu.Unlock()
+	p.activateMu.Lock()
+	defer p.activateMu.Unlock()
 	s := p.state.Load()
 	if s.err != nil {
 		return s.err
 	}
-	if p.late != nil {
-		p.setUp(l, p.late)
-		p.late = nil
+	if p.pendingSettings != nil {
+		p.setUp(l, p.pendingSettings)
+		p.pendingSettings = nil
 	}
 	checked := *s
 	checked.checkTier(l)
 	if checked.behindTier {
 		if !p.state.CompareAndSwap(s, &checked) {
-			return p.state.Load().err // only Stop changes the state without upMu
+			return p.state.Load().err // only Stop changes the state without activateMu
 		}
 		s = &checked
 	}
-	if s.since >= 0 && !s.follow.Copy() {
+	if s.since >= 0 && !s.mirrorState.IsMirror() {
 		if err := l.AssignEpoch(s.info.LeaderEpoch); err != nil {
 			return err
 		}
@@ -231,7 +231,7 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	p.mu.Lock()
 	p.highWatermark.Store(highWatermark)
 	l.SetHighWatermark(highWatermark)
-	p.assume(l, s, w)
+	p.applyRole(l, s, w)
 	p.mu.Unlock()
 	p.opened.Store(l)
 	return nil
@@ -239,12 +239,12 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 
 // Configure applies the topic's settings to the log, or keeps them until the log is open.
 func (p *Partition) Configure(s *LogSettings) {
-	p.upMu.Lock()
-	defer p.upMu.Unlock()
+	p.activateMu.Lock()
+	defer p.activateMu.Unlock()
 	if l := p.opened.Load(); l != nil {
 		p.setUp(l, s)
 	} else {
-		p.late = s
+		p.pendingSettings = s
 	}
 }
 

@@ -22,7 +22,7 @@ func (p *Partition) CheckEpoch(currentLeaderEpoch int32) error {
 // Serving returns nil if this node can serve the partition as its leader. Otherwise it returns the reason:
 // ErrNotLeader, why the partition was stopped, or why its log cannot be opened.
 func (p *Partition) Serving() error {
-	if _, err := p.logInTime(); err != nil {
+	if _, err := p.logForClient(); err != nil {
 		return err
 	}
 	s, err := p.usable()
@@ -73,7 +73,7 @@ func noRecords(next int64) storage.Records { return storage.Records{Next: next, 
 // ErrUnknownTopicOrPartition, or the log's failure. Below the local log, there are also ErrRemoteUnavailable and
 // ErrRemotePending, which comes with the offsets in the result.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
-	open := p.logInTime
+	open := p.logForClient
 	if r.ToLogEnd { // a coordinator that loads its state can wait
 		open = p.Log
 	}
@@ -165,11 +165,11 @@ func (p *Partition) Offsets() (logStart, highWatermark, lastStable int64) {
 	if l, err := p.Log(); err == nil {
 		p.syncAcknowledged(l)
 	}
-	return p.Marks()
+	return p.OffsetsNoSync()
 }
 
-// Marks is like Offsets, but doesn't sync. It is for callers that don't need to see their own writes.
-func (p *Partition) Marks() (logStart, highWatermark, lastStable int64) {
+// OffsetsNoSync is like Offsets, but doesn't sync. It is for callers that don't need to see their own writes.
+func (p *Partition) OffsetsNoSync() (logStart, highWatermark, lastStable int64) {
 	l, err := p.Log()
 	if err != nil {
 		return 0, 0, 0
@@ -227,7 +227,7 @@ func (p *Partition) MaxTimestamp() (storage.TimestampOffset, error) {
 
 func (p *Partition) lookUp(find func(*storage.Log, view) (storage.TimestampOffset, error)) (storage.TimestampOffset,
 	error) {
-	l, err := p.logInTime()
+	l, err := p.logForClient()
 	if err != nil {
 		return noTimestampOffset, err
 	}
@@ -287,7 +287,7 @@ func (p *Partition) TxnPoint(producerID int64, epoch int16, sequence int32) (poi
 
 // Size returns the log's size in bytes.
 func (p *Partition) Size() int64 {
-	l, err := p.logInTime()
+	l, err := p.logForClient()
 	if err != nil {
 		return 0
 	}
@@ -296,7 +296,7 @@ func (p *Partition) Size() int64 {
 
 // Dir returns the log's directory, or "" if the log cannot be opened (yet).
 func (p *Partition) Dir() string {
-	l, err := p.logInTime()
+	l, err := p.logForClient()
 	if err != nil {
 		return ""
 	}

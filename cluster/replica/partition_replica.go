@@ -24,8 +24,8 @@ type ReplicaRead struct {
 	// Again is set if the replica was already sent the records from Offset on, and fetches them again because it could not
 	// append them.
 	Again bool
-	// Lone is set if the fetch has no other partition, so watchers may complete their fetches within this call.
-	Lone bool
+	// SinglePartition is set if the fetch has no other partition, so watchers may complete their fetches within this call.
+	SinglePartition bool
 }
 
 // ReadAsReplica returns the records that a follower is missing, up to the log end offset. It also records the replica's
@@ -34,11 +34,11 @@ type ReplicaRead struct {
 // It doesn't wait for records. Errors are those of Read, and also ErrUnknownLeaderEpoch if this node doesn't know the
 // replica yet, and ErrStaleBrokerEpoch if the replica's broker sent the fetch before its last restart.
 func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
-	l, err := p.logSoon()
+	l, err := p.logNoWait()
 	if err != nil {
 		return ReadResult{}, err
 	}
-	w := wakeups{lone: r.Lone}
+	w := wakeups{singlePartition: r.SinglePartition}
 	result, err := p.replicaFetched(l, r, &w)
 	p.wake(&w)
 	if err != nil || result.Diverging != nil || r.Offset >= result.EndSegment {
@@ -76,8 +76,8 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	v.start = max(v.start, v.localStart) // replicas never fetch from the object store
 	result := ReadResult{Records: noRecords(r.Offset)}
 	compare := divergence
-	if s.follow.Copy() {
-		compare = copyDivergence
+	if s.mirrorState.IsMirror() {
+		compare = mirrorDivergence
 	}
 	diverging, err := compare(l, v, r.Offset, r.LastFetchedEpoch)
 	if err != nil {
@@ -100,7 +100,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 			p.leader.recordRepeatedFetch(p.host.NowMillis(), r.ReplicaID, r.Offset, p.host.full(r.ReplicaID))
 		}
 		w.readable = p.leader.fetched(p.host.NowMillis(), r.ReplicaID, r.ReplicaEpoch, r.Offset, r.LogStart, p.host.eligible)
-		p.settle(l, before, w)
+		p.publishLeaderChanges(l, before, w)
 	}
 	v = p.view(l)
 	result.HighWatermark, result.LastStableOffset, result.LogStartOffset, result.EndSegment = v.highWatermark,
@@ -160,7 +160,7 @@ type FollowerPosition struct {
 // Following returns the leader and offset to fetch from. ok is false if this node leads the partition, if it has no
 // leader, or if the log cannot be used (yet).
 func (p *Partition) Following() (f FollowerPosition, ok bool) {
-	l, err := p.logSoon()
+	l, err := p.logNoWait()
 	if err != nil || l.Err() != nil {
 		return FollowerPosition{}, false
 	}
@@ -225,7 +225,7 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 			}
 			p.flushLater()
 		}
-		return p.followed(l, highWatermark, logStart, &w)
+		return p.updateFromLeader(l, highWatermark, logStart, &w)
 	})
 	p.wake(&w)
 	return err
@@ -239,7 +239,7 @@ func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) erro
 	if end := l.LogEndOffset(); err != nil || h.BaseOffset >= end || h.BaseOffset < 0 || l.LogStartOffset() < end {
 		return nil //nolint:nilerr // the append says what is wrong
 	}
-	p.loweredTo(l, h.BaseOffset, w)
+	p.lowerHighWatermark(l, h.BaseOffset, w)
 	return l.Reset(h.BaseOffset)
 }
 
@@ -259,32 +259,32 @@ func withoutAppended(records []byte, end int64) []byte {
 	return records
 }
 
-// followed adopts a leader's high watermark and log start offset. leadership is held for reading.
-func (p *Partition) followed(l *storage.Log, highWatermark, logStart int64, w *wakeups) error {
+// updateFromLeader adopts a leader's high watermark and log start offset. leadership is held for reading.
+func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int64, w *wakeups) error {
 	own := p.highWatermark.Load()
-	if hw := followedHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
-		p.setFollowed(l, hw, w)
+	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
+		p.setFollowerHighWatermark(l, hw, w)
 		own = hw
 	}
 	before := l.LogStartOffset()
-	if start := followedLogStart(before, logStart, own); start > before {
+	if start := followerLogStart(before, logStart, own); start > before {
 		if err := l.AdvanceLogStart(start); err != nil {
 			return err
 		}
 		p.mu.Lock()
-		p.watching(w)
+		p.collectWatchers(w)
 		p.mu.Unlock()
 	}
 	return nil
 }
 
-// setFollowed sets a follower's high watermark.
-func (p *Partition) setFollowed(l *storage.Log, highWatermark int64, w *wakeups) {
+// setFollowerHighWatermark sets a follower's high watermark.
+func (p *Partition) setFollowerHighWatermark(l *storage.Log, highWatermark int64, w *wakeups) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.highWatermark.Store(highWatermark)
 	l.SetHighWatermark(highWatermark)
-	p.watching(w)
+	p.collectWatchers(w)
 }
 
 // Diverged truncates the log to what it shares with the leader's. end is from the fetch response: the largest epoch
@@ -295,7 +295,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		to := max(truncationOffset(end, l.LogEndOffset(), l.EndOffsetForEpoch), 0)
-		p.loweredTo(l, to, &w)
+		p.lowerHighWatermark(l, to, &w)
 		return l.TruncateTo(to)
 	})
 	p.wake(&w)
@@ -307,22 +307,22 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		p.loweredTo(l, min(offset, l.LogStartOffset()), &w)
+		p.lowerHighWatermark(l, min(offset, l.LogStartOffset()), &w)
 		if err := l.Reset(offset); err != nil {
 			return err
 		}
-		p.setFollowed(l, offset, &w)
+		p.setFollowerHighWatermark(l, offset, &w)
 		return nil
 	})
 	p.wake(&w)
 	return err
 }
 
-// loweredTo lowers the high watermark before the log is truncated below it: readers must not see offsets of removed
-// records. This only happens when committed records are lost anyway.
-func (p *Partition) loweredTo(l *storage.Log, end int64, w *wakeups) {
+// lowerHighWatermark lowers the high watermark before the log is truncated below it: readers must not see offsets of
+// removed records. This only happens when committed records are lost anyway.
+func (p *Partition) lowerHighWatermark(l *storage.Log, end int64, w *wakeups) {
 	if p.highWatermark.Load() > end {
-		p.setFollowed(l, end, w)
+		p.setFollowerHighWatermark(l, end, w)
 	}
 }
 
@@ -339,7 +339,7 @@ func (p *Partition) SyncFollower() error {
 		return err
 	}
 	if err := p.syncTracked(l); err != nil {
-		p.notSynced(l, err)
+		p.onSyncFailure(l, err)
 		return err
 	}
 	return nil

@@ -10,8 +10,8 @@ import (
 func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 	minInSyncReplicas int) *partitionState {
 	s := &partitionState{info: info, minISR: info.EffectiveMinISR(minInSyncReplicas), since: -1}
-	if p.host.FollowState != nil {
-		s.follow, s.link = p.host.FollowState(p.tp.Topic)
+	if p.host.MirrorState != nil {
+		s.mirrorState, s.link = p.host.MirrorState(p.tp.Topic)
 	}
 	if len(info.Replicas) > 1 {
 		p.host.replicated.Store(true)
@@ -38,8 +38,8 @@ func (p *Partition) Update(info *metadata.PartitionInfo, minInSyncReplicas int) 
 func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w *wakeups) {
 	p.leadership.Lock()
 	defer p.leadership.Unlock()
-	p.upMu.Lock()
-	defer p.upMu.Unlock()
+	p.activateMu.Lock()
+	defer p.activateMu.Unlock()
 	old := p.state.Load()
 	if old.err != nil {
 		return
@@ -55,11 +55,11 @@ func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w 
 	}
 	p.writes.Begin(p.host.NowMillis)
 	switch {
-	case s.follow.Copy():
+	case s.mirrorState.IsMirror():
 	case s.since >= 0 && (old.since < 0 || info.LeaderEpoch > old.info.LeaderEpoch):
 		_ = l.AssignEpoch(info.LeaderEpoch) // the log remembers its failure
 	case s.since < 0 && old.since >= 0:
-		l.ForgetIdleEpochs()
+		l.RemoveIdleEpochs()
 	}
 	p.writes.End(p.host.NowMillis)
 	p.mu.Lock()
@@ -69,12 +69,12 @@ func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w 
 		w.err = ErrNotLeader
 		w.waiters = p.waiters.takeAll(w.waiters)
 	}
-	p.assume(l, s, w)
-	p.watching(w)
+	p.applyRole(l, s, w)
+	p.collectWatchers(w)
 }
 
-// assume updates the leader state machine to match s. mu is held, and no append is in progress.
-func (p *Partition) assume(l *storage.Log, s *partitionState, w *wakeups) {
+// applyRole updates the leader state machine to match s. mu is held, and no append is in progress.
+func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 	held.Check(&p.mu)
 	switch {
 	case s.since < 0:
@@ -89,18 +89,18 @@ func (p *Partition) assume(l *storage.Log, s *partitionState, w *wakeups) {
 		p.leader.lead(p.host.NowMillis(), s.info, s.minISR, l.LogEndOffset(), l.DurableEndOffset(), p.highWatermark.Load(),
 			p.host.eligible)
 	default:
-		p.leader.follow(s.info, s.minISR, p.host.eligible)
+		p.leader.updateMetadata(s.info, s.minISR, p.host.eligible)
 	}
 	p.startSync(l)
-	p.settle(l, p.highWatermark.Load(), w)
+	p.publishLeaderChanges(l, p.highWatermark.Load(), w)
 	if p.leader.belowMinISR() {
 		w.waiters = p.waiters.takeAll(w.waiters) // wake supplies the error
 	}
 }
 
-// settle publishes the changes of the leader state machine: a new high watermark, and an ISR change to send. before is
-// the previous high watermark. mu is held.
-func (p *Partition) settle(l *storage.Log, before int64, w *wakeups) {
+// publishLeaderChanges publishes the changes of the leader state machine: a new high watermark, and an ISR change to
+// send. before is the previous high watermark. mu is held.
+func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeups) {
 	held.Check(&p.mu)
 	if p.leader.highWatermark != before {
 		p.committed(l, w)
@@ -110,8 +110,8 @@ func (p *Partition) settle(l *storage.Log, before int64, w *wakeups) {
 	}
 }
 
-// Gone reports whether the partition was stopped.
-func (p *Partition) Gone() bool { return p.state.Load().err != nil }
+// Stopped reports whether the partition was stopped.
+func (p *Partition) Stopped() bool { return p.state.Load().err != nil }
 
 // Stop makes every later call return err. When it returns, appends in progress are done, an opening of the log has been
 // aborted, and all waiters have received err.
@@ -124,5 +124,5 @@ func (p *Partition) Stop(err error) {
 	p.openMu.Lock()   // wait for an opening in progress
 	p.openMu.Unlock() //nolint:staticcheck // waiting is all that is wanted
 	p.host.note(p)
-	p.end(err)
+	p.failWaiters(err)
 }

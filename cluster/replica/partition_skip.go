@@ -5,7 +5,7 @@ import "errors"
 // SkipTo moves the start and end of an empty log forward to offset. It is for test resets, which call it on the leader
 // before clients are served; followers restart their logs when they next fetch.
 func (p *Partition) SkipTo(offset int64) error {
-	l, err := p.logSoon()
+	l, err := p.logNoWait()
 	if err != nil {
 		return err
 	}
@@ -18,7 +18,7 @@ func (p *Partition) SkipTo(offset int64) error {
 		w.waiters = p.waiters.takeAll(nil)
 		p.highWatermark.Store(l.LogStartOffset())
 		p.leads = false // the positions that the followers have reported are no longer valid
-		p.assume(l, s, &w)
+		p.applyRole(l, s, &w)
 		p.committed(l, &w)
 		p.mu.Unlock()
 	}

@@ -33,7 +33,7 @@ func (p *Partition) sync(l *storage.Log) {
 		p.syncing = more
 		p.mu.Unlock()
 		if err != nil {
-			p.notSynced(l, err)
+			p.onSyncFailure(l, err)
 			return
 		}
 		p.wake(&w)
@@ -85,7 +85,7 @@ func (p *Partition) syncAcknowledged(l *storage.Log) {
 		return
 	}
 	if err := l.Sync(); err != nil {
-		p.notSynced(l, err)
+		p.onSyncFailure(l, err)
 		return
 	}
 	var w wakeups
@@ -98,14 +98,14 @@ func (p *Partition) syncAcknowledged(l *storage.Log) {
 // SyncRetryMillis is how long to wait after a sync that failed for lack of space.
 const SyncRetryMillis = 1000
 
-// notSynced handles a failed sync by failing all waiters. But if there was no space for the log's small files, the sync
-// is retried later and the waiters keep waiting: records are readable and acknowledged once they are durable.
-func (p *Partition) notSynced(l *storage.Log, err error) {
+// onSyncFailure handles a failed sync by failing all waiters. But if there was no space for the log's small files, the
+// sync is retried later and the waiters keep waiting: records are readable and acknowledged once they are durable.
+func (p *Partition) onSyncFailure(l *storage.Log, err error) {
 	if !errors.Is(err, storage.ErrNoSpace) {
 		p.fail(l, err)
 		return
 	}
-	p.host.noRoom(err)
+	p.host.recordNoSpace(err)
 	if p.flushQueued.CompareAndSwap(false, true) {
 		p.host.FlushLater(p, SyncRetryMillis)
 	}
@@ -125,7 +125,7 @@ func (p *Partition) Flush() {
 		return
 	}
 	if err := l.Sync(); err != nil {
-		p.notSynced(l, err)
+		p.onSyncFailure(l, err)
 	}
 }
 

@@ -32,7 +32,7 @@ var errBehindTier = fmt.Errorf("%w: it is loading its state from the object stor
 // remote returns the remote log, or nil unless the partition is tiered. A mirror isn't tiered until it is promoted,
 // because it truncates committed records when its source does.
 func (s *partitionState) remote() *metadata.RemoteLog {
-	if r := s.info.Remote; r.Active() && !s.follow.Copy() {
+	if r := s.info.Remote; r.Active() && !s.mirrorState.IsMirror() {
 		return r
 	}
 	return nil
@@ -229,8 +229,8 @@ func (p *Partition) LeadFromRemoteEnd(ctx context.Context) error {
 func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *RemoteEnd, w *wakeups) error {
 	p.leadership.Lock()
 	defer p.leadership.Unlock()
-	p.upMu.Lock()
-	defer p.upMu.Unlock()
+	p.activateMu.Lock()
+	defer p.activateMu.Unlock()
 	s := *p.state.Load()
 	// Only this node changes the remote log in its leader epoch, except that tiering may be disabled.
 	if !s.behindTier || s.info.LeaderEpoch != before.info.LeaderEpoch || s.remote() != before.remote() {
@@ -252,18 +252,18 @@ func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *Remote
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state.Store(&s)
-	p.assume(l, &s, w)
-	p.watching(w)
+	p.applyRole(l, &s, w)
+	p.collectWatchers(w)
 	return nil
 }
 
 // resetTo drops the whole log and continues it at end. leadership is held, and this node doesn't lead.
 func (p *Partition) resetTo(l *storage.Log, end *RemoteEnd, w *wakeups) error {
-	p.loweredTo(l, min(end.Offset, l.LogStartOffset()), w)
+	p.lowerHighWatermark(l, min(end.Offset, l.LogStartOffset()), w)
 	if err := l.ResetTo(end.Offset, end.State); err != nil {
 		return err
 	}
-	p.setFollowed(l, end.Offset, w)
+	p.setFollowerHighWatermark(l, end.Offset, w)
 	return nil
 }
 

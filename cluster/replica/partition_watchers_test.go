@@ -91,7 +91,8 @@ func TestWatchers_few_are_served_at_once(t *testing.T) {
 		ws = append(ws, &wakeCounter{})
 		p.Watch(ws[count-1])
 		for _, lone := range []bool{true, false} {
-			if _, err := p.Append(AppendRequest{Batch: batchtest.Parse(oneRecord()), Acks: -1, Lone: lone}); err != nil {
+			if _, err := p.Append(AppendRequest{Batch: batchtest.Parse(oneRecord()), Acks: -1,
+				SinglePartition: lone}); err != nil {
 				t.Fatal(err)
 			}
 			for _, w := range ws {

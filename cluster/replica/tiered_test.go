@@ -89,7 +89,7 @@ func withRemoteRecords(t *testing.T, timestamps []int64, test func(*testing.T, *
 				n.upload(0, millis)
 			}
 		}
-		n.p.Retain(timestamps[len(timestamps)-1] + 1000)
+		n.p.ApplyRetention(timestamps[len(timestamps)-1] + 1000)
 		test(t, n)
 	})
 }
@@ -175,12 +175,12 @@ func TestAFollowerDeletesOnlyCommittedRecordsThatTheStoreHasToo(t *testing.T) {
 		n.p.Configure(&replica.LogSettings{Log: n.cfg})
 		n.upload(0, 1)
 		n.upload(c.secondEpoch, 1)
-		want(t, name, []any{n.p.CopiedEnd(), n.p.Outlived(1), n.p.Retain(1), n.p.Outlived(1)},
+		want(t, name, []any{n.p.CopiedEnd(), n.p.RetentionDue(1), n.p.ApplyRetention(1), n.p.RetentionDue(1)},
 			[]any{c.want, c.want > 0, int(c.want), false})
 
 		testkit.Check(t, n.AdvanceLogStart(n.p, 0, 2))
-		want(t, name+": the log start has passed it", n.p.Outlived(1), c.want < min(c.highWatermark, 2))
-		n.p.Retain(1)
+		want(t, name+": the log start has passed it", n.p.RetentionDue(1), c.want < min(c.highWatermark, 2))
+		n.p.ApplyRetention(1)
 		want(t, name+": the local start", n.p.OpenedLog().LogStartOffset(), min(c.highWatermark, 2))
 	}
 }

@@ -76,8 +76,8 @@ const (
 	// keepBufferResponses is the number of consecutive small responses after which a fetcher frees its large read buffer
 	// (16 s when idle).
 	keepBufferResponses = 32
-	// replicaRowsBytes is the maximum size of a response, excluding its records.
-	replicaRowsBytes = 32 << 20
+	// maxResponseOverheadBytes is the maximum size of a response, excluding its records.
+	maxResponseOverheadBytes = 32 << 20
 )
 
 // New creates a Replicator without starting it.
@@ -103,7 +103,7 @@ func (r *Replicator) Unfollow(topic metadata.TopicID, partition int32) {
 
 func (r *Replicator) enqueue(key fetcher.Key, p *replica.Partition) {
 	r.mu.Lock()
-	if p != nil && p.Gone() { // the partition may have been re-created with the same name
+	if p != nil && p.Stopped() { // the partition may have been re-created with the same name
 		r.mu.Unlock()
 		return
 	}
@@ -331,7 +331,7 @@ func (f *leaderFetcher) connect(ctx context.Context) error {
 	cfg := &f.r.cfg
 	polls := &pollConn{Conn: nc, timeout: f.responseTimeout()}
 	c := interbroker.NewConn(polls, "broker-"+strconv.Itoa(int(cfg.Self))+"-fetcher",
-		int(cfg.Fetcher.ResponseMaxBytes)+cfg.MaxRequestBytes+replicaRowsBytes)
+		int(cfg.Fetcher.ResponseMaxBytes)+cfg.MaxRequestBytes+maxResponseOverheadBytes)
 	c.KeepLargeBuffer = keepBufferResponses
 	defer context.AfterFunc(ctx, c.Close)()
 	f.mu.Lock()
@@ -385,14 +385,14 @@ func (f *leaderFetcher) serve(ctx context.Context, c *interbroker.Conn, polls *p
 func (f *leaderFetcher) handleResponse(body []byte) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.work, err = f.core.Answered(f.r.cfg.Now(), body, f.work[:0])
+	f.work, err = f.core.HandleResponse(f.r.cfg.Now(), body, f.work[:0])
 	return err
 }
 
 func (f *leaderFetcher) responsesDue() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.core.AnswersDue()
+	return f.core.HasInFlight()
 }
 
 // do applies one Work. Truncations, and with fsync durability syncs, run in the background.

@@ -188,7 +188,7 @@ func (m *Manager) forgetIdleCopiers() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for p, c := range m.copiers {
-		if c.done == nil && (c.err == nil || p.Gone() || p.RemoteLog() == nil) {
+		if c.done == nil && (c.err == nil || p.Stopped() || p.RemoteLog() == nil) {
 			delete(m.copiers, p)
 		}
 	}

@@ -145,7 +145,7 @@ func (m *Manager) eachTiered(fn func(*replica.Partition) bool) {
 		return
 	}
 	m.node.Partitions(func(p *replica.Partition) bool {
-		return p.RemoteLog() == nil || p.OpenedLog() == nil || p.Gone() || fn(p)
+		return p.RemoteLog() == nil || p.OpenedLog() == nil || p.Stopped() || fn(p)
 	})
 }
 
@@ -164,7 +164,7 @@ func leaderSnapshot(p *replica.Partition) (replica.LeaderView, *snapshot, bool) 
 // due reports whether a round would have work at that time.
 func (m *Manager) due(now int64) (due bool) {
 	m.eachTiered(func(p *replica.Partition) bool {
-		due = p.Outlived(now)
+		due = p.RetentionDue(now)
 		if _, s, ok := leaderSnapshot(p); ok && !due {
 			start, _ := s.retainedStart(now)
 			_, copies := s.nextCopy(now, false)
@@ -183,7 +183,7 @@ func (m *Manager) round(ctx context.Context) (worked bool) {
 	m.eachTiered(func(p *replica.Partition) bool {
 		if !controllerDown {
 			moved, err := m.expire(ctx, p)
-			var refusal *metadata.Refusal
+			var refusal *metadata.APIError
 			controllerDown = err != nil && !errors.As(err, &refusal)
 			worked = worked || moved
 		}
@@ -215,7 +215,7 @@ func (m *Manager) expire(ctx context.Context, p *replica.Partition) (moved bool,
 
 // retainLocal applies local retention, and reports whether that deleted a segment.
 func (m *Manager) retainLocal(p *replica.Partition) bool {
-	segments := p.Retain(m.cfg.Clock.NowMillis())
+	segments := p.ApplyRetention(m.cfg.Clock.NowMillis())
 	m.cfg.Clock.Note(clock.Due{SegmentsDeleted: segments})
 	return segments > 0
 }

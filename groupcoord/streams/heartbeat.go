@@ -78,7 +78,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.StreamsGro
 }
 
 // findMember finds the member, or creates one, and checks its epoch.
-func (h *heartbeat) findMember() *metadata.Refusal {
+func (h *heartbeat) findMember() *metadata.APIError {
 	m, replaces, kafkaErr := h.g.Find(h.r.MemberID, h.r.InstanceID, h.r.MemberEpoch)
 	switch {
 	case kafkaErr != nil:
@@ -94,7 +94,7 @@ func (h *heartbeat) findMember() *metadata.Refusal {
 }
 
 // checkEpoch validates the member epoch. The previous epoch may be valid too, if the member missed the last response.
-func (h *heartbeat) checkEpoch() *metadata.Refusal {
+func (h *heartbeat) checkEpoch() *metadata.APIError {
 	m, epoch := h.before, h.r.MemberEpoch
 	if epoch == modern.JoinEpoch || epoch == m.Epoch {
 		return nil
@@ -112,23 +112,24 @@ func (h *heartbeat) checkEpoch() *metadata.Refusal {
 	return nil
 }
 
-func (h *heartbeat) fenced() *metadata.Refusal {
-	return metadata.Refuse(kerr.FencedMemberEpoch,
+func (h *heartbeat) fenced() *metadata.APIError {
+	return metadata.NewAPIError(kerr.FencedMemberEpoch,
 		"The member epoch is %d, but the request has %d. The member must abandon all its tasks and rejoin.",
 		h.before.Epoch, h.r.MemberEpoch)
 }
 
 // memberError adds a message to an error of modern.BaseGroup.Find. m is the member that Find returned with the error.
-func (g *Group) memberError(kafkaErr *kerr.Error, r *kmsg.StreamsGroupHeartbeatRequest, m *member) *metadata.Refusal {
+func (g *Group) memberError(kafkaErr *kerr.Error, r *kmsg.StreamsGroupHeartbeatRequest, m *member) *metadata.APIError {
 	switch kafkaErr {
 	case kerr.GroupMaxSizeReached:
-		return metadata.Refuse(kafkaErr, "The streams group has reached its maximum size of %d members.", len(g.Members))
+		return metadata.NewAPIError(kafkaErr, "The streams group has reached its maximum size of %d members.", len(g.Members))
 	case kerr.UnreleasedInstanceID:
-		return metadata.Refuse(kafkaErr, "Static member %s still owns instance ID %s.", m.ID, *r.InstanceID)
+		return metadata.NewAPIError(kafkaErr, "Static member %s still owns instance ID %s.", m.ID, *r.InstanceID)
 	case kerr.FencedInstanceID:
-		return metadata.Refuse(kafkaErr, "The member was fenced by member %s, which now owns instance ID %s.", m.ID, *r.InstanceID)
+		return metadata.NewAPIError(kafkaErr, "The member was fenced by member %s, which now owns instance ID %s.", m.ID,
+			*r.InstanceID)
 	}
-	return metadata.Refuse(kafkaErr, "Member %s is not a member of group %s.", r.MemberID, r.Group)
+	return metadata.NewAPIError(kafkaErr, "Member %s is not a member of group %s.", r.MemberID, r.Group)
 }
 
 // replace makes the member take over a static member's instance ID and tasks.
@@ -142,7 +143,7 @@ func (h *heartbeat) replace(static *member) {
 }
 
 // update applies the request's fields to the member. Null fields are unchanged.
-func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
+func (h *heartbeat) update(c modern.Caller) *metadata.APIError {
 	r, m := h.r, *h.before
 	m.clientID, m.clientHost, m.endpointCache = c.ClientID, c.ClientHost, nil
 	if r.InstanceID != nil {
@@ -173,7 +174,7 @@ func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 		slices.SortFunc(m.tags, func(a, b pair) int { return cmp.Compare(a.key, b.key) })
 	}
 	if !m.offsets.update(r) {
-		return metadata.Refuse(kerr.InvalidRequest, "The task offsets contain a duplicate task.")
+		return metadata.NewAPIError(kerr.InvalidRequest, "The task offsets contain a duplicate task.")
 	}
 	added := m.size()
 	switch {
@@ -184,13 +185,13 @@ func (h *heartbeat) update(c modern.Caller) *metadata.Refusal {
 	}
 	h.after = &m
 	if added > 0 && h.g.bytes+added > h.g.Host.MaxBytes {
-		return metadata.Refuse(kerr.GroupMaxSizeReached, "The group has reached its size limit for member metadata.")
+		return metadata.NewAPIError(kerr.GroupMaxSizeReached, "The group has reached its size limit for member metadata.")
 	}
 	return nil
 }
 
 // resolveTopology resolves the topology against the current topics.
-func (h *heartbeat) resolveTopology() *metadata.Refusal {
+func (h *heartbeat) resolveTopology() *metadata.APIError {
 	g := h.g
 	h.topology, h.plan = g.topology, g.plan
 	if requested := h.r.Topology; requested != nil && (g.topology == nil || requested.Epoch >= g.topology.epoch) {
@@ -198,12 +199,12 @@ func (h *heartbeat) resolveTopology() *metadata.Refusal {
 		if g.topology == nil {
 			h.topology = t
 		} else if !t.equal(g.topology) {
-			return metadata.Refuse(kerr.InvalidRequest,
+			return metadata.NewAPIError(kerr.InvalidRequest,
 				"The topology differs from the group's topology. Topology updates are not supported yet.")
 		}
 	}
 	if h.topology == nil {
-		return metadata.Refuse(kerr.InvalidRequest, "The group has no topology.")
+		return metadata.NewAPIError(kerr.InvalidRequest, "The group has no topology.")
 	}
 	if h.after.topologyEpoch < h.topology.epoch {
 		h.statuses = append(h.statuses, staleTopology.withDetail(fmt.Sprintf(
@@ -223,7 +224,7 @@ func (h *heartbeat) resolveTopology() *metadata.Refusal {
 	for _, has := range h.owned {
 		for t := range has {
 			if n, ok := h.plan.numTasks[t.subtopology]; !ok || t.partition < 0 || t.partition >= n {
-				return metadata.Refuse(kerr.InvalidRequest, "Task %s_%d does not exist in the topology.", t.subtopology,
+				return metadata.NewAPIError(kerr.InvalidRequest, "Task %s_%d does not exist in the topology.", t.subtopology,
 					t.partition)
 			}
 		}
@@ -412,12 +413,12 @@ func FailureResponse(version int16, err error) *kmsg.StreamsGroupHeartbeatRespon
 	return resp
 }
 
-func reject(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.Refusal, done Answer) {
+func reject(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.APIError, done Answer) {
 	out.Reply(func() { done(Refusal(r, kafkaErr), nil) })
 }
 
 // ErrorResponse returns the response to a heartbeat that is rejected.
-func Refusal(r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.Refusal) *kmsg.StreamsGroupHeartbeatResponse {
+func Refusal(r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.APIError) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := response(r)
 	resp.ErrorCode, resp.ErrorMessage = kafkaErr.Kafka.Code, &kafkaErr.Message
 	return resp

@@ -53,7 +53,7 @@ type topologyResolver struct {
 }
 
 // resolveTopology computes the plan for a topology. It rejects topologies that no set of topics could satisfy.
-func resolveTopology(t *topology, topics modern.Topics) (*plan, *metadata.Refusal) {
+func resolveTopology(t *topology, topics modern.Topics) (*plan, *metadata.APIError) {
 	a := topologyResolver{t, topics, map[string]int32{}}
 	problem := a.findSources()
 	if problem == nil {
@@ -94,7 +94,7 @@ func (a *topologyResolver) findSources() *kmsg.StreamsGroupHeartbeatResponseStat
 // decideRepartition determines the partition count of each repartition topic. It uses the count that the application
 // requests, or else the largest count among the source topics of the subtopology that writes to it. A subtopology that
 // reads only repartition topics is deferred until the count of one of them is known.
-func (a *topologyResolver) decideRepartition() *metadata.Refusal {
+func (a *topologyResolver) decideRepartition() *metadata.APIError {
 	subs := a.t.subtopologies
 	for i := range subs {
 		for _, r := range subs[i].RepartitionSourceTopics {
@@ -139,7 +139,7 @@ func (a *topologyResolver) decideRepartition() *metadata.Refusal {
 		// No subtopology writes to the topic, except for those that also read it.
 		if slices.ContainsFunc(subs[i].RepartitionSinkTopics, undecided) ||
 			slices.ContainsFunc(subs[i].RepartitionSourceTopics, undecidedSource) {
-			return metadata.Refuse(kerr.StreamsInvalidTopology,
+			return metadata.NewAPIError(kerr.StreamsInvalidTopology,
 				"Cannot determine the partition count of the repartition topics of subtopology %s.", subs[i].SubtopologyID)
 		}
 	}
@@ -216,7 +216,7 @@ func (a *topologyResolver) sameCount(topics []string) (n int32, same bool) {
 }
 
 // plan counts tasks, and compares the internal topics with those that exist.
-func (a *topologyResolver) plan() (*plan, *metadata.Refusal) {
+func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
 	p := &plan{numTasks: map[string]int32{}, partitions: a.decided}
 	var internal []*kmsg.TopicInfo
 	for i := range a.t.subtopologies {
@@ -226,7 +226,8 @@ func (a *topologyResolver) plan() (*plan, *metadata.Refusal) {
 			n = max(n, a.count(topic))
 		}
 		if n == 0 {
-			return nil, metadata.Refuse(kerr.StreamsInvalidTopology, "Subtopology %s has no source topics.", s.SubtopologyID)
+			return nil, metadata.NewAPIError(kerr.StreamsInvalidTopology, "Subtopology %s has no source topics.",
+				s.SubtopologyID)
 		}
 		p.numTasks[s.SubtopologyID] = n
 		for j := range s.RepartitionSourceTopics {

@@ -8,14 +8,14 @@ import (
 )
 
 // Check validates a request independently of its group.
-func Check(r *kmsg.StreamsGroupHeartbeatRequest) *metadata.Refusal {
+func Check(r *kmsg.StreamsGroupHeartbeatRequest) *metadata.APIError {
 	if r.Topology != nil {
 		if kafkaErr := checkTopology(r.Topology); kafkaErr != nil {
 			return kafkaErr
 		}
 	}
 	if problem := checkFields(r); problem != "" {
-		return metadata.Refuse(kerr.InvalidRequest, "%s", problem)
+		return metadata.NewAPIError(kerr.InvalidRequest, "%s", problem)
 	}
 	return nil
 }

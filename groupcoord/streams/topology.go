@@ -69,9 +69,9 @@ func (t *topology) equal(u *topology) bool {
 }
 
 // checkTopology rejects a topology that is invalid regardless of the existing topics (STRM-04).
-func checkTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *metadata.Refusal {
-	invalid := func(format string, args ...any) *metadata.Refusal {
-		return metadata.Refuse(kerr.StreamsInvalidTopology, format, args...)
+func checkTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *metadata.APIError {
+	invalid := func(format string, args ...any) *metadata.APIError {
+		return metadata.NewAPIError(kerr.StreamsInvalidTopology, format, args...)
 	}
 	if t.Epoch < 0 {
 		return invalid("The topology's epoch %d is negative.", t.Epoch)

@@ -60,39 +60,39 @@ const (
 // Broker is a running broker. It directly owns the resources that last as long as the process: addresses, connections,
 // TLS keys and the HTTP server. Data, metadata and coordinators are in its state.
 type Broker struct {
-	cfg        *config.Config
-	options    Options
-	loggers    *logger.Set
-	log        *slog.Logger
-	endpoints  *endpoints
-	server     *wire.Server
-	http       *httpapi.Server
-	reserved   []reservation // bound addresses, until the Kafka port opens
-	listeners  []wire.Listener
-	logins     map[string]*sasl.Server // by listener name; only for SASL listeners
-	encryption *encryption
-	httpAddr   net.Addr // nil if HTTP is off
-	registry   schemaRegistry
-	limitedBy  []string
-	view       *clusterView
-	control    *control.Control
-	operator   *operator // nil unless the broker is standalone and has its own Control
-	current    atomic.Pointer[state]
+	cfg         *config.Config
+	options     Options
+	loggers     *logger.Set
+	log         *slog.Logger
+	endpoints   *endpoints
+	server      *wire.Server
+	http        *httpapi.Server
+	reserved    []reservation // bound addresses, until the Kafka port opens
+	listeners   []wire.Listener
+	saslServers map[string]*sasl.Server // by listener name; only for SASL listeners
+	encryption  *encryption
+	httpAddr    net.Addr // nil if HTTP is off
+	registry    schemaRegistry
+	limitedBy   []string
+	view        *clusterView
+	control     *control.Control
+	operator    *operator // nil unless the broker is standalone and has its own Control
+	current     atomic.Pointer[state]
 	// handler handles client requests. It is the current state's handler, or one that holds requests back while the state
 	// is replaced.
 	handler atomic.Pointer[func(*wire.Request)]
-	// turn is a lock that is held while the state is replaced or stopped.
-	turn  chan struct{}
-	up    atomic.Bool // all components exist, so metrics may read them
-	ready atomic.Bool
+	// stateLock is a lock that is held while the state is replaced or stopped.
+	stateLock chan struct{}
+	up        atomic.Bool // all components exist, so metrics may read them
+	ready     atomic.Bool
 
-	startErr error           // why Start failed
-	parts    *errgroup.Group // all running components
-	failed   context.Context // canceled when the first component fails
-	stopWire context.CancelFunc
-	stopHTTP context.CancelFunc
-	stopOnce sync.Once
-	stopErr  error
+	startErr   error           // why Start failed
+	components *errgroup.Group // all running components
+	failed     context.Context // canceled when the first component fails
+	stopWire   context.CancelFunc
+	stopHTTP   context.CancelFunc
+	stopOnce   sync.Once
+	stopErr    error
 }
 
 // Options are for programs that embed the broker. The zero value is for a broker in its own process.
@@ -107,8 +107,9 @@ type Options struct {
 	Surroundings
 }
 
-// partLoggers lists the loggers other than root: one per component, named after its package.
-var partLoggers = []string{"broker", "cluster", "groupcoord", "handlers", "httpapi", "peers", "sharecoord", "storage",
+// componentLoggers lists the loggers other than root: one per component, named after its package.
+var componentLoggers = []string{"broker", "cluster", "groupcoord", "handlers", "httpapi", "peers", "sharecoord",
+	"storage",
 	"txncoord", "wire"}
 
 // Run runs a broker until ctx is done or a component fails. Cancellation isn't an error, even during startup. log must
@@ -148,12 +149,12 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 	if options.History == nil {
 		options.History = new(reset.History)
 	}
-	loggers := logger.New(log.Handler(), cfg.LogLevel, partLoggers...)
+	loggers := logger.New(log.Handler(), cfg.LogLevel, componentLoggers...)
 	b := &Broker{cfg: cfg, options: options, loggers: loggers, log: loggers.Logger("broker"), view: &clusterView{cfg: cfg},
-		turn: make(chan struct{}, 1), stopWire: func() {}, stopHTTP: func() {}}
+		stateLock: make(chan struct{}, 1), stopWire: func() {}, stopHTTP: func() {}}
 	// ctx applies only to startup. The components keep running until Stop.
-	b.parts, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
-	b.view.memorySpent = b.memorySpent
+	b.components, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
+	b.view.memoryExhausted = b.memoryExhausted
 	first := newState(b)
 	first.propagateFailure()
 	b.current.Store(first)
@@ -199,7 +200,7 @@ func (b *Broker) start(ctx context.Context) (err error) {
 		return err
 	}
 	if len(b.cfg.Listeners) > 0 { // a dedicated controller serves no clients
-		if err := b.openToClients(ctx, s); err != nil {
+		if err := b.startServingClients(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -219,19 +220,20 @@ func (b *Broker) start(ctx context.Context) (err error) {
 	return nil
 }
 
-// openToClients starts everything that serves clients, and the Kafka listeners last.
-func (b *Broker) openToClients(ctx context.Context, s *state) (err error) {
+// startServingClients starts everything that serves clients, and the Kafka listeners last.
+func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) {
 	if err := b.finishEncryption(s.node.Image()); err != nil {
 		return err
 	}
 	s.newHandlers()
-	if b.logins, err = b.newSASLServers(); err != nil { // a configured file may have been removed since it was validated
+	// A configured file may have been removed since it was validated.
+	if b.saslServers, err = b.newSASLServers(); err != nil {
 		return err
 	}
 	if err := s.serve(ctx); err != nil {
 		return err
 	}
-	if err := s.vacateRestored(ctx); err != nil {
+	if err := s.removeRestoredMembers(ctx); err != nil {
 		return err
 	}
 	if err := s.addFirstUsers(ctx); err != nil {
@@ -301,11 +303,11 @@ func (b *Broker) Stop() error {
 func (b *Broker) stop() error {
 	b.operator.leave()
 	b.ready.Store(false)
-	b.turn <- struct{}{} // never released: the state is no longer replaced
+	b.stateLock <- struct{}{} // never released: the state is no longer replaced
 	release(b.reserved)
 	s := b.current.Load()
 	if b.server != nil && b.failed.Err() == nil {
-		s.handOver()
+		s.controlledShutdown()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
@@ -325,7 +327,7 @@ func (b *Broker) stop() error {
 	b.stopWire()
 	b.stopHTTP()
 	s.end()
-	if e := b.parts.Wait(); !errors.Is(b.startErr, e) { // otherwise Start returns it
+	if e := b.components.Wait(); !errors.Is(b.startErr, e) { // otherwise Start returns it
 		err = errors.Join(err, e)
 	}
 	b.encryption.close()

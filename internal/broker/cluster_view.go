@@ -24,8 +24,8 @@ type clusterView struct {
 	// versions returns the program versions of the other nodes that are up. It is nil if there is no cluster, or gossip
 	// hasn't started yet.
 	versions atomic.Pointer[func() map[int32]string]
-	// memorySpent is Broker.memorySpent.
-	memorySpent func() bool
+	// memoryExhausted is Broker.memoryExhausted.
+	memoryExhausted func() bool
 	// formation determines this broker's node identity. It is nil if there is no cluster, or formation hasn't started yet.
 	formation atomic.Pointer[formation.Formation]
 }
@@ -90,7 +90,7 @@ func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStat
 		return httpapi.ClusterStatus{}, false
 	}
 	s := statusBuilder{quorum: n.Quorum(), static: v.cfg.Static, self: n.NodeID(), full: n.DiskStats().Full,
-		memorySpent: v.memorySpent(), nowMillis: n.Clock().NowMillis(), maxListed: most}
+		memorySpent: v.memoryExhausted(), nowMillis: n.Clock().NowMillis(), maxListed: most}
 	if s.quorum.LeaderID >= 0 {
 		ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
 		defer cancel()

@@ -37,7 +37,7 @@ func (b *Broker) consoleHandler() http.Handler {
 			}
 			return b.Addrs()
 		},
-		Go: func(f func()) { b.parts.Go(func() error { f(); return nil }) },
+		Go: func(f func()) { b.components.Go(func() error { f(); return nil }) },
 	}
 	if b.cfg.Control {
 		cfg.Journal = b.control.Journal()
@@ -61,7 +61,7 @@ func (c consoleCluster) Connect() func(context.Context, int32) (net.Conn, error)
 	}
 	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: c.s.handlers.Handle, Limits: wire.DefaultLimits(),
 		Logger: c.s.loggers.Logger("wire")})
-	c.s.parts.Go(func() error {
+	c.s.components.Go(func() error {
 		return server.Serve(c.Context(), []wire.Listener{{Name: internalListener, Net: l, Internal: true}})
 	})
 	return func(ctx context.Context, node int32) (net.Conn, error) {

@@ -17,20 +17,20 @@ func (b *Broker) Control() *control.Control { return b.control }
 // controlledBrokers returns the brokers under the control API: this one, once it is up.
 func (b *Broker) controlledBrokers() []control.Broker {
 	if live := b.live(); live != nil {
-		return []control.Broker{steeredState{live}}
+		return []control.Broker{controlledState{live}}
 	}
 	return nil
 }
 
-// steeredState adapts a state to package control's interface.
-type steeredState struct{ *state }
+// controlledState adapts a state to package control's interface.
+type controlledState struct{ *state }
 
-func (s steeredState) Node() *cluster.Node              { return s.node }
-func (s steeredState) Groups() *groupcoord.Service      { return s.groups }
-func (s steeredState) ShareStates() *sharecoord.Service { return s.shareStates.coordinator }
-func (s steeredState) Transactions() *txncoord.Service  { return s.transactions }
-func (s steeredState) Schemas() serde.Source            { return s.schemas() }
+func (s controlledState) Node() *cluster.Node              { return s.node }
+func (s controlledState) Groups() *groupcoord.Service      { return s.groups }
+func (s controlledState) ShareStates() *sharecoord.Service { return s.shareStates.coordinator }
+func (s controlledState) Transactions() *txncoord.Service  { return s.transactions }
+func (s controlledState) Schemas() serde.Source            { return s.schemas() }
 
-func (s steeredState) MakeOffsetsTopic(ctx context.Context) error {
+func (s controlledState) MakeOffsetsTopic(ctx context.Context) error {
 	return s.handlers.EnsureInternalTopic(ctx, groupcoord.OffsetsTopic)
 }

@@ -48,7 +48,7 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	host := coord.HostOf(b.options.Clock)
 	c.groups = groupcoord.New(host, groupConfig(b.cfg.Static), b.loggers.Logger("groupcoord"),
 		groupcoord.ImageTopics(b.node.Image, b.cfg.Static, b.cfg.NodeID))
-	c.groups.ReadNewest(b.node.AwaitNewest)
+	c.groups.ReadNewest(b.node.AwaitLatestMetadata)
 	c.local = &txncoord.LocalMarkers{
 		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {
 			p, err := b.node.Partition(tp.Topic, tp.Partition)
@@ -61,7 +61,7 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 		EndTransaction: c.groups.EndTransaction,
 		WallMillis:     b.options.Clock.NowMillis,
 	}
-	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.peers(interbroker.Config{}))
+	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.newPeerClient(interbroker.Config{}))
 	var own txncoord.OwnMarkers
 	// The first released version can't recover the records that a killed coordinator has omitted. Without fsync, omitting
 	// them saves little, so data on disk has all records.
@@ -75,7 +75,7 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 		Own:         own,
 		Host:        host,
 	})
-	c.queries = b.peers(interbroker.Config{})
+	c.queries = b.newPeerClient(interbroker.Config{})
 	var coordinator txncoord.Coordinator = c.transactions
 	if b.past != nil {
 		b.returning = reset.NewReturning(b.past, b.node, c.transactions, b.log)
@@ -86,9 +86,9 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}, c.queries, coord.Host{})
 }
 
-// peers creates a client for requests to other brokers. It is closed with the coordinators. Responses arrive in request
-// order, so requests that wait for a commit need their own client, or they would block the others.
-func (b *state) peers(cfg interbroker.Config) interbroker.Requester {
+// newPeerClient creates a client for requests to other brokers. It is closed with the coordinators. Responses arrive in
+// request order, so requests that wait for a commit need their own client, or they would block the others.
+func (b *state) newPeerClient(cfg interbroker.Config) interbroker.Requester {
 	if b.dial == nil {
 		return interbroker.NoPeers{}
 	}

@@ -41,7 +41,7 @@ func (b *state) placeData() error {
 	}
 	if b.cfg.InMemory() {
 		if b.memory == nil {
-			b.memory = b.options.Memory.keeper(memoryBudget(b.cfg), b.log)
+			b.memory = b.options.Memory.monitor(memoryBudget(b.cfg), b.log)
 		}
 		b.fs, b.dirs = b.memory.fs, []string{memoryDir}
 	}
@@ -80,7 +80,7 @@ func (b *state) checkDirs() error {
 	if begun, _ := adopt.Unfinished(b.fs, b.layout().All()); begun {
 		return nil
 	}
-	role := dirs.Alone
+	role := dirs.Standalone
 	if b.cfg.Cluster != nil {
 		role = dirs.InCluster
 	}
@@ -131,7 +131,7 @@ func (b *state) openStorage(ctx context.Context) error {
 		RecoveryThreads:      b.cfg.Static.Int("num.recovery.threads.per.data.dir"),
 		MaxOpenFiles:         idle,
 		MaxUnsyncedFiles:     unsynced,
-		LateFolders:          b.membership == nil && b.layout().Single(),
+		LazyDirs:             b.membership == nil && b.layout().Single(),
 		ProducerExpiryMillis: b.cfg.Static.Long("producer.id.expiration.ms"),
 	})
 	if err != nil {

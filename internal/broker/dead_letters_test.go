@@ -39,7 +39,7 @@ func TestCluster_dead_letters_on_other_brokers(t *testing.T) {
 		settings.Changes = append(settings.Changes, metadata.ConfigChange{Key: key, Op: metadata.ConfigSet, Value: &value})
 	}
 	op := metadata.AlterConfigs{Resources: []metadata.ConfigAlteration{settings}, Incremental: true}
-	if _, err := node.Do(ctx, op.Asked(node.Image(), c.brokers[0].cfg.Static)); err != nil {
+	if _, err := node.Do(ctx, op.ValidatedLocally(node.Image(), c.brokers[0].cfg.Static)); err != nil {
 		t.Fatal(err)
 	}
 

@@ -14,7 +14,7 @@ func (b *state) shareDescriptors() {
 	for i := range b.reserved { // empty after a reset, since the listeners stay open
 		b.reserved[i].shared = func() {
 			if s := b.current.Load(); s.manager != nil {
-				s.manager.GiveWay()
+				s.manager.ReleaseDescriptors()
 			}
 		}
 	}

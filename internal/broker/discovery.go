@@ -74,11 +74,11 @@ type gossipDiscovery struct {
 // bind binds both the gossip port and the internal port, or neither. The caller must close the internal one.
 func (d *gossipDiscovery) bind(ctx context.Context) (internal net.Listener, err error) {
 	if d.sockets, err = gossip.Listen(ctx, d.cfg.Gossip); err != nil {
-		return nil, cantListen("gossip", d.cfg.Gossip, err, freeAddressRemedy)
+		return nil, listenError("gossip", d.cfg.Gossip, err, freeAddressRemedy)
 	}
 	if internal, err = (&net.ListenConfig{}).Listen(ctx, "tcp", d.cfg.Internal); err != nil {
 		d.close()
-		return nil, cantListen("internal", d.cfg.Internal, err, freeAddressRemedy)
+		return nil, listenError("internal", d.cfg.Internal, err, freeAddressRemedy)
 	}
 	d.internalPort = internal.Addr().(*net.TCPAddr).Port
 	return internal, nil
@@ -151,5 +151,5 @@ func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error
 }
 
 func (d *gossipDiscovery) members() []gossip.Member { return d.gossip.Members() }
-func (d *gossipDiscovery) skipLeaveBroadcast()      { d.gossip.LeaveUntold() }
+func (d *gossipDiscovery) skipLeaveBroadcast()      { d.gossip.SkipLeaveBroadcast() }
 func (d *gossipDiscovery) close()                   { _ = d.sockets.Close() } // gossip has closed them if it ran

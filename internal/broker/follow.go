@@ -147,7 +147,7 @@ func (b *state) startLinks(ctx context.Context) error {
 			return fmt.Errorf("--follow-config: %w", err)
 		}
 	}
-	var refusal *metadata.Refusal
+	var refusal *metadata.APIError
 	if err = b.links.Keep(ctx, shadowLink, start); errors.As(err, &refusal) {
 		return errors.New("--follow: " + refusal.Message)
 	}

@@ -78,7 +78,7 @@ func (b *state) logStarts(partitions map[httpapi.PartitionID]bool) map[httpapi.P
 	var elsewhere []httpapi.PartitionID
 	for id := range partitions {
 		if hosted, err := b.node.Partition(id.Topic, id.Partition); err == nil && !hosted.Recovering() {
-			starts[id], _, _ = hosted.Marks()
+			starts[id], _, _ = hosted.OffsetsNoSync()
 		} else {
 			elsewhere = append(elsewhere, id)
 		}

@@ -27,7 +27,7 @@ func (b *state) newHandlers() {
 		Endpoints: b.endpoints, Static: b.cfg.Static, Log: b.loggers.Logger("handlers"), Loggers: b.loggers, Now: time.Now,
 		WallMillis:    b.options.Clock.NowMillis,
 		ClampReplicas: b.cfg.ClampReplicas, LogDirs: b.logDirs, Quorum: b.node.Quorum, DescribeQuorum: b.node.DescribeQuorum,
-		Context: reqCtx, Links: b.links, Authorizer: b.newAuthorizer(), OwnUsers: b.cfg.Users(),
+		Context: reqCtx, Links: b.links, Authorizer: b.newAuthorizer(), StaticUsers: b.cfg.Users(),
 	}
 	h.Ingest = b.ingest()
 	if b.membership != nil {
@@ -38,7 +38,7 @@ func (b *state) newHandlers() {
 		b.running.Go(func() error { return b.removeExpiredTokens(reqCtx) })
 	}
 	if b.past != nil {
-		b.welcomeBack(h)
+		b.resumeClients(h)
 	}
 	h.Init()
 	b.handlers = h

@@ -47,11 +47,11 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 	if b.cfg.HTTP != "" {
 		listeners, err := listenAll(ctx, b.cfg.HTTP)
 		if err != nil {
-			return cantListen("http", b.cfg.HTTP, err, "choose another address, or off")
+			return listenError("http", b.cfg.HTTP, err, "choose another address, or off")
 		}
 		b.httpAddr = listeners[0].Addr()
 		for _, l := range listeners {
-			b.parts.Go(func() error { return b.http.Serve(httpCtx, b.encryption.encryptedHTTP(l)) })
+			b.components.Go(func() error { return b.http.Serve(httpCtx, b.encryption.encryptedHTTP(l)) })
 		}
 	}
 	return b.serveRegistry(ctx, httpCtx)

@@ -19,16 +19,16 @@ func (b *Broker) Kill() error {
 func (b *Broker) kill() {
 	b.operator.leave()
 	b.ready.Store(false)
-	b.turn <- struct{}{} // never released: the state is no longer replaced
+	b.stateLock <- struct{}{} // never released: the state is no longer replaced
 	release(b.reserved)
 	s := b.current.Load()
 	b.stopWire()
 	s.stopBrokers()
-	s.membership.cut()
+	s.membership.disconnect()
 	b.stopHTTP()
 	s.completeParked() // these responses reach no client
 	s.end()
-	_ = b.parts.Wait() // errors don't matter for a killed broker
+	_ = b.components.Wait() // errors don't matter for a killed broker
 	b.encryption.close()
 	s.abandon()
 }
@@ -43,8 +43,8 @@ func (b *state) abandon() {
 	}
 }
 
-// cut closes the connections to the other brokers.
-func (m *membership) cut() {
+// disconnect closes the connections to the other brokers.
+func (m *membership) disconnect() {
 	if m != nil {
 		m.stopPeers()
 	}

@@ -69,7 +69,7 @@ func (b *Broker) wireLimits(ctx context.Context, l config.Layers) (wire.Limits, 
 		limits.Listeners[listener.Name] = own
 	}
 	var err error
-	limits.MaxConnectionsOfIP, err = connectionOverrides(ctx,
+	limits.MaxConnectionsPerIPOverrides, err = connectionOverrides(ctx,
 		l.Effective(config.Broker, "max.connections.per.ip.overrides"))
 	return limits, err
 }

@@ -53,13 +53,13 @@ func TestLimits_of_requests_come_from_settings_and_the_memory_budget(t *testing.
 			func(l wire.Limits) bool { return l.ConnectionsPerSecond == 5 }},
 		{"overrides alone", map[string]string{"kafka:max.connections.per.ip": "0",
 			"kafka:max.connections.per.ip.overrides": "10.0.0.1:4,::1:2, 127.0.0.1:0"}, func(l wire.Limits) bool {
-			return l.MaxConnectionsPerIP == wire.None && maps.Equal(l.MaxConnectionsOfIP, map[netip.Addr]int{
+			return l.MaxConnectionsPerIP == wire.None && maps.Equal(l.MaxConnectionsPerIPOverrides, map[netip.Addr]int{
 				netip.MustParseAddr("10.0.0.1"): 4, netip.MustParseAddr("::1"): 2, netip.MustParseAddr("127.0.0.1"): 0,
 			})
 		}},
 		{"overrides by name", map[string]string{"kafka:max.connections.per.ip.overrides": "localhost:4"},
 			func(l wire.Limits) bool {
-				return l.MaxConnectionsOfIP[netip.MustParseAddr("127.0.0.1")] == 4
+				return l.MaxConnectionsPerIPOverrides[netip.MustParseAddr("127.0.0.1")] == 4
 			}},
 	}
 	for _, tt := range tests {
@@ -213,7 +213,7 @@ func TestLimits_QUOTA_01_of_new_connections_from_an_address(t *testing.T) {
 		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", b.Addrs()[0])
 		testkit.Check(t, err)
 		c.Close()
-		if b.server.Stats().ConnectionsRefused > 0 {
+		if b.server.Stats().ConnectionsRejected > 0 {
 			return
 		}
 	}

@@ -32,8 +32,8 @@ func listenerSpecs(cfg *config.Config) []listenerSpec {
 	return specs
 }
 
-// cantListen returns a bind error that includes the address, the setting that it came from, and a remedy.
-func cantListen(setting, address string, err error, allowed string) error {
+// listenError returns a bind error that includes the address, the setting that it came from, and a remedy.
+func listenError(setting, address string, err error, allowed string) error {
 	if addressInUse(err) {
 		return fmt.Errorf("%s: the address %s is in use by another program; %s", setting, address, allowed)
 	}
@@ -84,7 +84,7 @@ func reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation,
 				reserved = append(reserved, reservation{listenerSpec: spec, address: address, socket: s})
 			}
 			if err != nil {
-				return reserved, cantListen(spec.setting, address, err, freeAddressRemedy)
+				return reserved, listenError(spec.setting, address, err, freeAddressRemedy)
 			}
 		}
 	}
@@ -240,7 +240,7 @@ func open(reserved []reservation) (listeners []wire.Listener, err error) {
 			for _, l := range listeners {
 				l.Net.Close()
 			}
-			return nil, cantListen(r.setting, r.address, err, freeAddressRemedy)
+			return nil, listenError(r.setting, r.address, err, freeAddressRemedy)
 		}
 		listeners = append(listeners, wire.Listener{Name: r.name, Net: sharing(l, r.shared)})
 	}

@@ -132,7 +132,7 @@ func (b *state) startMembership(ctx context.Context) error {
 	m.peers.SetHandler(backupCalls{registryCalls{m, b.registry.service}, b.Broker})
 	b.serveMembership(ctx)
 	if m.formed, err = m.discovery.form(ctx, b); err != nil {
-		if errors.Is(err, formation.ErrRefused) {
+		if errors.Is(err, formation.ErrRejected) {
 			return fmt.Errorf("cluster: %w", err)
 		}
 		return err
@@ -190,7 +190,7 @@ func (m *membership) configure(b *state, c *cluster.Config) {
 		c.DisconnectClients = func() { b.server.DisconnectAll() }
 	}
 	c.Voters, c.Internal, c.Directory = m.formed.Voters, m.address, m.formation.Directory()
-	c.Newcomer = m.formed.Newcomer()
+	c.JoinedExisting = m.formed.JoinedExisting()
 	c.Endpoints = b.registeredEndpoints()
 }
 
@@ -223,7 +223,7 @@ func (m *membership) dialer() func(ctx context.Context, node int32) (net.Conn, e
 // leave notifies the other brokers that this one is leaving, unless all of them are stopping too.
 func (m *membership) leave() {
 	if m != nil {
-		if n := m.node.Load(); n != nil && n.StopsAlone() {
+		if n := m.node.Load(); n != nil && n.AllBrokersStopping() {
 			m.discovery.skipLeaveBroadcast()
 		}
 		m.stopDiscovery()
@@ -269,7 +269,7 @@ func (m *membership) Raft(from int32, message []byte) {
 func (m *membership) Call(ctx context.Context, from int32, request []byte) []byte {
 	if len(request) > 0 && formation.Kind(request[0]) >= formation.FirstKind &&
 		formation.Kind(request[0]) <= formation.LastKind {
-		return m.formation.Answer(ctx, request)
+		return m.formation.HandleRequest(ctx, request)
 	}
 	if n := m.node.Load(); n != nil {
 		return n.Call(ctx, from, request)

@@ -21,9 +21,9 @@ const (
 	freeMemoryInterval = 50 * time.Millisecond
 	// memoryRecoveryTime is how long no write may be rejected before the budget counts as available again.
 	memoryRecoveryTime = time.Second
-	// relievedBelow is the percentage of the budget that usage must also be below for the budget to count as available
-	// again.
-	relievedBelow = 95
+	// recoveryThresholdPercent is the percentage of the budget that usage must also be below for the budget to count as
+	// available again.
+	recoveryThresholdPercent = 95
 )
 
 // memoryBudget returns how many bytes records may take if they are kept in memory.
@@ -38,27 +38,27 @@ func memoryBudget(cfg *config.Config) int64 {
 // and applies retention repeatedly until memory is available. Deleted files are removed immediately:
 // file.delete.delay.ms exists for programs that still have a file open on disk.
 type memoryMonitor struct {
-	fs      *vfs.Mem
-	budget  int64
-	refused chan struct{} // signals a rejected write; buffers one signal
-	// spent is set from a rejected write until memory is available again. The monitors of one file system share it.
-	spent *atomic.Bool
-	log   *slog.Logger
+	fs       *vfs.Mem
+	budget   int64
+	rejected chan struct{} // signals a rejected write; buffers one signal
+	// exhausted is set from a rejected write until memory is available again. The monitors of one file system share it.
+	exhausted *atomic.Bool
+	log       *slog.Logger
 }
 
 func newMemoryMonitor(budget int64, log *slog.Logger) *memoryMonitor {
-	k := &memoryMonitor{budget: budget, refused: make(chan struct{}, 1), spent: new(atomic.Bool), log: log}
-	k.fs = vfs.NewMem(vfs.MemOptions{Budget: budget, Refused: func() {
-		k.spent.Store(true)
-		wake.Signal(k.refused)
+	k := &memoryMonitor{budget: budget, rejected: make(chan struct{}, 1), exhausted: new(atomic.Bool), log: log}
+	k.fs = vfs.NewMem(vfs.MemOptions{Budget: budget, OnRejected: func() {
+		k.exhausted.Store(true)
+		wake.Signal(k.rejected)
 	}})
 	return k
 }
 
-// memorySpent reports whether the broker keeps records in memory and has exhausted its budget.
-func (b *Broker) memorySpent() bool {
+// memoryExhausted reports whether the broker keeps records in memory and has exhausted its budget.
+func (b *Broker) memoryExhausted() bool {
 	live := b.live()
-	return live != nil && live.memory != nil && live.memory.spent.Load()
+	return live != nil && live.memory != nil && live.memory.exhausted.Load()
 }
 
 // run frees memory after each rejected write until ctx ends.
@@ -67,9 +67,9 @@ func (k *memoryMonitor) run(ctx context.Context, node *cluster.Node, manager *di
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-k.refused:
+		case <-k.rejected:
 		}
-		k.spent.Store(true)
+		k.exhausted.Store(true)
 		k.log.Warn(
 			"the memory budget is exceeded; produce requests get KAFKA_STORAGE_ERROR until records or topics are deleted or "+
 				"--memory-budget is raised",
@@ -77,7 +77,7 @@ func (k *memoryMonitor) run(ctx context.Context, node *cluster.Node, manager *di
 		if !k.freeUntilAvailable(ctx, node, manager) {
 			return nil
 		}
-		k.spent.Store(false)
+		k.exhausted.Store(false)
 		k.log.Info("memory is available for records again", "budget_bytes", k.budget, "used_bytes", k.fs.Used())
 	}
 }
@@ -90,7 +90,7 @@ func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.No
 	defer quiet.Stop()
 	defer pause.Stop()
 	for {
-		node.Retain(ctx)
+		node.ApplyRetention(ctx)
 		node.EvictTiered(ctx)
 		k.removeDeleted(manager)
 		pause.Reset(freeMemoryInterval)
@@ -102,10 +102,10 @@ func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.No
 		select {
 		case <-ctx.Done():
 			return false
-		case <-k.refused:
+		case <-k.rejected:
 			quiet.Reset(memoryRecoveryTime)
 		case <-quiet.C:
-			if k.fs.Used() < k.budget/100*relievedBelow {
+			if k.fs.Used() < k.budget/100*recoveryThresholdPercent {
 				return true
 			}
 			quiet.Reset(memoryRecoveryTime) // retention may free memory as time passes

@@ -39,7 +39,7 @@ func (m topicMetrics) EachPartition(fn func(httpapi.Partition)) {
 			}
 			if hosted, err := live.node.Partition(name, int32(i)); err == nil && !hosted.Recovering() {
 				p.Hosted = true
-				p.LogStartOffset, p.HighWatermark, _ = hosted.Marks()
+				p.LogStartOffset, p.HighWatermark, _ = hosted.OffsetsNoSync()
 				p.LogEndOff, p.SizeBytes = hosted.LogEndOffset(), hosted.Size()
 			}
 			fn(p)
@@ -86,7 +86,7 @@ func (m diskMetrics) Disk() httpapi.DiskStats {
 	return httpapi.DiskStats{
 		UsedBytes: s.UsedBytes, BudgetBytes: s.BudgetBytes, EarlyDroppedBytes: s.EarlyDroppedBytes,
 		RefusedWrites: s.RefusedWrites, OfflineDirs: s.OfflineDirs,
-		Full: s.Full || m.b.memorySpent(), InMemory: m.b.cfg.InMemory(),
+		Full: s.Full || m.b.memoryExhausted(), InMemory: m.b.cfg.InMemory(),
 	}
 }
 
@@ -130,10 +130,10 @@ func (m connectionMetrics) Connections() httpapi.ConnectionStats {
 	}
 	s := m.b.server.Stats()
 	logins := map[string]httpapi.LoginStats{}
-	for listener, l := range m.b.logins {
+	for listener, l := range m.b.saslServers {
 		logins[listener] = httpapi.LoginStats{Succeeded: l.Succeeded.Load(), Failed: l.Failed.Load(),
 			Expired: l.Expired.Load()}
 	}
-	return httpapi.ConnectionStats{Open: s.Connections, Accepted: s.ConnectionsTotal, Refused: s.ConnectionsRefused,
+	return httpapi.ConnectionStats{Open: s.Connections, Accepted: s.ConnectionsTotal, Refused: s.ConnectionsRejected,
 		ParkedRequests: s.Parked, Logins: logins}
 }

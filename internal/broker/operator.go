@@ -40,7 +40,7 @@ func (b *Broker) ownOperator() control.Operator {
 // undoes each.
 func (b *Broker) Disturb(paused, cut bool) {
 	if b.server != nil { // a dedicated controller has none
-		b.server.SetCutOff(cut)
+		b.server.SetIsolated(cut)
 		b.server.SetSuspended(paused)
 	}
 }

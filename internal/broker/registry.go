@@ -49,7 +49,7 @@ func (b *Broker) forRegistry() registry.Broker {
 		return registry.Broker{Topic: b.registry.topic}
 	}
 	found := registry.Broker{Node: s.node, Static: s.cfg.Static, Topic: b.registry.topic}
-	found.Resetting = len(b.turn) > 0 && b.ready.Load() // a stopping broker also holds the lock
+	found.Resetting = len(b.stateLock) > 0 && b.ready.Load() // a stopping broker also holds the lock
 	found.BeforeChange = s.links.BeforeSchemaChange
 	if s.membership != nil {
 		found.Call = s.membership.peers.Call
@@ -61,7 +61,7 @@ func (b *Broker) forRegistry() registry.Broker {
 // HTTP API is off, since another registry may write that topic.
 func (b *Broker) ingest() ingest.Gate { return ingest.Gate{Schemas: b.registry.service} }
 
-func (s steeredState) Ingest() ingest.Gate { return s.ingest() }
+func (s controlledState) Ingest() ingest.Gate { return s.ingest() }
 
 func topicsToWrite(r *http.Request) registry.Rights {
 	caller := door.CallerOf(r.Context())
@@ -73,13 +73,13 @@ func (b *Broker) serveRegistry(start, serving context.Context) error {
 	serve := func(address string) error {
 		listeners, err := listenAll(start, address)
 		if err != nil {
-			return cantListen("registry", address, err, "choose another address, or use on or off")
+			return listenError("registry", address, err, "choose another address, or use on or off")
 		}
 		if b.registry.addr == nil {
 			b.registry.addr = listeners[0].Addr()
 		}
 		for _, l := range listeners {
-			b.parts.Go(func() error { return b.http.ServeRegistry(serving, b.encryption.encryptedHTTP(l)) })
+			b.components.Go(func() error { return b.http.ServeRegistry(serving, b.encryption.encryptedHTTP(l)) })
 		}
 		return nil
 	}

@@ -21,7 +21,7 @@ func keepAddresses(reserved []reservation) error {
 			continue
 		}
 		if err := keepAddress(r.socket.fd); err != nil {
-			return cantListen(r.setting, r.address, err, freeAddressRemedy)
+			return listenError(r.setting, r.address, err, freeAddressRemedy)
 		}
 	}
 	return nil

@@ -115,13 +115,13 @@ func (r resettable) Shared() reset.Shared {
 func (r resettable) Lock(ctx context.Context) (func(), error) {
 	b := r.b
 	select {
-	case b.turn <- struct{}{}:
+	case b.stateLock <- struct{}{}:
 	case <-b.failed.Done():
 		return nil, errStopped
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	unlock, err := func() { <-b.turn }, errStopped
+	unlock, err := func() { <-b.stateLock }, errStopped
 	if b.ready.Load() {
 		err = b.current.Load().checkFreeSpace()
 	}
@@ -165,14 +165,14 @@ func (s *swap) Resume()                           { s.pause.End() }
 func (s *swap) FailParked(ctx context.Context) {
 	s.old.watchShards()
 	s.old.completeParked()
-	s.b.server.LetGo()
-	s.pause.AwaitAnswers(ctx)
+	s.b.server.ReleaseHeld()
+	s.pause.AwaitResponses(ctx)
 }
 
 func (s *swap) End() {
 	s.old.retired.Store(true)
 	s.old.stopBrokers()
-	s.old.membership.cut()
+	s.old.membership.disconnect()
 	s.old.end()
 	s.endOffsets = map[storage.TopicPartition]int64{}
 	for _, l := range s.old.manager.Logs() {
@@ -261,7 +261,7 @@ func (s *swap) Activate() {
 	if s.stash.Dirs == nil {
 		return
 	}
-	b.parts.Go(func() error {
+	b.components.Go(func() error {
 		if err := s.stash.Clean(); err != nil {
 			b.log.Warn("failed to remove the data from before a reset; the next start tries again", "error", err)
 		}
@@ -279,7 +279,7 @@ func (s *swap) removeOldObjects() {
 		b.log.Warn("the reset keeps the previous objects in tiered storage, because a copy of the data directory may use "+
 			"them; delete them otherwise", "directory", id)
 	default:
-		b.parts.Go(func() error {
+		b.components.Go(func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), removeObjectsTimeout)
 			defer cancel()
 			if err := tier.RemoveAll(ctx, b.options.TieredStore, id); err != nil {
@@ -294,5 +294,5 @@ func (s *swap) Fail(err error) {
 	err = fmt.Errorf("the broker's state can't be replaced: %w", err)
 	reject := func(r *wire.Request) { r.Close(err) }
 	s.b.handler.Store(&reject)
-	s.b.parts.Go(func() error { return err })
+	s.b.components.Go(func() error { return err })
 }

@@ -37,7 +37,7 @@ type saslSettings struct {
 
 // newSASLServers returns the SASL server of each listener that requires authentication, by listener name.
 func (b *Broker) newSASLServers() (map[string]*sasl.Server, error) {
-	own, err := newStaticUsers(b.cfg.Users(), b.current.Load().node.Image(), b.parts.Go)
+	own, err := newStaticUsers(b.cfg.Users(), b.current.Load().node.Image(), b.components.Go)
 	if err != nil {
 		return nil, err
 	}
@@ -46,10 +46,10 @@ func (b *Broker) newSASLServers() (map[string]*sasl.Server, error) {
 
 // runSASL runs the mechanisms' background tasks until ctx is done.
 func (b *Broker) runSASL(ctx context.Context) {
-	for _, s := range b.logins {
+	for _, s := range b.saslServers {
 		for _, m := range s.Mechanisms {
 			if r, ok := m.(interface{ Run(context.Context) error }); ok {
-				b.parts.Go(func() error { return r.Run(ctx) })
+				b.components.Go(func() error { return r.Run(ctx) })
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // scramUsers looks up SCRAM credentials: first those of --user, then those in this broker's latest metadata.
 type scramUsers struct {
-	own *staticUsers // nil if there are none
+	static *staticUsers // nil if there are none
 	// state returns the broker's current state.
 	state func() *state
 }
@@ -18,8 +18,8 @@ type scramUsers struct {
 func (u scramUsers) image() *metadata.Image { return u.state().node.Image() }
 
 func (u scramUsers) User(mechanism, name string) (sasl.Credential, bool) {
-	if u.own != nil {
-		if c, ok := u.own.current(u.image()).credentials[mechanism][name]; ok {
+	if u.static != nil {
+		if c, ok := u.static.current(u.image()).credentials[mechanism][name]; ok {
 			return c, true
 		}
 	}
@@ -50,8 +50,8 @@ func (u scramUsers) Token(mechanism, id string) (c sasl.Credential, l sasl.Login
 
 // SaltKey returns the key from which the salts of unknown users are derived. It is the same as for the --user users.
 func (u scramUsers) SaltKey() []byte {
-	if u.own != nil {
-		return u.own.current(u.image()).key
+	if u.static != nil {
+		return u.static.current(u.image()).key
 	}
 	return saltKey(u.image())
 }

@@ -27,7 +27,7 @@ const deadLetterConnections = 16
 
 func (b *state) newSharePartitions() {
 	ctx, stop := context.WithCancel(context.Background())
-	peers := b.peers(interbroker.Config{Timeout: deadLetterCommitTimeout + interbroker.DefaultTimeout,
+	peers := b.newPeerClient(interbroker.Config{Timeout: deadLetterCommitTimeout + interbroker.DefaultTimeout,
 		Connections: deadLetterConnections})
 	letters := deadletter.New(ctx, deadLetterTopics{b, peers}, b.log, b.options.Clock.Now)
 	b.sharePartitions = sharePartitions{stop: stop, service: share.NewHosted(coord.HostOf(b.options.Clock), &b.shareStates,

@@ -42,7 +42,7 @@ func (b *state) newShareStates() {
 		Prune:    b.pruneShareStates,
 		Host:     coord.HostOf(b.options.Clock),
 	})
-	peers := b.peers(interbroker.Config{ChecksVersions: true, MaxRequests: sharecoord.Lanes})
+	peers := b.newPeerClient(interbroker.Config{ChecksVersions: true, MaxRequests: sharecoord.Lanes})
 	s.cluster = &shareCluster{b: b}
 	s.cluster.ctx, s.cluster.cancel = context.WithCancel(context.Background())
 	s.router = sharecoord.NewRouter(b.cfg.NodeID, s.coordinator, s.cluster, peers, coord.Host{})

@@ -60,7 +60,7 @@ func newState(b *Broker) *state {
 // propagateFailure makes the Broker fail if a component of the state fails. For a replacement state, it is called only
 // after a successful start.
 func (b *state) propagateFailure() {
-	b.parts.Go(func() error {
+	b.components.Go(func() error {
 		<-b.broken.Done()
 		if err := context.Cause(b.broken); b.failsBroker(err) {
 			return err
@@ -100,7 +100,7 @@ func (b *state) open(ctx context.Context) error {
 
 // serve starts the coordinators. It returns when this broker may lead and the seeded topics exist.
 func (b *state) serve(ctx context.Context) error {
-	b.handlers.Metadata = keyedNode{b.node, b.encryption, b.cfg.Static, b.cfg.NodeID}
+	b.handlers.Metadata = tlsValidatingNode{b.node, b.encryption, b.cfg.Static, b.cfg.NodeID}
 	b.serveShareGroups()
 	if err := b.serveBrokers(ctx); err != nil {
 		return err
@@ -195,8 +195,8 @@ func (b *state) startNode(ctx context.Context) (err error) {
 	return nil
 }
 
-// handOver transfers this broker's partition leaderships to other brokers (controlled shutdown).
-func (b *state) handOver() {
+// controlledShutdown transfers this broker's partition leaderships to other brokers (controlled shutdown).
+func (b *state) controlledShutdown() {
 	if err := b.node.Drain(context.Background()); err != nil {
 		b.log.Warn("failed to hand over partition leadership", "error", err)
 	}
@@ -205,7 +205,7 @@ func (b *state) handOver() {
 // awaitCommits waits until all appended records are committed, or ctx ends, so that waiting producers get their
 // results. If the whole cluster shuts down, followers may be gone, and it waits for at most clusterStopCommitTimeout.
 func (b *state) awaitCommits(ctx context.Context) {
-	if b.node.StopsAlone() {
+	if b.node.AllBrokersStopping() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, clusterStopCommitTimeout)
 		defer cancel()
@@ -240,7 +240,7 @@ func (b *state) completeParked() {
 // end stops everything that is still running, and waits for it. The Broker reports the errors.
 func (b *state) end() {
 	if b.node != nil && b.cfg.Static.ControllerOnly() {
-		b.handOver()
+		b.controlledShutdown()
 	}
 	b.stopBrokers()
 	b.membership.leave()

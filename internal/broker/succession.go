@@ -56,14 +56,15 @@ func (b *state) takeIncarnation(img *metadata.Image) {
 // nodeSuccession returns the succession for the state's node. In-process brokers start at the same time, or soon hear
 // from their leader.
 func (b *state) nodeSuccession() cluster.Succession {
-	return cluster.Succession{Former: b.past.Metadata(), Incarnation: b.incarnation, Together: b.options.Cluster != nil}
+	return cluster.Succession{Former: b.past.Metadata(), Incarnation: b.incarnation,
+		SimultaneousStart: b.options.Cluster != nil}
 }
 
 // clusterID returns the ID that a new cluster gets and that an existing one must have. "" accepts any.
 func (b *state) clusterID() string { return cmp.Or(b.past.ClusterID(), b.cfg.ClusterID) }
 
-// welcomeBack lets the clients of earlier states continue with h.
-func (b *state) welcomeBack(h *handlers.Handlers) { b.returning.Install(h, b.groups, b.admission) }
+// resumeClients lets the clients of earlier states continue with h.
+func (b *state) resumeClients(h *handlers.Handlers) { b.returning.Install(h, b.groups, b.admission) }
 
 // requestHandler returns the handler for client requests. It is called once, after the coordinators have started.
 func (b *state) requestHandler() func(*wire.Request) {
@@ -171,12 +172,12 @@ func (b *state) hasData() (bool, error) {
 	return false, nil
 }
 
-// vacateRestored removes the group members that were restored from the startup snapshot. The coordinators must be
-// running.
-func (b *state) vacateRestored(ctx context.Context) error {
+// removeRestoredMembers removes the group members that were restored from the startup snapshot. The coordinators must
+// be running.
+func (b *state) removeRestoredMembers(ctx context.Context) error {
 	if !b.restoredAtStart {
 		return nil
 	}
-	own := control.New(control.Config{Brokers: func() []control.Broker { return []control.Broker{steeredState{b}} }})
+	own := control.New(control.Config{Brokers: func() []control.Broker { return []control.Broker{controlledState{b}} }})
 	return own.Vacate(ctx, func(string) bool { return false })
 }

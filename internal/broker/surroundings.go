@@ -33,8 +33,8 @@ type Surroundings struct {
 	Clusters control.Clusters
 }
 
-// Steered returns this broker for the control API. The result is empty until the broker is up.
-func (b *Broker) Steered() []control.Broker { return b.controlledBrokers() }
+// ControlledBrokers returns this broker for the control API. The result is empty until the broker is up.
+func (b *Broker) ControlledBrokers() []control.Broker { return b.controlledBrokers() }
 
 // reserve binds every address of every listener, or none.
 func (s *Surroundings) reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
@@ -46,7 +46,7 @@ func (s *Surroundings) reserve(ctx context.Context, specs []listenerSpec) (reser
 			l, err := s.Listen(spec.name, address)
 			if err != nil {
 				release(reserved)
-				return nil, cantListen(spec.setting, address, err, freeAddressRemedy)
+				return nil, listenError(spec.setting, address, err, freeAddressRemedy)
 			}
 			reserved = append(reserved, reservation{listenerSpec: spec, address: address, given: l})
 		}
@@ -83,8 +83,8 @@ func (m *Memory) replace(records *memoryMonitor, metadata *vfs.Mem) {
 	}
 }
 
-// keeper returns the monitor of the records' file system. A nil Memory returns a new, empty one each time.
-func (m *Memory) keeper(budget int64, log *slog.Logger) *memoryMonitor {
+// monitor returns the monitor of the records' file system. A nil Memory returns a new, empty one each time.
+func (m *Memory) monitor(budget int64, log *slog.Logger) *memoryMonitor {
 	if m == nil {
 		return newMemoryMonitor(budget, log)
 	}

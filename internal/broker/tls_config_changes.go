@@ -15,9 +15,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// keyedNode wraps the node for the handlers. Before it forwards a change of this broker's configs, it validates the
-// resulting TLS keys, because the controller can't read this broker's files.
-type keyedNode struct {
+// tlsValidatingNode wraps the node for the handlers. Before it forwards a change of this broker's configs, it validates
+// the resulting TLS keys, because the controller can't read this broker's files.
+type tlsValidatingNode struct {
 	*cluster.Node
 	keys   *encryption
 	static *config.Static
@@ -25,7 +25,7 @@ type keyedNode struct {
 }
 
 // Do sends an operation to the controller (handlers.Metadata).
-func (n keyedNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
+func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	alter, ok := op.(metadata.AlterConfigs)
 	if !ok || len(n.keys.keepers) == 0 {
 		return n.Node.Do(ctx, op)
@@ -40,9 +40,9 @@ func (n keyedNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
 		layers.Broker = changedSettings(layers.Broker, r.Changes, alter.Incremental)
 		for _, listener := range n.keys.listenersOf(r.Changes) {
 			if err := n.keys.keepers[listener].Check(n.keys.settings(listener, layers)); err != nil {
-				rejected := make([]*metadata.Refusal, len(alter.Resources))
+				rejected := make([]*metadata.APIError, len(alter.Resources))
 				copy(rejected, alter.Refused)
-				rejected[i] = metadata.Refuse(kerr.InvalidRequest, "%s", n.keys.changeProblem(listener, err))
+				rejected[i] = metadata.NewAPIError(kerr.InvalidRequest, "%s", n.keys.changeProblem(listener, err))
 				alter.Refused = rejected
 				break
 			}

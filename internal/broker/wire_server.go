@@ -33,7 +33,7 @@ func (b *Broker) startWire(ctx context.Context) error {
 		return err
 	}
 	for i := range bound {
-		bound[i].SASL = b.logins[bound[i].Name]
+		bound[i].SASL = b.saslServers[bound[i].Name]
 		bound[i].Net = b.encryption.encrypt(bound[i].Name, bound[i].Net)
 	}
 	b.listeners = bound
@@ -41,8 +41,8 @@ func (b *Broker) startWire(ctx context.Context) error {
 	b.stopWire = stop
 	b.runSASL(wireCtx)
 	b.injectFaults(wireCtx)
-	b.parts.Go(func() error { return b.encryption.run(wireCtx) })
-	b.parts.Go(func() error {
+	b.components.Go(func() error { return b.encryption.run(wireCtx) })
+	b.components.Go(func() error {
 		err := b.server.Serve(wireCtx, bound)
 		if errors.Is(err, wire.ErrServed) { // Stop was called before Serve
 			return nil

@@ -153,7 +153,7 @@ func (l *link) doEach(ctx context.Context, op metadata.Operation, keys [][]strin
 		return nil, err
 	}
 	rejected := map[string]error{}
-	for i, r := range result.([]*metadata.Refusal) {
+	for i, r := range result.([]*metadata.APIError) {
 		for _, key := range keys[i] {
 			if r != nil {
 				rejected[key] = r

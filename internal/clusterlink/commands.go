@@ -33,7 +33,7 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 	mirrors := topicsIn(img, l.Name, metadata.Following)
 	if old, _ := img.Link(l.Name); len(mirrors) == 0 || slices.Equal(old.From, l.From) ||
 		slices.ContainsFunc(mirrors, func(name string) bool {
-			f, _ := img.Followed(name)
+			f, _ := img.MirrorTopic(name)
 			t, listed := m.topics[name]
 			return listed && !wasRecreated(f, t)
 		}) {
@@ -215,11 +215,11 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 		return err
 	}
 	retried := slices.DeleteFunc(topicsIn(img, name, metadata.Stopped), func(topic string) bool {
-		f, _ := img.Followed(topic)
+		f, _ := img.MirrorTopic(topic)
 		return f.Reason == reasonDeselected
 	})
 	_, err := s.do(ctx, metadata.MoveFollowed{Link: name, Topics: withReason(retried, ""),
-		From: []metadata.FollowState{metadata.Stopped}, To: metadata.Following})
+		From: []metadata.MirrorState{metadata.Stopped}, To: metadata.Following})
 	return err
 }
 
@@ -262,15 +262,16 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 	}
 	late := s.unrecovered(ctx, l)
 	if len(late) > 0 && !a.AcceptLoss && !l.Ending {
-		return Stopped{}, metadata.Refuse(kerr.PolicyViolation, "link %s was not removed: %s. Copy them with 'kbroker "+
+		return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation, "link %s was not removed: %s. Copy them with 'kbroker "+
 			"follow recover', or pass --accept-loss", name, summary(late, "; "))
 	}
 	if active := topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting); l.Forward && !l.Ending &&
 		len(active) > 0 {
 		err := s.promote(ctx, name, Promote{Topics: active, Quiet: "0s", Wait: requestTimeout.String(), AcceptLoss: true})
 		if err != nil {
-			return Stopped{}, metadata.Refuse(kerr.PolicyViolation, "link %s forwards writes, and those may be only at the "+
-				"source (%s). Promote it first, with --force if the source is gone", name,
+			return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation,
+				"link %s forwards writes, and those may be only at the source (%s). Promote it first, with --force if the source "+
+					"is gone", name,
 				strings.TrimPrefix(reasonOf(err), errNotPromoted.Error()+": "))
 		}
 	}
@@ -309,7 +310,7 @@ func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 		differences, _ = l.compare(ctx, l.requestedTopics(a, metadata.Following, metadata.Promoting), p.All, false)
 	}
 	for _, topic := range a.Topics {
-		switch f, followed := s.Node.Image().Followed(topic); {
+		switch f, followed := s.Node.Image().MirrorTopic(topic); {
 		case !followed || f.Link != name:
 			return invalid("link %s does not mirror topic %s", name, topic)
 		case f.State == metadata.Stopped && !a.Force:
@@ -326,21 +327,21 @@ func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 	if err := l.awaitPromoted(ctx, a, p); err != nil {
 		return err
 	}
-	if len(l.Node.Image().FollowedTopics(name)) == 0 && len(differences) == 0 {
+	if len(l.Node.Image().MirrorTopics(name)) == 0 && len(differences) == 0 {
 		return fmt.Errorf("%w: link %s has no topics", errNotPromoted, name)
 	}
 	return l.promoteStopped(ctx, a, p, differences)
 }
 
 // requestedTopics returns the sorted topics of a request that are in one of the states.
-func (l *link) requestedTopics(a Promote, states ...metadata.FollowState) []string {
+func (l *link) requestedTopics(a Promote, states ...metadata.MirrorState) []string {
 	return slices.DeleteFunc(topicsIn(l.Node.Image(), l.Name, states...), func(name string) bool {
 		return len(a.Topics) > 0 && !slices.Contains(a.Topics, name)
 	})
 }
 
 func (l *link) startPromotion(ctx context.Context, a Promote, p metadata.Promotion) (err error) {
-	from := []metadata.FollowState{metadata.Following}
+	from := []metadata.MirrorState{metadata.Following}
 	if a.Force {
 		from = append(from, metadata.Stopped, metadata.Promoting)
 	}
@@ -370,12 +371,12 @@ func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotio
 	}
 	img := l.Node.Image()
 	for _, topic := range topics {
-		if f, _ := img.Followed(topic); f.State.Copy() {
+		if f, _ := img.MirrorTopic(topic); f.State.IsMirror() {
 			return fmt.Errorf("%w: %s", errNotPromoted, strings.TrimPrefix(f.Reason, notPromoted))
 		}
 	}
 	if added := l.requestedTopics(a, metadata.Following); len(added) > 0 {
-		return metadata.Refuse(kerr.PolicyViolation, "topic %s appeared at the source while the others were promoted. "+
+		return metadata.NewAPIError(kerr.PolicyViolation, "topic %s appeared at the source while the others were promoted. "+
 			"Promote again to include it", added[0])
 	}
 	return nil
@@ -385,8 +386,9 @@ func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotio
 func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promotion, differences []string) error {
 	stopped := l.requestedTopics(a, metadata.Stopped)
 	if len(stopped) > 0 && !a.AcceptLoss {
-		f, _ := l.Node.Image().Followed(stopped[0])
-		return metadata.Refuse(kerr.PolicyViolation, "topic %s is stopped and was not promoted: %s", stopped[0], f.Reason)
+		f, _ := l.Node.Image().MirrorTopic(stopped[0])
+		return metadata.NewAPIError(kerr.PolicyViolation, "topic %s is stopped and was not promoted: %s", stopped[0],
+			f.Reason)
 	}
 	if p.All && !a.Force && len(differences) > 0 || len(stopped) > 0 {
 		if l.note(acceptedNote+fmt.Sprint(p.BegunMillis)) == "" { // no active mirror was promoted

@@ -96,7 +96,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 	record(partSettings, topics.settingsOf(sortedKeys(topics.settings)), nil)
 	record(partTopics, topics.unmatchedPatterns(), nil)
 	if l.Groups {
-		groups, err := l.syncGroups(ctx, l.Node.Image().FollowedTopics(l.Name), groupSyncOptions{renew: renewOffsets})
+		groups, err := l.syncGroups(ctx, l.Node.Image().MirrorTopics(l.Name), groupSyncOptions{renew: renewOffsets})
 		err = cmp.Or(err, l.recordGroupStates(ctx, groups.states, err == nil))
 		record(partGroups, groups.problems(), err)
 	}
@@ -107,7 +107,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 	if l.importsSchemas(l.Node.Image()) {
 		conflicts, err := l.syncSchemas(ctx, false)
 		record(partSchemas, conflicts, err)
-	} else if _, owner := l.Node.Image().FollowState(l.SchemasTopic); owner == l.Name &&
+	} else if _, owner := l.Node.Image().MirrorState(l.SchemasTopic); owner == l.Name &&
 		slices.Contains(requiredParts(l.Link), partSchemas) {
 		record(partSchemas, nil, nil) // the topic was mirrored before the link had a registry URL
 	}

@@ -37,14 +37,14 @@ type fetcher struct {
 
 	// session is the fetch session (KIP-227), and what it knows of each partition. With it, a fetch names only changes.
 	sessionID, sessionEpoch int32
-	session                 map[*mirror]replica.CopyPosition
+	session                 map[*mirror]replica.MirrorPosition
 	byName                  map[partition]*mirror
 	names                   map[metadata.TopicID]string
 }
 
 func newFetcher(broker kmsg.Requestor, mirrors []*mirror, sinceMillis int64, now func() time.Time) *fetcher {
 	f := &fetcher{broker: broker, mirrors: mirrors, sinceMillis: sinceMillis, maxBytes: fetchBytes, now: now,
-		session: map[*mirror]replica.CopyPosition{}, byName: map[partition]*mirror{},
+		session: map[*mirror]replica.MirrorPosition{}, byName: map[partition]*mirror{},
 		names: map[metadata.TopicID]string{}}
 	for _, m := range mirrors {
 		f.byName[m.tp], f.names[m.topicID] = m, m.tp.Topic

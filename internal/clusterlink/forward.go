@@ -27,7 +27,7 @@ const (
 // Route reports whether a write to a topic is forwarded to a source, or returns why it is rejected. A writable link
 // first promotes the topic. A forwarding link first waits for a promotion in progress.
 func (s *Service) Route(ctx context.Context, topic string) (forward bool, err error) {
-	state, name := s.Node.Image().FollowState(topic)
+	state, name := s.Node.Image().MirrorState(topic)
 	switch l := s.runningLinks()[name]; {
 	case state == "":
 		return false, s.rejectShadowingTopic(topic)
@@ -47,8 +47,9 @@ func (s *Service) Route(ctx context.Context, topic string) (forward bool, err er
 func (s *Service) rejectShadowingTopic(topic string) error {
 	for _, l := range s.runningLinks() {
 		if l.Link.Forward && l.note(rejectedNote+topic) != "" && !finished(s.Node.Image(), l.Name) {
-			return metadata.Refuse(kerr.PolicyViolation, "Link %s cannot forward writes to topic %s, because a local topic "+
-				"has that name. Delete the local topic, or exclude it with 'kbroker follow update %s --exclude %s'.", l.Name,
+			return metadata.NewAPIError(kerr.PolicyViolation,
+				"Link %s cannot forward writes to topic %s, because a local topic "+
+					"has that name. Delete the local topic, or exclude it with 'kbroker follow update %s --exclude %s'.", l.Name,
 				topic, l.Name, topic)
 		}
 	}
@@ -56,7 +57,7 @@ func (s *Service) rejectShadowingTopic(topic string) error {
 }
 
 // fork promotes a topic because it is written to.
-func (l *link) fork(ctx context.Context, topic string, state metadata.FollowState) {
+func (l *link) fork(ctx context.Context, topic string, state metadata.MirrorState) {
 	if !state.InPromotion() && l.detach(ctx, []string{topic}, reasonForked) == nil {
 		l.log.Warn("topic was written to and is no longer mirrored", "topic", topic)
 	}
@@ -66,23 +67,23 @@ func (l *link) fork(ctx context.Context, topic string, state metadata.FollowStat
 // awaitWritable waits until a topic accepts writes. If that takes too long, the write fails and the client retries.
 func (s *Service) awaitWritable(ctx context.Context, topic string) {
 	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool {
-		state, _ := img.FollowState(topic)
+		state, _ := img.MirrorState(topic)
 		return state == metadata.Promoted || state == ""
 	})
 }
 
 // awaitPromotion returns the topic's state once no promotion is in progress, or maxHold after it started. An error
 // would delay producers for longer: some wait five seconds before they retry.
-func (l *link) awaitPromotion(ctx context.Context, topic string, state metadata.FollowState) metadata.FollowState {
+func (l *link) awaitPromotion(ctx context.Context, topic string, state metadata.MirrorState) metadata.MirrorState {
 	if !state.InPromotion() {
 		return state
 	}
-	f, _ := l.Node.Image().Followed(topic)
+	f, _ := l.Node.Image().MirrorTopic(topic)
 	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0) // by another broker's clock
 	ctx, cancel := context.WithTimeout(ctx, maxHold-age)
 	defer cancel()
 	_ = l.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // the state shows how the wait ended
-		state, _ = img.FollowState(topic)
+		state, _ = img.MirrorState(topic)
 		return !state.InPromotion()
 	})
 	return state
@@ -108,7 +109,7 @@ func (s *Service) Forward(ctx context.Context, client any, partitions []storage.
 	requests := map[destination][]forwardedBatch{}
 	for i, tp := range partitions {
 		b := forwardedBatch{tp: tp, done: func(info storage.AppendInfo, err error) { done(i, info, err) }}
-		_, name := s.Node.Image().FollowState(tp.Topic)
+		_, name := s.Node.Image().MirrorState(tp.Topic)
 		to := destination{link: s.runningLinks()[name]}
 		err := replica.ErrNotLeader
 		if to.link != nil {
@@ -131,13 +132,13 @@ func (l *link) prepareBatch(b *forwardedBatch, records []byte) (address string, 
 		return "", err
 	}
 	if b.header.IsTransactional() {
-		return "", metadata.Refuse(kerr.PolicyViolation, "Link %s does not forward transactions. Write them to the "+
+		return "", metadata.NewAPIError(kerr.PolicyViolation, "Link %s does not forward transactions. Write them to the "+
 			"source until topic %s is promoted.", l.Name, b.tp.Topic)
 	}
 	if b.local, err = l.Node.Partition(b.tp.Topic, b.tp.Partition); err != nil {
 		return "", err
 	}
-	if _, err := b.local.CopyPosition(); err != nil {
+	if _, err := b.local.MirrorPosition(); err != nil {
 		return "", err
 	}
 	address = l.mirrors.shared.Load().topics[b.tp.Topic].leader(b.tp.Partition)

@@ -139,7 +139,7 @@ func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 	defer f.mu.Unlock()
 	img := f.link.Node.Image() // read under the mutex, so that idle sees every batch that passes this check
 	for _, b := range r.batches {
-		if state, _ := img.FollowState(b.tp.Topic); state != metadata.Following || f.closed {
+		if state, _ := img.MirrorState(b.tp.Topic); state != metadata.Following || f.closed {
 			return false, replica.ErrNotLeader
 		}
 	}
@@ -334,13 +334,13 @@ func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPar
 		if row.ErrorMessage != nil {
 			message += " " + *row.ErrorMessage
 		}
-		return storage.AppendInfo{}, &metadata.Refusal{Kafka: metadata.KafkaError(row.ErrorCode), Message: message}
+		return storage.AppendInfo{}, &metadata.APIError{Kafka: metadata.KafkaError(row.ErrorCode), Message: message}
 	}
 	// A promotion does not wait for this broker if it is forced, or if the broker is fenced. The batch may then never be
 	// mirrored, so the producer has to send it again.
 	img := f.link.Node.Image()
 	self := img.Broker(f.link.Node.NodeID())
-	if _, err := b.local.CopyPosition(); err != nil && (self == nil || self.Fenced || b.isLedBy(img, self.ID)) ||
+	if _, err := b.local.MirrorPosition(); err != nil && (self == nil || self.Fenced || b.isLedBy(img, self.ID)) ||
 		!isMirrored(img, b.tp.Topic) {
 		return storage.AppendInfo{}, replica.ErrNotLeader
 	}

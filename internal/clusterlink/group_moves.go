@@ -120,7 +120,7 @@ func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
 		active, g.err = l.activeAtSource(ctx, group)
 	}
 	if g.err == nil {
-		g = l.copyGroups(ctx, []string{group}, l.Node.Image().FollowedTopics(l.Name), groupSyncOptions{stable: true})[group]
+		g = l.copyGroups(ctx, []string{group}, l.Node.Image().MirrorTopics(l.Name), groupSyncOptions{stable: true})[group]
 	}
 	if ctx.Err() != nil {
 		return ctx.Err().Error()
@@ -201,7 +201,7 @@ func (s *Service) RefreshOffsets(ctx context.Context, groups []string) (current 
 
 func (l *link) copyUnlessUnreachable(ctx context.Context, groups []string) map[string]*copiedGroup {
 	if !l.knownUnreachable() {
-		return l.copyGroups(ctx, groups, l.Node.Image().FollowedTopics(l.Name), groupSyncOptions{stable: true})
+		return l.copyGroups(ctx, groups, l.Node.Image().MirrorTopics(l.Name), groupSyncOptions{stable: true})
 	}
 	all := map[string]*copiedGroup{}
 	for _, name := range groups {
@@ -242,7 +242,7 @@ func (l *link) startRecordingCommit(group string) {
 }
 
 func (l *link) recordCommit(ctx context.Context, group string) error {
-	all := l.sourceOffsets(ctx, []string{group}, l.Node.Image().FollowedTopics(l.Name), false)
+	all := l.sourceOffsets(ctx, []string{group}, l.Node.Image().MirrorTopics(l.Name), false)
 	g := all[group]
 	if g.err != nil {
 		return g.err

@@ -255,11 +255,11 @@ func (l *link) mirroredRanges(ctx context.Context, groups map[string]*copiedGrou
 	img, growing := l.Node.Image(), map[partition]int32{}
 	ranges, failures = map[partition]mirroredRange{}, map[partition]error{}
 	for topic, numbers := range byTopic(lowest) {
-		f, _ := img.Followed(topic)
+		f, _ := img.MirrorTopic(topic)
 		for _, n := range numbers {
 			switch tp := (partition{Topic: topic, Partition: n}); {
 			case f.State == metadata.Stopped:
-			case f.State.Copy():
+			case f.State.IsMirror():
 				growing[tp] = -1
 			case int(n) < len(f.Ends):
 				ranges[tp] = mirroredRange{end: f.Ends[n], sealed: true}

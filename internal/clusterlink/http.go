@@ -112,7 +112,7 @@ func decodeBody(r *http.Request, into any) error {
 }
 
 func statusOf(err error) int {
-	_, rejected := errors.AsType[*metadata.Refusal](err)
+	_, rejected := errors.AsType[*metadata.APIError](err)
 	switch {
 	case errors.Is(err, errNoLink):
 		return http.StatusNotFound
@@ -126,7 +126,7 @@ func statusOf(err error) int {
 
 // reasonOf returns an error's message without a Kafka error code.
 func reasonOf(err error) string {
-	if refusal, ok := errors.AsType[*metadata.Refusal](err); ok {
+	if refusal, ok := errors.AsType[*metadata.APIError](err); ok {
 		return refusal.Message
 	}
 	return err.Error()

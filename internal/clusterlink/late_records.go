@@ -39,7 +39,7 @@ type recoveredOffsets struct {
 
 // recoveredOf returns, for each of the source's partitions, the first offset that this cluster does not have.
 func (l *link) recoveredOf(topic string, partitions int) recoveredOffsets {
-	f, _ := l.Node.Image().Followed(topic)
+	f, _ := l.Node.Image().MirrorTopic(topic)
 	var r recoveredOffsets
 	if json.Unmarshal([]byte(l.note(recoveredNote+topic)), &r) != nil || r.SealedMillis != f.SealedMillis {
 		r = recoveredOffsets{f.SealedMillis, f.Ends}
@@ -60,9 +60,9 @@ type lateTopic struct {
 
 // findLateRecords compares the source with the topics that the operator promoted after sinceMillis.
 func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[string]*lateTopic, error) {
-	img, followed := l.Node.Image(), map[string]metadata.Followed{}
+	img, followed := l.Node.Image(), map[string]metadata.MirrorTopic{}
 	for _, name := range topicsIn(img, l.Name, metadata.Promoted) {
-		f, _ := img.Followed(name)
+		f, _ := img.MirrorTopic(name)
 		if f.Promotion.Why == "" && f.SealedMillis >= sinceMillis && (name != l.SchemasTopic || !l.importsSchemas(img)) {
 			followed[name] = f
 		}
@@ -151,8 +151,9 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	defer r.stop()
 	r.lock = r.note(recoveryLockNote)
 	if until, _ := strconv.ParseInt(r.lock, 10, 64); until > time.Now().UnixMilli() {
-		return metadata.Refuse(kerr.PolicyViolation, "another recovery of link %s is running. If it has failed, try again "+
-			"in a minute", name)
+		return metadata.NewAPIError(kerr.PolicyViolation,
+			"another recovery of link %s is running. If it has failed, try again "+
+				"in a minute", name)
 	}
 	if err := r.checkpoint(ctx, map[string]string{}); err != nil {
 		return err
@@ -173,7 +174,7 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	}
 	for _, name := range sortedKeys(topics) {
 		if late := topics[name].late; late != "" {
-			return r.withLosses(metadata.Refuse(kerr.PolicyViolation, "topic %s: %s. A producer is still writing there, "+
+			return r.withLosses(metadata.NewAPIError(kerr.PolicyViolation, "topic %s: %s. A producer is still writing there, "+
 				"or its transaction is open. Stop it and recover again", name, late))
 		}
 	}
@@ -198,7 +199,7 @@ func (r *recovery) withLosses(err error) error {
 	if err != nil {
 		rest = "Also, " + reasonOf(err)
 	}
-	return metadata.Refuse(kerr.PolicyViolation, "the source deleted late records before they were recovered: %s. %s",
+	return metadata.NewAPIError(kerr.PolicyViolation, "the source deleted late records before they were recovered: %s. %s",
 		summary(r.lost, "; "), rest)
 }
 

@@ -54,7 +54,7 @@ type mirror struct {
 	// wasForwarded reports whether this broker has forwarded a batch. It is nil if the link does not forward.
 	wasForwarded func(partition, batch.Header) bool
 	// at is the position of the log when it was last read.
-	at replica.CopyPosition
+	at replica.MirrorPosition
 	// verifiedEpoch is the source's leader epoch in which the mirror was found to be a prefix of the source's log.
 	verifiedEpoch int32
 	// initialized is set once the log has its start offset. outOfRange is set if the source does not have its end offset.
@@ -122,9 +122,9 @@ func (m *mirror) ready(now time.Time) bool {
 	if now.Before(m.retryAt) || r.stopReason != "" {
 		return false
 	}
-	at, err := m.local.CopyPosition()
+	at, err := m.local.MirrorPosition()
 	if err == nil && m.floor > at.Start {
-		err = m.local.AdvanceCopyStart(m.floor)
+		err = m.local.AdvanceMirrorStart(m.floor)
 	}
 	if err != nil {
 		m.fail(now, err)
@@ -156,7 +156,7 @@ func (m *mirror) fail(now time.Time, err error) {
 		case isRejected:
 			r.stopReason = fmt.Sprintf("partition %d: the source's batch at offset %d was rejected: %s", m.tp.Partition,
 				m.at.End, rejected.Message)
-		case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrCopyMoved):
+		case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrMirrorMoved):
 			m.retryAt = now.Add(minBackoff)
 		case errors.Is(err, replica.ErrEpochAhead), kerr.IsRetriable(err):
 			r.staleMetadata = true
@@ -231,7 +231,7 @@ func (m *mirror) verify(end storage.EpochEnd) error {
 func (m *mirror) truncate(end storage.EpochEnd) error {
 	before := m.at.End
 	m.verifiedEpoch = unverified
-	if err := m.local.CutCopy(m.at, end); err != nil {
+	if err := m.local.TruncateMirror(m.at, end); err != nil {
 		return err
 	}
 	if err := m.readPosition(); err != nil {
@@ -251,7 +251,7 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 
 // reset empties the log and continues at offset.
 func (m *mirror) reset(offset int64) error {
-	if err := m.local.RestartCopy(m.at, offset); err != nil {
+	if err := m.local.RestartMirror(m.at, offset); err != nil {
 		return err
 	}
 	m.floor = offset
@@ -260,7 +260,7 @@ func (m *mirror) reset(offset int64) error {
 }
 
 func (m *mirror) readPosition() (err error) {
-	m.at, err = m.local.CopyPosition()
+	m.at, err = m.local.MirrorPosition()
 	return err
 }
 
@@ -352,7 +352,7 @@ func (m *mirror) append(now time.Time, records []byte) error {
 	if direct { // before the append, so that a reader that sees the records also sees this
 		m.updateReport(func(r *report) { r.directWriteAt = now })
 	}
-	err := m.local.AppendCopied(m.at, records)
+	err := m.local.AppendMirrored(m.at, records)
 	if errors.Is(err, replica.ErrEpochAhead) {
 		m.updateReport(func(r *report) { r.neededEpoch = max(r.neededEpoch, highestEpoch) })
 	}

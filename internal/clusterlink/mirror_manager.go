@@ -97,9 +97,9 @@ func (c *mirrorManager) run(ctx context.Context) {
 
 // isMirrored reports whether records are fetched for a topic. A forced promotion takes the log as it is.
 func isMirrored(img *metadata.Image, topic string) bool {
-	state, _ := img.FollowState(topic)
+	state, _ := img.MirrorState(topic)
 	if state == metadata.Promoting {
-		f, _ := img.Followed(topic)
+		f, _ := img.MirrorTopic(topic)
 		return !f.Promotion.Force
 	}
 	return state == metadata.Following
@@ -108,7 +108,7 @@ func isMirrored(img *metadata.Image, topic string) bool {
 // findMirrors finds the partitions that this broker has to mirror, and reports whether any is new.
 func (c *mirrorManager) findMirrors(img *metadata.Image) (added bool) {
 	mirrors, brokers := map[partition]*mirror{}, 0
-	for _, name := range img.FollowedTopics(c.Name) {
+	for _, name := range img.MirrorTopics(c.Name) {
 		if !isMirrored(img, name) {
 			continue
 		}
@@ -218,7 +218,7 @@ func (c *mirrorManager) refresh(ctx context.Context, img *metadata.Image) bool {
 			m.updateReport(func(r *report) { r.problem = problem })
 		case max(t.epochs[n], m.currentReport().neededEpoch) > m.local.LeaderEpoch():
 			if raised[tp.Topic].Name == "" {
-				f, _ := img.Followed(tp.Topic)
+				f, _ := img.MirrorTopic(tp.Topic)
 				raised[tp.Topic] = metadata.SourceTopic{Name: tp.Topic, ID: f.SourceID, LeaderEpochs: slices.Clone(t.epochs)}
 			}
 			raised[tp.Topic].LeaderEpochs[n] = max(t.epochs[n], m.currentReport().neededEpoch)
@@ -232,7 +232,7 @@ func (c *mirrorManager) refresh(ctx context.Context, img *metadata.Image) bool {
 func (c *mirrorManager) stopReasons(img *metadata.Image, topics map[string]sourceTopic) map[string]string {
 	stops, unknownSince := map[string]string{}, map[string]time.Time{}
 	for name, t := range topics {
-		if f, _ := img.Followed(name); wasRecreated(f, t) {
+		if f, _ := img.MirrorTopic(name); wasRecreated(f, t) {
 			stops[name] = reasonRecreated
 		}
 		if !errors.Is(t.err, kerr.UnknownTopicOrPartition) {

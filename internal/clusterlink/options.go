@@ -70,7 +70,7 @@ type Update struct {
 }
 
 func invalid(format string, args ...any) error {
-	return metadata.Refuse(kerr.InvalidRequest, format, args...)
+	return metadata.NewAPIError(kerr.InvalidRequest, format, args...)
 }
 
 // parseDuration returns fallback for an empty value.

@@ -49,7 +49,7 @@ func (l *link) runPromotions(ctx context.Context) {
 func promotionsOf(img *metadata.Image, link string) map[metadata.Promotion][]string {
 	promotions := map[metadata.Promotion][]string{}
 	for _, name := range topicsIn(img, link, metadata.Promoting) {
-		f, _ := img.Followed(name)
+		f, _ := img.MirrorTopic(name)
 		promotions[f.Promotion] = append(promotions[f.Promotion], name)
 	}
 	return promotions
@@ -87,7 +87,7 @@ func (l *link) stepPromotions(ctx context.Context, img *metadata.Image, attempts
 // detach starts a promotion that keeps the topics as they are and does not contact the source.
 func (l *link) detach(ctx context.Context, topics []string, why string) error {
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""), To: metadata.Promoting,
-		From:      []metadata.FollowState{metadata.Following, metadata.Stopped},
+		From:      []metadata.MirrorState{metadata.Following, metadata.Stopped},
 		Promotion: metadata.Promotion{BegunMillis: time.Now().UnixMilli(), Force: true, Why: why}})
 	return err
 }
@@ -102,7 +102,7 @@ func withReason(topics []string, reason string) []metadata.MovedTopic {
 
 // advance seals the topics if that is safe or forced. It gives up at the deadline, and as soon as it finds differences.
 func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
-	move := metadata.MoveFollowed{Link: l.Name, From: []metadata.FollowState{metadata.Promoting}, To: metadata.Sealed,
+	move := metadata.MoveFollowed{Link: l.Name, From: []metadata.MirrorState{metadata.Promoting}, To: metadata.Sealed,
 		Promotion: a.Promotion}
 	giveUp := func(reason string) error {
 		move.To, move.Topics = metadata.Following, withReason(topics, notPromoted+reason)
@@ -194,7 +194,7 @@ func (l *link) includeNewTopics(ctx context.Context, a *attempt) error {
 		return nil
 	}
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(added, ""), To: metadata.Promoting,
-		From: []metadata.FollowState{metadata.Following}, Promotion: a.Promotion})
+		From: []metadata.MirrorState{metadata.Following}, Promotion: a.Promotion})
 	return errors.Join(err, fmt.Errorf("topic %s has just appeared at the source", added[0]))
 }
 
@@ -237,7 +237,7 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 	if all {
 		add("", synced.unmatchedPatterns()...)
 		for _, name := range topicsIn(img, l.Name, metadata.Stopped) {
-			f, _ := img.Followed(name)
+			f, _ := img.MirrorTopic(name)
 			add("topic "+name+" is stopped: ", f.Reason)
 		}
 	}
@@ -333,7 +333,7 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 func (l *link) open(ctx context.Context, img *metadata.Image, topics []string) error {
 	partitions, forced, recent := map[partition]int32{}, false, false
 	for _, name := range topics {
-		f, _ := img.Followed(name)
+		f, _ := img.MirrorTopic(name)
 		forced = forced || f.Promotion.Force
 		recent = recent || millis(l.Node.WallMillis()-f.SealedMillis) < adoptionTimeout
 		for n, p := range img.Topic(name).Partitions {
@@ -356,7 +356,7 @@ func (l *link) open(ctx context.Context, img *metadata.Image, topics []string) e
 		return errors.New("transactional IDs are still being adopted")
 	}
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""),
-		From: []metadata.FollowState{metadata.Sealed}, To: metadata.Promoted})
+		From: []metadata.MirrorState{metadata.Sealed}, To: metadata.Promoted})
 	if err == nil {
 		l.log.Info("promoted topics", "topics", firstOf(topics, maxListed), "count", len(topics))
 	}

@@ -178,7 +178,7 @@ func (m *migration) commitSlowly(producer int64) {
 func (m *migration) promoteInBackground(a Promote) {
 	s := m.service()
 	m.pending.Go(func() {
-		before := m.Image().FollowedTopics("prod")
+		before := m.Image().MirrorTopics("prod")
 		if s.promote(context.Background(), "prod", a) != nil {
 			return
 		}

@@ -43,7 +43,7 @@ func (l *link) bringsSchemas(img *metadata.Image) bool {
 
 // importsSchemas reports whether the source's schemas come by import, and not in a mirror of the schemas topic.
 func (l *link) importsSchemas(img *metadata.Image) bool {
-	state, owner := img.FollowState(l.SchemasTopic)
+	state, owner := img.MirrorState(l.SchemasTopic)
 	if !l.bringsSchemas(img) || owner == l.Name && state != metadata.Promoted {
 		return false
 	}
@@ -63,13 +63,13 @@ func (s *Service) BeforeSchemaChange(ctx context.Context, subject string) (minID
 		}
 		for _, suffix := range []string{"-key", "-value"} {
 			topic, found := strings.CutSuffix(unqualified, suffix)
-			if state, owner := img.FollowState(topic); found && owner == l.Name && state.Copy() && !l.Writable {
+			if state, owner := img.MirrorState(topic); found && owner == l.Name && state.IsMirror() && !l.Writable {
 				return 0, fmt.Errorf("subject %s belongs to topic %s, which link %s mirrors. Until the topic is promoted, "+
 					"make the change in the source's registry; the link copies it", subject, topic, l.Name)
 			}
 		}
 		minID = firstLocalSchemaID
-		switch state, owner := img.FollowState(s.SchemasTopic); {
+		switch state, owner := img.MirrorState(s.SchemasTopic); {
 		case img.Topic(s.SchemasTopic) == nil:
 			err = cmp.Or(err, l.writeNotes(ctx, map[string]string{localSchemasNote: "true"}))
 		case owner == l.Name && (state == metadata.Following || state == metadata.Stopped):
@@ -102,7 +102,7 @@ func (l *link) syncSchemas(ctx context.Context, allSettings bool) (conflicts []s
 func (l *link) importSchemasTopic(ctx context.Context) error {
 	topics, err := l.source.topics(ctx, []string{l.SchemasTopic})
 	t := topics[l.SchemasTopic]
-	f, followed := l.Node.Image().Followed(l.SchemasTopic)
+	f, followed := l.Node.Image().MirrorTopic(l.SchemasTopic)
 	switch {
 	case !followed && (errors.Is(t.err, kerr.UnknownTopicOrPartition) || denied(t.err)):
 		return nil // the source shows no registry

@@ -72,7 +72,7 @@ func New(deps Deps) *Service {
 // Run runs the links that are in the metadata until ctx is canceled.
 func (s *Service) Run(ctx context.Context) error {
 	s.Node.Subscribe(func(d metadata.Delta, img *metadata.Image) {
-		if img.HasLinks() || slices.ContainsFunc(d.Configs, metadata.AboutLinks) {
+		if img.HasLinks() || slices.ContainsFunc(d.Configs, metadata.IsLinkResource) {
 			s.changed.Broadcast()
 		}
 	})
@@ -199,9 +199,9 @@ func (s *Service) isCoordinator(img *metadata.Image) bool {
 }
 
 // topicsIn returns a link's topics that are in one of the states, sorted.
-func topicsIn(img *metadata.Image, link string, states ...metadata.FollowState) []string {
-	return slices.DeleteFunc(img.FollowedTopics(link), func(name string) bool {
-		state, _ := img.FollowState(name)
+func topicsIn(img *metadata.Image, link string, states ...metadata.MirrorState) []string {
+	return slices.DeleteFunc(img.MirrorTopics(link), func(name string) bool {
+		state, _ := img.MirrorState(name)
 		return !slices.Contains(states, state)
 	})
 }
@@ -209,12 +209,12 @@ func topicsIn(img *metadata.Image, link string, states ...metadata.FollowState) 
 // finished reports whether the operator has promoted all of a link's topics. The source may then be shut down, so
 // nothing in this cluster waits for it any more.
 func finished(img *metadata.Image, link string) (requested bool) {
-	for _, name := range img.FollowedTopics(link) {
-		if state, _ := img.FollowState(name); state != metadata.Promoted {
+	for _, name := range img.MirrorTopics(link) {
+		if state, _ := img.MirrorState(name); state != metadata.Promoted {
 			return false
 		}
 		if !requested {
-			f, _ := img.Followed(name)
+			f, _ := img.MirrorTopic(name)
 			requested = f.Promotion.Why == ""
 		}
 	}

@@ -194,8 +194,8 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	late := l.lateRecords(limited)
 	problems, missed := liveBrokerNotes(img, l.Name, problemNote), missedTombstones(img, l.Name)
 	all := []TopicStatus{}
-	for _, name := range img.FollowedTopics(l.Name) {
-		f, _ := img.Followed(name)
+	for _, name := range img.MirrorTopics(l.Name) {
+		f, _ := img.MirrorTopic(name)
 		event := l.note(eventNote + name)
 		reason, _, _ := strings.Cut(f.Reason, firstDifference) // the parts show the differences as they are now
 		t := TopicStatus{Name: name, State: string(f.State), Partitions: len(img.Topic(name).Partitions),
@@ -278,9 +278,9 @@ func (s *Service) Measures() (all []Measure) {
 	img := s.Node.Image()
 	for _, spec := range img.Links() {
 		byName := map[string]*Measure{}
-		for _, name := range img.FollowedTopics(spec.Name) {
+		for _, name := range img.MirrorTopics(spec.Name) {
 			m := &Measure{Link: spec.Name, Topic: name}
-			if state, _ := img.FollowState(name); s.isCoordinator(img) {
+			if state, _ := img.MirrorState(name); s.isCoordinator(img) {
 				m.State = string(state)
 				if state == metadata.Following && spec.Paused {
 					m.State = statePaused

@@ -20,11 +20,11 @@ func TestNextTopicState(t *testing.T) {
 	same, other, none := metadatatest.ID(1), metadatatest.ID(2), metadata.TopicID{}
 	const following, stopped, promoting = metadata.Following, metadata.Stopped, metadata.Promoting
 	for _, c := range []struct {
-		state                   metadata.FollowState
+		state                   metadata.MirrorState
 		reason                  string
 		id                      metadata.TopicID
 		force, listed, selected bool
-		want                    metadata.FollowState
+		want                    metadata.MirrorState
 		wantReason              string
 	}{
 		{following, "", same, false, true, true, following, ""},
@@ -43,7 +43,7 @@ func TestNextTopicState(t *testing.T) {
 		{stopped, reasonDeleted, none, false, true, true, stopped, reasonDeleted}, // it may be another topic
 		{stopped, "diverged", same, false, true, true, stopped, "diverged"},
 	} {
-		f := metadata.Followed{State: c.state, Reason: c.reason, SourceID: same,
+		f := metadata.MirrorTopic{State: c.state, Reason: c.reason, SourceID: same,
 			Promotion: metadata.Promotion{Force: c.force}}
 		got, reason := nextTopicState(f, sourceTopic{id: c.id}, c.listed, c.selected)
 		if got != c.want || reason != c.wantReason {

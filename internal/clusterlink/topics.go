@@ -64,9 +64,9 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 	if isSelf(img, l.Name, m) {
 		return topicSync{}, errSelf
 	}
-	followed := img.FollowedTopics(l.Name)
+	followed := img.MirrorTopics(l.Name)
 	for _, name := range followed {
-		f, _ := img.Followed(name)
+		f, _ := img.MirrorTopic(name)
 		t, listed := m.topics[name]
 		state, reason := nextTopicState(f, t, listed, l.selection.has(name))
 		if state == f.State && reason == f.Reason {
@@ -101,7 +101,7 @@ var errSelf = errors.New("the source is this cluster itself: it has the same clu
 func isSelf(img *metadata.Image, link string, m sourceMetadata) bool {
 	for name, t := range m.topics {
 		local := img.Topic(name)
-		_, owner := img.FollowState(name)
+		_, owner := img.MirrorState(name)
 		if owner == link || local == nil || local.ID != t.id && t.id != (metadata.TopicID{}) {
 			return false
 		}
@@ -111,10 +111,10 @@ func isSelf(img *metadata.Image, link string, m sourceMetadata) bool {
 
 // nextTopicState returns the state and reason that a link's topic should have, given the source's list of topics. A
 // topic that is not listed may just be hidden; the mirrorManager finds out whether it was deleted.
-func nextTopicState(f metadata.Followed, t sourceTopic, listed, selected bool) (metadata.FollowState, string) {
+func nextTopicState(f metadata.MirrorTopic, t sourceTopic, listed, selected bool) (metadata.MirrorState, string) {
 	stopped := f.State == metadata.Stopped
 	switch {
-	case !f.State.Copy() || f.State == metadata.Promoting && f.Promotion.Force:
+	case !f.State.IsMirror() || f.State == metadata.Promoting && f.Promotion.Force:
 	case wasRecreated(f, t):
 		return metadata.Stopped, reasonRecreated
 	case !selected && !stopped:
@@ -127,7 +127,7 @@ func nextTopicState(f metadata.Followed, t sourceTopic, listed, selected bool) (
 }
 
 // wasRecreated reports whether a topic of the source is known not to be the one that was mirrored.
-func wasRecreated(f metadata.Followed, t sourceTopic) bool {
+func wasRecreated(f metadata.MirrorTopic, t sourceTopic) bool {
 	none := metadata.TopicID{}
 	return t.err == nil && t.id != none && f.SourceID != none && t.id != f.SourceID
 }
@@ -135,14 +135,14 @@ func wasRecreated(f metadata.Followed, t sourceTopic) bool {
 // stopTopic stops mirroring a topic, which keeps its records.
 func (l *link) stopTopic(ctx context.Context, topic, reason string) {
 	img := l.Node.Image()
-	if state, _ := img.FollowState(topic); isMirrored(img, topic) {
+	if state, _ := img.MirrorState(topic); isMirrored(img, topic) {
 		_ = l.moveTopic(ctx, topic, state, metadata.Stopped, reason) // the mirror keeps reporting the reason
 	}
 }
 
-func (l *link) moveTopic(ctx context.Context, topic string, from, to metadata.FollowState, reason string) error {
+func (l *link) moveTopic(ctx context.Context, topic string, from, to metadata.MirrorState, reason string) error {
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: []metadata.MovedTopic{{Name: topic, Reason: reason}},
-		From: []metadata.FollowState{from}, To: to})
+		From: []metadata.MirrorState{from}, To: to})
 	if err == nil && to == metadata.Stopped {
 		l.log.Warn("stopped mirroring topic", "topic", topic, "reason", reason)
 	}
@@ -154,7 +154,7 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 	img, rejected := l.Node.Image(), map[string]string{}
 	var names []string
 	for _, name := range sortedKeys(topics) {
-		switch _, link := img.FollowState(name); {
+		switch _, link := img.MirrorState(name); {
 		case topics[name].internal || !l.selection.has(name):
 		case link == l.Name:
 			if topics[name].err == nil && isMirrored(img, name) {
@@ -171,7 +171,7 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 	var changed []metadata.SourceTopic
 	for _, name := range names {
 		t := metadata.SourceTopic{Name: name, ID: topics[name].id, LeaderEpochs: topics[name].epochs, Configs: settings[name]}
-		if f, followed := img.Followed(name); followed && !wasRecreated(f, topics[name]) {
+		if f, followed := img.MirrorTopic(name); followed && !wasRecreated(f, topics[name]) {
 			t.ID = f.SourceID // a source gets topic IDs when it is upgraded
 		}
 		if img.Topic(name) == nil && t.Configs == nil { // without the settings, nothing may be deleted
@@ -189,7 +189,7 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 // differs reports whether the controller has anything to change for a topic.
 func differs(img *metadata.Image, link string, t metadata.SourceTopic) bool {
 	local := img.Topic(t.Name)
-	if _, owner := img.FollowState(t.Name); owner != link || local == nil || len(local.Partitions) < len(t.LeaderEpochs) {
+	if _, owner := img.MirrorState(t.Name); owner != link || local == nil || len(local.Partitions) < len(t.LeaderEpochs) {
 		return true
 	}
 	for n, epoch := range t.LeaderEpochs {
@@ -215,7 +215,7 @@ func (l *link) applyTopics(ctx context.Context, topics []metadata.SourceTopic) (
 		if err != nil {
 			return nil, err
 		}
-		for i, r := range result.([]*metadata.Refusal) {
+		for i, r := range result.([]*metadata.APIError) {
 			if r != nil {
 				rejected[topics[i].Name] = r.Message
 			}

@@ -24,7 +24,7 @@ func TestLink_mirrors_selected_topics_with_their_settings(t *testing.T) {
 		orders.defaults[timestampAfter], orders.partitions[1].epoch = noLimit, 9
 		w.source.write("orders", 1, "a")
 		w.start(Start{Exclude: []string{`.*\.test`}})
-		w.want(w.Image().FollowedTopics("prod"), "[_schemas orders]")
+		w.want(w.Image().MirrorTopics("prod"), "[_schemas orders]")
 		w.want(w.Image().Topic("orders").ID == orders.id, "true")
 		w.want(w.setting("orders", timestampAfter), noLimit)
 		w.want(w.values("orders", 1), "[a]")
@@ -45,7 +45,7 @@ func TestLink_mirrors_more_topics_than_fit_one_request(t *testing.T) {
 			w.source.create(fmt.Sprint("t", i), 1)
 		}
 		testkit.Check(t, w.service().Start(t.Context(), "prod", Start{From: []string{"s1"}}))
-		w.want(len(w.Image().FollowedTopics("prod")), fmt.Sprint(maxTopicsPerRequest+2))
+		w.want(len(w.Image().MirrorTopics("prod")), fmt.Sprint(maxTopicsPerRequest+2))
 	})
 }
 

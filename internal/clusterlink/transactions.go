@@ -69,7 +69,7 @@ func (l *link) abortTransactions(ctx context.Context, partitions map[partition]i
 	producers, err := l.describeProducers(ctx, partitions)
 	for _, p := range producers {
 		// Once the topic is promoted, open transactions belong to this cluster.
-		if state, _ := l.Node.Image().FollowState(p.tp.Topic); p.openFrom < 0 || state != metadata.Sealed {
+		if state, _ := l.Node.Image().MirrorState(p.tp.Topic); p.openFrom < 0 || state != metadata.Sealed {
 			continue
 		}
 		l.log.Warn("aborting a transaction that was open at the source", "partition", p.tp.String(), "producer", p.id,

@@ -89,7 +89,7 @@ func (w *world) newBroker(id int32) *fakeBroker {
 		Dirs: []string{"/d"}, ClusterID: "c", NodeID: id}))
 	w.t.Cleanup(func() { _ = m.Close() })
 	return &fakeBroker{world: w, id: id, host: &replica.Host{NodeID: id, LagMillis: 1 << 40, NowMillis: w.WallMillis,
-		FollowState: func(topic string) (metadata.FollowState, string) { return w.Image().FollowState(topic) },
+		MirrorState: func(topic string) (metadata.MirrorState, string) { return w.Image().MirrorState(topic) },
 		Open: func(p *replica.Partition) (*storage.Log, error) {
 			tp := p.Name()
 			tp.Topic += fmt.Sprintf("-%x", [16]byte(p.TopicID())) // a re-created topic needs another directory
@@ -371,8 +371,8 @@ func (w *world) want(got any, want string) {
 	}
 }
 
-func (w *world) state(topic string) metadata.FollowState {
-	state, _ := w.Image().FollowState(topic)
+func (w *world) state(topic string) metadata.MirrorState {
+	state, _ := w.Image().MirrorState(topic)
 	return state
 }
 

@@ -85,7 +85,7 @@ func withCluster(t *testing.T, spec localcluster.Spec, topics string, test func(
 }
 
 func (f *fixture) newView() {
-	f.view = &view{image: f.brokers.Broker(1).Steered()[0].Node().Image, brokers: f.brokers}
+	f.view = &view{image: f.brokers.Broker(1).ControlledBrokers()[0].Node().Image, brokers: f.brokers}
 	f.view.ctx, f.endView = context.WithCancel(f.t.Context())
 }
 

@@ -62,7 +62,7 @@ func setConfigs(ctx context.Context, b Broker, want NewTopic, has Topic) error {
 	if err != nil {
 		return err
 	}
-	if rejected := result.([]*metadata.Refusal)[0]; rejected != nil {
+	if rejected := result.([]*metadata.APIError)[0]; rejected != nil {
 		return rejected
 	}
 	return nil

@@ -151,7 +151,7 @@ func checkPartition(t *metadata.TopicInfo, partition *int32) error {
 
 // problemFor converts an error into a Problem that tells the caller what was wrong with the request.
 func problemFor(what string, err error) error {
-	var refused *metadata.Refusal
+	var refused *metadata.APIError
 	var kafka *kerr.Error
 	switch {
 	case errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress),

@@ -14,7 +14,7 @@ type Partition interface {
 	Append(r replica.AppendRequest) (storage.AppendInfo, error)
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
-	Marks() (logStart, highWatermark, lastStable int64)
+	OffsetsNoSync() (logStart, highWatermark, lastStable int64)
 	LogRange() (start, end int64, err error)
 	Size() int64
 	Serving() error
@@ -55,7 +55,7 @@ func (l *partitionLog) Size() int64 {
 // epoch does not show which of this epoch's records are committed. It never triggers an fsync; callers that wait for a
 // commit use AwaitCommitted.
 func (l *partitionLog) HighWatermark() int64 {
-	_, highWatermark, _ := l.p.Marks()
+	_, highWatermark, _ := l.p.OffsetsNoSync()
 	if l.Leads() != nil { // checked after the read, so that the high watermark is from this epoch
 		return 0
 	}
@@ -78,7 +78,7 @@ func (l *partitionLog) Append(b Batch) (int64, error) {
 	}
 	info, err := l.p.Append(replica.AppendRequest{
 		Batch: parsed, Acks: -1, Origin: storage.OriginCoordinator, LeaderEpoch: &l.leaderEpoch, Verified: b.Verified,
-		RaisedEpoch: b.RaisedEpoch, Lazy: b.Lazy,
+		BumpedEpoch: b.RaisedEpoch, Lazy: b.Lazy,
 	})
 	return info.LastOffset, err
 }

@@ -72,7 +72,7 @@ func (g Gate) Append(ctx context.Context, img *metadata.Image, p *replica.Partit
 		return storage.AppendInfo{}, err
 	}
 	return p.Append(replica.AppendRequest{Batch: b, Acks: -1, Origin: storage.OriginClient, LeaderEpoch: leaderEpoch,
-		Lone: true})
+		SinglePartition: true})
 }
 
 // Record is a record that is not in a batch yet.

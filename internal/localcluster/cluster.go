@@ -170,7 +170,7 @@ func (c *Cluster) Control() *control.Control { return c.control }
 func (c *Cluster) controlledBrokers() (all []control.Broker) {
 	for _, m := range c.members {
 		if b := c.Broker(m.id); b != nil {
-			all = append(all, b.Steered()...)
+			all = append(all, b.ControlledBrokers()...)
 		}
 	}
 	return all
@@ -277,7 +277,7 @@ func (c *Cluster) awaitListed(ctx context.Context, id int) {
 		return
 	}
 	var index uint64
-	for _, b := range started.Steered() {
+	for _, b := range started.ControlledBrokers() {
 		index = b.Node().Image().Index
 	}
 	for _, s := range c.States() {
@@ -285,7 +285,7 @@ func (c *Cluster) awaitListed(ctx context.Context, id int) {
 		if other == nil || s.State != control.BrokerRuns {
 			continue
 		}
-		for _, b := range other.Steered() {
+		for _, b := range other.ControlledBrokers() {
 			// An error means that this broker was stopped, paused or disconnected during the wait.
 			_ = b.Node().AwaitImage(ctx, func(img *metadata.Image) bool { return img.Index >= index })
 		}
@@ -368,7 +368,7 @@ func (c *Cluster) lacksQuorum() bool {
 		b := cmp.Or(m.running, m.stopping)
 		m.mu.Unlock()
 		if b != nil {
-			running = append(running, b.Steered()...)
+			running = append(running, b.ControlledBrokers()...)
 		}
 	}
 	for _, b := range running {

@@ -202,7 +202,7 @@ func (b Broker) readAsLeader(from position) (chunk, error) {
 			LastFetchedEpoch: from.Epoch, Acknowledged: true})
 	}
 	found, err := replica.ReadResult{}, storage.ErrOffsetOutOfRange
-	start, _, _ := p.Marks()
+	start, _, _ := p.OffsetsNoSync()
 	if from.Topic == p.TopicID() && from.Start == start && from.Next >= 0 {
 		found, err = read()
 	}

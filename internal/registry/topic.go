@@ -72,7 +72,7 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 	if err != nil {
 		return nil, err
 	}
-	if rejection := result.([]*metadata.Refusal)[0]; rejection != nil {
+	if rejection := result.([]*metadata.APIError)[0]; rejection != nil {
 		return nil, fmt.Errorf("failed to set cleanup.policy=compact: %w", rejection)
 	}
 	r.cfg.Logger.Warn("changed the cleanup policy of the schemas topic to compact", "topic", b.Topic,

@@ -170,7 +170,7 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 	var info storage.AppendInfo
 	for i, b := range batches {
 		info, err = ingest.Gate{Schemas: r}.Append(ctx, broker.Node.Image(), p, b, &epoch)
-		switch rejection, rejected := errors.AsType[*metadata.Refusal](err); {
+		switch rejection, rejected := errors.AsType[*metadata.APIError](err); {
 		case rejected: // for example, the topic is a read-only mirror topic
 			return catalog.Errorf(catalog.NotPermitted, "%v", rejection)
 		case err != nil && i > 0:

@@ -46,12 +46,12 @@ func (rt *Returning) topicName(name string, id [16]byte) string {
 // adjustFetch corrects the fetch of a consumer whose position is from before the reset.
 func (rt *Returning) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	if rt.past.absent.has(r.ClientID) {
-		r.OnAnswer(keepPosition)
+		r.OnCompletion(keepPosition)
 	}
 	oldConn := rt.history.conns.isOld(rt.history.conns.of(r.Conn))
 	// Decide this on arrival: the fetch has the old position even if the member rejoins while the fetch is delayed.
 	if withheld := rt.history.removed.withholding(r.ClientID, oldConn, time.Now()); len(withheld) > 0 {
-		r.OnAnswer(func(a *wire.Answer) { rt.withholdRecords(a, withheld) })
+		r.OnCompletion(func(a *wire.Completion) { rt.withholdRecords(a, withheld) })
 	}
 	if oldConn {
 		rt.adjustPositions(r, req)
@@ -80,12 +80,12 @@ func (rt *Returning) adjustPositions(r *wire.Request, req *kmsg.FetchRequest) {
 		}
 	}
 	if fenced { // franz-go retries immediately until it has new metadata
-		r.OnAnswer(func(a *wire.Answer) { a.Delay(fencedFetchDelay) })
+		r.OnCompletion(func(a *wire.Completion) { a.Delay(fencedFetchDelay) })
 	}
 }
 
 // withholdRecords removes the records of some partitions from a fetch response. The client fetches them again.
-func (rt *Returning) withholdRecords(a *wire.Answer, withheld []map[string][]int32) {
+func (rt *Returning) withholdRecords(a *wire.Completion, withheld []map[string][]int32) {
 	affected := func(t *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		name := rt.topicName(t.Topic, t.TopicID)
 		return len(p.RecordBatches) > 0 &&
@@ -98,7 +98,7 @@ func (rt *Returning) withholdRecords(a *wire.Answer, withheld []map[string][]int
 
 // keepPosition makes a member retry a fetch whose position is beyond the log end offset. With OFFSET_OUT_OF_RANGE, it
 // would read the partition from the start. After rejoining, it continues at the group's committed offset instead.
-func keepPosition(a *wire.Answer) {
+func keepPosition(a *wire.Completion) {
 	outOfRange := func(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		return p.ErrorCode == kerr.OffsetOutOfRange.Code
 	}
@@ -108,7 +108,7 @@ func keepPosition(a *wire.Answer) {
 type partitionFilter func(*kmsg.FetchResponseTopic, *kmsg.FetchResponseTopicPartition) bool
 
 // changeFetch changes the matching partitions of a fetch response and delays it. If none matches, no records are read.
-func changeFetch(a *wire.Answer, match partitionFilter, change func(*kmsg.FetchResponseTopicPartition)) {
+func changeFetch(a *wire.Completion, match partitionFilter, change func(*kmsg.FetchResponseTopicPartition)) {
 	outline, _ := a.Outline(0)
 	if len(matching(outline, match)) == 0 {
 		return
@@ -151,7 +151,7 @@ func (rt *Returning) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchReq
 			*offset = rt.past.starts.Load().offset(topic, partition)
 		}
 	}
-	r.OnAnswer(func(a *wire.Answer) {
+	r.OnCompletion(func(a *wire.Completion) {
 		resp, _ := a.Response()
 		fetched, ok := resp.(*kmsg.OffsetFetchResponse)
 		if !ok {

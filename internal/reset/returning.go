@@ -86,7 +86,7 @@ func (rt *Returning) handle(r *wire.Request) {
 			req.MemberID, req.Generation = member, 0
 		}
 		if rt.history.removed.hasOnlyOldOffsets(req.Group, req.MemberID, time.Now()) {
-			r.OnAnswer(acknowledgeOldCommit)
+			r.OnCompletion(acknowledgeOldCommit)
 		}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		rt.modernHeartbeat(r, req.Group)
@@ -106,7 +106,7 @@ func (rt *Returning) handle(r *wire.Request) {
 // acknowledgeOldCommit treats the commit of a removed streams member as if it had arrived just before the reset, which
 // would have erased it. After a rejected commit, Kafka Streams leaves its group. If a heartbeat response fences it in
 // the middle of that, it loses its next subscription too, and the stream thread dies.
-func acknowledgeOldCommit(a *wire.Answer) {
+func acknowledgeOldCommit(a *wire.Completion) {
 	resp, _ := a.Response()
 	committed, ok := resp.(*kmsg.OffsetCommitResponse)
 	if !ok {
@@ -133,7 +133,7 @@ func (rt *Returning) noteRejoined(r *wire.Request, group, member string) {
 	if !rt.past.absent.has(client) {
 		return
 	}
-	r.OnAnswer(func(a *wire.Answer) {
+	r.OnCompletion(func(a *wire.Completion) {
 		resp, _ := a.Response()
 		if synced, ok := resp.(*kmsg.SyncGroupResponse); ok && synced.ErrorCode == 0 {
 			rt.past.absent.rejoined(client, group, member)
@@ -146,7 +146,7 @@ func (rt *Returning) modernHeartbeat(r *wire.Request, group string) {
 	if conns := &rt.history.conns; !conns.isOld(conns.of(r.Conn)) {
 		return
 	}
-	r.OnAnswer(func(a *wire.Answer) {
+	r.OnCompletion(func(a *wire.Completion) {
 		resp, _ := a.Response()
 		switch resp := resp.(type) {
 		case *kmsg.ConsumerGroupHeartbeatResponse:
@@ -163,7 +163,7 @@ func (rt *Returning) keepCoordinator(r *wire.Request) {
 	if !rt.past.hadGroups || rt.loaded.has(groupcoord.OffsetsTopic) {
 		return
 	}
-	r.FlushAnswers()
+	r.FlushResponses()
 	if err := rt.createCoordinator(rt.handlers.Context, groupcoord.OffsetsTopic); err != nil {
 		rt.log.Debug("failed to re-create the group coordinator after a reset", "error", err)
 	}

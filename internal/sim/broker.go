@@ -75,7 +75,7 @@ func (w *world) start() {
 	logger := b.Logger(slog.LevelDebug)
 	m, err := dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: b.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: nodeID, NowMillis: w.WallMillis, Logger: logger,
-		ProducerExpiryMillis: producerExpiryMillis, LateFolders: true,
+		ProducerExpiryMillis: producerExpiryMillis, LazyDirs: true,
 	})
 	if err == nil {
 		b.manager = m
@@ -271,7 +271,7 @@ func (w *world) onBrokerDeath(b *broker) {
 		c.Cut()
 	}
 	w.Note("broker %d has ended", b.life)
-	w.disk.fs, w.disk.power = b.Leaves(b.fs), b.LostPower
+	w.disk.fs, w.disk.power = b.DiskAfterCrash(b.fs), b.LostPower
 	if b.LostPower {
 		w.stats.PowerCuts++
 	} else {

@@ -22,7 +22,7 @@ func TestSim_finds_what_is_broken_on_purpose(t *testing.T) {
 		{"FETCH-16 read_committed is given what lies below the high watermark", Faulty{LastStableAtHighWatermark: true}, 1,
 			[]string{"Aborted unseen"}, Config{}},
 		{"an acknowledgement comes before its sync", Faulty{AckBeforeSync: true}, 3, []string{"Durable"}, Config{}},
-		{"a handler answers before the commit", Faulty{Mistakes: server.Mistakes{AnswerBeforeCommit: true}}, 7,
+		{"a handler answers before the commit", Faulty{Mistakes: server.Mistakes{AckBeforeCommit: true}}, 7,
 			[]string{"Durable"}, Config{}},
 		{"a handler's wake-up is lost", Faulty{Mistakes: server.Mistakes{LostWakeUps: true}}, 2, []string{"Woken"},
 			Config{}},

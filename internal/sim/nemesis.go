@@ -39,7 +39,7 @@ func (w *world) nemesis() {
 		{4, "retain", func(b *broker) {
 			for _, tp := range b.names {
 				if l := b.logs[tp]; l.Err() == nil {
-					_, _ = l.Retain(w.WallMillis(), l.HighWatermark()) // the log keeps its first error
+					_, _ = l.ApplyRetention(w.WallMillis(), l.HighWatermark()) // the log keeps its first error
 				}
 			}
 		}},

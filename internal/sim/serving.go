@@ -34,7 +34,7 @@ type checkedPartition struct {
 	b *broker
 }
 
-func (p checkedPartition) AppendTogether(rs []replica.AppendRequest, done []storage.Appended) {
+func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []storage.Appended) {
 	w := p.b.w
 	for i, r := range rs {
 		switch {
@@ -46,7 +46,7 @@ func (p checkedPartition) AppendTogether(rs []replica.AppendRequest, done []stor
 		}
 	}
 	stopped := p.b.logs[p.Name()].Err() != nil
-	p.Partition.AppendTogether(rs, done)
+	p.Partition.AppendBatches(rs, done)
 	for _, d := range done {
 		if stopped && d.Err == nil && p.Committed(d.Info.LastOffset, d.Info.LeaderEpoch) {
 			w.Broken("Fail-stop", "%v acknowledges offset %d after its first error", p.Name(), d.Info.FirstOffset)

@@ -78,7 +78,7 @@ func NewAdmission(nodeID int32, local Coordinator, leader func(partition int32) 
 	peers interbroker.Requester, host coord.Host) *Admission {
 	a := &Admission{nodeID: nodeID, local: local, leader: leader, host: host.OrProcess()}
 	a.remote.Peers, a.remote.MaxWaiting = peers, maxAdmissions
-	a.remote.Request, a.remote.Answered = admissionRequest, a.handleRemoteResponse
+	a.remote.Request, a.remote.OnResponse = admissionRequest, a.handleRemoteResponse
 	return a
 }
 
@@ -128,7 +128,7 @@ func (a *Admission) sendQuery(x *coordinatorQuery) {
 		onResult(x, x.sameCodes(kerr.CoordinatorNotAvailable.Code))
 		return
 	case node != a.nodeID:
-		a.remote.Ask(interbroker.Lane{Node: node}, x)
+		a.remote.Enqueue(interbroker.Lane{Node: node}, x)
 		return
 	}
 	if x.add {

@@ -57,7 +57,7 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 		return
 	}
 	info, err := p.Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator,
-		RaisedEpoch: m.RaisedEpoch, Lazy: m.Lazy})
+		BumpedEpoch: m.RaisedEpoch, Lazy: m.Lazy})
 	if err != nil {
 		done(err)
 		return

@@ -45,7 +45,7 @@ func NewClusterMarkers(nodeID int32, local MarkerWriter, leader func(tp TopicPar
 	peers interbroker.Requester) *ClusterMarkers {
 	c := &ClusterMarkers{nodeID: nodeID, local: local, leader: leader}
 	c.remote.Peers, c.remote.MaxWaiting = peers, maxQueuedMarkers
-	c.remote.Request, c.remote.Answered = markersRequest, handleMarkersResponse
+	c.remote.Request, c.remote.OnResponse = markersRequest, handleMarkersResponse
 	return c
 }
 
@@ -76,7 +76,7 @@ func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(remote)) {
-		c.remote.Ask(interbroker.Lane{Node: node}, remote[node]...)
+		c.remote.Enqueue(interbroker.Lane{Node: node}, remote[node]...)
 	}
 	for _, tp := range local {
 		c.local.WriteMarker(tp, m, func(err error) { done(tp, err) })

@@ -410,7 +410,7 @@ func TestLocalMarkers(t *testing.T) {
 	if got := write(t0, m); len(got) != 1 || got[0] != nil {
 		t.Fatal(got)
 	}
-	if r := part.got[0]; !r.RaisedEpoch || r.Origin != storage.OriginCoordinator || r.Batch.ProducerID != 7 ||
+	if r := part.got[0]; !r.BumpedEpoch || r.Origin != storage.OriginCoordinator || r.Batch.ProducerID != 7 ||
 		r.Batch.ProducerEpoch != 3 || !r.Batch.IsControl() {
 		t.Fatalf("%+v", r)
 	}

@@ -123,7 +123,7 @@ func (s *standalone) wantStableOffsets(first, second int64) {
 	s.t.Helper()
 	synctest.Wait()
 	for tp, want := range map[TopicPartition]int64{t0: first, t1: second} {
-		if _, _, got := s.partitions[tp].Marks(); got != want {
+		if _, _, got := s.partitions[tp].OffsetsNoSync(); got != want {
 			s.t.Errorf("the last stable offset of %v is %d, want %d", tp, got, want)
 		}
 	}

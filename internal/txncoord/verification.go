@@ -25,7 +25,7 @@ type Verification struct {
 // confirmation is valid only for a TxnPoint that was read before the query, because a marker that arrived later may
 // have ended this very transaction (TXN-20). If the TxnPoint has changed, the coordinator is therefore queried again.
 // After the last query, the TxnPoint is final, and the log rejects the append if the producer's state has changed once
-// more (storage.ErrTxnMoved).
+// more (storage.ErrStaleVerification).
 func (v *Verification) Decide(point storage.TxnPoint, ongoing bool) (ask bool) {
 	if !v.needed || v.queries == maxQueries {
 		return false

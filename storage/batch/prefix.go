@@ -15,7 +15,7 @@ func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) 
 	}
 	records := b.Bytes()[HeaderSize:]
 	var s span
-	pos, size, tries := 0, 0, fruitless
+	pos, size, tries := 0, 0, maxLayoutMisses
 	for left := b.NumRecords; left > 0; left-- {
 		if scan(records, pos, &s) != nil || s.numHeaders > 0 && s.headersOf(records).has(header) {
 			return nil, false
@@ -35,7 +35,7 @@ func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) 
 			if [PrefixSize]byte(prefix) != [PrefixSize]byte(records[start:]) {
 				return nil, false
 			}
-			if next-pos == size && tries > 0 && left > worthwhile {
+			if next-pos == size && tries > 0 && left > minRecordsForLayout {
 				found := countWithPrefix(records, pos, start-pos, left-1)
 				if found == 0 {
 					tries--
@@ -51,7 +51,7 @@ func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) 
 // countWithPrefix returns how many of the records that follow the one at pos, up to n, have the same layout and the
 // same prefix at prefixAt.
 func countWithPrefix(b []byte, pos, prefixAt int, n int32) (found int32) {
-	a, ok := alikeTo(b, pos)
+	a, ok := layoutOf(b, pos)
 	if !ok {
 		return 0
 	}

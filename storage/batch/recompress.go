@@ -35,7 +35,7 @@ func recompress(b []byte, target Codec, c *checker) (Validated, error) {
 		return Validated{}, asError(err)
 	}
 	if out.over {
-		return Validated{}, refuse(ErrTooLarge,
+		return Validated{}, rejectBatch(ErrTooLarge,
 			"the record batch in the append to %s exceeds the maximum configured size of %d after recompression with the "+
 				"topic's codec (%v)",
 			r.Partition, r.MaxMessageBytes, target)

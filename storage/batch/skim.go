@@ -22,7 +22,7 @@ func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 	}
 	lowest, highest := int64(farTime), int64(-farTime) // timestamp deltas
 	allKeyed := true
-	pos, size, tries := 0, 0, fruitless
+	pos, size, tries := 0, 0, maxLayoutMisses
 	for i := int32(0); i < c.h.NumRecords; i++ {
 		var delta int64
 		var keyed bool
@@ -39,8 +39,8 @@ func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 		}
 		lowest, highest = min(lowest, delta), max(highest, delta)
 		allKeyed = allKeyed && keyed
-		if next-pos == size && tries > 0 && c.h.NumRecords-i > worthwhile {
-			found := c.alike(b, pos, i+1, &lowest, &highest)
+		if next-pos == size && tries > 0 && c.h.NumRecords-i > minRecordsForLayout {
+			found := c.countSameLayout(b, pos, i+1, &lowest, &highest)
 			if found == 0 {
 				tries--
 			}

@@ -6,14 +6,15 @@ import "encoding/binary"
 // therefore looks for further records with the same layout, which can be checked in a fifth of the time.
 
 const (
-	// fruitless is the number of unsuccessful searches for records with the same layout after which skim stops trying.
-	fruitless = 3
-	// worthwhile is the minimum number of remaining records for such a search.
-	worthwhile = 16
+	// maxLayoutMisses is the number of unsuccessful searches for records with the same layout after which skim stops
+	// trying.
+	maxLayoutMisses = 3
+	// minRecordsForLayout is the minimum number of remaining records for such a search.
+	minRecordsForLayout = 16
 )
 
 // alike is the byte layout that is shared by records with the same lengths and no headers.
-type alike struct {
+type recordLayout struct {
 	size                 int
 	headBits, head       uint64 // bits of the first 8 bytes: lengths, and how many bytes each delta takes
 	valueAt              int    // where the value's length is
@@ -21,8 +22,8 @@ type alike struct {
 	timeShift, timeBytes int    // where the timestamp delta is in the first 8 bytes, in bits, and its size
 }
 
-// alikeTo returns the layout of the record at pos. It returns false if the record is malformed or unusual.
-func alikeTo(b []byte, pos int) (a alike, ok bool) {
+// layoutOf returns the layout of the record at pos. It returns false if the record is malformed or unusual.
+func layoutOf(b []byte, pos int) (a recordLayout, ok bool) {
 	var s span
 	if scan(b, pos, &s) != nil || s.numHeaders > 0 || s.end-pos < skimHead {
 		return a, false
@@ -63,10 +64,10 @@ func alikeTo(b []byte, pos int) (a alike, ok bool) {
 	return a, true
 }
 
-// alike returns how many of the records after the one at pos have the same layout. index is the index of the first of
-// them.
-func (c *checker) alike(b []byte, pos int, index int32, lowest, highest *int64) int32 {
-	a, ok := alikeTo(b, pos)
+// countSameLayout returns how many of the records after the one at pos have the same layout. index is the index of the
+// first of them.
+func (c *checker) countSameLayout(b []byte, pos int, index int32, lowest, highest *int64) int32 {
+	a, ok := layoutOf(b, pos)
 	if !ok {
 		return 0
 	}
@@ -75,7 +76,7 @@ func (c *checker) alike(b []byte, pos int, index int32, lowest, highest *int64) 
 
 // count returns how many of the next records, up to n, have this layout. It extends the range of timestamp deltas to
 // include theirs.
-func (a *alike) count(b []byte, n int32, lowest, highest *int64) (found int32) {
+func (a *recordLayout) count(b []byte, n int32, lowest, highest *int64) (found int32) {
 	low, high := *lowest, *highest
 	secondByte := uint64(0)
 	if a.timeBytes == 2 {

@@ -19,7 +19,7 @@ func checkSkim(t testing.TB, h Header, records []byte, r Rules) (skimmed bool) {
 	if !ok {
 		return false
 	}
-	err := c.each(records)
+	err := c.checkEach(records)
 	if err == nil {
 		err = c.result()
 	}

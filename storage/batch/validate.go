@@ -81,7 +81,7 @@ var ErrInvalidTimestamp = errors.New("invalid timestamp")
 // maxRecordErrors limits how many rejected records of a batch are described. Message includes the total count.
 const maxRecordErrors = 1000
 
-func refuse(err error, format string, args ...any) error {
+func rejectBatch(err error, format string, args ...any) error {
 	return &Error{Err: err, Message: fmt.Sprintf(format, args...)}
 }
 
@@ -94,14 +94,15 @@ func Split(records []byte) (batch, rest []byte, ok bool, err error) {
 	}
 	length := int32(binary.BigEndian.Uint32(records[offLength:]))
 	if length < minLegacyLength {
-		return nil, nil, false, refuse(ErrCorrupt, "record size %d is less than the minimum record overhead (%d)", length,
+		return nil, nil, false, rejectBatch(ErrCorrupt, "record size %d is less than the minimum record overhead (%d)",
+			length,
 			minLegacyLength)
 	}
 	if len(records) < headerUpToMagic {
 		return nil, nil, false, nil
 	}
 	if magic := int8(records[offMagic]); magic < 0 || magic > Magic {
-		return nil, nil, false, refuse(ErrCorrupt, "invalid magic found in record: %d", magic)
+		return nil, nil, false, rejectBatch(ErrCorrupt, "invalid magic found in record: %d", magic)
 	}
 	if int64(len(records)) < Overhead+int64(length) {
 		return nil, nil, false, nil
@@ -176,23 +177,25 @@ func asError(err error) error {
 func checkHeader(b []byte, h *Header, r *Rules) error {
 	client := !r.AllowControl
 	if client && h.BaseOffset != 0 {
-		return refuse(ErrInvalidRecord, "the base offset of the record batch in the append to %s should be 0, but it is %d",
+		return rejectBatch(ErrInvalidRecord, "the base offset of the record batch in the append to %s should be 0, but it "+
+			"is %d",
 			r.Partition, h.BaseOffset)
 	}
 	if r.MaxMessageBytes > 0 && len(b) > r.MaxMessageBytes {
-		return refuse(ErrTooLarge,
+		return rejectBatch(ErrTooLarge,
 			"the record batch size in the append to %s is %d bytes which exceeds the maximum configured value of %d",
 			r.Partition, len(b), r.MaxMessageBytes)
 	}
 	if sum := checksum(b); sum != h.CRC {
-		return refuse(ErrCorrupt, "record batch for partition %s is corrupt (stored crc = %d, computed crc = %d)",
+		return rejectBatch(ErrCorrupt, "record batch for partition %s is corrupt (stored crc = %d, computed crc = %d)",
 			r.Partition, h.CRC, sum)
 	}
 	if c := h.Codec(); !c.Valid() {
-		return refuse(ErrUnsupportedCodec, "unknown compression type id: %d", c)
+		return rejectBatch(ErrUnsupportedCodec, "unknown compression type id: %d", c)
 	}
 	if h.NumRecords < 0 {
-		return refuse(ErrInvalidRecord, "invalid reported count for record batch: %d in topic partition %s", h.NumRecords,
+		return rejectBatch(ErrInvalidRecord, "invalid reported count for record batch: %d in topic partition %s",
+			h.NumRecords,
 			r.Partition)
 	}
 	if !client {
@@ -200,19 +203,22 @@ func checkHeader(b []byte, h *Header, r *Rules) error {
 	}
 	switch {
 	case h.LastOffsetDelta < 0:
-		return refuse(ErrInvalidRecord, "batch has an invalid offset range: [%d, %d] in topic partition %s", h.BaseOffset,
+		return rejectBatch(ErrInvalidRecord, "batch has an invalid offset range: [%d, %d] in topic partition %s",
+			h.BaseOffset,
 			h.LastOffset(), r.Partition)
 	case h.NumRecords == 0:
-		return refuse(ErrInvalidRecord, "invalid reported count for record batch: %d in topic partition %s", h.NumRecords,
+		return rejectBatch(ErrInvalidRecord, "invalid reported count for record batch: %d in topic partition %s",
+			h.NumRecords,
 			r.Partition)
 	case int64(h.LastOffsetDelta)+1 != int64(h.NumRecords):
-		return refuse(ErrInvalidRecord,
+		return rejectBatch(ErrInvalidRecord,
 			"inconsistent batch offset range [%d, %d] and count of records %d in topic partition %s",
 			h.BaseOffset, h.LastOffset(), h.NumRecords, r.Partition)
 	case h.IsControl():
-		return refuse(ErrInvalidRecord, "clients are not allowed to write control records in topic partition %s", r.Partition)
+		return rejectBatch(ErrInvalidRecord, "clients are not allowed to write control records in topic partition %s",
+			r.Partition)
 	case h.HasProducerID() && h.BaseSequence < 0:
-		return refuse(ErrInvalidRecord,
+		return rejectBatch(ErrInvalidRecord,
 			"invalid sequence number %d in record batch with producer id %d in topic partition %s",
 			h.BaseSequence, h.ProducerID, r.Partition)
 	}
@@ -229,7 +235,7 @@ type checker struct {
 	wrongOffset   int32 // index of the first record whose offset delta isn't its index
 	offsetsDiffer bool
 
-	refused   int // number of rejected records; errs describes the first of them
+	rejected  int // number of rejected records; errs describes the first of them
 	errs      []RecordError
 	timestamp bool // whether a record was rejected for its timestamp
 }
@@ -241,11 +247,11 @@ func (c *checker) plain(records []byte) error {
 		c.maxTimestamp = latest
 		return nil
 	}
-	return c.each(records)
+	return c.checkEach(records)
 }
 
-// each checks the records of an uncompressed batch one by one.
-func (c *checker) each(records []byte) error {
+// checkEach checks the records of an uncompressed batch one by one.
+func (c *checker) checkEach(records []byte) error {
 	var s span
 	pos := 0
 	for range c.h.NumRecords {
@@ -273,7 +279,7 @@ func (c *checker) compressed(payload []byte) error {
 	if err := c.stream(payload, nil); err != nil {
 		return err
 	}
-	if c.offsetsDiffer && c.refused == 0 {
+	if c.offsetsDiffer && c.rejected == 0 {
 		return malformed("record %d of the compressed batch in topic partition %s is out of order", c.wrongOffset,
 			c.rules.Partition)
 	}
@@ -311,7 +317,7 @@ func (c *checker) stream(payload []byte, out *rewriter) error {
 			return err
 		}
 		var w io.Writer
-		if out != nil && c.refused == 0 {
+		if out != nil && c.rejected == 0 {
 			if w, err = out.begin(st, left, c.timestampOf(&s)); err != nil {
 				return err
 			}
@@ -390,7 +396,7 @@ func sizeIn(kind string, start, end int) int {
 }
 
 func (c *checker) rejectRecord(index int32, message string) {
-	c.refused++
+	c.rejected++
 	if len(c.errs) < maxRecordErrors {
 		c.errs = append(c.errs, RecordError{Index: index, Message: message})
 	}
@@ -399,7 +405,7 @@ func (c *checker) rejectRecord(index int32, message string) {
 // result returns the error for the whole batch: one invalid record rejects the batch.
 func (c *checker) result() error {
 	switch {
-	case c.refused == 0:
+	case c.rejected == 0:
 		return nil
 	case c.timestamp:
 		return &Error{
@@ -420,7 +426,7 @@ func (c *checker) result() error {
 		Message: fmt.Sprintf(
 			"One or more records have been rejected due to %d record errors in total, and only showing the first three "+
 				"errors at most: [%s]",
-			c.refused, shown.String()),
+			c.rejected, shown.String()),
 		RecordErrors: slices.Clip(c.errs),
 	}
 }

@@ -40,8 +40,8 @@ var ErrMismatch = errors.New("the data directories don't match the metadata")
 type Role int8
 
 const (
-	// Alone is a standalone broker, whose metadata log is the only copy.
-	Alone Role = iota
+	// Standalone is a standalone broker, whose metadata log is the only copy.
+	Standalone Role = iota
 	// InCluster is a node that can replicate the metadata from other nodes.
 	InCluster
 )
@@ -53,8 +53,8 @@ func Check(l Layout, role Role) error {
 	if err != nil || own.entries && l.Single() {
 		return nil // opening the metadata log reports the error
 	}
-	all := l.survey()
-	if slices.ContainsFunc(all, func(c contents) bool { return c.log.kafkas }) {
+	all := l.scan()
+	if slices.ContainsFunc(all, func(c contents) bool { return c.log.writtenByKafka }) {
 		return nil
 	}
 	if err := metadataElsewhere(all); err != nil {
@@ -80,11 +80,11 @@ func metadataElsewhere(all []contents) error {
 		case !own.log.exists():
 			return fmt.Errorf("%w: the metadata log is in %s, but is configured to be in %s; nothing was changed. Make %[2]s "+
 				"the first data directory or metadata.log.dir, or move %[4]s to %[3]s",
-				ErrMismatch, c.path, own.path, path.Join(c.path, metadataFolder))
+				ErrMismatch, c.path, own.path, path.Join(c.path, metadataDirName))
 		case c.log.written.After(own.log.written):
 			return fmt.Errorf("%w: %s has a newer metadata log than %s, the configured location; nothing was changed. Make "+
 				"%[2]s the first data directory or metadata.log.dir, or remove %[4]s if you don't need it",
-				ErrMismatch, c.path, own.path, path.Join(c.path, metadataFolder))
+				ErrMismatch, c.path, own.path, path.Join(c.path, metadataDirName))
 		}
 	}
 	return nil
@@ -94,7 +94,7 @@ func metadataElsewhere(all []contents) error {
 func metadataMissing(all []contents) error {
 	own := all[0]
 	// A power loss during the very first run may leave partitions and an empty log, if nothing was synced.
-	firstRun := len(all) == 1 && own.log.folder && !own.log.state && !own.stopped && own.starts == 0
+	firstRun := len(all) == 1 && own.log.dirExists && !own.log.state && !own.stopped && own.starts == 0
 	used := slices.IndexFunc(all, contents.used)
 	if own.log.entries || used < 0 || firstRun {
 		return nil
@@ -111,7 +111,7 @@ func metadataMissing(all []contents) error {
 	}
 	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
 		"unmounted disk or an omitted directory, and make the directory that has %s the first data directory or "+
-		"metadata.log.dir. If it is permanently lost, %s", ErrMismatch, all[used].path, own.path, metadataFolder, ifLost)
+		"metadata.log.dir. If it is permanently lost, %s", ErrMismatch, all[used].path, own.path, metadataDirName, ifLost)
 }
 
 // metadataDirMissing prevents a cluster node from rejoining with a new metadata directory, because the cluster would
@@ -119,13 +119,13 @@ func metadataMissing(all []contents) error {
 func metadataDirMissing(all []contents) error {
 	own := all[0]
 	used := slices.IndexFunc(all, contents.used)
-	if own.log.folder || own.ofCluster || used < 0 {
+	if own.log.dirExists || own.ofCluster || used < 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
 		"unmounted disk or an omitted directory, and make the directory that has %s the first data directory or "+
 		"metadata.log.dir. If it is permanently lost, run mkdir -p %s to let this node rejoin its cluster", ErrMismatch,
-		all[used].path, own.path, metadataFolder, path.Join(own.path, metadataFolder))
+		all[used].path, own.path, metadataDirName, path.Join(own.path, metadataDirName))
 }
 
 // metadataOlder rejects metadata that is older than the topics in the other directories.
@@ -251,7 +251,7 @@ func findKnownTopics(dir string, logs []StoredLog, want Expected) (unknown strin
 	for _, l := range logs {
 		_, hosted := want.Partitions[l.TP]
 		switch {
-		case l.Dir != dir || l.TP.String() == metadataFolder:
+		case l.Dir != dir || l.TP.String() == metadataDirName:
 		case l.TopicID == storage.TopicID{} && hosted && !elsewhere[l.TP], want.HasTopic(l.TopicID):
 			known = true
 		default:

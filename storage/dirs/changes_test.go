@@ -17,7 +17,8 @@ import (
 func files(t *testing.T, names string) vfs.FS {
 	now := time.Unix(1, 0)
 	fsys := vfs.NewMem(vfs.MemOptions{Now: func() time.Time { return now }})
-	short := strings.NewReplacer("/log", "/"+metadataFolder+"/00000000000000000000.log", "/meta/", "/"+metadataFolder+"/",
+	short := strings.NewReplacer("/log", "/"+metadataDirName+"/00000000000000000000.log", "/meta/",
+		"/"+metadataDirName+"/",
 		"/starts", "/"+StartsFile, "/own", "/meta.properties=#\n#\n", "/kafkas", "/meta.properties=#\n#Mon")
 	for _, file := range strings.Fields(names) {
 		name, contents, given := strings.Cut(short.Replace("/"+file), "=")
@@ -38,7 +39,7 @@ func TestCheck(t *testing.T) {
 		{"the metadata are in the second", "a b", "a/own b/own b/log", elsewhere, elsewhere},
 		{"the second has an old copy", "a b", "b/log a/log", fine, fine},
 		{"the first has an old copy", "a b", "a/log b/log", "/b has a newer metadata log", "/b has a newer metadata log"},
-		{"the first isn't mounted", "a b", "b/own b/t-0/f", missing, "mkdir -p /a/" + metadataFolder},
+		{"the first isn't mounted", "a b", "b/own b/t-0/f", missing, "mkdir -p /a/" + metadataDirName},
 		{"the first isn't mounted, and there are no partitions", "a b", "b/starts=3", missing, missing},
 		{"the operator has given the first up", "a b", "a/meta/reserve b/own b/t-0/f", missing, fine},
 		{"the log's folder is deleted", "a", "a/own a/unsynced a/t-0/f", missing, fine},
@@ -53,7 +54,7 @@ func TestCheck(t *testing.T) {
 		{"one that Kafka has formatted", "a b", "b/kafkas b/meta/" + formattedCheckpoint, fine, fine},
 	} {
 		l := Layout{FS: files(t, c.files), Data: strings.Fields("/" + strings.ReplaceAll(c.dirs, " ", " /")), Metadata: "/a"}
-		for role, want := range map[Role]string{Alone: c.alone, InCluster: c.inCluster} {
+		for role, want := range map[Role]string{Standalone: c.alone, InCluster: c.inCluster} {
 			err := Check(l, role)
 			if (err == nil) != (want == fine) || err != nil && !(errors.Is(err, ErrMismatch) &&
 				strings.Contains(err.Error(), want)) {
@@ -68,8 +69,8 @@ func TestCountStart_no_directory_gets_ahead_of_the_metadata(t *testing.T) {
 	l := Layout{FS: fsys, Data: []string{"/b", "/a"}, Metadata: "/a"}
 	full := errors.New("full")
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite && path.Dir(op.Name) == "/a" }, full))
-	if err := l.CountStart(); !errors.Is(err, full) || Check(l, Alone) != nil {
-		t.Fatal(err, Check(l, Alone))
+	if err := l.CountStart(); !errors.Is(err, full) || Check(l, Standalone) != nil {
+		t.Fatal(err, Check(l, Standalone))
 	}
 	fsys.SetFault(nil)
 	if err := l.CountStart(); err != nil || readStarts(fsys, "/a") != 2 || readStarts(fsys, "/b") != 2 {

@@ -74,7 +74,7 @@ func (m *Manager) current(d *dataDir) (now checkpoints) {
 		}
 	}
 	for _, l := range m.openLogs(d) {
-		if l.HasFolder() {
+		if l.HasDir() {
 			now.set(l.Partition(), l.OffsetsToSave())
 		}
 	}
@@ -184,7 +184,7 @@ func (m *Manager) lowerToEnd(ml *managedLog, l *storage.Log) error {
 		if said <= l.LogEndOffset() {
 			continue
 		}
-		if err := ml.lower(c, l.LogEndOffset()); err != nil && !vfs.NoRoom(err) {
+		if err := ml.lower(c, l.LogEndOffset()); err != nil && !vfs.OutOfSpace(err) {
 			// on a full disk the next checkpoint writes it
 			return err
 		}

@@ -85,7 +85,7 @@ func startScript(fsys *vfs.Mem, w *startWatch) error {
 		c := cfg
 		change(&c)
 		l.SetConfig(c)
-		_, err := l.Retain(now, l.LogEndOffset())
+		_, err := l.ApplyRetention(now, l.LogEndOffset())
 		return err
 	}
 	for _, step := range []func() error{

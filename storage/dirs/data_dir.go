@@ -32,9 +32,9 @@ type dataDir struct {
 	// futures are the partition directories of unfinished moves that the previous process left, by partition.
 	futures map[storage.TopicPartition]futureDir
 
-	// settled is closed when the latest runInBackground task has finished. It is nil if there was none. The Manager's mu
-	// guards it.
-	settled chan struct{}
+	// backgroundDone is closed when the latest runInBackground task has finished. It is nil if there was none. The
+	// Manager's mu guards it.
+	backgroundDone chan struct{}
 	// home is the state that the logs in the directory share.
 	home *storage.Home
 }

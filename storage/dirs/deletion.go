@@ -67,7 +67,7 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 
 	if ml != nil && ml.log != nil {
 		ml.log.Discard()
-		if !ml.log.HasFolder() {
+		if !ml.log.HasDir() {
 			return nil
 		}
 	}
@@ -75,8 +75,8 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 		return nil // a later startup that can read the directory treats the partition as a stray
 	}
 	from := d.path + "/" + tp.String()
-	to := d.path + "/" + asideName(tp, deleteSuffix)
-	if err := renameAside(m.cfg.FS, from, to); err != nil {
+	to := d.path + "/" + uniqueDirName(tp, deleteSuffix)
+	if err := renameDir(m.cfg.FS, from, to); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
@@ -91,12 +91,12 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 	return nil
 }
 
-// DeletedDue reports whether RemoveDeleted would remove something.
-func (m *Manager) DeletedDue(now int64) bool {
+// RemovalDue reports whether RemoveDeleted would remove something.
+func (m *Manager) RemovalDue(now int64) bool {
 	m.mu.Lock()
 	due := slices.ContainsFunc(m.deleted, func(d deletedDir) bool { return now >= d.dueMillis })
 	m.mu.Unlock()
-	return due || slices.ContainsFunc(m.Logs(), func(l *storage.Log) bool { return l.DeletedDue(now) })
+	return due || slices.ContainsFunc(m.Logs(), func(l *storage.Log) bool { return l.RemovalDue(now) })
 }
 
 // RemoveDeleted removes the directories of deleted partitions and the files of deleted segments whose

@@ -12,11 +12,11 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// renameAside renames a partition's directory to a name that isn't a valid partition name. Readers may still have its
+// renameDir renames a partition's directory to a name that isn't a valid partition name. Readers may still have its
 // files open, for as long as a slow client takes to fetch them, and some systems can't rename such a directory. In that
 // case the files are moved to a new directory one by one, which these systems allow. A crash in between leaves either
 // an empty directory or a log that ends early, as after a truncation, and that still has its partition.metadata.
-func renameAside(fsys vfs.FS, from, to string) error {
+func renameDir(fsys vfs.FS, from, to string) error {
 	err := fsys.Rename(from, to)
 	if !vfs.InUse(err) {
 		return err
@@ -26,7 +26,7 @@ func renameAside(fsys vfs.FS, from, to string) error {
 		return err
 	}
 	noPlace := fsys.MkdirAll(to)
-	if noPlace != nil && !vfs.NoRoom(noPlace) {
+	if noPlace != nil && !vfs.OutOfSpace(noPlace) {
 		return noPlace
 	}
 	names := make([]string, 0, len(entries))
@@ -38,7 +38,7 @@ func renameAside(fsys vfs.FS, from, to string) error {
 		if noPlace == nil {
 			err = fsys.Rename(from+"/"+name, to+"/"+name)
 		}
-		if noPlace != nil || vfs.NoRoom(err) { // no space for the new name: remove the file now, which frees some
+		if noPlace != nil || vfs.OutOfSpace(err) { // no space for the new name: remove the file now, which frees some
 			err = fsys.Remove(from + "/" + name)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -60,9 +60,9 @@ func removalOrder(name string) string {
 	return "1" + name
 }
 
-// asideName returns a directory name that isn't a valid partition name: the partition's name, a random ID and the
+// uniqueDirName returns a directory name that isn't a valid partition name: the partition's name, a random ID and the
 // suffix. The topic's name is shortened to keep it within 255 characters, as in Kafka's LocalLog.logDeleteDirName.
-func asideName(tp storage.TopicPartition, suffix string) string {
+func uniqueDirName(tp storage.TopicPartition, suffix string) string {
 	id := NewDirectoryID()
 	end := fmt.Sprintf("-%d.%s%s", tp.Partition, hex.EncodeToString(id[:]), suffix)
 	const maxName = 255
@@ -72,9 +72,9 @@ func asideName(tp storage.TopicPartition, suffix string) string {
 // futureName returns a new name for a future log's directory, as Kafka names it. Unlike other such names it is never
 // shortened.
 func futureName(tp storage.TopicPartition) (string, error) {
-	name := asideName(tp, futureSuffix)
+	name := uniqueDirName(tp, futureSuffix)
 	if !strings.HasPrefix(name, tp.String()+".") {
-		return "", ErrFolderNameTooLong
+		return "", ErrDirNameTooLong
 	}
 	return name, nil
 }

@@ -34,7 +34,7 @@ func (m *Manager) failDir(d *dataDir, cause error) {
 	for tp, mv := range m.moves {
 		if mv.from == d || mv.to == d {
 			delete(m.moves, tp)
-			mv.giveUp()
+			mv.requestCancel()
 		}
 	}
 	partitions, notify := len(d.stored), m.dirFailed
@@ -53,8 +53,8 @@ func (m *Manager) offline(d *dataDir) error {
 	return d.err
 }
 
-// someDirLeft returns an error if all directories are offline.
-func (m *Manager) someDirLeft() error {
+// checkAnyOnline returns an error if all directories are offline.
+func (m *Manager) checkAnyOnline() error {
 	var errs []error
 	for _, d := range m.dirs {
 		if d.err == nil {

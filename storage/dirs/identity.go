@@ -109,8 +109,8 @@ func writeMeta(fsys vfs.FS, dir string, meta Identity) error {
 	return fsys.SyncDir(dir)
 }
 
-// settleIdentity writes meta.properties in each directory where the file is missing or doesn't name the cluster yet.
-func (m *Manager) settleIdentity() (failed []failedDir, err error) {
+// writeIdentities writes meta.properties in each directory where the file is missing or doesn't name the cluster yet.
+func (m *Manager) writeIdentities() (failed []failedDir, err error) {
 	ids := map[storage.TopicID]string{}
 	for _, d := range m.dirs {
 		if d.err != nil {

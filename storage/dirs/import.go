@@ -7,13 +7,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Newcomer is a log directory that TakeIn turns into a partition of the data directory that contains it.
-type Newcomer struct {
+// ImportedLog is a log directory that Import turns into a partition of the data directory that contains it.
+type ImportedLog struct {
 	TP      storage.TopicPartition
 	TopicID storage.TopicID
 	// Dir is the data directory. Path is the current path of the log's directory in it. The log must be complete, closed
 	// and durable.
-	Dir, Folder string
+	Dir, Path string
 	// RecoveryPoint is the log end offset, and LogStart the log start offset.
 	RecoveryPoint, LogStart int64
 }
@@ -21,11 +21,11 @@ type Newcomer struct {
 // errPartitionExists means that a data directory already has a partition with that name.
 var errPartitionExists = errors.New("the partition already exists")
 
-// TakeIn turns log directories into partitions, durably: it writes their offsets to the checkpoint files, then renames
-// each directory to its partition's name. After a crash, only some may be renamed, and calling TakeIn for the rest
-// completes it. After TakeIn the partitions may be opened.
-func (m *Manager) TakeIn(list []Newcomer) error {
-	byDir := map[*dataDir][]Newcomer{}
+// Import turns log directories into partitions, durably: it writes their offsets to the checkpoint files, then renames
+// each directory to its partition's name. After a crash, only some may be renamed, and calling Import for the rest
+// completes it. After Import the partitions may be opened.
+func (m *Manager) Import(list []ImportedLog) error {
+	byDir := map[*dataDir][]ImportedLog{}
 	m.mu.Lock()
 	for _, n := range list {
 		var d *dataDir
@@ -46,14 +46,14 @@ func (m *Manager) TakeIn(list []Newcomer) error {
 	}
 	m.mu.Unlock()
 	for d, newcomers := range byDir {
-		if err := m.takeInto(d, newcomers); err != nil {
+		if err := m.importInto(d, newcomers); err != nil {
 			return fmt.Errorf("%w: %s: %w", storage.ErrStorage, d.path, err)
 		}
 	}
 	return nil
 }
 
-func (m *Manager) takeInto(d *dataDir, newcomers []Newcomer) error {
+func (m *Manager) importInto(d *dataDir, newcomers []ImportedLog) error {
 	m.checkpointMu.Lock()
 	defer m.checkpointMu.Unlock()
 	next := d.saved.clone()
@@ -65,7 +65,7 @@ func (m *Manager) takeInto(d *dataDir, newcomers []Newcomer) error {
 		return err
 	}
 	for _, n := range newcomers {
-		if err := m.cfg.FS.Rename(n.Folder, d.path+"/"+n.TP.String()); err != nil {
+		if err := m.cfg.FS.Rename(n.Path, d.path+"/"+n.TP.String()); err != nil {
 			return err
 		}
 		m.mu.Lock()

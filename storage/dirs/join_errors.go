@@ -6,36 +6,36 @@ import (
 	"strings"
 )
 
-// toldErrors is the number of errors that the message of a multiError includes.
-const toldErrors = 3
+// maxReportedErrors is the number of errors that the message of a multiError includes.
+const maxReportedErrors = 3
 
-// fewErrors are the errors of one operation on many logs. errors.Is and errors.As find all of them, but the text
+// multiError are the errors of one operation on many logs. errors.Is and errors.As find all of them, but the text
 // contains only the first few.
-type fewErrors []error
+type multiError []error
 
 // joinFirstErrors is like errors.Join, but the text contains only the first few errors and the number of the others.
 func joinFirstErrors(errs ...error) error {
-	var kept fewErrors
+	var kept multiError
 	for _, err := range errs {
 		if err != nil {
 			kept = append(kept, err)
 		}
 	}
-	if len(kept) <= toldErrors {
+	if len(kept) <= maxReportedErrors {
 		return errors.Join(kept...)
 	}
 	return kept
 }
 
-func (e fewErrors) Error() string {
+func (e multiError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d errors: ", len(e))
-	for _, err := range e[:toldErrors] {
+	for _, err := range e[:maxReportedErrors] {
 		b.WriteString(err.Error())
 		b.WriteString("; ")
 	}
-	fmt.Fprintf(&b, "and %d more", len(e)-toldErrors)
+	fmt.Fprintf(&b, "and %d more", len(e)-maxReportedErrors)
 	return b.String()
 }
 
-func (e fewErrors) Unwrap() []error { return e }
+func (e multiError) Unwrap() []error { return e }

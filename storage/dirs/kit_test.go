@@ -50,7 +50,7 @@ func openTwoDirs(t testing.TB, fsys vfs.FS) *Manager {
 // openCrashManager opens one directory, as a node that is alone does.
 func openCrashManager(fsys vfs.FS) (*Manager, error) {
 	cfg := managerConfig(fsys)
-	cfg.LateFolders = true
+	cfg.LazyDirs = true
 	return OpenManager(context.Background(), cfg)
 }
 

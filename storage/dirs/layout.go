@@ -17,8 +17,8 @@ import (
 const (
 	// StartsFile counts the startups that have used a directory.
 	StartsFile = "kbroker-starts"
-	// metadataFolder is the directory of the metadata log. Package quorum defines its formats.
-	metadataFolder = metadataTopic + "-0"
+	// metadataDirName is the directory of the metadata log. Package quorum defines its formats.
+	metadataDirName = metadataTopic + "-0"
 	// formattedCheckpoint is a file that Kafka's kafka-storage tool may write into that directory. It contains no kbroker
 	// metadata.
 	formattedCheckpoint = "00000000000000000000-0000000000.checkpoint"
@@ -45,10 +45,10 @@ func (l Layout) Single() bool { return len(l.All()) == 1 }
 
 // metadataLog describes the metadata log in a directory.
 type metadataLog struct {
-	folder  bool // its directory exists
-	entries bool // it has entries or a checkpoint
-	state   bool // it has the quorum's state
-	kafkas  bool // Apache Kafka wrote it
+	dirExists      bool // its directory exists
+	entries        bool // it has entries or a checkpoint
+	state          bool // it has the quorum's state
+	writtenByKafka bool // Apache Kafka wrote it
 	// written is the time of its last entry.
 	written time.Time
 }
@@ -56,17 +56,17 @@ type metadataLog struct {
 func (m metadataLog) exists() bool { return m.entries || m.state }
 
 func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
-	folder := path.Join(dir, metadataFolder)
+	folder := path.Join(dir, metadataDirName)
 	files, err := fsys.ReadDir(folder)
 	if errors.Is(err, fs.ErrNotExist) {
 		return m, nil
 	}
-	m.folder = true
+	m.dirExists = true
 	for _, f := range files {
 		switch name := f.Name(); {
 		case name == "quorum-state":
 			state, _ := vfs.ReadFile(fsys, path.Join(folder, name), maxSmallFile) // opening the log reports errors
-			m.state, m.kafkas = true, bytes.Contains(state, []byte(`"data_version"`))
+			m.state, m.writtenByKafka = true, bytes.Contains(state, []byte(`"data_version"`))
 		case path.Ext(name) == ".checkpoint" && name != formattedCheckpoint:
 			m.entries = true
 		case path.Ext(name) == ".log":
@@ -107,7 +107,7 @@ func readContents(fsys vfs.FS, dir string) contents {
 	entries, _ := fsys.ReadDir(dir)
 	for _, e := range entries {
 		_, partition := storage.ParsePartitionDir(e.Name())
-		if partition && e.IsDir() && e.Name() != metadataFolder && (own || c.starts > 0) {
+		if partition && e.IsDir() && e.Name() != metadataDirName && (own || c.starts > 0) {
 			c.partitions++
 		}
 		c.stopped = c.stopped || e.Name() == cleanShutdownFile
@@ -116,8 +116,8 @@ func readContents(fsys vfs.FS, dir string) contents {
 	return c
 }
 
-// survey returns the contents of all directories, in the order of All.
-func (l Layout) survey() (all []contents) {
+// scan returns the contents of all directories, in the order of All.
+func (l Layout) scan() (all []contents) {
 	for _, dir := range l.All() {
 		all = append(all, readContents(l.FS, dir))
 	}
@@ -125,7 +125,7 @@ func (l Layout) survey() (all []contents) {
 }
 
 // Used reports whether a broker has kept data in any of the directories.
-func (l Layout) Used() bool { return slices.ContainsFunc(l.survey(), contents.used) }
+func (l Layout) Used() bool { return slices.ContainsFunc(l.scan(), contents.used) }
 
 // readStarts returns the startup count. It returns 0 if the file is missing or corrupt, since the count is only a
 // safety check.

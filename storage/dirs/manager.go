@@ -57,10 +57,10 @@ type ManagerConfig struct {
 	// also closed while the process has more files and connections open than this. The bound may be exceeded while all of
 	// them are in use.
 	MaxUnsyncedFiles int
-	// LateFolders defers creating a new partition's directory until its first write. A cluster node can't use it, because
+	// LazyDirs defers creating a new partition's directory until its first write. A cluster node can't use it, because
 	// its directories show whether a replica has lost its data. It has no effect with several data directories, where a
 	// partition's directory records its placement.
-	LateFolders bool
+	LazyDirs bool
 	// ProducerExpiryMillis is producer.id.expiration.ms; 0 is the default.
 	ProducerExpiryMillis int64
 	// MaxProducers limits the producer IDs in one log; 0 is the default.
@@ -96,8 +96,8 @@ type Manager struct {
 	closed  bool
 	// opened is a closed channel that all open logs share as their managedLog.up.
 	opened chan struct{}
-	// manyLogs is the number of logs with unsynced records at or above which Close syncs the whole file system.
-	manyLogs int
+	// syncFSThreshold is the number of logs with unsynced records at or above which Close syncs the whole file system.
+	syncFSThreshold int
 }
 
 // StoredLog is a partition that a data directory holds.
@@ -132,7 +132,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	m := &Manager{cfg: cfg, files: storage.NewFileCache(cfg.MaxOpenFiles, cfg.MaxUnsyncedFiles),
 		logs: map[storage.TopicPartition]*managedLog{}, clusterID: cfg.ClusterID,
 		moves: map[storage.TopicPartition]*Move{}, preferred: map[storage.TopicPartition]*dataDir{},
-		moved: make(chan struct{}, 1), opened: make(chan struct{}), manyLogs: defaultManyLogs}
+		moved: make(chan struct{}, 1), opened: make(chan struct{}), syncFSThreshold: defaultSyncFSThreshold}
 	close(m.opened)
 	for _, p := range cfg.Dirs {
 		if err := ctx.Err(); err != nil {
@@ -150,7 +150,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 			return nil, fmt.Errorf("data directory %s: %w", p, err)
 		}
 	}
-	failed, err := m.settleIdentity()
+	failed, err := m.writeIdentities()
 	if err != nil {
 		m.unlock()
 		return nil, err
@@ -158,7 +158,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	for _, f := range failed {
 		m.failDir(f.dir, f.cause)
 	}
-	if err := m.someDirLeft(); err != nil {
+	if err := m.checkAnyOnline(); err != nil {
 		m.unlock()
 		return nil, err
 	}
@@ -167,12 +167,12 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	return m, nil
 }
 
-// GiveWay closes some unused segment files, because the process needs descriptors for something else.
-func (m *Manager) GiveWay() { m.files.GiveWay() }
+// ReleaseDescriptors closes some unused segment files, because the process needs descriptors for something else.
+func (m *Manager) ReleaseDescriptors() { m.files.ReleaseDescriptors() }
 
 func (m *Manager) unlock() {
 	for _, d := range m.dirs {
-		m.settle(d)
+		m.awaitBackground(d)
 		if d.lock != nil {
 			_ = d.lock.Close() // the lock is released at process exit at the latest
 			d.lock = nil
@@ -195,7 +195,7 @@ func (m *Manager) SetClusterID(id string) error {
 		return fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s", ErrForeignCluster, m.clusterID, id)
 	}
 	m.clusterID = id
-	failed, err := m.settleIdentity()
+	failed, err := m.writeIdentities()
 	m.mu.Unlock()
 	for _, f := range failed {
 		m.failDir(f.dir, f.cause)
@@ -261,7 +261,7 @@ func (m *Manager) Close() error {
 	if !first {
 		return nil
 	}
-	m.syncTogether()
+	m.syncFileSystems()
 	var g errgroup.Group
 	g.SetLimit(max(m.cfg.RecoveryThreads, minCloseWorkers))
 	errs := make([]error, len(logs))

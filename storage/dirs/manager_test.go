@@ -129,7 +129,7 @@ func TestManager_a_partition_recreated_after_a_stray_rename_starts_empty(t *test
 	for life, id := range []storage.TopicID{{1}, {2}, {2}} {
 		m := openTestManager(t, managerConfig(fsys))
 		if life == 1 {
-			testkit.Check(t, m.SetAside(testTP, "/data"))
+			testkit.Check(t, m.RenameToStray(testTP, "/data"))
 		}
 		l, err := m.Open(testTP, id, testConfig())
 		testkit.Check(t, err)
@@ -472,7 +472,7 @@ func TestManager_an_opening_that_is_given_up(t *testing.T) {
 		m := openTestManager(t, managerConfig(fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})))
 		requested := 0
 		l, err := m.OpenAs(tp, storage.TopicID{9}, cfg,
-			Opening{GivenUp: func() bool { requested++; return requested > moment }})
+			Opening{Canceled: func() bool { requested++; return requested > moment }})
 		if err == nil {
 			if moment < 20 || state(t, l) != want {
 				t.Fatalf("after %d moments: %s, want %s", moment, state(t, l), want)

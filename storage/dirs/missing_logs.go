@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// toldPartitions is the maximum number of partitions that a warning lists.
-const toldPartitions = 10
+// maxReportedPartitions is the maximum number of partitions that a warning lists.
+const maxReportedPartitions = 10
 
 // warnAboutMissingLogs logs the partitions that had records at the last clean shutdown, and have no directory now. As
 // in Kafka they start empty, unless other brokers have them. After a crash the checkpoints may still list partitions
@@ -28,7 +28,7 @@ func (m *Manager) warnAboutMissingLogs() {
 		slices.Sort(names)
 		m.cfg.Logger.Warn("partition directories with records have disappeared since the last shutdown; unless other "+
 			"brokers have replicas, they restart empty at offset 0",
-			"count", len(names), "partitions", names[:min(len(names), toldPartitions)])
+			"count", len(names), "partitions", names[:min(len(names), maxReportedPartitions)])
 	}
 }
 

@@ -23,14 +23,14 @@ type Move struct {
 
 	// state is guarded by the Manager's mu.
 	state moveState
-	// givenUp cancels the move if the swap that is in progress fails. Guarded by the Manager's mu.
-	givenUp bool
+	// cancelRequested cancels the move if the swap that is in progress fails. Guarded by the Manager's mu.
+	cancelRequested bool
 	// swapped is closed when the swap of the partition directories has succeeded or failed.
 	swapped chan struct{}
 
 	// step is held while a step runs. It guards futurePath and the work on copy.
-	step   sync.Mutex
-	folder string // path of the future log's directory
+	step       sync.Mutex
+	futurePath string // path of the future log's directory
 }
 
 type moveState int8
@@ -51,8 +51,8 @@ func (mv *Move) To() string { return mv.to.path }
 // Future returns the size of the future log in bytes and how many offsets it is behind the source.
 func (mv *Move) Future() (size, lag int64) { return mv.copy.Progress() }
 
-// Made reports whether the partition is in its new directory.
-func (mv *Move) Made() bool {
+// Completed reports whether the partition is in its new directory.
+func (mv *Move) Completed() bool {
 	mv.m.mu.Lock()
 	defer mv.m.mu.Unlock()
 	return mv.state == moveDone
@@ -111,15 +111,15 @@ func (mv *Move) cancel() {
 		mv.m.mu.Lock()
 	}
 	defer mv.m.mu.Unlock()
-	mv.giveUp()
+	mv.requestCancel()
 }
 
-// giveUp is like cancel, but doesn't wait. If a swap is in progress, the move ends only if the swap fails. The caller
-// holds the Manager's mu.
-func (mv *Move) giveUp() {
+// requestCancel is like cancel, but doesn't wait. If a swap is in progress, the move ends only if the swap fails. The
+// caller holds the Manager's mu.
+func (mv *Move) requestCancel() {
 	switch mv.state {
 	case moveSwapping:
-		mv.givenUp = true
+		mv.cancelRequested = true
 	case moveCopying:
 		mv.state = moveCancelled
 		mv.to.logs--
@@ -134,28 +134,28 @@ func (mv *Move) abandon() {
 	m := mv.m
 	mv.copy.Discard()
 	m.mu.Lock()
-	done := mv.state == moveDone || mv.folder == ""
+	done := mv.state == moveDone || mv.futurePath == ""
 	failed := mv.to.err != nil
 	m.mu.Unlock()
 	if done || failed {
 		return // after a failure the next startup removes or resumes the copy
 	}
-	m.discardDir(mv.to, mv.folder, mv.ml.tp)
-	mv.folder = ""
+	m.discardDir(mv.to, mv.futurePath, mv.ml.tp)
+	mv.futurePath = ""
 }
 
 // open opens the future log, or creates it, unless it is open.
 func (mv *Move) open() error {
 	o := mv.m.openOptions(mv.to)
 	o.Logger = o.Logger.With("move", "future log")
-	err := mv.copy.Open(mv.folder, o)
+	err := mv.copy.Open(mv.futurePath, o)
 	if errors.Is(err, storage.ErrStaleCopy) {
-		mv.m.discardDir(mv.to, mv.folder, mv.ml.tp)
+		mv.m.discardDir(mv.to, mv.futurePath, mv.ml.tp)
 		name, err := futureName(mv.ml.tp)
 		if err != nil {
 			return err
 		}
-		mv.folder = mv.to.path + "/" + name
+		mv.futurePath = mv.to.path + "/" + name
 		return mv.open()
 	}
 	if storage.DiskFailed(err) {

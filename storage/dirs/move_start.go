@@ -15,8 +15,8 @@ import (
 // futureSuffix is the suffix of a future log's directory.
 const futureSuffix = "-future"
 
-// ErrFolderNameTooLong means that the topic's name is too long for a future log's directory name, so it can't be moved.
-var ErrFolderNameTooLong = errors.New("the topic name is too long for a future replica's directory name")
+// ErrDirNameTooLong means that the topic's name is too long for a future log's directory name, so it can't be moved.
+var ErrDirNameTooLong = errors.New("the topic name is too long for a future replica's directory name")
 
 // futureDir is the directory of a move that was unfinished when the broker started.
 type futureDir struct {
@@ -24,7 +24,7 @@ type futureDir struct {
 	id   storage.TopicID
 }
 
-// CheckMove returns an error if the partition can't be moved to, or created in, a directory: ErrFolderNameTooLong,
+// CheckMove returns an error if the partition can't be moved to, or created in, a directory: ErrDirNameTooLong,
 // ErrDirNotFound, ErrDirCordoned (even if the partition is already there), or ErrStorage if the directory is offline.
 func (m *Manager) CheckMove(tp storage.TopicPartition, dir string) error {
 	if _, err := futureName(tp); err != nil {
@@ -86,7 +86,7 @@ func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
 func (m *Manager) begin(ml *managedLog, to *dataDir, folder string, resumed bool) {
 	held.Check(&m.mu)
 	to.logs++
-	m.moves[ml.tp] = &Move{m: m, ml: ml, from: ml.dir, to: to, folder: to.path + "/" + folder,
+	m.moves[ml.tp] = &Move{m: m, ml: ml, from: ml.dir, to: to, futurePath: to.path + "/" + folder,
 		copy: storage.NewCopy(ml.log, resumed)}
 	wake.Signal(m.moved)
 }
@@ -113,7 +113,7 @@ func (m *Manager) drop(mv *Move) {
 	if m.moves[mv.ml.tp] == mv {
 		delete(m.moves, mv.ml.tp)
 	}
-	mv.giveUp()
+	mv.requestCancel()
 	m.mu.Unlock()
 }
 
@@ -139,8 +139,8 @@ func (m *Manager) closeMoves() {
 // discardDir renames a partition directory, durably, so that it counts as deleted. RemoveDeleted or the next startup
 // removes it.
 func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) {
-	to := d.path + "/" + asideName(tp, deleteSuffix)
-	err := renameAside(m.cfg.FS, dir, to)
+	to := d.path + "/" + uniqueDirName(tp, deleteSuffix)
+	err := renameDir(m.cfg.FS, dir, to)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -178,9 +178,9 @@ func (m *Manager) discardExtraFutures() {
 	}
 }
 
-// SetFuturesAside renames future directories to -stray if their partition isn't in the metadata. Unless a data
+// RenameOrphanedFutures renames future directories to -stray if their partition isn't in the metadata. Unless a data
 // directory is offline, it also renames those whose partition has no current log.
-func (m *Manager) SetFuturesAside(known func(tp storage.TopicPartition, id storage.TopicID) bool) {
+func (m *Manager) RenameOrphanedFutures(known func(tp storage.TopicPartition, id storage.TopicID) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	offline := m.anyOffline() != nil
@@ -194,7 +194,7 @@ func (m *Manager) SetFuturesAside(known func(tp storage.TopicPartition, id stora
 				continue
 			}
 			delete(d.futures, tp)
-			to := asideName(tp, straySuffix)
+			to := uniqueDirName(tp, straySuffix)
 			if err := m.cfg.FS.Rename(d.path+"/"+f.name, d.path+"/"+to); err != nil {
 				m.cfg.Logger.Error("failed to rename an orphaned future replica to -stray",
 					"dir", d.path, "folder", f.name, "error", err)

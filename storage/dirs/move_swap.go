@@ -15,14 +15,14 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	}
 	m, l := mv.m, mv.ml.log
 	oldDir, name := l.Dir(), mv.to.path+"/"+l.Partition().String()
-	old := deletedDir{in: mv.from, path: mv.from.path + "/" + asideName(l.Partition(), deleteSuffix),
+	old := deletedDir{in: mv.from, path: mv.from.path + "/" + uniqueDirName(l.Partition(), deleteSuffix),
 		bytes: l.DiskBytes(), dueMillis: m.cfg.NowMillis() + l.Config().FileDeleteDelayMillis}
 	// The log must leave the old directory before it is renamed, because readers open files by path.
-	if err := s.ContinueIn(name, func(o storage.Offsets) error { return mv.take(name, o) }); err != nil {
+	if err := s.SwitchTo(name, func(o storage.Offsets) error { return mv.take(name, o) }); err != nil {
 		mv.end(moveCopying)
 		return false, err
 	}
-	err = renameAside(m.cfg.FS, oldDir, old.path)
+	err = renameDir(m.cfg.FS, oldDir, old.path)
 	if err == nil {
 		err = m.cfg.FS.SyncDir(mv.from.path)
 	}
@@ -55,8 +55,8 @@ func (mv *Move) end(s moveState) {
 	mv.m.mu.Lock()
 	defer mv.m.mu.Unlock()
 	mv.state = s
-	if s == moveCopying && mv.givenUp {
-		mv.giveUp()
+	if s == moveCopying && mv.cancelRequested {
+		mv.requestCancel()
 	}
 	if s == moveDone && mv.m.moves[mv.ml.tp] == mv {
 		delete(mv.m.moves, mv.ml.tp)
@@ -75,7 +75,7 @@ func (mv *Move) take(name string, o storage.Offsets) error {
 	if err := m.writeInOrder(d, next, logStarts, firstDirty, highWatermarks, recoveryPoints); err != nil {
 		return err
 	}
-	if err := m.cfg.FS.Rename(mv.folder, name); err != nil {
+	if err := m.cfg.FS.Rename(mv.futurePath, name); err != nil {
 		return err
 	}
 	if err := m.cfg.FS.SyncDir(d.path); err != nil {

@@ -104,7 +104,7 @@ func TestMove_ADM_01_rejections(t *testing.T) {
 		{testTP, "/nowhere", ErrDirNotFound},
 		{testTP, "b", ErrDirNotFound},
 		{testTP, "/b/", ErrDirNotFound},
-		{long, "/b", ErrFolderNameTooLong},
+		{long, "/b", ErrDirNameTooLong},
 		{absent, "/b", storage.ErrClosed},
 	} {
 		if err := m.Move(c.tp, c.dir); !errors.Is(err, c.want) {

@@ -17,8 +17,8 @@ type managedLog struct {
 	// channel. Guarded by the Manager's mu.
 	up  chan struct{}
 	err error
-	// givenUp is Opening.GivenUp while the log is being opened.
-	givenUp func() bool
+	// canceled is Opening.Canceled while the log is being opened.
+	canceled func() bool
 }
 
 // Open returns a partition's log. If necessary it opens the log, or creates it in the directory with the fewest
@@ -38,9 +38,9 @@ func (m *Manager) OpenKnown(tp storage.TopicPartition, id storage.TopicID,
 type Opening struct {
 	// New means that the partition is new: OpenAs works like Open. Otherwise it works like OpenKnown.
 	New bool
-	// GivenUp is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
+	// Canceled is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
 	// OpenAs returns storage.ErrClosed and leaves the files as a crash at that moment would. It may be nil.
-	GivenUp func() bool
+	Canceled func() bool
 }
 
 // OpenAs works like Open or like OpenKnown, depending on how.New.
@@ -71,7 +71,7 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 			return nil, err
 		}
 		_, had := d.stored[tp]
-		ml := &managedLog{m: m, tp: tp, dir: d, up: make(chan struct{}), givenUp: how.GivenUp}
+		ml := &managedLog{m: m, tp: tp, dir: d, up: make(chan struct{}), canceled: how.Canceled}
 		m.logs[tp] = ml
 		if !had {
 			d.logs++
@@ -97,7 +97,7 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 	also []*dataDir) (_ *storage.Log, where *dataDir, err error) {
 	tp, where := ml.tp, d
 	var log openedLog
-	m.settle(d)
+	m.awaitBackground(d)
 	if !had {
 		// Checkpoints may still have offsets of a deleted partition with the same name.
 		err = m.removeFromCheckpoints(d, tp)
@@ -140,7 +140,7 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 		m.resume(ml)
 	}
 	close(ml.up)
-	ml.up, ml.givenUp = m.opened, nil
+	ml.up, ml.canceled = m.opened, nil
 	return log.Log, where, err
 }
 
@@ -166,8 +166,8 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 		}
 	}
 	m.mu.Unlock()
-	o.LateFolder = !had && m.cfg.LateFolders && len(m.dirs) == 1
-	o.Checkpointer, o.GivenUp, o.OnMoveMark = ml, ml.givenUp, func() { l.marked = true }
+	o.LazyDir = !had && m.cfg.LazyDirs && len(m.dirs) == 1
+	o.Checkpointer, o.Canceled, o.OnMoveMark = ml, ml.canceled, func() { l.marked = true }
 	l.Log, err = storage.OpenLog(m.cfg.FS, d.path+"/"+tp.String(), tp, id, cfg, o)
 	return l, err
 }

@@ -90,7 +90,7 @@ func (m *Manager) place(tp storage.TopicPartition, isNew bool) (*dataDir, error)
 			return d, nil
 		case stored:
 			failed = d
-		case d.err == nil && (best == nil || m.fewer(d, best)):
+		case d.err == nil && (best == nil || m.isBetterDir(d, best)):
 			best = d
 		}
 	}
@@ -109,9 +109,9 @@ func (m *Manager) place(tp storage.TopicPartition, isNew bool) (*dataDir, error)
 	return best, nil
 }
 
-// fewer reports whether a is a better directory than b for a new partition. It prefers a directory that isn't cordoned,
-// then one that isn't avoided for being empty, then the one with fewer partitions. The caller holds mu.
-func (m *Manager) fewer(a, b *dataDir) bool {
+// isBetterDir reports whether a is a better directory than b for a new partition. It prefers a directory that isn't
+// cordoned, then one that isn't avoided for being empty, then the one with fewer partitions. The caller holds mu.
+func (m *Manager) isBetterDir(a, b *dataDir) bool {
 	if m.cordoned[a] != m.cordoned[b] {
 		return m.cordoned[b]
 	}

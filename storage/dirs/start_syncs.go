@@ -12,8 +12,8 @@ func (m *Manager) runInBackground(d *dataDir, work func() error) error {
 	if !vfs.OnDisk(m.cfg.FS) {
 		return work()
 	}
-	before, done := d.settled, make(chan struct{})
-	d.settled = done
+	before, done := d.backgroundDone, make(chan struct{})
+	d.backgroundDone = done
 	go func() {
 		defer close(done)
 		if before != nil {
@@ -26,19 +26,19 @@ func (m *Manager) runInBackground(d *dataDir, work func() error) error {
 	return nil
 }
 
-// settle waits for all runInBackground tasks of a directory. The caller must not hold mu.
-func (m *Manager) settle(d *dataDir) {
+// awaitBackground waits for all runInBackground tasks of a directory. The caller must not hold mu.
+func (m *Manager) awaitBackground(d *dataDir) {
 	m.mu.Lock()
-	done := d.settled
+	done := d.backgroundDone
 	m.mu.Unlock()
 	if done != nil {
 		<-done
 	}
 }
 
-// Settle waits until the changes that startup made to the data directories are durable.
-func (m *Manager) Settle() {
+// AwaitStartupSyncs waits until the changes that startup made to the data directories are durable.
+func (m *Manager) AwaitStartupSyncs() {
 	for _, d := range m.dirs {
-		m.settle(d)
+		m.awaitBackground(d)
 	}
 }

@@ -23,9 +23,9 @@ func (m *Manager) CleanStart() bool {
 	return true
 }
 
-// SetAside renames a partition's directory in dir, so that it is neither opened nor deleted, and the name is free
+// RenameToStray renames a partition's directory in dir, so that it is neither opened nor deleted, and the name is free
 // again. Kafka does the same with logs that aren't in the metadata. The partition must not be open.
-func (m *Manager) SetAside(tp storage.TopicPartition, dir string) error {
+func (m *Manager) RenameToStray(tp storage.TopicPartition, dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.logs[tp] != nil {
@@ -39,7 +39,7 @@ func (m *Manager) SetAside(tp storage.TopicPartition, dir string) error {
 	return nil
 }
 
-// renameDuplicateToStray is like SetAside, for one of two directories of a partition that is being opened.
+// renameDuplicateToStray is like RenameToStray, for one of two directories of a partition that is being opened.
 func (m *Manager) renameDuplicateToStray(tp storage.TopicPartition, d *dataDir) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -49,7 +49,7 @@ func (m *Manager) renameDuplicateToStray(tp storage.TopicPartition, d *dataDir) 
 // rename renames a partition's directory and logs both names, so that an operator can find it. The caller holds mu.
 func (m *Manager) rename(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
-	was, is := d.path+"/"+tp.String(), d.path+"/"+asideName(tp, straySuffix)
+	was, is := d.path+"/"+tp.String(), d.path+"/"+uniqueDirName(tp, straySuffix)
 	if err := m.cfg.FS.Rename(was, is); err != nil {
 		return fmt.Errorf("%w: renaming %v to -stray: %w", storage.ErrStorage, tp, err)
 	}

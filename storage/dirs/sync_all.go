@@ -5,13 +5,13 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// defaultManyLogs is the default of Manager.syncFSThreshold. Syncing fewer logs one by one takes about a second at
-// most; syncing the whole file system can take that long if other programs have a lot of unsynced data on it.
-const defaultManyLogs = 1000
+// defaultSyncFSThreshold is the default of Manager.syncFSThreshold. Syncing fewer logs one by one takes about a second
+// at most; syncing the whole file system can take that long if other programs have a lot of unsynced data on it.
+const defaultSyncFSThreshold = 1000
 
-// syncTogether syncs the logs of each directory that has many unsynced ones with a single call, if the operating system
-// supports that. Otherwise Close syncs each log separately.
-func (m *Manager) syncTogether() {
+// syncFileSystems syncs the logs of each directory that has many unsynced ones with a single call, if the operating
+// system supports that. Otherwise Close syncs each log separately.
+func (m *Manager) syncFileSystems() {
 	for _, d := range m.dirs {
 		m.mu.Lock()
 		logs, lock, failed := m.openLogs(d), d.lock, d.err != nil
@@ -22,8 +22,8 @@ func (m *Manager) syncTogether() {
 				unsynced++
 			}
 		}
-		if unsynced >= m.manyLogs && !failed && lock != nil {
-			storage.SyncTogether(logs, func() bool { return vfs.SyncAll(lock) })
+		if unsynced >= m.syncFSThreshold && !failed && lock != nil {
+			storage.SyncLogs(logs, func() bool { return vfs.SyncAll(lock) })
 		}
 	}
 }

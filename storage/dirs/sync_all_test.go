@@ -17,7 +17,7 @@ const manyLogs = 64
 func manyWritten(t *testing.T, cfg ManagerConfig) *Manager {
 	t.Helper()
 	m := openTestManager(t, cfg)
-	m.manyLogs = manyLogs
+	m.syncFSThreshold = manyLogs
 	for p := range int32(manyLogs) {
 		l, err := m.Open(storage.TopicPartition{Topic: "many", Partition: p}, testID, testConfig())
 		testkit.Check(t, err)

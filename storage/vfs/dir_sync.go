@@ -13,11 +13,11 @@ func SyncsDir(fsys FS, name string) (bool, error) {
 		return true, fsys.SyncDir(name)
 	}
 	err := s.trySyncDir(name)
-	return err == nil, allowed(err)
+	return err == nil, ignoreUnsupportedDirSync(err)
 }
 
-// allowed returns err, or nil if err means that the file system can't sync directories.
-func allowed(err error) error {
+// ignoreUnsupportedDirSync returns err, or nil if err means that the file system can't sync directories.
+func ignoreUnsupportedDirSync(err error) error {
 	for _, code := range noDirSyncCodes {
 		if errors.Is(err, code) {
 			return nil

@@ -25,9 +25,9 @@ var ErrBudget = errors.New("in-memory storage is full")
 type MemOptions struct {
 	// Budget limits the total size of all files in bytes; 0 means no limit. Holes don't count.
 	Budget int64
-	// Refused is called after a write that exceeded the budget. Locks are held, so it must return immediately and not use
-	// the file system.
-	Refused func()
+	// OnRejected is called after a write that exceeded the budget. Locks are held, so it must return immediately and not
+	// use the file system.
+	OnRejected func()
 	// TrackSync records what was synced, which Crash needs. It keeps a second copy of everything.
 	TrackSync bool
 	// Fault is called before each operation; see SetFault.
@@ -96,7 +96,7 @@ func NewMem(opts MemOptions) *Mem {
 		opts.Now = time.Now
 	}
 	m := &Mem{opts: opts, locks: make(map[string]bool)}
-	m.budget.limit, m.budget.refused = opts.Budget, opts.Refused
+	m.budget.limit, m.budget.onRejected = opts.Budget, opts.OnRejected
 	m.SetFault(opts.Fault)
 	m.root = m.newDir()
 	m.root.linked = true
@@ -192,10 +192,10 @@ func (m *Mem) reclaim(n *memNode) {
 	if n.linked || n.handles > 0 {
 		return
 	}
-	m.budget.give(memFileCost)
+	m.budget.release(memFileCost)
 	if n.content != nil {
 		n.write.Lock()
-		m.budget.give(n.content.held())
+		m.budget.release(n.content.held())
 		n.write.Unlock()
 	}
 }
@@ -433,7 +433,7 @@ func (m *Mem) Stat(name string) (fs.FileInfo, error) {
 }
 
 // SyncDir makes the directory's entries durable.
-func (m *Mem) SyncDir(name string) error { return allowed(m.trySyncDir(name)) }
+func (m *Mem) SyncDir(name string) error { return ignoreUnsupportedDirSync(m.trySyncDir(name)) }
 
 func (m *Mem) trySyncDir(name string) error {
 	m.mu.Lock()

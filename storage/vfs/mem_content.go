@@ -219,7 +219,7 @@ func (c *memContent) truncate(size int64, budget *memBudget) {
 		}
 		at = start + length
 	}
-	budget.give(freed)
+	budget.release(freed)
 }
 
 // held returns the total size of the file's blocks.
@@ -257,20 +257,20 @@ func (c *memContent) clone() *memContent {
 
 // memBudget counts the bytes that all files of a file system take.
 type memBudget struct {
-	limit   int64 // 0 means no limit
-	used    atomic.Int64
-	refused func() // called after a take that failed; may be nil
+	limit      int64 // 0 means no limit
+	used       atomic.Int64
+	onRejected func() // called after a take that failed; may be nil
 }
 
 func (b *memBudget) take(n int64) error {
 	if used := b.used.Add(n); b.limit > 0 && used > b.limit {
 		b.used.Add(-n)
-		if b.refused != nil {
-			b.refused()
+		if b.onRejected != nil {
+			b.onRejected()
 		}
 		return ErrBudget
 	}
 	return nil
 }
 
-func (b *memBudget) give(n int64) { b.used.Add(-n) }
+func (b *memBudget) release(n int64) { b.used.Add(-n) }

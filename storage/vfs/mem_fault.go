@@ -138,17 +138,17 @@ func (m *Mem) Ops() int64 { return m.ops.Load() }
 
 func (m *Mem) before(op Op) error {
 	op.N = m.ops.Add(1)
-	return m.ask(op)
+	return m.checkFault(op)
 }
 
 func (m *Mem) beforeRead(name string, off, n int64) error {
 	if m.fault.Load() == nil {
 		return nil
 	}
-	return m.ask(Op{Kind: OpRead, Name: name, Off: off, Len: n})
+	return m.checkFault(Op{Kind: OpRead, Name: name, Off: off, Len: n})
 }
 
-func (m *Mem) ask(op Op) error {
+func (m *Mem) checkFault(op Op) error {
 	if m.dead.Load() {
 		return ErrCrashed
 	}

@@ -46,7 +46,7 @@ func (osFS) MkdirAll(name string) error {
 	return os.MkdirAll(name, dirPerm)
 }
 
-func (f osFS) SyncDir(name string) error { return allowed(f.trySyncDir(name)) }
+func (f osFS) SyncDir(name string) error { return ignoreUnsupportedDirSync(f.trySyncDir(name)) }
 
 func (osFS) trySyncDir(name string) error {
 	if err := syncDir(name); err != nil {

@@ -39,11 +39,11 @@ type overlayNode struct {
 	gone, dir bool
 	// from is the path of the backing file in the base, or "" if there is none. Its first baseBytes bytes are visible
 	// wherever there is no page.
-	from  string
-	shows int64
-	size  int64
-	pages map[int64]*[overlayPage]byte
-	mod   time.Time
+	from      string
+	baseBytes int64
+	size      int64
+	pages     map[int64]*[overlayPage]byte
+	mod       time.Time
 }
 
 // NewOverlay returns an overlay that stores up to budget bytes of changed pages. modified becomes the modification time
@@ -103,7 +103,7 @@ func (o *Overlay) node(key string) (*overlayNode, error) {
 	}
 	n := &overlayNode{dir: info.IsDir(), mod: info.ModTime()}
 	if !n.dir {
-		n.from, n.shows, n.size = key, info.Size(), info.Size()
+		n.from, n.baseBytes, n.size = key, info.Size(), info.Size()
 	}
 	return n, nil
 }
@@ -130,7 +130,7 @@ func (o *Overlay) Open(name string, flag int) (File, error) {
 	f := &overlayFile{o: o, n: n, name: name}
 	if flag&os.O_TRUNC != 0 {
 		o.drop(n)
-		n.from, n.shows, n.size, n.mod = "", 0, 0, o.now
+		n.from, n.baseBytes, n.size, n.mod = "", 0, 0, o.now
 	}
 	if n.from != "" {
 		if f.base, err = o.base.Open(n.from, os.O_RDONLY); err != nil {
@@ -213,7 +213,7 @@ func (o *Overlay) Rename(from, to string) error {
 	if same, err := o.sameAsBase(toKey, n); err == nil && same {
 		// A file that was rewritten with the same contents needs no memory.
 		o.drop(n)
-		n.from, n.shows = toKey, n.size
+		n.from, n.baseBytes = toKey, n.size
 	}
 	return nil
 }
@@ -225,7 +225,7 @@ func (o *Overlay) sameAsBase(key string, n *overlayNode) (bool, error) {
 	if err != nil || info.IsDir() || info.Size() != n.size {
 		return false, err
 	}
-	if n.from == key && n.shows == n.size && len(n.pages) == 0 {
+	if n.from == key && n.baseBytes == n.size && len(n.pages) == 0 {
 		return true, nil
 	}
 	end, err := o.common(key, n)
@@ -252,7 +252,7 @@ func (o *Overlay) common(key string, n *overlayNode) (int64, error) {
 	var is, was [overlayPage]byte
 	for off := int64(0); off < n.size; off += overlayPage {
 		page := n.pages[off/overlayPage]
-		if page == nil && n.from == key && off+overlayPage <= n.shows {
+		if page == nil && n.from == key && off+overlayPage <= n.baseBytes {
 			continue
 		}
 		size := int(min(overlayPage, n.size-off))
@@ -299,7 +299,7 @@ func (n *overlayNode) read(base File, p []byte, off int64) error {
 func (n *overlayNode) readBase(base File, p []byte, off int64) error {
 	shown := int64(0)
 	if base != nil {
-		shown = max(0, min(int64(len(p)), n.shows-off))
+		shown = max(0, min(int64(len(p)), n.baseBytes-off))
 	}
 	got := 0
 	if shown > 0 {
@@ -528,7 +528,7 @@ func (f *overlayFile) Truncate(size int64) error {
 	defer f.o.mu.Unlock()
 	n := f.n
 	n.mod = f.o.now
-	n.shows = min(n.shows, size)
+	n.baseBytes = min(n.baseBytes, size)
 	n.size = size
 	for i, page := range n.pages {
 		switch {

@@ -44,5 +44,5 @@ func noSpace(err error) bool {
 	return false
 }
 
-// NoRoom reports whether an operation failed for lack of space, in memory or on the disk, and may succeed later.
-func NoRoom(err error) bool { return errors.Is(err, ErrBudget) || NoSpace(err) }
+// OutOfSpace reports whether an operation failed for lack of space, in memory or on the disk, and may succeed later.
+func OutOfSpace(err error) bool { return errors.Is(err, ErrBudget) || NoSpace(err) }

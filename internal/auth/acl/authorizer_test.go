@@ -68,7 +68,7 @@ func (f *follower) add(acls ...string) {
 
 func (f *follower) create(op metadata.CreateACLs) {
 	f.t.Helper()
-	for i, r := range f.do(op).([]*metadata.Refusal) {
+	for i, r := range f.do(op).([]*metadata.APIError) {
 		if r != nil {
 			f.t.Fatalf("%s: %v", op.ACLs[i], r)
 		}

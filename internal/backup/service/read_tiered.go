@@ -31,7 +31,7 @@ func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest
 	if err == nil {
 		resp.Batches, err = metadata.AppendRecords(nil, result.Records)
 	}
-	resp.Start, _, _ = p.Marks()
+	resp.Start, _, _ = p.OffsetsNoSync()
 	switch {
 	case r.Offset < resp.Start:
 		resp.Batches = nil

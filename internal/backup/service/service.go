@@ -197,7 +197,7 @@ func (s *Service) readLocal(c call) (Response, error) {
 	if err != nil {
 		return Response{}, fmt.Errorf("%v: %w", r.PartitionID, err)
 	}
-	if _, end, _ := p.Marks(); r.End > end {
+	if _, end, _ := p.OffsetsNoSync(); r.End > end {
 		return Response{}, fmt.Errorf("the high watermark of %v is %d, but was %d", r.PartitionID, end, r.End)
 	}
 	var resp Response
@@ -316,7 +316,7 @@ func (s *Service) pause(ctx context.Context, r PauseRequest) (Response, error) {
 
 func (s *Service) done(ctx context.Context, r DoneRequest) (Response, error) {
 	_, err := s.Node.Do(ctx, metadata.RecordBackup{Millis: r.Millis})
-	if refusal, ok := errors.AsType[*metadata.Refusal](err); ok { // the controller is older; retrying won't help
+	if refusal, ok := errors.AsType[*metadata.APIError](err); ok { // the controller is older; retrying won't help
 		return Response{Error: refusal.Error()}, nil
 	}
 	return Response{}, err

@@ -96,7 +96,7 @@ func isFetch(api int16) bool { return api == int16(kmsg.Fetch) || api == int16(k
 func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire.Request)) {
 	f := c.refusal(q)
 	change := func(do func(kmsg.Response)) {
-		r.OnAnswer(func(a *wire.Answer) {
+		r.OnCompletion(func(a *wire.Completion) {
 			if a.Outcome != wire.Replied {
 				return
 			}
@@ -117,7 +117,7 @@ func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire
 		rejected, rest := f.Take(q.body)
 		// With acks=0, closing the connection is the only way to signal an error.
 		if p, ok := q.body.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
-			r.OnAnswer(func(a *wire.Answer) { a.Close(wire.ErrInjected) })
+			r.OnCompletion(func(a *wire.Completion) { a.Close(wire.ErrInjected) })
 			if !rest {
 				r.NoReply()
 				return

@@ -140,8 +140,8 @@ func (c *action) apply(q *request, r *wire.Request, handle func(*wire.Request)) 
 		r.Close(wire.ErrInjected)
 		return
 	}
-	r.OnAnswer(func(a *wire.Answer) {
-		a.LetGoWith(c.ctx)
+	r.OnCompletion(func(a *wire.Completion) {
+		a.ReleaseWhenDone(c.ctx)
 		switch {
 		case c.Close == After:
 			a.Close(wire.ErrInjected)

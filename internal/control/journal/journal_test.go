@@ -238,8 +238,9 @@ func TestKeepName_is_bounded(t *testing.T) {
 }
 
 func TestOutcomes_have_names(t *testing.T) {
-	for end, want := range map[wire.Outcome]string{wire.Replied: "", wire.Silent: "notWanted", wire.Closed: "closed",
-		wire.Gone: "disconnected"} {
+	for end, want := range map[wire.Outcome]string{wire.Replied: "", wire.NoReplyExpected: "notWanted",
+		wire.Closed:       "closed",
+		wire.Disconnected: "disconnected"} {
 		e := heartbeat()
 		e.end = end
 		if got := e.show(nil, 0).Unanswered; got != want {

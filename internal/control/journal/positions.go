@@ -107,7 +107,7 @@ func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 					Partition: row.Partition})
 			}
 		}
-		r.OnAnswer(func(*wire.Answer) { note() })
+		r.OnCompletion(func(*wire.Completion) { note() })
 	}
 }
 

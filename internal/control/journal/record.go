@@ -28,7 +28,7 @@ func (j *Journal) Record(broker int32) wire.Interceptor {
 		if p := j.positions.Load(); p != nil {
 			j.notePositions(p, r)
 		}
-		r.OnAnswer(func(a *wire.Answer) {
+		r.OnCompletion(func(a *wire.Completion) {
 			e.end, e.took = a.Outcome, time.Since(e.time)
 			if resp, err := a.Outline(outlineBytes); resp != nil && err == nil {
 				e.response = encode(resp)

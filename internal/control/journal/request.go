@@ -53,11 +53,11 @@ func (e *entry) show(names TopicNames, records int) Request {
 // unanswered returns why a request has no response, or "".
 func unanswered(end wire.Outcome) string {
 	switch end {
-	case wire.Silent:
+	case wire.NoReplyExpected:
 		return "notWanted"
 	case wire.Closed:
 		return "closed"
-	case wire.Gone:
+	case wire.Disconnected:
 		return "disconnected"
 	case wire.Replied:
 	}

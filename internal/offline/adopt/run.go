@@ -176,7 +176,7 @@ func (r *run) checkDirectoriesMatch() error {
 			return err
 		}
 	}
-	return dirs.Check(dirs.Layout{FS: r.o.FS, Data: r.o.DataDirs, Metadata: path.Clean(r.o.MetadataDir)}, dirs.Alone)
+	return dirs.Check(dirs.Layout{FS: r.o.FS, Data: r.o.DataDirs, Metadata: path.Clean(r.o.MetadataDir)}, dirs.Standalone)
 }
 
 // applyPlan executes the plan.
@@ -209,7 +209,7 @@ func (r *run) applyPlan(ctx context.Context) (err error) {
 	if err := r.stageAll(ctx); err != nil {
 		return err
 	}
-	if err := r.manager.TakeIn(r.partitionsToMove()); err != nil {
+	if err := r.manager.Import(r.partitionsToMove()); err != nil {
 		return err
 	}
 	if err := r.register(ctx); err != nil {
@@ -229,14 +229,14 @@ func (r *run) hasClusterID() bool {
 }
 
 // partitionsToMove lists the partitions that aren't in their final place yet.
-func (r *run) partitionsToMove() []dirs.Newcomer {
-	var list []dirs.Newcomer
+func (r *run) partitionsToMove() []dirs.ImportedLog {
+	var list []dirs.ImportedLog
 	for _, p := range r.partitions() {
 		if p.from == nil || p.inPlace {
 			continue
 		}
-		list = append(list, dirs.Newcomer{
-			TP: p.tp, TopicID: p.id, Dir: p.dir, Folder: p.staged(), RecoveryPoint: p.log.end, LogStart: p.log.start,
+		list = append(list, dirs.ImportedLog{
+			TP: p.tp, TopicID: p.id, Dir: p.dir, Path: p.staged(), RecoveryPoint: p.log.end, LogStart: p.log.start,
 		})
 	}
 	return list
@@ -317,11 +317,11 @@ func (r *run) adoptClusterConfigs(ctx context.Context, node *cluster.Node) error
 					Changes: []metadata.ConfigChange{{Key: key, Op: metadata.ConfigSet, Value: &value}}}},
 				Incremental: true, NodeID: r.o.NodeID,
 			}
-			result, err := node.Do(ctx, op.Asked(node.Image(), r.o.Static))
+			result, err := node.Do(ctx, op.ValidatedLocally(node.Image(), r.o.Static))
 			if err != nil {
 				return fmt.Errorf("adopting %s=%s: %w", key, value, err)
 			}
-			if refusals, ok := result.([]*metadata.Refusal); ok && len(refusals) == 1 && refusals[0] != nil {
+			if refusals, ok := result.([]*metadata.APIError); ok && len(refusals) == 1 && refusals[0] != nil {
 				r.printf("note: the cluster setting %s=%s is not adopted: %s\n", key, value, refusals[0].Error())
 			}
 		}

@@ -198,7 +198,7 @@ func (r *run) applyEntries(ctx context.Context, node *cluster.Node, op metadata.
 	if err != nil {
 		return fmt.Errorf("adopting %s and others: %w", name(0), err)
 	}
-	refusals, _ := result.([]*metadata.Refusal)
+	refusals, _ := result.([]*metadata.APIError)
 	for i, refusal := range refusals {
 		if refusal != nil {
 			r.printf("note: %s is not adopted: %s\n", name(i), refusal.Error())

@@ -122,7 +122,7 @@ func FuzzVerify(f *testing.F) {
 func openedAt(t testing.TB, fsys vfs.FS, recoveryPoint, logStart int64, clean bool) (lost bool, end int64) {
 	t.Helper()
 	o := storage.OpenOptions{NowMillis: now, CleanShutdown: clean, RecoveryPoint: recoveryPoint, LogStart: logStart,
-		OnCut: func(storage.Cut) { lost = true }}
+		OnTruncation: func(storage.Truncation) { lost = true }}
 	found, err := storage.TryOpen(fsys, "/data/orders-0", orders, ordersID, storage.DefaultLogConfig(), o)
 	// Verify knows a topic's id only from the metadata, so this error doesn't count.
 	return lost || err != nil && !errors.Is(err, storage.ErrInconsistentTopicID), found.LogEndOffset

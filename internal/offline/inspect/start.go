@@ -21,7 +21,7 @@ import (
 func (p *partition) simulateStartup() error {
 	over := vfs.NewOverlay(p.fs, maxSimulatedBytes, p.o.Now)
 	warnings := &warnings{}
-	var cuts []storage.Cut
+	var cuts []storage.Truncation
 	cfg := storage.DefaultLogConfig()
 	cfg.Compact = p.compacted
 	if img := p.dir0().image; img != nil {
@@ -31,11 +31,11 @@ func (p *partition) simulateStartup() error {
 	o := storage.OpenOptions{
 		NowMillis: p.o.Now.UnixMilli(), CleanShutdown: !p.crashed(), RecoveryPoint: p.recoveryPoint, LogStart: p.logStart,
 		FirstDirty: p.dir0().cleaned[p.tp],
-		Logger:     slog.New(warnings), OnCut: func(c storage.Cut) { cuts = append(cuts, c) },
+		Logger:     slog.New(warnings), OnTruncation: func(c storage.Truncation) { cuts = append(cuts, c) },
 	}
 	if p.tp.Topic == quorum.MetadataTopic && !p.report.Running && p.fitsInMemory() {
 		// TryOpen reports all other errors too.
-		if err := quorum.FindDamage(over, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataDamaged) {
+		if err := quorum.FindCorruption(over, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataCorrupt) {
 			return p.tell("", Damage, "start-fails", -1, -1, "startup would fail: %v", err)
 		}
 	}
@@ -83,7 +83,7 @@ func (p *partition) fitsInMemory() bool {
 }
 
 // reportTruncation reports the records that startup would truncate.
-func (p *partition) reportTruncation(c storage.Cut) error {
+func (p *partition) reportTruncation(c storage.Truncation) error {
 	name := storage.SegmentFileName(c.Segment, storage.FileLog)
 	s := Damage
 	if p.report.Running && c.Segments == 0 {
@@ -98,7 +98,7 @@ func (p *partition) reportTruncation(c storage.Cut) error {
 }
 
 // changes reports the files that startup would change, except for truncations.
-func (p *partition) changes(over *vfs.Overlay, cuts []storage.Cut) error {
+func (p *partition) changes(over *vfs.Overlay, cuts []storage.Truncation) error {
 	changes, err := over.Changes()
 	if err != nil {
 		return p.tell("", Note, "start-unknown", -1, -1, "can't determine what startup would change: %v", err)

@@ -198,7 +198,7 @@ func TestVerify_tells_each_kind_of_damage_with_its_severity(t *testing.T) {
 func opened(t testing.TB, fsys vfs.FS, recoveryPoint int64, clean bool) (lost bool, end int64) {
 	t.Helper()
 	o := storage.OpenOptions{NowMillis: now, CleanShutdown: clean, RecoveryPoint: recoveryPoint,
-		OnCut: func(storage.Cut) { lost = true }}
+		OnTruncation: func(storage.Truncation) { lost = true }}
 	found, err := storage.TryOpen(fsys, "/data/orders-0", orders, ordersID, smallConfig(), o)
 	return lost || err != nil, found.LogEndOffset
 }

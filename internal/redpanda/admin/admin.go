@@ -155,12 +155,12 @@ func (a *API) PutConfig(w http.ResponseWriter, r *http.Request) {
 	}
 	op := metadata.AlterConfigs{Incremental: true, NodeID: id, Resources: []metadata.ConfigAlteration{
 		{Resource: metadata.ConfigResource{Type: metadata.ResourceBroker}, Changes: changes}}}
-	result, err := node.Do(r.Context(), op.Asked(node.Image(), a.Static))
+	result, err := node.Do(r.Context(), op.ValidatedLocally(node.Image(), a.Static))
 	if err != nil {
 		fail(w, http.StatusServiceUnavailable, "%v", err)
 		return
 	}
-	if refusal := result.([]*metadata.Refusal)[0]; refusal != nil {
+	if refusal := result.([]*metadata.APIError)[0]; refusal != nil {
 		fail(w, http.StatusBadRequest, "%s", refusal.Message)
 		return
 	}

@@ -66,7 +66,7 @@ type routed struct {
 func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.Requester, host coord.Host) *Router {
 	r := &Router{nodeID: nodeID, local: local, cluster: cluster, host: host.OrProcess()}
 	r.remote.Peers, r.remote.MaxWaiting = peers, maxRouted
-	r.remote.Request, r.remote.Answered = buildRequest, r.handleRemoteResponse
+	r.remote.Request, r.remote.OnResponse = buildRequest, r.handleRemoteResponse
 	return r
 }
 
@@ -115,7 +115,7 @@ func (r *Router) sendOperations(all []*routed) {
 		}
 	}
 	for _, lane := range order {
-		r.remote.Ask(lane, remote[lane]...)
+		r.remote.Enqueue(lane, remote[lane]...)
 	}
 	if len(local) > 0 {
 		r.local.Do(local)
@@ -162,7 +162,7 @@ func (r *Router) handleRemoteResponse(sent []*routed, resp kmsg.Response, err er
 		}
 		return
 	}
-	notSent := errors.Is(err, interbroker.ErrNotServed) || errors.Is(err, interbroker.ErrBusy) ||
+	notSent := errors.Is(err, interbroker.ErrUnsupportedVersion) || errors.Is(err, interbroker.ErrBusy) ||
 		errors.Is(err, interbroker.ErrQueueFull)
 	for _, x := range sent {
 		if !notSent && (x.Kind == Initialize || x.Kind == Delete) {

@@ -54,7 +54,7 @@ func (p *pair) CreateTopic(done func()) {
 // Request implements interbroker.Requester. It passes requests to broker 2, in their encoded form.
 func (p *pair) Request(_ int32, r kmsg.Request, done func(kmsg.Response, error)) {
 	if p.old.Load() {
-		done(nil, interbroker.ErrNotServed)
+		done(nil, interbroker.ErrUnsupportedVersion)
 		return
 	}
 	p.requests++

@@ -46,7 +46,7 @@ func (l *life) coordinate(logger *slog.Logger) {
 	t.groups = groupcoord.NewHosted(host, func() string { return fmt.Sprintf("%016x", l.w.Rand.Uint64()) }, gc, logger,
 		groupcoord.ImageTopics(l.Image, l.w.static, l.n.id))
 	if !l.w.cfg.Faulty.OldOffsets {
-		t.groups.ReadNewest(l.awaitNewest)
+		t.groups.ReadNewest(l.awaitLatestMetadata)
 	}
 	t.local = &txncoord.LocalMarkers{
 		Partition:    func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) { return l.hosted(tp) },

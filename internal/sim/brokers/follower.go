@@ -85,7 +85,7 @@ func (k *link) pump() {
 		}
 		c.Send(req, fetchTimeout, func(body []byte, err error) {
 			k.receive(body, func() {
-				if k.conn == c && (err != nil || !k.answered(body)) {
+				if k.conn == c && (err != nil || !k.onResponse(body)) {
 					k.lost()
 				}
 			})
@@ -156,16 +156,16 @@ func (k *link) syncFirst(key fetcher.Key, p *replica.Partition) {
 }
 
 // syncsFollowers reports whether a follower syncs its log before it acknowledges records.
-func (l *life) syncsFollowers() bool { return l.w.fsync && !l.w.cfg.Faulty.TellBeforeSync }
+func (l *life) syncsFollowers() bool { return l.w.fsync && !l.w.cfg.Faulty.AckBeforeFollowerSync }
 
 // syncFollower syncs a follower's log at a later time.
 func (l *life) syncFollower(p *replica.Partition, done func(error)) {
 	l.afterSync("follower sync", func() { done(p.SyncFollower()) })
 }
 
-// answered applies the leader's response. It returns false if the response is malformed.
-func (k *link) answered(body []byte) bool {
-	work, err := k.f.Answered(k.l.Millis(), body, nil)
+// onResponse applies the leader's response. It returns false if the response is malformed.
+func (k *link) onResponse(body []byte) bool {
+	work, err := k.f.HandleResponse(k.l.Millis(), body, nil)
 	if err != nil {
 		k.l.w.Broken("Replication", "node %d can't make sense of node %d's answer: %v", k.l.n.id, k.leader, err)
 		return false
@@ -174,7 +174,7 @@ func (k *link) answered(body []byte) bool {
 		k.do(&work[i])
 	}
 	for _, r := range k.l.sorted() {
-		k.l.look(r)
+		k.l.checkReplica(r)
 	}
 	k.pump()
 	return true

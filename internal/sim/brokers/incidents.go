@@ -55,7 +55,7 @@ func (w *world) unhealthy() string {
 		return "the quorum is incomplete"
 	}
 	for _, tp := range w.partitions() {
-		if info := w.newestImage().Partition(tp.Topic, tp.Partition); info == nil || len(info.ISR) < len(info.Replicas) {
+		if info := w.latestImage().Partition(tp.Topic, tp.Partition); info == nil || len(info.ISR) < len(info.Replicas) {
 			return tp.String() + " is under-replicated"
 		}
 	}
@@ -182,7 +182,7 @@ func (w *world) slowElection() {
 	c := w.controller()
 	c.n.away = 17 * events.Second
 	c.Die(false)
-	c.bury()
+	c.onExit()
 	// The leases run out first. Only then do writes depend on the election.
 	w.After(2*events.Second, "count", func() { w.expectWrites(13 * events.Second) })
 }
@@ -192,7 +192,7 @@ func (w *world) victim() *node {
 	if c := w.controller(); !c.n.controllerOnly && w.Chance(0.4) {
 		return c.n
 	}
-	return w.nodes[w.newestImage().Partition(topicName, w.Rand.Int32N(3)).Leader-1]
+	return w.nodes[w.latestImage().Partition(topicName, w.Rand.Int32N(3)).Leader-1]
 }
 
 func (w *world) hangingDisk() {

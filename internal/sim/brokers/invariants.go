@@ -13,9 +13,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// look checks the invariants of a replica. Its high watermark and epochs never decrease. The records below a leader's
-// high watermark are the same on all in-sync replicas, and never change.
-func (l *life) look(r *hostedReplica) {
+// checkReplica checks the invariants of a replica. Its high watermark and epochs never decrease. The records below a
+// leader's high watermark are the same on all in-sync replicas, and never change.
+func (l *life) checkReplica(r *hostedReplica) {
 	w := l.w
 	if l.Dead || l.replicas[r.tp] != r || r.log == nil || r.log.Err() != nil {
 		return
@@ -37,15 +37,15 @@ func (l *life) look(r *hostedReplica) {
 			w.Broken("One value", "%v at %d: %q on node %d, and %q was committed", r.tp, offset, v, l.n.id, known[offset])
 		case offset == int64(len(known)):
 			known = append(known, v)
-			w.everywhere(l, r, offset, v)
+			w.checkOnAllISR(l, r, offset, v)
 		}
 	}
 	w.committed[r.tp] = known
 }
 
-// everywhere checks that a record that was just committed is on every member of the ISR that the leader knows. Disks of
-// nodes that are down count.
-func (w *world) everywhere(l *life, r *hostedReplica, offset int64, value string) {
+// checkOnAllISR checks that a record that was just committed is on every member of the ISR that the leader knows. Disks
+// of nodes that are down count.
+func (w *world) checkOnAllISR(l *life, r *hostedReplica, offset int64, value string) {
 	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
 	if info == nil || info.Leader != l.n.id {
 		return
@@ -122,7 +122,7 @@ func (w *world) settled() string {
 			return "a node isn't back"
 		}
 	}
-	if left := w.quorumWhole(); left != "" {
+	if left := w.checkVoters(); left != "" {
 		return left
 	}
 	for _, t := range w.Tasks {

@@ -18,7 +18,7 @@ type member struct {
 	cfg   memberConfig
 	q     *quorum.Member
 	life  *quorum.Lifecycle
-	reads *quorum.NewestReads
+	reads *quorum.ReadIndexQueue
 	ctx   context.Context
 	// leader is the controller, as the quorum has last reported it.
 	leader int32
@@ -58,16 +58,17 @@ func startMember(cfg memberConfig) (*member, error) {
 	// This context is cancelled, so that the node does not wait for space on a full disk.
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	m := &member{cfg: cfg, ctx: ctx, leader: -1, reads: quorum.NewNewestReads(),
+	m := &member{cfg: cfg, ctx: ctx, leader: -1, reads: quorum.NewReadIndexQueue(),
 		life: quorum.NewLifecycle(cfg.nodeID, quorum.HeartbeatMillis(cfg.static), quorum.SessionMillis(cfg.static))}
 	var err error
 	m.q, err = quorum.OpenMember(quorum.MemberConfig{
-		NodeID: cfg.nodeID, ClusterID: "sim", Voters: cfg.voters, Newcomer: cfg.newcomer, FS: cfg.fs, MetadataDir: dataDir,
-		Sync: cfg.fsync, Static: cfg.static, Logger: cfg.logger, Random: cfg.random,
+		NodeID: cfg.nodeID, ClusterID: "sim", Voters: cfg.voters, JoinedExisting: cfg.newcomer, FS: cfg.fs,
+		MetadataDir: dataDir,
+		Sync:        cfg.fsync, Static: cfg.static, Logger: cfg.logger, Random: cfg.random,
 		NowMillis: cfg.monotonic, WallMillis: cfg.wall, Send: cfg.send, Reads: m.reads,
 		Changed: func(q quorum.Quorum) { m.leader = q.LeaderID },
 		LoadImage: func(img *metadata.Image) error {
-			m.show(img.Everything(), img)
+			m.show(img.FullDelta(), img)
 			return nil
 		},
 		Apply: func(c quorum.Committed) {
@@ -83,7 +84,7 @@ func startMember(cfg memberConfig) (*member, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m, m.q.StartAmongOthers(ctx)
+	return m, m.q.StartInCluster(ctx)
 }
 
 func (m *member) show(delta metadata.Delta, img *metadata.Image) {
@@ -153,7 +154,7 @@ func (m *member) propose(op metadata.Operation, done func(result any, index uint
 
 // join takes the next step to admit another node to the cluster. It is repeated, at whichever node is the controller,
 // until in is true: then the other node can start with the response.
-func (m *member) join(r quorum.JoinRequest) (a quorum.JoinAnswer, in bool, err error) {
+func (m *member) join(r quorum.JoinRequest) (a quorum.JoinResponse, in bool, err error) {
 	if m.q.Busy() {
 		return a, false, quorum.ErrNotController
 	}
@@ -185,14 +186,14 @@ func (m *member) nextStep() lifeStep {
 // now is the clock of the broker's lifecycle, which starts at 1.
 func (m *member) now() int64 { return m.cfg.monotonic() + 1 }
 
-// answered handles the response to a heartbeat; nil if there was none.
-func (m *member) answered(step lifeStep, a *quorum.HeartbeatAnswer) {
+// onHeartbeatResponse handles the response to a heartbeat; nil if there was none.
+func (m *member) onHeartbeatResponse(step lifeStep, a *quorum.HeartbeatResponse) {
 	if a == nil {
 		m.life.Failed(m.now(), step.sent)
 		return
 	}
 	if a.Status == quorum.HeartbeatAccepted {
-		m.q.Misses(a.Silent)
+		m.q.RecordOverdue(a.Silent)
 	}
-	m.life.Answered(m.now(), step.sent, step.heartbeat.BrokerEpoch, *a)
+	m.life.OnHeartbeatResponse(m.now(), step.sent, step.heartbeat.BrokerEpoch, *a)
 }

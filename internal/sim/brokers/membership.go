@@ -154,10 +154,10 @@ func (w *world) changeable(n *node) bool {
 			return false
 		}
 	}
-	if w.quorumWhole() != "" {
+	if w.checkVoters() != "" {
 		return false
 	}
-	img := w.newestImage()
+	img := w.latestImage()
 	for _, tp := range w.partitions() {
 		if info := img.Partition(tp.Topic, tp.Partition); info != nil && slices.Contains(info.Replicas, n.id) &&
 			len(info.ISR) < minISR {
@@ -167,8 +167,8 @@ func (w *world) changeable(n *node) bool {
 	return true
 }
 
-// newestImage returns the latest metadata image that any node has.
-func (w *world) newestImage() *metadata.Image {
+// latestImage returns the latest metadata image that any node has.
+func (w *world) latestImage() *metadata.Image {
 	img := &metadata.Image{}
 	for _, n := range w.nodes {
 		if n.life != nil && n.life.img.Index > img.Index {
@@ -186,7 +186,7 @@ func (w *world) replace(l *life) {
 	}
 	w.stats.Replacements++
 	l.Die(false)
-	l.bury()
+	l.onExit()
 	n.install()
 	n.voters = nil
 	w.After(w.Between(0, 3*events.Second), "join", n.join)
@@ -200,7 +200,7 @@ func (w *world) unregister(l *life) {
 	if w.Chance(0.8) {
 		l.n.away = w.Between(events.Second, 16*events.Second)
 		l.Die(false)
-		l.bury()
+		l.onExit()
 	}
 	w.After(w.Between(0, 3*events.Second), "unregister", func() {
 		if o := w.nodes[w.Rand.IntN(len(w.nodes))].life; o != nil && o.member.q.CaughtUp() {
@@ -320,9 +320,9 @@ func (w *world) someReplicas() []int32 {
 	return replicas
 }
 
-// quorumWhole returns what is wrong with the voters, or "". There must be as many as the present nodes allow. A node
+// checkVoters returns what is wrong with the voters, or "". There must be as many as the present nodes allow. A node
 // that has left may remain a learner for a while.
-func (w *world) quorumWhole() string {
+func (w *world) checkVoters() string {
 	if w.leaving != nil && !w.left {
 		return "a node is still about to leave"
 	}

@@ -21,7 +21,7 @@ type fault struct {
 // nemesis injects one fault at a time, at random moments, until the healing phase starts.
 func (w *world) nemesis() {
 	faults := []fault{
-		{6, "kill", func(l *life) { l.Die(w.fsync && w.Chance(0.6)); l.bury() }},
+		{6, "kill", func(l *life) { l.Die(w.fsync && w.Chance(0.6)); l.onExit() }},
 		{3, "crash in an operation", func(l *life) { l.DieWithin(l.n.fs, w.fsync && w.Chance(0.6)) }},
 		{4, "pause", func(l *life) {
 			l.Pause(w.Now + w.Between(0, 6*events.Second))
@@ -107,7 +107,7 @@ func (w *world) nemesis() {
 					w.Note("-- %s: node %d", f.name, l.n.id)
 					f.f(l)
 					if l.Dead {
-						l.bury()
+						l.onExit()
 					}
 					break
 				}

@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/server"
 )
 
-var errNoAnswer = errors.New("no answer in time")
+var errNoResponse = errors.New("no answer in time")
 
 // message sends a message from a process to another node. It may be delayed, duplicated or lost.
 func (w *world) message(from *life, to int32, what string, f func(l *life)) {
@@ -80,13 +80,13 @@ func (l *life) sendRaft(to int32, message []byte) {
 	})
 }
 
-// awaitNewest calls done once this node has applied everything that is committed now.
-func (l *life) awaitNewest(done func(error)) {
+// awaitLatestMetadata calls done once this node has applied everything that is committed now.
+func (l *life) awaitLatestMetadata(done func(error)) {
 	if l.w.looking {
 		done(nil)
 		return
 	}
-	l.member.reads.AwaitNewest(func(err error) { l.Later(0, "newest", func() { done(err) }) })
+	l.member.reads.AwaitLatestMetadata(func(err error) { l.Later(0, "newest", func() { done(err) }) })
 	l.Later(0, "newest asked", l.turn)
 }
 
@@ -101,7 +101,7 @@ func (l *life) Decide(op metadata.Operation, then func(result any, err error)) {
 			then(result, err)
 		}
 	}
-	l.Later(5*events.Second, "no answer", func() { end(nil, errNoAnswer) })
+	l.Later(5*events.Second, "no answer", func() { end(nil, errNoResponse) })
 	var attempt func()
 	again := func() {
 		if l.w.Now < deadline && !over {

@@ -130,7 +130,7 @@ func (n *node) start() {
 	if !w.cfg.Faulty.NoProbes {
 		l.contacts.Send = l.probe
 	}
-	n.life, l.Ended = l, l.bury
+	n.life, l.Ended = l, l.onExit
 	w.Note("node %d starts, life %d", n.id, l.number)
 	if w.cfg.Faulty.ForgetVotes && n.lives > 1 {
 		forgetVotes(n.fs)
@@ -140,7 +140,7 @@ func (n *node) start() {
 			w.Broken("Recovery", "node %d can't start: %v", n.id, err)
 			l.Dead = true
 		}
-		l.bury()
+		l.onExit()
 		return
 	}
 	l.Later(w.Between(0, 100*events.Millisecond), "tick", l.tick)
@@ -149,7 +149,7 @@ func (n *node) start() {
 	l.Later(l.Virtual(250), "disk", l.watchDisk)
 	l.turn()
 	if l.Dead {
-		l.bury()
+		l.onExit()
 	}
 }
 
@@ -259,10 +259,10 @@ func (l *life) register() {
 
 func (l *life) heartbeat(step lifeStep) {
 	h, answered := *step.heartbeat, false
-	finish := func(a *quorum.HeartbeatAnswer) {
+	finish := func(a *quorum.HeartbeatResponse) {
 		if !answered {
 			answered = true
-			l.member.answered(step, a)
+			l.member.onHeartbeatResponse(step, a)
 			l.live()
 		}
 	}
@@ -289,7 +289,7 @@ func (l *life) tick() {
 func (l *life) tickPartitions() {
 	for _, r := range l.sorted() {
 		r.p.Tick(l.now())
-		l.look(r)
+		l.checkReplica(r)
 	}
 	if l.w.Chance(0.1) {
 		_ = l.manager.Checkpoint() // it is tried again
@@ -301,9 +301,9 @@ func (l *life) sorted() []*hostedReplica {
 	return slices.SortedFunc(maps.Values(l.replicas), func(a, b *hostedReplica) int { return a.tp.Compare(b.tp) })
 }
 
-// bury handles the process's exit: other nodes learn of it, the disk loses what a crash may lose, and the node restarts
-// later.
-func (l *life) bury() {
+// onExit handles the process's exit: other nodes learn of it, the disk loses what a crash may lose, and the node
+// restarts later.
+func (l *life) onExit() {
 	n, w := l.n, l.w
 	if n.life != l {
 		return
@@ -313,7 +313,7 @@ func (l *life) bury() {
 		c.Cut()
 	}
 	w.Note("node %d has ended", n.id)
-	n.fs = l.Leaves(n.fs)
+	n.fs = l.DiskAfterCrash(n.fs)
 	if l.LostPower {
 		w.stats.PowerCuts++
 	} else {
@@ -546,13 +546,13 @@ func (l *life) sendISR() {
 		rows, _ := result.([]metadata.AlteredPartition)
 		for i, p := range of {
 			if err != nil || i >= len(rows) {
-				p.ISRAnswered(l.now(), op.Partitions[i], nil)
+				p.OnISRResponse(l.now(), op.Partitions[i], nil)
 				continue
 			}
 			if rows[i].Refusal == nil {
 				l.w.stats.ISRChanges++
 			}
-			p.ISRAnswered(l.now(), op.Partitions[i], &rows[i])
+			p.OnISRResponse(l.now(), op.Partitions[i], &rows[i])
 		}
 		if len(l.isr) > 0 {
 			l.Later(events.Millisecond, "isr", l.sendISR)

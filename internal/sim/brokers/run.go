@@ -72,7 +72,7 @@ func Run(cfg Config) Result {
 	for _, v := range violations {
 		w.Note("VIOLATION %v", v)
 	}
-	return Result{Hash: w.Hash, Violations: violations, Stats: w.counted()}
+	return Result{Hash: w.Hash, Violations: violations, Stats: w.totalStats()}
 }
 
 // choose randomly chooses the parameters of the run.
@@ -202,7 +202,7 @@ func (w *world) heal() {
 	for _, n := range w.nodes {
 		n.disk, n.narrowUntil = disk{}, 0
 		if n.life != nil {
-			n.life.GoOn()
+			n.life.Resume()
 			n.fs.SetFault(nil)
 		}
 	}
@@ -245,8 +245,8 @@ func (w *world) settle() bool {
 	return left == ""
 }
 
-// counted returns the combined counters of the simulation and its clients.
-func (w *world) counted() Stats {
+// totalStats returns the combined counters of the simulation and its clients.
+func (w *world) totalStats() Stats {
 	s := w.stats
 	s.Events = w.Ran
 	s.Copied, s.Rebalances, s.OffsetReads = w.Count.Copied, w.Count.Rebalances, w.Count.OffsetReads

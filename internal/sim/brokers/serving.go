@@ -23,7 +23,7 @@ func (l *life) serve() {
 		NodeID: l.n.id, Static: l.w.static, WallMillis: l.n.wall, CatchUp: l.catchUp,
 		ProducerIDs: l, Transactions: t.Service, Admission: t.admission, Markers: countedMarkers{l},
 	}
-	if l.w.cfg.Faulty.NewLeadersDontAsk {
+	if l.w.cfg.Faulty.NewLeadersSkipVerification {
 		h.Admission = trustingAdmission{l}
 	}
 	l.server = server.New(&l.w.World, l.Process, l, t.groups, h)
@@ -38,7 +38,8 @@ func (l *life) serve() {
 // catchUp waits for the newest metadata with the same timeout as a produce request. The context's deadline is on the
 // machine's clock.
 func (l *life) catchUp(ctx context.Context) (err error) {
-	if !l.Await(ctx, 200*time.Millisecond, func(done func()) { l.awaitNewest(func(e error) { err = e; done() }) }) {
+	if !l.Await(ctx, 200*time.Millisecond,
+		func(done func()) { l.awaitLatestMetadata(func(e error) { err = e; done() }) }) {
 		return context.DeadlineExceeded
 	}
 	return err
@@ -72,9 +73,9 @@ type checkedPartition struct {
 	l *life
 }
 
-func (p checkedPartition) AppendTogether(rs []replica.AppendRequest, done []storage.Appended) {
+func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []storage.Appended) {
 	w, id := p.l.w, p.l.n.id
-	p.Partition.AppendTogether(rs, done)
+	p.Partition.AppendBatches(rs, done)
 	w.stats.Together += len(rs) - 1
 	for _, d := range done {
 		if d.Err != nil || d.Info.Duplicate {
@@ -92,7 +93,7 @@ func (p checkedPartition) AppendTogether(rs []replica.AppendRequest, done []stor
 func (p checkedPartition) AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (bool, func()) {
 	return p.Partition.AwaitCommitted(offset, leaderEpoch, func(err error) {
 		if r := p.l.replicas[p.Name()]; r != nil {
-			p.l.look(r)
+			p.l.checkReplica(r)
 		}
 		done(err)
 	})

@@ -106,7 +106,7 @@ func (w *world) killRack(rack string, away int64) {
 		if l := n.life; l != nil && n.rack == rack {
 			n.away = away
 			l.Die(false)
-			l.bury()
+			l.onExit()
 		}
 	}
 }

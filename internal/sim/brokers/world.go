@@ -39,11 +39,12 @@ type Faulty struct {
 	TruncateToHighWatermark bool
 	// ElectOutsideISR makes the controller elect leaders that aren't in sync.
 	ElectOutsideISR bool
-	// TellBeforeSync makes followers report records to their leaders before they are synced, despite fsync durability.
-	TellBeforeSync bool
-	// NewLeadersDontAsk makes leaders append transactional records without asking the transaction's coordinator, if the
-	// partition had another leader earlier.
-	NewLeadersDontAsk bool
+	// AckBeforeFollowerSync makes followers report records to their leaders before they are synced, despite fsync
+	// durability.
+	AckBeforeFollowerSync bool
+	// NewLeadersSkipVerification makes leaders append transactional records without asking the transaction's coordinator,
+	// if the partition had another leader earlier.
+	NewLeadersSkipVerification bool
 	// LateMarkers accepts markers from a connection that the sending broker has already replaced.
 	LateMarkers bool
 	// ForgetVotes makes nodes lose their vote at each restart. They restart while the election is still in progress.

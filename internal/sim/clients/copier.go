@@ -169,7 +169,7 @@ func (x *copier) copy(tp storage.TopicPartition, reads []history.Read, next int6
 	switch {
 	case !ok && p.failed != nil && fenced(p.failed):
 		w.Count.Fenced++
-		t.Outcome, t.End = history.Refused, w.Now
+		t.Outcome, t.End = history.Rejected, w.Now
 		p.ready = false
 		return false
 	case w.Chance(0.03) && !w.Healing: // the new instance decides the outcome of a suspended instance's transaction
@@ -224,7 +224,7 @@ func (x *copier) commitOffset(t *history.Transaction, tp storage.TopicPartition,
 			e := kerr.ErrorForCode(code)
 			w.Note("%s: TxnOffsetCommit: %v", x.Name, e)
 			if attempt == 0 {
-				k.Outcome = history.Refused
+				k.Outcome = history.Rejected
 			}
 			switch code {
 			case kerr.IllegalGeneration.Code, kerr.UnknownMemberID.Code, kerr.RebalanceInProgress.Code,

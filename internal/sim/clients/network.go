@@ -88,8 +88,8 @@ func (c *Conn) send(req kmsg.Request, timeout int64, promptly bool, done func(bo
 	}
 }
 
-// Ask is like Send, but decodes the response.
-func (c *Conn) Ask(req kmsg.Request, timeout int64, done func(kmsg.Response, error)) {
+// Request is like Send, but decodes the response.
+func (c *Conn) Request(req kmsg.Request, timeout int64, done func(kmsg.Response, error)) {
 	c.Send(req, timeout, c.decoding(req, done))
 }
 
@@ -113,8 +113,8 @@ func (c *Conn) inClient(f func()) {
 	f()
 }
 
-// Answer delivers bytes that the broker has written.
-func (c *Conn) Answer(bytes []byte) {
+// DeliverResponse delivers bytes that the broker has written.
+func (c *Conn) DeliverResponse(bytes []byte) {
 	if c.broken {
 		return
 	}

@@ -134,7 +134,7 @@ func (s *sender) send(o *outgoing) {
 	}
 	o.inFlight, o.via = true, cn
 	producer := s.producer
-	cn.Ask(s.request(o), s.c.Timeout, func(resp kmsg.Response, err error) {
+	cn.Request(s.request(o), s.c.Timeout, func(resp kmsg.Response, err error) {
 		o.inFlight = false
 		offset := int64(-1)
 		if err == nil {
@@ -206,7 +206,7 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 		}
 		if o.attempts == 1 {
 			for _, x := range o.writes {
-				x.Outcome = history.Refused
+				x.Outcome = history.Rejected
 			}
 		}
 		s.c.w.Note("%s: %v: %v", s.c.Name, o.tp, err)

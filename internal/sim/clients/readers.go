@@ -172,7 +172,7 @@ func (r *reader) commit(tp storage.TopicPartition) {
 			k.Outcome, k.End = history.Done, w.Now
 			h.Confirmed, h.committed = max(h.Confirmed, begin), h.next
 		case attempt == 0:
-			k.Outcome = history.Refused
+			k.Outcome = history.Rejected
 		}
 		return
 	}

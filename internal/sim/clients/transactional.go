@@ -74,7 +74,7 @@ func (p *transactional) initialize(expected txncoord.Producer) bool {
 func (p *transactional) begin() *history.Transaction {
 	p.number++
 	return &history.Transaction{Name: fmt.Sprintf("transaction %d of %s", p.number, p.Name), Begin: p.Client.w.Now,
-		CommitAsked: history.Never, End: history.Never}
+		CommitRequestedAt: history.Never, End: history.Never}
 }
 
 // addPartition sends an AddPartitionsToTxn.
@@ -135,14 +135,14 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 	w := p.Client.w
 	unresolved := len(p.queue) > 0 || p.failed != nil
 	if len(p.added) == 0 {
-		t.Outcome, t.End = history.Refused, w.Now
+		t.Outcome, t.End = history.Rejected, w.Now
 		p.ready = !unresolved
 		return
 	}
 	if commit {
-		t.CommitAsked = w.Now
+		t.CommitRequestedAt = w.Now
 	} else {
-		t.Outcome = history.Refused
+		t.Outcome = history.Rejected
 	}
 	clear(p.added)
 	r, attempts, answered := p.endTxn(commit)
@@ -168,7 +168,7 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 		w.Count.Fenced++
 		w.Note("%s: %s can't be ended, commit %v: %v", p.Name, t.Name, commit, kerr.ErrorForCode(r.ErrorCode))
 		if attempts == 1 {
-			t.Outcome, t.End = history.Refused, w.Now
+			t.Outcome, t.End = history.Rejected, w.Now
 		}
 		p.ready = false
 	}
@@ -246,7 +246,7 @@ func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to 
 		if !ok && p.failed != nil && fenced(p.failed) {
 			w.Note("%s is fenced: %v", t.Name, p.failed)
 			w.Count.Fenced++
-			x.Outcome, x.End = history.Refused, w.Now
+			x.Outcome, x.End = history.Rejected, w.Now
 			p.ready = false
 			continue
 		}

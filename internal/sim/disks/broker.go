@@ -71,7 +71,7 @@ func (w *world) live(s settings) {
 // start performs the same startup steps as package broker.
 func (w *world) start(l dirs.Layout) (_ *broker, err error) {
 	if !w.Faulty.SkipCheck {
-		if err := dirs.Check(l, dirs.Alone); err != nil {
+		if err := dirs.Check(l, dirs.Standalone); err != nil {
 			return nil, err
 		}
 	}
@@ -87,7 +87,7 @@ func (w *world) start(l dirs.Layout) (_ *broker, err error) {
 		return nil, err
 	}
 	if cfg.Manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{FS: w.fs, Dirs: l.Data,
-		ClusterID: clusterID, NodeID: nodeID, Logger: log, LateFolders: l.Single()}); err != nil {
+		ClusterID: clusterID, NodeID: nodeID, Logger: log, LazyDirs: l.Single()}); err != nil {
 		return nil, err
 	}
 	b.node, b.manager = cluster.New(cfg), cfg.Manager

@@ -128,7 +128,7 @@ func (c *checker) oneValue() {
 			c.fail("One value", "%s read %q at %s@%d, which nobody wrote", r.Consumer, r.Value, r.Partition, r.Offset)
 		case w.Partition != r.Partition:
 			c.fail("One value", "%s read %q in %s, which was written to %s", r.Consumer, r.Value, r.Partition, w.Partition)
-		case w.Outcome == Refused:
+		case w.Outcome == Rejected:
 			c.fail("One value", "%s read %q at %s@%d, which was refused", r.Consumer, r.Value, r.Partition, r.Offset)
 		}
 	})
@@ -310,7 +310,7 @@ func (c *checker) abortedUnseen() {
 		}
 		if !t.canBeSeen(r.At) {
 			c.fail("Aborted unseen", "%s read %q at %s@%d at time %d, which is part of %s: commit %v, asked for at %s",
-				r.Consumer, r.Value, r.Partition, r.Offset, r.At, t.Name, t.Outcome, instant(t.CommitAsked))
+				r.Consumer, r.Value, r.Partition, r.Offset, r.At, t.Name, t.Outcome, instant(t.CommitRequestedAt))
 		}
 	})
 }

@@ -18,13 +18,13 @@ func (c *checker) registers() map[[2]string][]*register {
 		if all[key] == nil {
 			all[key] = []*register{{offset: -1, begin: math.MinInt64, end: math.MinInt64, may: true}}
 		}
-		r := &register{offset: k.Offset, begin: k.Begin, end: Never, may: k.Outcome != Refused}
+		r := &register{offset: k.Offset, begin: k.Begin, end: Never, may: k.Outcome != Rejected}
 		if k.Outcome == Done {
 			r.end = k.End
 		}
 		if t := k.Transaction; t != nil { // it takes effect with its transaction
-			r.begin, r.end = t.CommitAsked, Never
-			r.may = k.Outcome != Refused && t.Outcome != Refused && t.CommitAsked != Never
+			r.begin, r.end = t.CommitRequestedAt, Never
+			r.may = k.Outcome != Rejected && t.Outcome != Rejected && t.CommitRequestedAt != Never
 			if k.Outcome == Done {
 				if t.Outcome == Done {
 					r.end = t.End

@@ -9,8 +9,8 @@ import (
 // scene is a correct history: one plain write, one committed transaction of two writes and an offset, and one aborted
 // transaction.
 func scene() (h *History, committed, aborted *Transaction) {
-	committed = &Transaction{Name: "committed", Begin: 10, CommitAsked: 20, End: 30, Outcome: Done}
-	aborted = &Transaction{Name: "aborted", Begin: 10, CommitAsked: Never, End: 30, Outcome: Refused}
+	committed = &Transaction{Name: "committed", Begin: 10, CommitRequestedAt: 20, End: 30, Outcome: Done}
+	aborted = &Transaction{Name: "aborted", Begin: 10, CommitRequestedAt: Never, End: 30, Outcome: Rejected}
 	h = &History{Compacted: map[string]bool{}, Expires: map[string]bool{}}
 	write := func(value string, seq int, offset int64, t *Transaction) {
 		w := &Write{Partition: "p", Value: value, Producer: "x", Seq: seq, Transaction: t, Begin: 1, End: Never}
@@ -77,7 +77,7 @@ func TestCheck(t *testing.T) {
 			h.Reads = append(h.Reads, Read{Consumer: "s", Partition: "p", Offset: 9, Value: "?"})
 		}},
 		{"One value", "refused", func(h *History, _, _ *Transaction) {
-			h.Writes = append(h.Writes, &Write{Partition: "p", Value: "n", Producer: "n", Outcome: Refused, Offset: -1})
+			h.Writes = append(h.Writes, &Write{Partition: "p", Value: "n", Producer: "n", Outcome: Rejected, Offset: -1})
 			h.Reads = append(h.Reads, Read{Consumer: "s", Partition: "p", Offset: 5, Value: "n"})
 		}},
 		{"One value", "log start fell", func(h *History, _, _ *Transaction) {

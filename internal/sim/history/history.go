@@ -47,8 +47,8 @@ const (
 	Unknown Outcome = iota
 	// Done means that the operation was acknowledged.
 	Done
-	// Refused means that the response says that the operation had no effect. It is never retried.
-	Refused
+	// Rejected means that the response says that the operation had no effect. It is never retried.
+	Rejected
 )
 
 func (o Outcome) String() string { return [...]string{"unknown", "done", "refused"}[o] }
@@ -84,8 +84,8 @@ type Transaction struct {
 	// Name identifies the producer in messages.
 	Name  string
 	Begin int64
-	// CommitAsked is when the commit was first requested, or Never. Without a request, it can only be aborted.
-	CommitAsked int64
+	// CommitRequestedAt is when the commit was first requested, or Never. Without a request, it can only be aborted.
+	CommitRequestedAt int64
 	// End is when the commit or the abort was acknowledged.
 	End int64
 	// Outcome is the commit's: Done, Rejected (the transaction was aborted, by any client) or Unknown.
@@ -95,7 +95,9 @@ type Transaction struct {
 }
 
 // canBeSeen reports whether a read_committed reader may see the transaction's writes at a time.
-func (t *Transaction) canBeSeen(at int64) bool { return t.Outcome != Refused && t.CommitAsked <= at }
+func (t *Transaction) canBeSeen(at int64) bool {
+	return t.Outcome != Rejected && t.CommitRequestedAt <= at
+}
 
 // Read is one value that a consumer got.
 type Read struct {

@@ -31,9 +31,9 @@ func (p *Process) DieWithin(disk *vfs.Mem, power bool) {
 	})
 }
 
-// Leaves returns the disk contents after the process has died. After a power loss, unsynced writes are lost, torn or
-// partly kept.
-func (p *Process) Leaves(disk *vfs.Mem) *vfs.Mem {
+// DiskAfterCrash returns the disk contents after the process has died. After a power loss, unsynced writes are lost,
+// torn or partly kept.
+func (p *Process) DiskAfterCrash(disk *vfs.Mem) *vfs.Mem {
 	if p.LostPower {
 		how := vfs.CrashOptions{Unsynced: vfs.Survival(p.q.Rand.IntN(4)), Tear: p.q.Chance(0.5), Seed: p.q.Rand.Uint64()}
 		p.q.Note("the power is lost: %+v", how)

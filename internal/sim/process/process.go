@@ -71,13 +71,13 @@ func (p *Process) Pause(until int64) {
 	p.paused = until
 	p.q.At(until, "goes on", func() {
 		if p.paused == until {
-			p.GoOn()
+			p.Resume()
 		}
 	})
 }
 
-// GoOn ends a pause. All events that became due run now, in order.
-func (p *Process) GoOn() {
+// Resume ends a pause. All events that became due run now, in order.
+func (p *Process) Resume() {
 	missed := p.missed
 	p.paused, p.missed = 0, nil
 	for _, f := range missed {

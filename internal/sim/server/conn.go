@@ -60,7 +60,7 @@ func (c *conn) read() {
 
 func (c *conn) Write(p []byte) (int, error) {
 	if !c.s.p.Dead {
-		c.client.Answer(p)
+		c.client.DeliverResponse(p)
 	}
 	return len(p), nil
 }

@@ -22,7 +22,7 @@ func (s *Server) watchFetch(r *wire.Request, req *kmsg.FetchRequest) {
 		ends := s.readableEnds(isolation, follows)
 		s.p.Later(wakingTime, "overdue", func() { overdue = ends })
 	})
-	s.OnAnswer(r, func(resp kmsg.Response) {
+	s.OnCompletion(r, func(resp kmsg.Response) {
 		s.w.Cancel(half)
 		if resp == nil {
 			return

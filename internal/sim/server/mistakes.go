@@ -12,8 +12,8 @@ type Mistakes struct {
 	LostWakeUps bool
 	// ForgetfulSessions occasionally drops a requested partition from a fetch session.
 	ForgetfulSessions bool
-	// AnswerBeforeCommit acknowledges a record as soon as the leader has written it.
-	AnswerBeforeCommit bool
+	// AckBeforeCommit acknowledges a record as soon as the leader has written it.
+	AckBeforeCommit bool
 }
 
 // mistakenPartition wraps a partition to inject the Mistakes.
@@ -37,7 +37,7 @@ func (p mistakenPartition) WatchEnd(w replica.Watcher) {
 }
 
 func (p mistakenPartition) Committed(offset int64, leaderEpoch int32) bool {
-	return p.s.Mistakes.AnswerBeforeCommit || p.Partition.Committed(offset, leaderEpoch)
+	return p.s.Mistakes.AckBeforeCommit || p.Partition.Committed(offset, leaderEpoch)
 }
 
 // forget changes a session request so that it removes its first partition again.

@@ -20,7 +20,7 @@ type node struct{ s *Server }
 func (n node) Image() *metadata.Image { return n.s.b.Image() }
 
 func (n node) Subscribe(fn func(metadata.Delta, *metadata.Image)) {
-	fn(n.Image().Everything(), n.Image())
+	fn(n.Image().FullDelta(), n.Image())
 	n.s.subscribers = append(n.s.subscribers, fn)
 }
 
@@ -46,7 +46,7 @@ func (n node) Partition(topic string, partition int32) (handlers.Partition, erro
 
 func (node) MoveReplica(string, int32, string) error { return errors.ErrUnsupported }
 
-func (node) ReplicaHeard(int32) {}
+func (node) RecordReplicaFetch(int32) {}
 
 func (node) Endpoint(_ *wire.Conn, b *metadata.BrokerInfo) (host string, port int32, ok bool) {
 	return "localhost", 9092 + b.ID, true
@@ -61,11 +61,11 @@ type preemptedPartition struct {
 	s *Server
 }
 
-func (p preemptedPartition) AppendTogether(rs []replica.AppendRequest, done []storage.Appended) {
+func (p preemptedPartition) AppendBatches(rs []replica.AppendRequest, done []storage.Appended) {
 	if w := p.s.w; rs[0].Verified != nil && w.Chance(descheduled) {
 		p.s.p.Sleep(w.Delay())
 	}
-	p.Partition.AppendTogether(rs, done)
+	p.Partition.AppendBatches(rs, done)
 }
 
 type preemptedGroups struct {

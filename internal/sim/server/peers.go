@@ -36,7 +36,7 @@ func (p *Peers) Request(node int32, r kmsg.Request, done func(kmsg.Response, err
 		p.p.Later(p.w.Delay(), "refused", func() { done(nil, clients.ErrDisconnected) })
 		return
 	}
-	cn.Ask(r, peerTimeout, func(resp kmsg.Response, err error) {
+	cn.Request(r, peerTimeout, func(resp kmsg.Response, err error) {
 		if err != nil && p.conns[node] == cn {
 			delete(p.conns, node)
 		}

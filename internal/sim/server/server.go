@@ -35,7 +35,7 @@ type Broker interface {
 type Server struct {
 	Mistakes Mistakes
 	// Sees, if set, is called with each request except Produce before its handler. It may modify the request, and call
-	// OnAnswer.
+	// OnCompletion.
 	Sees func(*wire.Request)
 	// Fetched is called with each successful partition of a consumer's fetch response, at the moment when the response is
 	// sent.
@@ -82,9 +82,9 @@ func (s *Server) intercept(r *wire.Request, handle func(*wire.Request)) {
 	handle(r)
 }
 
-// OnAnswer calls f with the response to a request, or with nil if its connection closes first.
-func (s *Server) OnAnswer(r *wire.Request, f func(kmsg.Response)) {
-	r.OnAnswer(func(a *wire.Answer) {
+// OnCompletion calls f with the response to a request, or with nil if its connection closes first.
+func (s *Server) OnCompletion(r *wire.Request, f func(kmsg.Response)) {
+	r.OnCompletion(func(a *wire.Completion) {
 		if s.p.Dead {
 			return
 		}

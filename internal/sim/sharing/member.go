@@ -61,7 +61,7 @@ func (m *member) fetch() {
 		Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: int32(k.partition)}}}}
 	req.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{{TopicID: topicID,
 		Partitions: []int32{int32(k.partition+1) % dataPartitions}}}
-	s.conn.Ask(req, memberTimeout, func(r kmsg.Response, err error) {
+	s.conn.Request(req, memberTimeout, func(r kmsg.Response, err error) {
 		resp := r.(*kmsg.ShareFetchResponse)
 		got := deliveries(resp)
 		switch {

@@ -36,8 +36,8 @@ type Config struct {
 
 // Faulty lists bugs that the simulation can inject.
 type Faulty struct {
-	// AnswerBeforeStored responds to acknowledgements before the share coordinator has stored them.
-	AnswerBeforeStored bool
+	// RespondBeforeStored responds to acknowledgements before the share coordinator has stored them.
+	RespondBeforeStored bool
 	// KeepOldLeaders makes new leaders read the state under an old epoch, so that earlier leaders aren't fenced.
 	KeepOldLeaders bool
 	// PruneTooMuch deletes the latest snapshots of the coordinators' log, too.

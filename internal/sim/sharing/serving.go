@@ -62,7 +62,7 @@ func (b *broker) seesFetch(r *wire.Request, k partitionKey, req *kmsg.ShareFetch
 		}
 	}
 	next = b.Later(int64(req.MaxWaitMillis)*events.Millisecond/2, "look", func() { look(0) })
-	b.server.OnAnswer(r, func(resp kmsg.Response) {
+	b.server.OnCompletion(r, func(resp kmsg.Response) {
 		w.Cancel(next)
 		if resp == nil {
 			return
@@ -78,7 +78,7 @@ func (b *broker) seesFetch(r *wire.Request, k partitionKey, req *kmsg.ShareFetch
 func (b *broker) seesAcknowledgement(r *wire.Request, k partitionKey, member string, a share.Acknowledgement) {
 	t, epoch := b.w.truth[k], b.data[k.partition].epoch
 	t.tried(a)
-	b.server.OnAnswer(r, func(r kmsg.Response) {
+	b.server.OnCompletion(r, func(r kmsg.Response) {
 		resp, _ := r.(*kmsg.ShareAcknowledgeResponse)
 		stored := resp != nil && resp.ErrorCode == 0 && resp.Topics[0].Partitions[0].ErrorCode == 0
 		b.w.Note("%s: broker %d, epoch %d: %v: %+v: stored %v", member, b.id, epoch, k, a, stored)

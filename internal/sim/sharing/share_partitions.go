@@ -98,7 +98,7 @@ func (s *states) Write(r *kmsg.WriteShareGroupStateRequest, done func(*kmsg.Writ
 	if w.cfg.Faulty.KeepOldLeaders {
 		row.LeaderEpoch = 0
 	}
-	if w.cfg.Faulty.AnswerBeforeStored {
+	if w.cfg.Faulty.RespondBeforeStored {
 		done(&kmsg.WriteShareGroupStateResponse{Topics: []kmsg.WriteShareGroupStateResponseTopic{{
 			Partitions: []kmsg.WriteShareGroupStateResponseTopicPartition{{}}}}})
 		done = func(*kmsg.WriteShareGroupStateResponse) {}

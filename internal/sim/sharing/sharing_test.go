@@ -27,7 +27,7 @@ func TestSharing_finds_what_is_broken_on_purpose(t *testing.T) {
 		seed   uint64
 		shows  []string
 	}{
-		{"SHARE-15 an acknowledgement is answered before it is stored", Faulty{AnswerBeforeStored: true}, 2,
+		{"SHARE-15 an acknowledgement is answered before it is stored", Faulty{RespondBeforeStored: true}, 2,
 			[]string{"Acknowledged"}},
 		{"SHARE-21 earlier leaders can still write", Faulty{KeepOldLeaders: true}, 32, []string{"Acknowledged"}},
 		{"too much of the coordinators' log is deleted", Faulty{PruneTooMuch: true}, 2,

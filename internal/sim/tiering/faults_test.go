@@ -150,7 +150,7 @@ func (r *run) transact(ctx context.Context) {
 
 func (r *run) transaction(cl *kgo.Client, producer string, n int) error {
 	const records = 4
-	txn := &history.Transaction{Name: producer, Begin: r.now(), CommitAsked: history.Never, End: history.Never}
+	txn := &history.Transaction{Name: producer, Begin: r.now(), CommitRequestedAt: history.Never, End: history.Never}
 	if err := cl.BeginTransaction(); err != nil {
 		return err
 	}
@@ -160,9 +160,9 @@ func (r *run) transaction(cl *kgo.Client, producer string, n int) error {
 			return err
 		}
 	}
-	end, outcome := kgo.TryAbort, history.Refused
+	end, outcome := kgo.TryAbort, history.Rejected
 	if n%3 > 0 {
-		end, outcome, txn.CommitAsked = kgo.TryCommit, history.Done, r.now()
+		end, outcome, txn.CommitRequestedAt = kgo.TryCommit, history.Done, r.now()
 	}
 	err := cl.EndTransaction(r.t.Context(), end)
 	if err == nil {

@@ -178,7 +178,7 @@ func (w *world) client(opts ...kgo.Opt) *kgo.Client {
 // node returns nil for a broker that isn't running.
 func (w *world) node(id int32) *cluster.Node {
 	if b := w.Broker(int(id)); b != nil {
-		for _, live := range b.Steered() {
+		for _, live := range b.ControlledBrokers() {
 			return live.Node()
 		}
 	}
