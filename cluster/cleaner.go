@@ -178,7 +178,7 @@ func (c *cleaner) work(ctx context.Context, i int, rounds *clock.Rounds) {
 			}
 		}
 		rounds.SetInterval(max(s.backoff, minBackoff))
-		rounds.Over(worked)
+		rounds.EndRound(worked)
 		worked = false
 		select {
 		case <-ctx.Done():
@@ -295,7 +295,7 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 	switch {
 	case err == nil:
 		c.runs.Add(1)
-		c.clock.Note(clock.Due{LogsCompacted: 1})
+		c.clock.RecordDue(clock.Due{LogsCompacted: 1})
 		c.lastMillis.Store(c.clock.NowMillis())
 		c.log.Debug("compacted log", "partition", l.Partition().String(), "from", r.FirstDirty, "to", r.CleanedTo,
 			"keys", r.Keys,

@@ -50,7 +50,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 		case <-ctx.Done():
 			return
 		case <-retain.C:
-			retain.Over(n.applyRetention(ctx) > 0)
+			retain.EndRound(n.applyRetention(ctx) > 0)
 		case <-checkpoint.timer.C:
 			if err := n.cfg.Manager.Checkpoint(); err != nil {
 				n.log.Error("cannot write recovery points; recovery after a crash will take longer", "error", err)
@@ -59,8 +59,8 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 		case <-producers.C:
 			now, expired := n.cfg.Clock.NowMillis(), 0
 			n.eachOpen(ctx, func(p *replica.Partition) { expired += p.OpenedLog().ExpireProducers(now) })
-			n.cfg.Clock.Note(clock.Due{ProducersExpired: expired})
-			producers.Over(expired > 0)
+			n.cfg.Clock.RecordDue(clock.Due{ProducersExpired: expired})
+			producers.EndRound(expired > 0)
 		case <-committed.timer.C:
 			if n.host.Replicated() { // a single replica needs no high watermark checkpoint
 				if err := n.cfg.Manager.CheckpointHighWatermarks(); err != nil {
@@ -73,7 +73,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 			if err != nil {
 				n.log.Error("cannot remove the files of deleted logs", "error", err)
 			}
-			deleted.Over(err == nil)
+			deleted.EndRound(err == nil)
 		case <-n.flushes.changed:
 		case <-flush.C:
 		}
@@ -126,7 +126,7 @@ func (n *Node) ApplyRetention(ctx context.Context) { n.applyRetention(ctx) }
 func (n *Node) applyRetention(ctx context.Context) (segments int) {
 	now := n.cfg.Clock.NowMillis()
 	n.eachOpen(ctx, func(p *replica.Partition) { segments += p.ApplyRetention(now) })
-	n.cfg.Clock.Note(clock.Due{SegmentsDeleted: segments})
+	n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	return segments
 }
 

@@ -35,7 +35,7 @@ func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbea
 		if len(unmatched) == 0 {
 			return
 		}
-		if matched, err = consumer.Match(unmatched, r.SubscribedTopicRegex, s.topics, c.Sees, wall); err != nil {
+		if matched, err = consumer.Match(unmatched, r.SubscribedTopicRegex, s.topics, c.CanDescribe, wall); err != nil {
 			fail(kerr.InvalidRegularExpression.Code, err.Error())
 			return
 		}

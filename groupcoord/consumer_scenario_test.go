@@ -92,7 +92,7 @@ func (d *driver) member(a scenario.Command) {
 	}
 	caller := Caller{ClientID: "c", ClientHost: "/127.0.0.1"}
 	if visible := a.Optional("sees"); visible != nil {
-		caller.Sees = func(topic string) bool { return slices.Contains(list(*visible), topic) }
+		caller.CanDescribe = func(topic string) bool { return slices.Contains(list(*visible), topic) }
 	}
 	var matched map[string]*consumer.Matches
 	for again := true; again; {
@@ -102,7 +102,8 @@ func (d *driver) member(a scenario.Command) {
 		})
 		if again = len(unmatched) > 0; again {
 			var err error
-			if matched, err = consumer.Match(unmatched, r.SubscribedTopicRegex, d.topics, caller.Sees, d.Now); err != nil {
+			if matched, err = consumer.Match(unmatched, r.SubscribedTopicRegex, d.topics, caller.CanDescribe,
+				d.Now); err != nil {
 				d.Event("%v", err)
 				return
 			}

@@ -27,7 +27,7 @@ func (s *Service) Rebalance(group, reason string) error {
 }
 
 // AwaitCommitted calls done once all earlier writes to the group's shard are committed. It writes nothing itself.
-func (s *Service) Settled(group string, done func(error)) {
+func (s *Service) AwaitCommitted(group string, done func(error)) {
 	err := s.runtime.Do(s.PartitionFor(group), func(_ *Shard, out *coord.Output) {
 		out.Write(coord.Write{Done: func(out *coord.Output, err error) { out.Reply(func() { done(err) }) }})
 	})

@@ -36,7 +36,7 @@ func TestSettled_WaitsForEarlierWrites(t *testing.T) {
 		w.logs[0].Hold()
 		w.OffsetCommit(Caller{}, commitRequest("g", "t", 0, 1), func(*kmsg.OffsetCommitResponse) {})
 		results := make(chan error, 2)
-		w.Settled("g", func(err error) { results <- err })
+		w.AwaitCommitted("g", func(err error) { results <- err })
 		synctest.Wait()
 		if len(results) > 0 {
 			t.Fatal("it returns before the commit")
@@ -44,7 +44,7 @@ func TestSettled_WaitsForEarlierWrites(t *testing.T) {
 		w.logs[0].Release()
 		testkit.Check(t, <-results)
 		w.Runtime().Unload(0)
-		w.Settled("g", func(err error) { results <- err })
+		w.AwaitCommitted("g", func(err error) { results <- err })
 		if err := <-results; !errors.Is(err, coord.ErrNotCoordinator) {
 			t.Errorf("on another broker, the error is %v", err)
 		}

@@ -269,7 +269,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			return
 		}
 		// No rebalance is needed (CGRP-29), but the new member ID is persisted so that it survives a coordinator failover.
-		record := groupRecord(g.id, groupImage{
+		record := groupRecord(g.id, groupMetadata{
 			protocolType: g.protocolType, protocol: g.protocol, generation: g.generation, leader: leader,
 			stateSinceWall: g.stateSinceWall, members: members, assignment: func(m *member) []byte { return m.assignment },
 		})

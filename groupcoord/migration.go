@@ -104,7 +104,7 @@ func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c 
 	if !ok || len(members) > s.maxSize() {
 		return false
 	}
-	record := groupRecord(id, groupImage{
+	record := groupRecord(id, groupMetadata{
 		protocolType: protocolTypeConsumer, protocol: &selected, generation: c.Generation, leader: members[0].id,
 		stateSinceWall: out.Wall, members: members, assignment: func(m *member) []byte { return m.assignment },
 	})

@@ -19,7 +19,7 @@ func TestClassicGroupOfOlderBrokerReplacesConsumerGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := &member{id: "new", protocols: []protocol{{"range", []byte(subscription([]string{"t"}, nil))}}}
-	records = append(records, groupRecord("g", groupImage{protocolType: protocolTypeConsumer, protocol: new("range"),
+	records = append(records, groupRecord("g", groupMetadata{protocolType: protocolTypeConsumer, protocol: new("range"),
 		generation: 1, leader: "new", members: []*member{m}, assignment: func(*member) []byte { return nil }}))
 	for i, r := range records {
 		if err := d.Machine.Replay(coord.Position{Offset: int64(i), ProducerID: -1}, r.Key, r.Value); err != nil {

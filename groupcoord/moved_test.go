@@ -158,7 +158,7 @@ func TestMoved_CGRP_41_CGRP_40_delayed_joins_move_to_the_new_coordinator(t *test
 func TestOffsetFetch_OFFS_01_waits_for_the_read_barrier(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		var asked []func(error)
-		w.ReadNewest(func(done func(error)) { asked = append(asked, done) })
+		w.SetReadBarrier(func(done func(error)) { asked = append(asked, done) })
 		answers := make(chan *kmsg.OffsetFetchResponse, 1)
 		fetch := func(version int16) {
 			r := kmsg.NewPtrOffsetFetchRequest()

@@ -126,7 +126,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 		g.computeSubscribedTopics()
 		g.transition(empty, out.Wall)
 		s.log.Debug("group is empty", "group", g.id, "generation", g.generation)
-		record := groupRecord(g.id, groupImage{protocolType: g.protocolType, generation: g.generation, leader: g.leader,
+		record := groupRecord(g.id, groupMetadata{protocolType: g.protocolType, generation: g.generation, leader: g.leader,
 			stateSinceWall: g.stateSinceWall})
 		s.writeGroup(out, g, record, nil, func(_ *coord.Output, err error) {
 			if err != nil {

@@ -45,8 +45,8 @@ func groupKey(group string) []byte {
 
 func groupTombstone(group string) coord.Record { return coord.Record{Key: groupKey(group)} }
 
-// groupImage holds the contents of a group metadata record.
-type groupImage struct {
+// groupMetadata holds the contents of a group metadata record.
+type groupMetadata struct {
 	protocolType   string
 	protocol       *string
 	generation     int32
@@ -57,7 +57,7 @@ type groupImage struct {
 	assignment func(*member) []byte
 }
 
-func groupRecord(group string, img groupImage) coord.Record {
+func groupRecord(group string, img groupMetadata) coord.Record {
 	v := kmsg.NewGroupMetadataValue()
 	v.Version = valueGroup
 	v.ProtocolType, v.Generation, v.Protocol, v.CurrentStateTimestamp = img.protocolType, img.generation, img.protocol,

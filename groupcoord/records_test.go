@@ -15,7 +15,7 @@ func FuzzDecodeRecord(f *testing.F) {
 	e := offsetRecord("g", "t", 1, &offset{offset: 5, leaderEpoch: -1, commitWall: 1, expireWall: 7})
 	f.Add(e.Key, e.Value)
 	m := &member{id: "m", clientID: "c", protocols: []protocol{{"range", []byte("x")}}, instanceID: new("i")}
-	g := groupRecord("g", groupImage{protocolType: "consumer", protocol: new("range"), generation: 3, leader: "m",
+	g := groupRecord("g", groupMetadata{protocolType: "consumer", protocol: new("range"), generation: 3, leader: "m",
 		members: []*member{m}, assignment: func(*member) []byte { return []byte("a") }})
 	f.Add(g.Key, g.Value)
 	f.Add([]byte{0, 3, 0, 1}, []byte{0, 0})
@@ -36,7 +36,7 @@ func TestRecords_OFFS_19_use_the_same_versions_as_Kafka(t *testing.T) {
 	}{
 		"offset":                {offsetRecord("g", "t", 0, &offset{expireWall: -1}), 1, 4},
 		"offset with an expiry": {offsetRecord("g", "t", 0, &offset{expireWall: 5}), 1, 1},
-		"group":                 {groupRecord("g", groupImage{}), 2, 3},
+		"group":                 {groupRecord("g", groupMetadata{}), 2, 3},
 	} {
 		if int(c.r.Key[1]) != c.key || int(c.r.Value[1]) != c.value {
 			t.Errorf("%s: key %d, value %d", name, c.r.Key[1], c.r.Value[1])

@@ -19,7 +19,7 @@ func (s *Shard) Membership(id string) *Membership {
 	if g == nil || !g.in(stable) || !g.usesConsumerProtocol() {
 		return nil
 	}
-	return &Membership{id, groupRecord(id, groupImage{protocolType: g.protocolType, protocol: g.protocol,
+	return &Membership{id, groupRecord(id, groupMetadata{protocolType: g.protocolType, protocol: g.protocol,
 		generation: g.generation, leader: g.leader, stateSinceWall: g.stateSinceWall, members: slices.Clone(g.members),
 		assignment: func(m *member) []byte { return m.assignment }})}
 }

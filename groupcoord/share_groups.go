@@ -31,13 +31,13 @@ type ShareDeps struct {
 	States ShareStates
 	// EndOffsets looks up the end offsets of partitions, as visible to consumers. Unavailable partitions are omitted from
 	// the result. It may query other brokers, and calls done exactly once.
-	Ends func(partitions []storage.TopicPartition, done func(map[storage.TopicPartition]int64))
-	Host coord.Host
+	EndOffsets func(partitions []storage.TopicPartition, done func(map[storage.TopicPartition]int64))
+	Host       coord.Host
 }
 
 // ServeShareGroups enables share groups. It must be called before the first request.
 func (s *Service) ServeShareGroups(deps ShareDeps) {
-	deps.Host = deps.Host.OrProcess()
+	deps.Host = deps.Host.OrDefault()
 	s.share = deps
 }
 

@@ -98,7 +98,7 @@ func newShareWorld() (*world, *shareStates) {
 }
 
 func (w *world) serveShares(states *shareStates) {
-	w.ServeShareGroups(ShareDeps{States: states, Ends: func(partitions []storage.TopicPartition,
+	w.ServeShareGroups(ShareDeps{States: states, EndOffsets: func(partitions []storage.TopicPartition,
 		done func(map[storage.TopicPartition]int64)) {
 		ends := map[storage.TopicPartition]int64{}
 		for _, tp := range partitions {

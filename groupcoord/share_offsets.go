@@ -109,7 +109,7 @@ func (s *Service) withLag(result *kmsg.ReadShareGroupStateSummaryResponse,
 			}
 		}
 	}
-	s.share.Ends(partitions, func(ends map[storage.TopicPartition]int64) {
+	s.share.EndOffsets(partitions, func(ends map[storage.TopicPartition]int64) {
 		topics := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, 0, len(result.Topics))
 		for i := range result.Topics {
 			t := &result.Topics[i]

@@ -11,9 +11,10 @@ import (
 
 // StreamsGroupHeartbeat handles a heartbeat of a streams group member. The caller is responsible for creating the
 // missing internal topics that are passed to done.
-func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.Answer) {
+func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatRequest,
+	done streams.HeartbeatCallback) {
 	if kafkaErr := streams.Check(r); kafkaErr != nil {
-		done(streams.Refusal(r, kafkaErr), nil)
+		done(streams.ErrorResponse(r, kafkaErr), nil)
 		return
 	}
 	err := s.runtime.Do(s.PartitionFor(r.Group), func(m *Shard, out *coord.Output) { m.streamsHeartbeat(out, c, r, done) })
@@ -24,10 +25,11 @@ func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatR
 
 // streamsHeartbeat looks up the request's group and passes the request to streams.Group.Heartbeat.
 func (s *Shard) streamsHeartbeat(out *coord.Output, c Caller, r *kmsg.StreamsGroupHeartbeatRequest,
-	done streams.Answer) {
+	done streams.HeartbeatCallback) {
 	g, kafkaErr := s.modernFor(out, modern.Streams, r.Group, r.MemberEpoch == 0)
 	if kafkaErr != nil {
-		resp := streams.Refusal(r, metadata.NewAPIError(kafkaErr, "%s", groupErrorMessage(kafkaErr, modern.Streams, r.Group)))
+		resp := streams.ErrorResponse(r, metadata.NewAPIError(kafkaErr, "%s",
+			groupErrorMessage(kafkaErr, modern.Streams, r.Group)))
 		out.Reply(func() { done(resp, nil) })
 		return
 	}

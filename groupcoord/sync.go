@@ -67,7 +67,7 @@ func (s *Shard) assign(out *coord.Output, g *group, r *kmsg.SyncGroupRequest) {
 		}
 	}
 	generation := g.generation
-	record := groupRecord(g.id, groupImage{
+	record := groupRecord(g.id, groupMetadata{
 		protocolType: g.protocolType, protocol: g.protocol, generation: generation, leader: g.leader,
 		stateSinceWall: g.stateSinceWall, members: g.members, assignment: func(m *member) []byte { return assignments[m.id] },
 	})

@@ -135,7 +135,7 @@ func (a *markersResponse) expire() {
 
 func (h *Handlers) markerCode(err error) int16 {
 	switch {
-	case errors.Is(err, txncoord.ErrGone):
+	case errors.Is(err, txncoord.ErrMarkerNotNeeded):
 		return kerr.UnknownTopicOrPartition.Code
 	case errors.Is(err, coord.ErrLoading), errors.Is(err, coord.ErrNotCoordinator):
 		return kerr.NotLeaderForPartition.Code

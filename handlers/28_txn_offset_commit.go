@@ -67,7 +67,7 @@ func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRe
 		}
 		h.addOrVerify(req.TransactionalID, txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 			[]storage.TopicPartition{tp}, rules.Adds(), func(codes []int16) {
-				code := rules.Refusal(codes[0])
+				code := rules.ErrorCode(codes[0])
 				if h.retriableDuringPromotion(codes[0]) != codes[0] {
 					code = kerr.CoordinatorLoadInProgress.Code
 				}

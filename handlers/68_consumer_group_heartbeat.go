@@ -32,7 +32,7 @@ func (h *Handlers) consumerGroupHeartbeat(r *wire.Request) {
 	}
 	caller := groupCaller(r)
 	if h.Authorizer != nil {
-		caller.Sees = func(topic string) bool { return h.mayTopic(r, kmsg.ACLOperationDescribe, topic) }
+		caller.CanDescribe = func(topic string) bool { return h.mayTopic(r, kmsg.ACLOperationDescribe, topic) }
 	}
 	isMember := req.MemberEpoch > 0
 	h.ConsumerGroups.ConsumerGroupHeartbeat(caller, req, func(resp *kmsg.ConsumerGroupHeartbeatResponse) {

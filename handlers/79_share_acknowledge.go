@@ -14,7 +14,7 @@ func (h *Handlers) shareAcknowledge(r *wire.Request) {
 	resp := req.ResponseKind().(*kmsg.ShareAcknowledgeResponse)
 	rejected := h.checkShareRequest(r, req.GroupID, req.MemberID)
 	if rejected == nil {
-		rejected = h.SharePartitions.Acknowledges(*req.GroupID, *req.MemberID, req.ShareSessionEpoch)
+		rejected = h.SharePartitions.ContinueForAcknowledge(*req.GroupID, *req.MemberID, req.ShareSessionEpoch)
 	}
 	if rejected != nil {
 		resp.ErrorCode = rejected.Code

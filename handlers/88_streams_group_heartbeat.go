@@ -18,7 +18,7 @@ import (
 func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupHeartbeatRequest)
 	if h.streamsOff() {
-		r.Reply(streams.Refusal(req, metadata.NewAPIError(kerr.UnsupportedVersion, "Streams groups are turned off.")))
+		r.Reply(streams.ErrorResponse(req, metadata.NewAPIError(kerr.UnsupportedVersion, "Streams groups are turned off.")))
 		return
 	}
 	var rejected *kerr.Error
@@ -30,7 +30,7 @@ func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 		rejected = kerr.CoordinatorLoadInProgress
 	}
 	if rejected != nil {
-		resp := streams.Refusal(req, metadata.NewAPIError(rejected, ""))
+		resp := streams.ErrorResponse(req, metadata.NewAPIError(rejected, ""))
 		resp.ErrorMessage = nil
 		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)

@@ -126,7 +126,7 @@ func askOn[R kmsg.Response](b *adminBroker, conn net.Conn, version int16, req km
 	testkit.Check(b.t, err)
 	resp := req.ResponseKind()
 	resp.SetVersion(version)
-	if _, err := testkit.ReadAnswer(conn, resp); err != nil {
+	if _, err := testkit.ReadResponse(conn, resp); err != nil {
 		b.t.Fatalf("the answer to %T v%d: %v", req, version, err)
 	}
 	return resp.(R)

@@ -20,7 +20,7 @@ func BenchmarkAuthorization(b *testing.B) {
 		"log.retention.check.interval.ms", "100")
 	k.create(1, "team-7-orders")
 	authorizer := acl.New(acl.Config{})
-	k.node.Subscribe(authorizer.Follow)
+	k.node.Subscribe(authorizer.ApplyDelta)
 	op := metadata.CreateACLs{}
 	for i := range 10_000 {
 		a := metadata.ACL{

@@ -167,7 +167,8 @@ func (w *willing) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest
 	done(with[*kmsg.DeleteShareGroupOffsetsResponse](r))
 }
 
-func (w *willing) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.Answer) {
+func (w *willing) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest,
+	done streams.HeartbeatCallback) {
 	done(r.ResponseKind().(*kmsg.StreamsGroupHeartbeatResponse), nil)
 }
 

@@ -46,12 +46,12 @@ func TestAuthorization_ACL_06_members_name_only_topics_that_they_may_describe(t 
 				application("hidden", offsetsTopic), "0"},
 		})
 		do[*kmsg.ConsumerGroupHeartbeatResponse](b.client, 1, consumer()())
-		if w.caller.Sees == nil || !w.caller.Sees("open") || w.caller.Sees("hidden") {
+		if w.caller.CanDescribe == nil || !w.caller.CanDescribe("open") || w.caller.CanDescribe("hidden") {
 			t.Error("a pattern of the client doesn't match just the topics that it may describe")
 		}
 		b.h.Authorizer = nil
 		do[*kmsg.ConsumerGroupHeartbeatResponse](b.client, 1, consumer()())
-		if w.caller.Sees != nil {
+		if w.caller.CanDescribe != nil {
 			t.Error("without an authorizer somebody asks which topics a pattern may match")
 		}
 	})

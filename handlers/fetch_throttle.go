@@ -13,7 +13,7 @@ func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	if !h.quotas.Limits(quota.Fetched) || r.Internal() {
 		return maxBytes
 	}
-	if most, ok := h.quotas.Most(quota.Fetched, quotaClient(r)); ok && most < float64(maxBytes) {
+	if most, ok := h.quotas.MaxBurst(quota.Fetched, quotaClient(r)); ok && most < float64(maxBytes) {
 		return int64(most)
 	}
 	return maxBytes
@@ -39,7 +39,7 @@ func (f *fetchCall) throttled() bool {
 	}
 	f.r.Charged()
 	f.h.quotas.Use(quota.Fetched, client, -bytes)
-	if most, ok := f.h.quotas.Most(quota.Fetched, client); ok && bytes > most &&
+	if most, ok := f.h.quotas.MaxBurst(quota.Fetched, client); ok && bytes > most &&
 		f.h.quotas.Use(quota.Fetched, client, 0) == 0 {
 		f.r.Throttle(f.h.quotas.Use(quota.Fetched, client, bytes))
 		return false

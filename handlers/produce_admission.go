@@ -87,7 +87,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 		var retried []storage.TopicPartition // a new slice, because the coordinator may still reference the old one
 		var openAgain []unverifiedBatch
 		for i, u := range open {
-			message, err := rules.Refusal(codes[i])
+			message, err := rules.BatchError(codes[i])
 			if message != "" {
 				err = &rowError{err, message}
 			}

@@ -17,7 +17,7 @@ func (h *Handlers) startQuotas() {
 			Size: time.Duration(h.Static.Int(prefix+".window.size.seconds")) * time.Second}
 	}
 	h.quotas = quota.New(windows("quota"), windows("controller.quota"), h.Now)
-	h.Metadata.Subscribe(h.quotas.Follow)
+	h.Metadata.Subscribe(h.quotas.ApplyDelta)
 }
 
 // Admit counts a new connection from an address. If the address exceeds its rate, it returns how long to wait before

@@ -23,7 +23,7 @@ func (h *Handlers) shareCoordinator(r *wire.Request) ShareStates {
 	if h.mayCluster(r, kmsg.ACLOperationClusterAction) {
 		return h.ShareCoordinator
 	}
-	rejected := sharecoord.Answer{Code: kerr.ClusterAuthorizationFailed.Code,
+	rejected := sharecoord.Result{Code: kerr.ClusterAuthorizationFailed.Code,
 		Message: kerr.ClusterAuthorizationFailed.Description}
 	return sharecoord.Requests{Do: func(ops []*sharecoord.Operation) {
 		for _, op := range ops {

@@ -8,7 +8,7 @@ import (
 // StreamsGroups is the part of the group coordinator that streams groups of KIP-1071 need (*groupcoord.Service). done
 // is called as in Groups.
 type StreamsGroups interface {
-	StreamsGroupHeartbeat(c GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.Answer)
+	StreamsGroupHeartbeat(c GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.HeartbeatCallback)
 	StreamsGroupDescribe(c GroupCaller, r *kmsg.StreamsGroupDescribeRequest, done func(*kmsg.StreamsGroupDescribeResponse))
 }
 

@@ -17,7 +17,8 @@ type needy struct {
 	missing []metadata.NewTopic
 }
 
-func (n needy) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.Answer) {
+func (n needy) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest,
+	done streams.HeartbeatCallback) {
 	resp := r.ResponseKind().(*kmsg.StreamsGroupHeartbeatResponse)
 	resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{
 		{StatusCode: statusMissingInternalTopics, StatusDetail: "lacks"}}

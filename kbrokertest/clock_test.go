@@ -106,7 +106,7 @@ func TestClock_COMPACT_03_a_log_is_compacted_after_its_lag(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)
 	cl := client(t, b, kgo.DefaultProduceTopic("t"))
-	testkit.MakeTopic(t, cl, "t", 1, 1, "cleanup.policy=compact", "segment.ms=60000", "min.compaction.lag.ms=3600000",
+	testkit.CreateTopic(t, cl, "t", 1, 1, "cleanup.policy=compact", "segment.ms=60000", "min.compaction.lag.ms=3600000",
 		"message.timestamp.type=LogAppendTime")
 	write := func(value string) { testkit.Produce(t, cl, kgo.KeyStringRecord("k", value)) }
 	write("old")

@@ -52,7 +52,7 @@ func byName() *kversion.Versions {
 
 func newClusterTopic(t *testing.T, cl *kgo.Client, name string, partitions int32) {
 	t.Helper()
-	testkit.MakeTopic(t, cl, name, partitions, 3, "min.insync.replicas=2")
+	testkit.CreateTopic(t, cl, name, partitions, 3, "min.insync.replicas=2")
 }
 
 // stableOffsets returns the last stable offsets of a topic's partitions.

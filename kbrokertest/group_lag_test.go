@@ -40,7 +40,7 @@ func TestMetrics_lag_of_remote_partitions(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Flag("http", "127.0.0.1:0"))
 	cl := clusterClient(t, c, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	ctx, adm := testContext(t), kadm.NewClient(cl)
-	testkit.MakeTopic(t, cl, "t", 3, 1) // each broker has one partition
+	testkit.CreateTopic(t, cl, "t", 3, 1) // each broker has one partition
 	committed := kadm.Offsets{}
 	for p := range int32(3) {
 		for range 5 + p {

@@ -159,7 +159,7 @@ func outcomeOf(t *testing.T, b *kbrokertest.Broker, req kmsg.Request) string {
 	}
 	testkit.Check(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
 	resp := req.ResponseKind()
-	if _, err := testkit.ReadAnswer(answer, resp); err != nil {
+	if _, err := testkit.ReadResponse(answer, resp); err != nil {
 		return "can't be read: " + err.Error()
 	}
 	if slices.Contains(codesIn(reflect.ValueOf(resp), nil), kerr.UnknownServerError.Code) {

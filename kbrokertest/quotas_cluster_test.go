@@ -19,7 +19,7 @@ func TestCluster_QUOTA_12_quotas_are_enforced_per_broker(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 2)
 	cl := clusterClient(t, c, kgo.ClientID("app"), kgo.MaxVersions(byName()))
 	admin := kadm.NewClient(cl)
-	testkit.MakeTopic(t, cl, "t", 2, 1)
+	testkit.CreateTopic(t, cl, "t", 2, 1)
 	var topics kadm.TopicDetails
 	until(t, "every broker knows the topic", func() bool {
 		ends, err := admin.ListEndOffsets(ctx, "t") // asks the leaders

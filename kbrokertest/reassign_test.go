@@ -20,7 +20,7 @@ func TestCluster_REPL_08_REPL_07_ADM_04_partitions_move_between_brokers(t *testi
 	ctx := testContext(t)
 	cl := clusterClient(t, c, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxVersions(byName()))
 	admin := kadm.NewClient(cl)
-	testkit.MakeTopic(t, cl, "t", 1, 1, "min.insync.replicas=2")
+	testkit.CreateTopic(t, cl, "t", 1, 1, "min.insync.replicas=2")
 	written := 0
 	write := func() {
 		t.Helper()

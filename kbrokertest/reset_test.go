@@ -42,11 +42,11 @@ func testReset(t *testing.T, opts ...kbrokertest.Option) {
 	admin := kadm.NewClient(cl)
 	four := "4"
 	for range 3 {
-		testkit.MakeTopic(t, cl, "made", -1, -1)
+		testkit.CreateTopic(t, cl, "made", -1, -1)
 		if _, err := admin.DeleteTopic(ctx, "made"); err != nil {
 			t.Fatal(err)
 		}
-		testkit.MakeTopic(t, cl, "made", 5, 1)
+		testkit.CreateTopic(t, cl, "made", 5, 1)
 		change := []kadm.AlterConfig{{Name: "log.cleaner.threads", Value: &four}}
 		if _, err := admin.AlterBrokerConfigs(ctx, change); err != nil {
 			t.Fatal(err)

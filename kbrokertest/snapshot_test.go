@@ -89,7 +89,7 @@ func testSnapshot(t *testing.T, b steered, addrs ...string) []byte {
 			testkit.Transact(t, transactional, kgo.TryCommit, kgo.StringRecord(value))
 		}
 	}
-	testkit.MakeTopic(t, producer, "made", 4, -1)
+	testkit.CreateTopic(t, producer, "made", 4, -1)
 	produce(3, "before")
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("orders", 0, 2, -1)

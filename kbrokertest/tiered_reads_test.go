@@ -89,8 +89,8 @@ func TestRequestsWaitForASlowStoreAndOthersDoNot_FETCH_36_LOFF_12(t *testing.T) 
 
 	release()
 	fetched, listed := pipelined[0].ResponseKind(), pipelined[1].ResponseKind()
-	testkit.Must(testkit.ReadAnswer(conn, fetched))
-	testkit.Must(testkit.ReadAnswer(conn, listed))
+	testkit.Must(testkit.ReadResponse(conn, fetched))
+	testkit.Must(testkit.ReadResponse(conn, listed))
 	if !bytes.Contains(fetched.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches, []byte(segmentValue(0))) ||
 		listed.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset != 1 {
 		t.Errorf("%+v\n%+v", fetched, listed)

@@ -43,7 +43,7 @@ func (c *Control) MakeTopics(t testing.TB, topics ...NewTopic) []TopicInfo {
 // CreateTopics creates topics, with configs and records. Existing topics are left unchanged.
 func (c *Control) CreateTopics(t testing.TB, topics ...NewTopic) []TopicInfo {
 	t.Helper()
-	created, err := c.c.MakeTopics(t.Context(), topics)
+	created, err := c.c.CreateTopics(t.Context(), topics)
 	check(t, err)
 	return created
 }

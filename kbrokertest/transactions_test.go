@@ -174,8 +174,8 @@ func TestTransactions_TXN_30_many_partitions_and_groups_end_together(t *testing.
 		t.Run(c.name, func(t *testing.T) {
 			b := kbrokertest.Start(t)
 			k := c.kit(t, b)
-			testkit.MakeTopic(t, k.cl, "t", 12, 1)
-			testkit.MakeTopic(t, k.cl, "u", 3, 1)
+			testkit.CreateTopic(t, k.cl, "t", 12, 1)
+			testkit.CreateTopic(t, k.cl, "u", 3, 1)
 			w := k.init("x", 60000)
 			var want []string
 			for i := range int32(12) {
@@ -222,7 +222,7 @@ func TestTransactions_TXN_36_TXN_27_open_transaction_continues_on_a_new_connecti
 	dir := t.TempDir()
 	b := kbrokertest.Start(t, kbrokertest.Dir(dir))
 	k := secondProtocol(t, b)
-	testkit.MakeTopic(t, k.cl, "t", 1, 1)
+	testkit.CreateTopic(t, k.cl, "t", 1, 1)
 	w := k.init("x", 60000)
 	testkit.Check(t, k.send(&w, "t", 0, "before"))
 	b.Stop()
@@ -251,8 +251,8 @@ func TestTransactions_TXN_36_TXN_27_open_transaction_continues_on_a_new_connecti
 func TestTransactions_TXN_23_deleted_topic_does_not_block_completion(t *testing.T) {
 	b := kbrokertest.Start(t)
 	k := secondProtocol(t, b)
-	testkit.MakeTopic(t, k.cl, "t", 1, 1)
-	testkit.MakeTopic(t, k.cl, "gone", 2, 1)
+	testkit.CreateTopic(t, k.cl, "t", 1, 1)
+	testkit.CreateTopic(t, k.cl, "gone", 2, 1)
 	w := k.init("x", 60000)
 	testkit.Check(t, k.send(&w, "t", 0, "a"))
 	w.sequence = 0
@@ -270,7 +270,7 @@ func TestTransactions_TXN_23_deleted_topic_does_not_block_completion(t *testing.
 func TestTransactions_TXN_23_the_offsets_topic_is_deleted(t *testing.T) {
 	b := kbrokertest.Start(t)
 	k := secondProtocol(t, b)
-	testkit.MakeTopic(t, k.cl, "t", 1, 1)
+	testkit.CreateTopic(t, k.cl, "t", 1, 1)
 	w := k.init("x", 60000)
 	testkit.Check(t, k.commit(w, "g", "t", 0))
 	if _, err := kadm.NewClient(k.cl).DeleteTopic(t.Context(), "__consumer_offsets"); err != nil {
@@ -283,7 +283,7 @@ func TestTransactions_TXN_23_the_offsets_topic_is_deleted(t *testing.T) {
 func TestTransactions_TXN_25_TXN_10_timed_out_transaction_is_aborted_and_its_producer_fenced(t *testing.T) {
 	b := kbrokertest.Start(t)
 	k := secondProtocol(t, b)
-	testkit.MakeTopic(t, k.cl, "t", 1, 1)
+	testkit.CreateTopic(t, k.cl, "t", 1, 1)
 	w := k.init("x", 50)
 	testkit.Check(t, k.send(&w, "t", 0, "a"))
 	until(t, "the last stable offset has moved on",
@@ -309,7 +309,7 @@ func TestTransactions_TXN_30_thousands_of_partitions(t *testing.T) {
 	const partitions = 3000
 	b := kbrokertest.Start(t)
 	k := firstProtocol(t, b)
-	testkit.MakeTopic(t, k.cl, "t", partitions, 1)
+	testkit.CreateTopic(t, k.cl, "t", partitions, 1)
 	w := k.init("x", 60000)
 	all := make([]int32, partitions)
 	for i := range all {
@@ -360,7 +360,7 @@ func TestTransactions_TXN_20_a_late_record_leaves_no_transaction_open(t *testing
 		t.Run(name, func(t *testing.T) {
 			b := kbrokertest.Start(t)
 			k := kit(t, b)
-			testkit.MakeTopic(t, k.cl, "t", 1, 1)
+			testkit.CreateTopic(t, k.cl, "t", 1, 1)
 			w := k.init("x", 60000)
 			testkit.Check(t, k.add(w, "t", 0))
 			testkit.Check(t, k.send(&w, "t", 0, "a"))
@@ -391,7 +391,7 @@ func TestCFGB_15_transaction_settings(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.Set("transactional.id.expiration.ms", "1"),
 			kbrokertest.Set("transaction.remove.expired.transaction.cleanup.interval.ms", "5"))
 		k := secondProtocol(t, b)
-		testkit.MakeTopic(t, k.cl, "t", 1, 1)
+		testkit.CreateTopic(t, k.cl, "t", 1, 1)
 		w := k.init("x", 60000)
 		until(t, "the id is forgotten", func() bool { return k.describe("x").ErrorCode == kerr.TransactionalIDNotFound.Code })
 		if err := k.add(w, "t", 0); !errors.Is(err, kerr.InvalidProducerIDMapping) {
@@ -423,7 +423,7 @@ func TestCFGB_15_transaction_settings(t *testing.T) {
 func TestTransactions_TXN_34_are_shown_in_metrics(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Flag("http", "127.0.0.1:0"))
 	k := secondProtocol(t, b)
-	testkit.MakeTopic(t, k.cl, "t", 1, 1)
+	testkit.CreateTopic(t, k.cl, "t", 1, 1)
 	k.init("idle", 60000)
 	w := k.init("x", 60000)
 	testkit.Check(t, k.send(&w, "t", 0, "a"))

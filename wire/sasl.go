@@ -98,7 +98,7 @@ func (l *saslSession) request(frame []byte, now time.Time) error {
 		l.reauthenticatedAt = now
 		return c.handleRequest(frame, now, l.handshake)
 	}
-	if now.After(c.Session().Ends) {
+	if now.After(c.Session().ExpiresAt) {
 		l.sasl.Expired.Add(1)
 		return errSessionExpired
 	}
@@ -208,16 +208,16 @@ func (l *saslSession) token(token []byte, now time.Time) (challenge []byte, life
 	}
 	before := c.Session()
 	if before.Mechanism != "" && before.Principal != done.Principal {
-		return nil, 0, sasl.Refuse("Cannot change principals during re-authentication from %s: %s",
+		return nil, 0, sasl.ClientError("Cannot change principals during re-authentication from %s: %s",
 			dottedPrincipal(before.Principal),
 			dottedPrincipal(done.Principal))
 	}
 	session := *before
 	session.Principal, session.Mechanism, session.Token = done.Principal, l.mechanism, done.Token
-	session.Ends = time.Time{}
+	session.ExpiresAt = time.Time{}
 	lifetime, limited := l.sasl.Lifetime(l.mechanism, done, now)
 	if limited {
-		session.Ends = now.Add(lifetime)
+		session.ExpiresAt = now.Add(lifetime)
 	}
 	c.session.Store(&session)
 	l.sasl.Succeeded.Add(1)

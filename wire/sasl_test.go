@@ -28,11 +28,11 @@ func (byName) Next(token []byte, now time.Time) ([]byte, *sasl.Login, error) {
 	case "more":
 		return []byte("who?"), nil, nil
 	case "nobody":
-		return nil, nil, sasl.Refuse("nobody is nobody")
+		return nil, nil, sasl.ClientError("nobody is nobody")
 	default:
 		l := &sasl.Login{Principal: auth.User(name)}
 		if d, err := time.ParseDuration(left); err == nil {
-			l.Ends = now.Add(d)
+			l.ExpiresAt = now.Add(d)
 		}
 		return []byte("hello"), l, nil
 	}

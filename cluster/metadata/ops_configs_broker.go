@@ -117,7 +117,7 @@ func (a *alteration) checkBrokerConsistency(next map[string]string) *APIError {
 	}
 	after, err := a.effectiveConfig(next)
 	if err == nil {
-		err = after.CheckTogether()
+		err = after.CrossValidate()
 	}
 	if err != nil {
 		return NewAPIError(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), config.Origin{}.String()+": "))

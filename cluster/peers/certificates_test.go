@@ -20,7 +20,7 @@ func signed(ca *testkit.Certificate, until time.Time, names []string, usages ...
 }
 
 func TestCertificates_which_ones_are_accepted_and_why_not(t *testing.T) {
-	ca, other := testkit.Authority("ca"), testkit.Authority("ca")
+	ca, other := testkit.NewCA("ca"), testkit.NewCA("ca")
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Certificate)
 	soon := time.Now().Add(time.Hour)
@@ -60,7 +60,7 @@ func TestCertificates_which_ones_are_accepted_and_why_not(t *testing.T) {
 func TestCertificates_renewed_files_are_read_and_expiry_is_logged(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		ca := testkit.Authority("ca")
+		ca := testkit.NewCA("ca")
 		caFile, _ := ca.Save(t, dir)
 		certFile, keyFile := filepath.Join(dir, "node.pem"), filepath.Join(dir, "node.key")
 		save := func(until time.Time) *x509.Certificate {

@@ -20,7 +20,7 @@ import (
 // People copy PEM files and save them in the encodings that editors and shells produce.
 func TestCertificates_in_the_forms_in_which_text_is_saved(t *testing.T) {
 	dir := t.TempDir()
-	ca := testkit.Authority("ca")
+	ca := testkit.NewCA("ca")
 	caFile, _ := ca.Save(t, dir)
 	certFile, keyFile := testkit.Certify(ca, "node", x509.Certificate{}).Save(t, dir)
 	utf16 := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder()
@@ -65,12 +65,12 @@ func TestKey_is_long_enough_or_rejected(t *testing.T) {
 // TestCertificates_given_ones uses loopback and the system's clock, by which certificates are checked.
 func TestCertificates_given_ones(t *testing.T) {
 	dir := t.TempDir()
-	ca := testkit.Authority("ca")
+	ca := testkit.NewCA("ca")
 	caFile, _ := ca.Save(t, dir)
 	all := onLoopback(t, 3, func(id int32) (Config, Handler) {
 		signer := ca
 		if id == 2 {
-			signer = testkit.Authority("ca") // the same name, another key
+			signer = testkit.NewCA("ca") // the same name, another key
 		}
 		certFile, keyFile := testkit.Certify(signer, fmt.Sprint("node", id), x509.Certificate{}).Save(t, dir)
 		return Config{CertFile: certFile, KeyFile: keyFile, CAFile: caFile}, &recorder{}

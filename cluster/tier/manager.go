@@ -118,7 +118,7 @@ func eachRound(ctx context.Context, rounds *clock.Rounds, work func(context.Cont
 		case <-ctx.Done():
 			return
 		case <-rounds.C:
-			rounds.Over(work(ctx))
+			rounds.EndRound(work(ctx))
 		}
 	}
 }
@@ -209,14 +209,14 @@ func (m *Manager) expire(ctx context.Context, p *replica.Partition) (moved bool,
 	if err := m.advanceLogStart(ctx, p, v.LeaderEpoch, start); err != nil {
 		return false, err
 	}
-	m.cfg.Clock.Note(clock.Due{SegmentsDeleted: segments})
+	m.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	return true, nil
 }
 
 // retainLocal applies local retention, and reports whether that deleted a segment.
 func (m *Manager) retainLocal(p *replica.Partition) bool {
 	segments := p.ApplyRetention(m.cfg.Clock.NowMillis())
-	m.cfg.Clock.Note(clock.Due{SegmentsDeleted: segments})
+	m.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	return segments > 0
 }
 

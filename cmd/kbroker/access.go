@@ -43,7 +43,7 @@ type access struct {
 // newAccess uses the Kafka client properties in file, or else the first user of --user and --user-file.
 func newAccess(cfg *config.Config, file string) (access, error) {
 	a := access{listeners: cfg.Listeners, listenersUnknown: isDefault(cfg, "listen") && !isDefault(cfg, "http"),
-		tls: func(address string) *tls.Config { return askingTLS(cfg, address) }}
+		tls: func(address string) *tls.Config { return clientTLS(cfg, address) }}
 	if file != "" {
 		if err := a.read(file); err != nil {
 			return a, usageError{fmt.Errorf("--command-config: %w", err)}

@@ -27,7 +27,7 @@ func TestClusterSpread_authenticates(t *testing.T) {
 	}
 	const scram = `sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" `
 	plain := strings.NewReplacer("scram.Scram", "plain.Plain").Replace(scram)
-	trust := "ssl.truststore.type=PEM\nssl.truststore.location=" + filepath.ToSlash(tlskeys.AuthorityIn(dir))
+	trust := "ssl.truststore.type=PEM\nssl.truststore.location=" + filepath.ToSlash(tlskeys.CAFileIn(dir))
 	const good = "Existing topics need no change."
 	for _, c := range []struct {
 		name, says string

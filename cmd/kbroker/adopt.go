@@ -105,7 +105,7 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 	}
 	o.Meter = progress.Start(p.errOut, "adopt", progress.Bytes)
 	defer o.Meter.Close()
-	o.Out, o.Logger = o.Meter.Beside(p.out), adoptLogger(cfg, o.Meter.Beside(p.errOut))
+	o.Out, o.Logger = o.Meter.LineWriter(p.out), adoptLogger(cfg, o.Meter.LineWriter(p.errOut))
 	_, err = adopt.Run(cmd.Context(), o)
 	return err
 }

@@ -214,7 +214,7 @@ func printList(out io.Writer, heading string, lines []string) {
 
 // newBackupClient returns a client for the broker at --http, with the first user of --user.
 func newBackupClient(cfg *config.Config, wait time.Duration) (*backup.Client, error) {
-	address, err := addressToAsk(cfg, nil)
+	address, err := brokerURL(cfg, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +224,7 @@ func newBackupClient(cfg *config.Config, wait time.Duration) (*backup.Client, er
 	}
 	user, password := cfg.FirstUser()
 	// No proxy is used, because the broker is on this machine or in its network.
-	transport := &http.Transport{TLSClientConfig: askingTLS(cfg, parsed.Host), MaxIdleConnsPerHost: backup.Workers + 1}
+	transport := &http.Transport{TLSClientConfig: clientTLS(cfg, parsed.Host), MaxIdleConnsPerHost: backup.Workers + 1}
 	return &backup.Client{URL: address, HTTP: &http.Client{Transport: transport}, User: user, Password: string(password),
 		Wait: wait}, nil
 }

@@ -56,13 +56,13 @@ func (p program) clusterStatusCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			address, err := addressToAsk(cfg, args)
+			address, err := brokerURL(cfg, args)
 			if err != nil {
 				return err
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			status, raw, err := askCluster(ctx, cfg, address)
+			status, raw, err := fetchClusterStatus(ctx, cfg, address)
 			if err != nil {
 				return err
 			}
@@ -82,8 +82,8 @@ func (p program) clusterStatusCommand() *cobra.Command {
 	return cmd
 }
 
-// askCluster requests the status of a broker's cluster. It also returns the response's JSON.
-func askCluster(ctx context.Context, cfg *config.Config, broker string) (
+// fetchClusterStatus requests the status of a broker's cluster. It also returns the response's JSON.
+func fetchClusterStatus(ctx context.Context, cfg *config.Config, broker string) (
 	status httpapi.ClusterStatus, raw []byte, err error) {
 	url := broker + "/cluster"
 	code, raw, err := get(ctx, cfg, url, maxStatusBytes)
@@ -112,7 +112,7 @@ func get(ctx context.Context, cfg *config.Config, url string, limit int64) (stat
 func send(cfg *config.Config, request *http.Request, limit int64) (status int, body []byte, err error) {
 	// No proxy: the broker is on this machine or in its network.
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
-		TLSClientConfig: askingTLS(cfg, request.URL.Host)}}
+		TLSClientConfig: clientTLS(cfg, request.URL.Host)}}
 	response, err := client.Do(request)
 	if errors.Is(err, io.EOF) {
 		return 0, nil, fmt.Errorf("%s closed the connection without a response. Either the broker has exited, or this "+

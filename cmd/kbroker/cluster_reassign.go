@@ -154,14 +154,14 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 		return err
 	}
 	in.listenersUnknown = in.listenersUnknown || len(args) > 0 && isDefault(cfg, "listen")
-	address, err := addressToAsk(cfg, args)
+	address, err := brokerURL(cfg, args)
 	if err != nil {
 		return err
 	}
 	readStatus := func(ctx context.Context) (httpapi.ClusterStatus, error) {
 		ctx, cancel := context.WithTimeout(ctx, clusterStatusTimeout)
 		defer cancel()
-		status, _, err := askCluster(ctx, cfg, address)
+		status, _, err := fetchClusterStatus(ctx, cfg, address)
 		return status, err
 	}
 	status, err := readStatus(cmd.Context())
@@ -195,7 +195,7 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 	})
 	o.Meter = progress.Start(p.errOut, "copied", progress.Bytes)
 	defer o.Meter.Close()
-	o.Out = o.Meter.Beside(p.out)
+	o.Out = o.Meter.LineWriter(p.out)
 	return run(cmd.Context(), o)
 }
 

@@ -242,7 +242,7 @@ func (p program) healthCommand() *cobra.Command {
 				// The Kafka port opens only when the broker is ready.
 				return checkKafkaListener(ctx, cfg, cfg.Listeners[0])
 			}
-			address, err := addressToAsk(cfg, args)
+			address, err := brokerURL(cfg, args)
 			if err != nil {
 				return err
 			}

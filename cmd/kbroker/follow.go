@@ -234,7 +234,7 @@ func callFollow(cmd *cobra.Command, method, path string, argument, result any) (
 	if err != nil {
 		return nil, err
 	}
-	broker, err := addressToAsk(cfg, nil)
+	broker, err := brokerURL(cfg, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -26,8 +26,8 @@ func oneAddress(cmd *cobra.Command, args []string) error {
 	return noArguments(cmd, args)
 }
 
-// addressToAsk returns the URL of a broker's HTTP listener, from the command's argument or else from --http.
-func addressToAsk(cfg *config.Config, args []string) (string, error) {
+// brokerURL returns the URL of a broker's HTTP listener, from the command's argument or else from --http.
+func brokerURL(cfg *config.Config, args []string) (string, error) {
 	address, scheme := cfg.HTTP, schemeOf(cfg, "")
 	if len(args) > 0 {
 		scheme = schemeOf(cfg, args[0])
@@ -86,7 +86,7 @@ func checkKafkaListener(ctx context.Context, cfg *config.Config, listener config
 		}
 	}
 	if listener.Protocol.TLS() {
-		conn = tls.Client(conn, askingTLS(cfg, address))
+		conn = tls.Client(conn, clientTLS(cfg, address))
 	}
 	request := kmsg.NewPtrApiVersionsRequest()
 	response, err := exchange(conn, "kbroker-healthcheck", request)

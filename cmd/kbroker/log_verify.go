@@ -50,7 +50,7 @@ func (p program) logVerifyCommand() *cobra.Command {
 				meter.Expect(logBytes(args[0]))
 				o.Checked = meter.Add
 			}
-			out := bufio.NewWriter(meter.Beside(p.out))
+			out := bufio.NewWriter(meter.LineWriter(p.out))
 			write := inspect.WriteFindings(out, asJSON)
 			o.Found = func(f inspect.Finding) error {
 				if quiet && f.Severity == inspect.Note {

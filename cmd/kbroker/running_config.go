@@ -23,7 +23,7 @@ const settingsTimeout = 5 * time.Second
 // that is the service's configuration. If running is set, it is fetched from the broker at --http. Otherwise it is
 // computed from the command line.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
-	if !meansService(cmd) {
+	if !targetsService(cmd) {
 		cfg, err := config.Load(cmd.Flags())
 		if err != nil {
 			return httpapi.Settings{}, err
@@ -71,7 +71,7 @@ func settingsOf(cfg *config.Config, all bool) httpapi.Settings {
 func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi.Settings, err error) {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
-	address, err := addressToAsk(cfg, nil)
+	address, err := brokerURL(cfg, nil)
 	if err != nil {
 		return s, err
 	}

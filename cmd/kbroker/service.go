@@ -22,10 +22,10 @@ var serviceDir = "/etc/kbroker"
 // serviceEnvironment holds the variables that packaging/kbroker.service sets before it reads its EnvironmentFile.
 var serviceEnvironment = []string{"KBROKER_PROFILE=production"}
 
-// meansService reports whether a command refers to the systemd service.
+// targetsService reports whether a command refers to the systemd service.
 //
 // That is the case if kbroker is installed from an OS package, and no broker flag or environment variable is set.
-func meansService(cmd *cobra.Command) bool {
+func targetsService(cmd *cobra.Command) bool {
 	if _, err := os.Stat(filepath.Join(serviceDir, "server.properties")); errors.Is(err, fs.ErrNotExist) {
 		return false
 	}

@@ -44,7 +44,7 @@ func (p program) statusCommand() *cobra.Command {
 				return err
 			}
 			r := report{log: "its log"}
-			if len(args) == 0 && meansService(cmd) {
+			if len(args) == 0 && targetsService(cmd) {
 				r.log = "journalctl -u kbroker"
 				// If this user can't read the service's files, the default address is used.
 				if ofService, err := serviceConfig(); err == nil {
@@ -53,7 +53,7 @@ func (p program) statusCommand() *cobra.Command {
 					r.problem("the service's configuration is invalid", oneLine(err))
 				}
 			}
-			address, err := addressToAsk(cfg, args)
+			address, err := brokerURL(cfg, args)
 			if err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 		}
 		return
 	}
-	cluster, _, err := askCluster(ctx, cfg, address) // older versions serve only this endpoint
+	cluster, _, err := fetchClusterStatus(ctx, cfg, address) // older versions serve only this endpoint
 	if known {
 		r.ofBroker(self, nodeName(cluster, cluster.Node))
 	}

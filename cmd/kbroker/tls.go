@@ -13,13 +13,13 @@ import (
 
 const plainHTTP, encryptedHTTP = "http://", "https://"
 
-// askingTLS returns the TLS configuration with which commands connect to a broker. On loopback any certificate is
+// clientTLS returns the TLS configuration with which commands connect to a broker. On loopback any certificate is
 // accepted, because the broker's CA is often known only to its clients. Elsewhere the certificate is verified against
 // the system's CAs (or those in $SSL_CERT_FILE) and the CA that --tls generated in the data directory.
-func askingTLS(cfg *config.Config, address string) *tls.Config {
+func clientTLS(cfg *config.Config, address string) *tls.Config {
 	host, _, _ := net.SplitHostPort(address)
 	client := &tls.Config{ServerName: host, InsecureSkipVerify: config.IsLoopback(host)}
-	if ca, err := os.ReadFile(tlskeys.AuthorityIn(cfg.DataDirs[0])); err == nil && !client.InsecureSkipVerify {
+	if ca, err := os.ReadFile(tlskeys.CAFileIn(cfg.DataDirs[0])); err == nil && !client.InsecureSkipVerify {
 		if client.RootCAs, err = x509.SystemCertPool(); err != nil {
 			client.RootCAs = x509.NewCertPool()
 		}

@@ -73,9 +73,9 @@ const tableKeys = 20
 func startLoad(t *testing.T, addrs string, replicas int16) *load {
 	c := client(t, addrs)
 	admin := kadm.NewClient(c)
-	testkit.MakeTopic(t, c, "plain", partitions, replicas)
-	testkit.MakeTopic(t, c, "txn", partitions, replicas)
-	testkit.MakeTopic(t, c, "table", 1, replicas, "cleanup.policy=compact", "segment.ms=300",
+	testkit.CreateTopic(t, c, "plain", partitions, replicas)
+	testkit.CreateTopic(t, c, "txn", partitions, replicas)
+	testkit.CreateTopic(t, c, "table", 1, replicas, "cleanup.policy=compact", "segment.ms=300",
 		"min.cleanable.dirty.ratio=0.01")
 	l := &load{promises: promises{plain: map[string]bool{}, committed: map[string]bool{}}}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -48,7 +48,7 @@ func holds(t testing.TB, b *proc.Broker, want []string, options ...kgo.Opt) {
 func shop(t testing.TB) (*proc.Broker, *kgo.Client) {
 	b := proc.Start(t, flags()...)
 	c := client(t, b.Addr, kgo.ProducerBatchMaxBytes(32<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	testkit.MakeTopic(t, c, "orders", 2, 1, "max.message.bytes=33554432")
+	testkit.CreateTopic(t, c, "orders", 2, 1, "max.message.bytes=33554432")
 	return b, c
 }
 

@@ -67,7 +67,7 @@ func TestSecuredCluster(t *testing.T) {
 	ca := awaitOneCA(t, c.Nodes)
 	producer := client(t, c.Addrs(), credentials(ca, "admin", "admins-secret")...)
 	adminClient := kadm.NewClient(producer)
-	testkit.MakeTopic(t, producer, "orders", 1, 3)
+	testkit.CreateTopic(t, producer, "orders", 1, 3)
 	testkit.Must(adminClient.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "ann",
 		Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "anns-secret"}}))
 	testkit.Must(adminClient.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:ann").AllowHosts("*").Topics("orders").

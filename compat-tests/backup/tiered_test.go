@@ -24,7 +24,7 @@ func tieredFlags(store string) []string {
 // fillTier creates the topic orders with one segment per record, and waits until four of the five are only in the tier.
 func fillTier(t *testing.T, addr string, replicas int16) (values []string) {
 	c := client(t, addr, kgo.ProducerBatchCompression(kgo.NoCompression()))
-	testkit.MakeTopic(t, c, "orders", 1, replicas, "remote.storage.enable=true", "segment.bytes=1048576",
+	testkit.CreateTopic(t, c, "orders", 1, replicas, "remote.storage.enable=true", "segment.bytes=1048576",
 		"local.retention.bytes=1")
 	values = produce(t, c, 5, 600<<10)
 	awaitLocalStart(t, addr, 4)

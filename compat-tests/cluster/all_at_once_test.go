@@ -27,7 +27,7 @@ func TestAllAtOnce_REPL_14_nothing_acknowledged_is_lost(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			nodes := start(t, "--durability", c.durability)
-			testkit.MakeTopic(t, client(t, nodes), "t", 6, 3)
+			testkit.CreateTopic(t, client(t, nodes), "t", 6, 3)
 			l := startLoad(t, nodes, "t", c.opts...)
 			for range 2 {
 				awaitWell(t, nodes)

@@ -192,7 +192,7 @@ func node(s httpapi.ClusterStatus, id int32) *httpapi.NodeStatus {
 func TestStatus_REPL_05_REPL_10_a_broker_that_is_killed_and_comes_back(t *testing.T) {
 	c := start(t)
 	adm := kadm.NewClient(client(t, c))
-	testkit.MakeTopic(t, client(t, c), "t", 6, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 6, 3)
 	awaitWell(t, c)
 	wantStatus(t, c.Nodes[0], 0, "partitions 6, under-replicated 0, under min.insync.replicas 0, offline 0")
 	c.Nodes[2].Kill()
@@ -227,7 +227,7 @@ func TestStatus_REPL_05_REPL_10_a_broker_that_is_killed_and_comes_back(t *testin
 // docs/running/operations.md: a rolling restart. Producers get no error, and leaders are spread again at the end.
 func TestRollingRestart_REPL_07_REPL_09_nobody_is_told_of_an_error(t *testing.T) {
 	c := start(t)
-	testkit.MakeTopic(t, client(t, c), "t", 6, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 6, 3)
 	awaitWell(t, c)
 	l := startLoad(t, c, "t")
 	for _, b := range c.Nodes {
@@ -250,7 +250,7 @@ func TestRollingRestart_REPL_07_REPL_09_nobody_is_told_of_an_error(t *testing.T)
 func TestGrowAndShrink_REPL_08_a_fourth_broker_comes_takes_partitions_and_goes(t *testing.T) {
 	c := start(t)
 	adm := kadm.NewClient(client(t, c))
-	testkit.MakeTopic(t, client(t, c), "t", 3, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	l := startLoad(t, c, "t")
 	fourth := c.Add(t) // its number is allotted
 	fourth.Restart(t)
@@ -307,7 +307,7 @@ func TestGrowAndShrink_REPL_08_a_fourth_broker_comes_takes_partitions_and_goes(t
 // it runs.
 func TestReplace_REPL_05_a_broker_without_its_data(t *testing.T) {
 	c := start(t)
-	testkit.MakeTopic(t, client(t, c), "t", 3, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	l := startLoad(t, c, "t", kgo.AlwaysRetryEOF())
 	impostor := c.Add(t, "--node-id", "3")
 	err := impostor.Up()
@@ -339,7 +339,7 @@ func TestReplace_REPL_05_a_broker_without_its_data(t *testing.T) {
 // docs/running/operations.md: without a majority nobody leads. The brokers say so, and nothing is lost.
 func TestQuorum_a_majority_is_gone_and_comes_back(t *testing.T) {
 	c := start(t)
-	testkit.MakeTopic(t, client(t, c), "t", 3, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	l := startLoad(t, c, "t", kgo.AlwaysRetryEOF())
 	time.Sleep(time.Second) // some records come before
 	for _, b := range c.Nodes[1:] {
@@ -408,7 +408,7 @@ func TestGrow_REPL_08_a_single_broker_becomes_a_cluster(t *testing.T) {
 		return nil
 	})
 	c.Nodes = c.Nodes[1:]
-	testkit.MakeTopic(t, client(t, c), "one", 1, 1)
+	testkit.CreateTopic(t, client(t, c), "one", 1, 1)
 	if out, err := alone.Command(t, "cluster", "spread", "--http", c.Nodes[0].HTTP); err == nil ||
 		!strings.Contains(out, "replicas of 1 partition are missing because brokers [1] are down") {
 		t.Errorf("spread without a broker: %v\n%s", err, out)

@@ -36,7 +36,7 @@ func TestComposeUp(t *testing.T) {
 	for n := range 3 {
 		c.Nodes = append(c.Nodes, &proc.Broker{Addr: fmt.Sprintf("localhost:%d", 9092+100*n)})
 	}
-	testkit.MakeTopic(t, client(t, c), "t", 6, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 6, 3)
 	l := startLoad(t, c, "t")
 	for n := 1; n <= 3; n++ {
 		name := fmt.Sprintf("broker-%d", n)

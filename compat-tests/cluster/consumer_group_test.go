@@ -46,7 +46,7 @@ func TestConsumerGroup_NGRP_31_goes_on_at_another_coordinator(t *testing.T) {
 		"--set", "group.consumer.heartbeat.interval.ms=500")
 	awaitWell(t, c)
 	adm := kadm.NewClient(client(t, c))
-	testkit.MakeTopic(t, client(t, c), "t", 4, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 4, 3)
 	lost := make(chan map[string][]int32, 10)
 	moved := func(_ context.Context, _ *kgo.Client, p map[string][]int32) {
 		if len(p) > 0 {

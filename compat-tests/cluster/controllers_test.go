@@ -74,7 +74,7 @@ func TestControllers_that_are_no_brokers(t *testing.T) {
 	c := startApart(t, 3, 3)
 	cl := client(t, c.brokers)
 	adm := kadm.NewClient(cl)
-	testkit.MakeTopic(t, cl, "t", 6, 3)
+	testkit.CreateTopic(t, cl, "t", 6, 3)
 	known, err := adm.BrokerMetadata(t.Context())
 	if err != nil || !slices.Equal(known.Brokers.NodeIDs(), []int32{11, 12, 13}) {
 		t.Errorf("clients are told of the brokers %v, %v", known.Brokers.NodeIDs(), err)
@@ -104,7 +104,7 @@ func TestControllers_that_are_no_brokers(t *testing.T) {
 // Where there is a single controller, brokers vote, too, so that they go on without it.
 func TestControllers_the_only_one_ends(t *testing.T) {
 	c := startApart(t, 1, 3)
-	testkit.MakeTopic(t, client(t, c.brokers), "t", 3, 3)
+	testkit.CreateTopic(t, client(t, c.brokers), "t", 3, 3)
 	l := startLoad(t, c.brokers, "t")
 	c.controllers.Nodes[0].Kill()
 	l.awaitMore(t, 3000) // for longer than a lease lasts

@@ -76,7 +76,7 @@ func (q *dynamicQuorum) wantOneCluster(t *testing.T) {
 	t.Helper()
 	awaitWell(t, &q.Cluster)
 	first := client(t, &proc.Cluster{Nodes: q.Nodes[:1]}, kgo.DefaultProduceTopic("t"))
-	testkit.MakeTopic(t, first, "t", 1, 3)
+	testkit.CreateTopic(t, first, "t", 1, 3)
 	testkit.Produce(t, first, kgo.StringRecord("one cluster"))
 	last := &proc.Cluster{Nodes: q.Nodes[len(q.Nodes)-1:]}
 	if records := readAll(t, last, "t"); len(records) != 1 {

@@ -28,7 +28,7 @@ func TestFullDisk_others_lead_what_they_have_room_for(t *testing.T) {
 		return nil
 	}})
 	cl := client(t, c, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	testkit.MakeTopic(t, cl, "t", 3, 3, "retention.ms=-1")
+	testkit.CreateTopic(t, cl, "t", 3, 3, "retention.ms=-1")
 	awaitWell(t, c)
 	topics, err := kadm.NewClient(cl).ListTopics(t.Context(), "t")
 	if err != nil || topics.Error() != nil {

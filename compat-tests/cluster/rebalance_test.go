@@ -67,8 +67,8 @@ func TestRebalance_and_decommission_while_a_client_writes(t *testing.T) {
 		NodeArgs: func(i int) []string { return []string{"--set", "broker.rack=" + string("abca"[i])} }})
 	first := c.Nodes[0]
 	cl := client(t, c, kgo.DefaultProduceTopic("big"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	testkit.MakeTopic(t, cl, "big", 4, 3)
-	testkit.MakeTopic(t, cl, "t", 8, 3)
+	testkit.CreateTopic(t, cl, "big", 4, 3)
+	testkit.CreateTopic(t, cl, "t", 8, 3)
 	for range 32 {
 		value := make([]byte, 512<<10)
 		_, _ = rand.Read(value)
@@ -125,7 +125,7 @@ func TestRebalance_and_decommission_while_a_client_writes(t *testing.T) {
 
 func TestAutoRebalance_fills_a_new_broker_and_a_dead_one_is_decommissioned(t *testing.T) {
 	c := start(t, "--auto-rebalance", "on")
-	testkit.MakeTopic(t, client(t, c), "t", 12, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 12, 3)
 	l := startLoad(t, c, "t")
 	added := c.Add(t, "--node-id", "4")
 	added.Restart(t)

@@ -40,7 +40,7 @@ func members(s httpapi.ClusterStatus) string {
 // doesn't change. Its logs mention the strangers, but not again and again.
 func TestStrangers_REPL_16_change_nothing(t *testing.T) {
 	c := start(t)
-	testkit.MakeTopic(t, client(t, c), "t", 3, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	awaitWell(t, c)
 	ids := func(s httpapi.ClusterStatus) httpapi.ClusterStatus { // what changes by itself
 		for i := range s.Quorum.Voters {

@@ -20,7 +20,7 @@ func TestDecommission_copies_only_the_local_tail_of_a_tiered_topic(t *testing.T)
 	c := start(t, "--tiered-storage", store, "--set", "remote.log.manager.task.interval.ms=100", "--set",
 		"log.segment.delete.delay.ms=100")
 	cl := client(t, c, kgo.DefaultProduceTopic("t"))
-	testkit.MakeTopic(t, cl, "t", 1, 3, "remote.storage.enable=true", "segment.bytes=1048576")
+	testkit.CreateTopic(t, cl, "t", 1, 3, "remote.storage.enable=true", "segment.bytes=1048576")
 	for range records {
 		value := make([]byte, recordBytes)
 		_, _ = rand.Read(value)

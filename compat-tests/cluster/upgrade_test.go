@@ -27,7 +27,7 @@ func TestUpgrade_from_a_released_version(t *testing.T) {
 	}
 	proc.StartTogether(t, c.Nodes...)
 	awaitWell(t, c)
-	testkit.MakeTopic(t, client(t, c), "t", 6, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 6, 3)
 	l := startLoad(t, c, "t")
 	readers := &readers{t: t, c: c, seen: map[string]int{}}
 	first, second := readers.start(), readers.start()

@@ -27,7 +27,7 @@ func TestUpgrade_allows_tiering_only_after_the_last_broker(t *testing.T) {
 	proc.StartTogether(t, c.Nodes...)
 	awaitWell(t, c)
 	admin := kadm.NewClient(client(t, c))
-	testkit.MakeTopic(t, client(t, c), "t", 3, 3)
+	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	l := startLoad(t, c, "t")
 	enable := func() error {
 		resp, err := admin.AlterTopicConfigs(testkit.Within(t, patience), []kadm.AlterConfig{

@@ -47,7 +47,7 @@ func (c *conn) send(t *testing.T, reqs ...kmsg.Request) []int32 {
 // receive reads the next response, which must have this correlation id.
 func (c *conn) receive(t *testing.T, id int32, resp kmsg.Response) {
 	t.Helper()
-	got, err := testkit.ReadAnswer(c.r, resp)
+	got, err := testkit.ReadResponse(c.r, resp)
 	if testkit.Check(t, err); got != id {
 		t.Fatalf("CONN-08: the answer to request %d came in the place of request %d's", got, id)
 	}

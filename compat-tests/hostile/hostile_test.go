@@ -216,7 +216,7 @@ func TestDecompressionBombs_PROD_33(t *testing.T) {
 	for i, c := range conns {
 		testkit.Check(t, c.SetReadDeadline(time.Now().Add(60*time.Second)))
 		resp := &kmsg.ProduceResponse{Version: 9}
-		if _, err := testkit.ReadAnswer(c, resp); err != nil {
+		if _, err := testkit.ReadResponse(c, resp); err != nil {
 			t.Fatalf("bomb %d got no answer: %v", i, err)
 		}
 		if code := resp.Topics[0].Partitions[0].ErrorCode; code == 0 {

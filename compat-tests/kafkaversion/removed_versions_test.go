@@ -35,7 +35,7 @@ func TestOld_producers_and_consumers_exchange_records_with_new_ones(t *testing.T
 	for name, codec := range map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
 		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression()} {
 		t.Run(name, func(t *testing.T) {
-			testkit.MakeTopic(t, admin, name, 1, 1)
+			testkit.CreateTopic(t, admin, name, 1, 1)
 			var sent []*kgo.Record
 			for version := range int16(4) {
 				if name == "lz4" && version < 2 {

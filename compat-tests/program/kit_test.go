@@ -255,7 +255,7 @@ func (c *conn) receive(r kmsg.Request) kmsg.Response {
 
 func (c *conn) read(r kmsg.Request) (kmsg.Response, error) {
 	resp := r.ResponseKind()
-	_, err := testkit.ReadAnswer(c, resp)
+	_, err := testkit.ReadResponse(c, resp)
 	return resp, err
 }
 

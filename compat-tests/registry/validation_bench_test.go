@@ -60,7 +60,7 @@ func BenchmarkSchemaValidation(b *testing.B) {
 					for range requestsPerRound {
 						resp := kmsg.ProduceResponse{Version: 9}
 						must(conn.Write(frames[topic]))(b)
-						must(testkit.ReadAnswer(conn, &resp))(b)
+						must(testkit.ReadResponse(conn, &resp))(b)
 						if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
 							b.Fatalf("topic %s: error code %d", topic, code)
 						}

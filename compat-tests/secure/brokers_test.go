@@ -37,8 +37,8 @@ type place struct {
 
 func newPlace(t *testing.T) *place {
 	t.Helper()
-	p := &place{dir: t.TempDir(), authority: testkit.Authority("authority"), provider: newProvider(t)}
-	others := testkit.Authority("others")
+	p := &place{dir: t.TempDir(), authority: testkit.NewCA("authority"), provider: newProvider(t)}
+	others := testkit.NewCA("others")
 	p.authority.Save(t, p.dir)
 	others.Save(t, p.dir)
 	sign(t, p.authority, "broker", p.file("broker.pem"))
@@ -125,7 +125,7 @@ func (p *place) prepare(t *testing.T, b *broker) {
 		t.Fatal(err)
 	}
 	for _, topic := range []string{"orders", "private", "carols"} {
-		testkit.MakeTopic(t, cl, topic, 1, 1)
+		testkit.CreateTopic(t, cl, topic, 1, 1)
 	}
 	rights := kadm.NewACLs().Allow("User:alice", "User:carol", "User:CN=client,O=Example").AllowHosts().Topics("orders").
 		Operations(kadm.OpRead, kadm.OpWrite)

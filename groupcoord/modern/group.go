@@ -63,7 +63,7 @@ type Caller struct {
 	ClientHost string
 	// CanDescribe reports whether the client is authorized to describe a topic. Its regular expressions match only such
 	// topics. If it is nil, all topics are authorized.
-	Sees func(topic string) bool
+	CanDescribe func(topic string) bool
 }
 
 // Topics looks up the cluster's topics.

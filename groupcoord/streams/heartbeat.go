@@ -15,7 +15,7 @@ import (
 )
 
 // HeartbeatCallback receives a heartbeat response and the application's missing internal topics.
-type Answer func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic)
+type HeartbeatCallback func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic)
 
 // heartbeat holds the state of one heartbeat request while it is being processed. It collects records; the group itself
 // changes only when they are replayed.
@@ -45,7 +45,8 @@ type heartbeat struct {
 }
 
 // Heartbeat handles a StreamsGroupHeartbeat request, which must have passed Check.
-func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.StreamsGroupHeartbeatRequest, done Answer) {
+func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.StreamsGroupHeartbeatRequest,
+	done HeartbeatCallback) {
 	if r.MemberEpoch == modern.LeaveEpoch || r.MemberEpoch == modern.StaticLeaveEpoch {
 		g.leave(out, r, done)
 		return
@@ -322,7 +323,7 @@ func (h *heartbeat) assign(epoch int32) tasksByRole {
 }
 
 // write writes the records, and responds once they are committed.
-func (h *heartbeat) write(done Answer) {
+func (h *heartbeat) write(done HeartbeatCallback) {
 	g, r, before, after := h.g, h.r, h.before, h.after
 	settings := g.Settings()
 	resp := response(r)
@@ -399,7 +400,7 @@ func response(r *kmsg.StreamsGroupHeartbeatRequest) *kmsg.StreamsGroupHeartbeatR
 
 // respond sends the response once a write has succeeded or failed.
 func respond(out *coord.Output, resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic, err error,
-	done Answer) {
+	done HeartbeatCallback) {
 	if err != nil {
 		resp, missing = FailureResponse(resp.Version, err), nil
 	}
@@ -413,12 +414,14 @@ func FailureResponse(version int16, err error) *kmsg.StreamsGroupHeartbeatRespon
 	return resp
 }
 
-func reject(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.APIError, done Answer) {
-	out.Reply(func() { done(Refusal(r, kafkaErr), nil) })
+func reject(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.APIError,
+	done HeartbeatCallback) {
+	out.Reply(func() { done(ErrorResponse(r, kafkaErr), nil) })
 }
 
 // ErrorResponse returns the response to a heartbeat that is rejected.
-func Refusal(r *kmsg.StreamsGroupHeartbeatRequest, kafkaErr *metadata.APIError) *kmsg.StreamsGroupHeartbeatResponse {
+func ErrorResponse(r *kmsg.StreamsGroupHeartbeatRequest,
+	kafkaErr *metadata.APIError) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := response(r)
 	resp.ErrorCode, resp.ErrorMessage = kafkaErr.Kafka.Code, &kafkaErr.Message
 	return resp

@@ -7,7 +7,7 @@ import (
 )
 
 // leave removes a member. A static member may leave temporarily.
-func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, done Answer) {
+func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, done HeartbeatCallback) {
 	m, kafkaErr := g.ValidateMember(r.MemberID, r.InstanceID)
 	if kafkaErr != nil {
 		reject(out, r, g.memberError(kafkaErr, r, m), done)

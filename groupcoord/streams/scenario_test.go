@@ -163,7 +163,7 @@ func (d *driver) beat(a scenario.Command) {
 		d.answered(a.Words[0], resp, missing)
 	}
 	if refused := Check(r); refused != nil {
-		done(Refusal(r, refused), nil)
+		done(ErrorResponse(r, refused), nil)
 		return
 	}
 	d.On(func(g *Group, out *coord.Output) {

@@ -49,5 +49,5 @@ type Session struct {
 	// Token is the ID of the delegation token that the client authenticated with, if any.
 	Token string
 	// ExpiresAt is the time by which the client must reauthenticate, or zero if the session never expires.
-	Ends time.Time
+	ExpiresAt time.Time
 }

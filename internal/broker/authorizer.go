@@ -19,6 +19,6 @@ func (b *state) newAuthorizer() handlers.Authorizer {
 		}
 	}
 	a := acl.New(cfg)
-	b.node.Subscribe(a.Follow)
+	b.node.Subscribe(a.ApplyDelta)
 	return a
 }

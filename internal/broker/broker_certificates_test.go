@@ -17,7 +17,7 @@ import (
 // oneAuthority returns a function that gives the settings for a certificate of one authority.
 func oneAuthority(t *testing.T) func(name string, hosts ...string) map[string]string {
 	t.Helper()
-	dir, authority := t.TempDir(), testkit.Authority("authority")
+	dir, authority := t.TempDir(), testkit.NewCA("authority")
 	caFile, _ := authority.Save(t, dir)
 	return func(name string, hosts ...string) map[string]string {
 		certFile, keyFile := testkit.Certify(authority, name, x509.Certificate{DNSNames: hosts}).Save(t, dir)
@@ -49,7 +49,7 @@ func TestBrokerCertificates_a_clients_certificate_is_not_accepted_as_a_broker(t 
 
 func TestBrokerCertificates_where_clients_have_the_same_CA(t *testing.T) {
 	dir := t.TempDir()
-	made, err := tlskeys.Make(dir, []string{"localhost"}, time.Now())
+	made, err := tlskeys.Generate(dir, []string{"localhost"}, time.Now())
 	testkit.Check(t, err)
 	other, _ := pemStore(t, "shop")
 	own, err := tlskeys.Certificates("", made.Certificate)
@@ -67,9 +67,9 @@ func TestBrokerCertificates_where_clients_have_the_same_CA(t *testing.T) {
 		"the own name isn't among them": {map[string]string{"internal-names": "shop"}, false, false},
 	} {
 		settings := map[string]string{"listen": "SSL://127.0.0.1:0", "gossip": "127.0.0.1:0", "join": "127.0.0.1:1",
-			"internal-cert": made.Certificate, "internal-cert-key": made.Key, "internal-ca": made.Authority,
+			"internal-cert": made.Certificate, "internal-cert-key": made.Key, "internal-ca": made.CAFile,
 			"kafka:ssl.client.auth": "required", "kafka:ssl.truststore.type": "PEM",
-			"kafka:ssl.truststore.location": made.Authority}
+			"kafka:ssl.truststore.location": made.CAFile}
 		maps.Copy(settings, c.more)
 		check, err := brokerCertificates(given(t, settings), slog.New(slog.DiscardHandler))
 		if (err == nil) != c.starts || err == nil && (check(own[0], service[0]) == nil) != c.isKnown {

@@ -46,7 +46,7 @@ func (e *encryption) shareAuthority(ctx context.Context, node *cluster.Node) {
 	err := e.agreeOnAuthority(ctx, node)
 	if err != nil && !e.sharingFailed && !errors.Is(ctx.Err(), context.Canceled) {
 		e.log.Warn("cannot share a CA with the other brokers yet; using this broker's own CA",
-			"file", e.generated.Authority, "error", err)
+			"file", e.generated.CAFile, "error", err)
 	}
 	e.sharingFailed = err != nil
 }
@@ -83,7 +83,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 			e.useAdoptedAuthority()
 		case errors.Is(err, tlskeys.ErrSealed) && !e.generated.Has(restored):
 			e.log.Warn("the CA in the backup was encrypted with another cluster key, so the cluster gets a new CA; "+
-				"clients must trust it", "file", e.generated.Authority)
+				"clients must trust it", "file", e.generated.CAFile)
 			certificate = ""
 		case err != nil && !errors.Is(err, tlskeys.ErrSealed):
 			return err
@@ -112,7 +112,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 
 // useAdoptedAuthority replaces the broker's certificate with one issued by the CA that it has just adopted.
 func (e *encryption) useAdoptedAuthority() {
-	e.log.Info("adopted the cluster's CA", "file", e.generated.Authority)
+	e.log.Info("adopted the cluster's CA", "file", e.generated.CAFile)
 	e.renewed = time.Time{}
 	e.renew(time.Now())
 	e.refresh(time.Now())

@@ -30,7 +30,7 @@ func (c *testCluster) wantTrusted(client *tls.Config, which ...int) {
 func TestClusterCA_a_client_of_one_broker_continues_when_it_becomes_three(t *testing.T) {
 	c := newTestCluster(t, 3, testKey)
 	alone, _ := started(t, map[string]string{"tls": "true", "data-dir": c.dirs[0]})
-	first := trusting(t, tlskeys.AuthorityIn(c.dirs[0]))
+	first := trusting(t, tlskeys.CAFileIn(c.dirs[0]))
 	testkit.Check(t, alone.Stop())
 	c.mustStart(map[string]string{"tls": "true"}, 0, 1, 2)
 	c.wantTrusted(first, 0, 1, 2)
@@ -46,13 +46,13 @@ func TestClusterCA_a_client_of_one_broker_continues_when_it_becomes_three(t *tes
 func TestClusterCA_brokers_that_had_one_each_agree_also_after_the_key_has_changed(t *testing.T) {
 	c := newTestCluster(t, 3, testKey)
 	for _, dir := range c.dirs[:2] {
-		if _, err := tlskeys.Make(dir, []string{"localhost"}, time.Now()); err != nil {
+		if _, err := tlskeys.Generate(dir, []string{"localhost"}, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	settings := map[string]string{"tls": "true", "bootstrap-expect": "2"}
 	c.mustStart(settings, 0, 1)
-	trust := trusting(t, tlskeys.AuthorityIn(c.dirs[1]))
+	trust := trusting(t, tlskeys.CAFileIn(c.dirs[1]))
 	c.wantTrusted(trust, 0, 1)
 	former, _ := filepath.Glob(filepath.Join(c.dirs[0], "former-*"))
 	other, _ := filepath.Glob(filepath.Join(c.dirs[1], "former-*"))
@@ -78,7 +78,7 @@ func TestOwnCertificate_is_renewed_while_the_broker_runs(t *testing.T) {
 	e, err := newEncryption(given(t, map[string]string{"tls": "true", "data-dir": dir}), slog.New(slog.DiscardHandler),
 		config.Layers{})
 	testkit.Check(t, err)
-	trust := trusting(t, tlskeys.AuthorityIn(dir))
+	trust := trusting(t, tlskeys.CAFileIn(dir))
 	before := e.keepers["SSL"].Certificate()
 	for _, c := range []struct {
 		days    int
@@ -97,7 +97,7 @@ func TestOwnCertificate_is_renewed_while_the_broker_runs(t *testing.T) {
 		}
 		before = after
 	}
-	if authority, err := tlskeys.Certificates("", tlskeys.AuthorityIn(dir)); err != nil ||
+	if authority, err := tlskeys.Certificates("", tlskeys.CAFileIn(dir)); err != nil ||
 		authority[0].NotAfter.Before(time.Now().AddDate(15, 0, 0)) {
 		t.Errorf("the authority isn't prolonged: %v", err)
 	}

@@ -48,7 +48,7 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	host := coord.HostOf(b.options.Clock)
 	c.groups = groupcoord.New(host, groupConfig(b.cfg.Static), b.loggers.Logger("groupcoord"),
 		groupcoord.ImageTopics(b.node.Image, b.cfg.Static, b.cfg.NodeID))
-	c.groups.ReadNewest(b.node.AwaitLatestMetadata)
+	c.groups.SetReadBarrier(b.node.AwaitLatestMetadata)
 	c.local = &txncoord.LocalMarkers{
 		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {
 			p, err := b.node.Partition(tp.Topic, tp.Partition)
@@ -125,8 +125,8 @@ func (b *state) startCoordinators() {
 	offsets, transactions := b.coordinatorTopic(groupcoord.OffsetsTopic), b.coordinatorTopic(txncoord.StateTopic)
 	fresh := false // the first delta contains all existing partitions
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
-		coord.Follow(c.groups.Runtime(), offsets, d, fresh)
-		coord.Follow(c.transactions.Runtime(), transactions, d, fresh)
+		coord.ApplyDelta(c.groups.Runtime(), offsets, d, fresh)
+		coord.ApplyDelta(c.transactions.Runtime(), transactions, d, fresh)
 		c.deleteOffsetsOfDeletedTopics(d)
 		fresh = true
 	})

@@ -35,14 +35,14 @@ type encryption struct {
 	own     config.TLS // includes the files that the broker generated
 	temp    string     // their directory, if the data is in memory
 	log     *slog.Logger
-	keepers map[string]*tlskeys.Keeper // by listener name; only for TLS listeners
-	rules   map[string]subject.Rules   // by listener
-	http    *tlskeys.Keeper            // nil if HTTP isn't encrypted
+	keepers map[string]*tlskeys.Reloader // by listener name; only for TLS listeners
+	rules   map[string]subject.Rules     // by listener
+	http    *tlskeys.Reloader            // nil if HTTP isn't encrypted
 
 	// These fields are used by startup, and afterwards only by the run method.
-	generated     *tlskeys.Made  // nil unless the broker generated its certificate
-	renewed       time.Time      // when it was last checked for renewal
-	shared        tlskeys.Shared // the cluster's CA, once it is adopted
+	generated     *tlskeys.Generated // nil unless the broker generated its certificate
+	renewed       time.Time          // when it was last checked for renewal
+	shared        tlskeys.Shared     // the cluster's CA, once it is adopted
 	sharingFailed bool
 	node          func() *cluster.Node
 
@@ -108,7 +108,7 @@ func (e *encryption) reachable() error {
 
 // newEncryption reads the keys of all TLS listeners. Its error names the invalid setting and its source.
 func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (*encryption, error) {
-	e := &encryption{cfg: cfg, own: cfg.TLS(), log: log, keepers: map[string]*tlskeys.Keeper{},
+	e := &encryption{cfg: cfg, own: cfg.TLS(), log: log, keepers: map[string]*tlskeys.Reloader{},
 		rules:  map[string]subject.Rules{},
 		layers: layers, warned: map[string]time.Time{}}
 	if err := e.generateCertificate(); err != nil {
@@ -128,10 +128,10 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 			return nil, cfg.Static.ListenerProblem(l.Name, principalRules, err)
 		}
 		e.rules[l.Name] = rules
-		if e.keepers[l.Name], err = tlskeys.NewKeeper(e.settings(l.Name, e.layers)); err != nil {
+		if e.keepers[l.Name], err = tlskeys.NewReloader(e.settings(l.Name, e.layers)); err != nil {
 			return nil, e.problem(l.Name, err)
 		}
-		if ended := tlskeys.EndedAuthorities(e.settings(l.Name, e.layers), time.Now()); len(ended) > 0 {
+		if ended := tlskeys.ExpiredCAs(e.settings(l.Name, e.layers), time.Now()); len(ended) > 0 {
 			log.Warn("trust store has expired certificates; as in Kafka, certificates that they signed are still accepted",
 				"listener", l.Name, "count", len(ended), "first", ended[0])
 		}

@@ -26,11 +26,11 @@ import (
 func pemStore(t *testing.T, names ...string) (store, authority string) {
 	t.Helper()
 	dir := t.TempDir()
-	made, err := tlskeys.Make(dir, names, time.Now())
+	made, err := tlskeys.Generate(dir, names, time.Now())
 	testkit.Check(t, err)
 	store = filepath.Join(dir, "store.pem")
 	joinFiles(t, store, made.Key, made.Certificate)
-	return store, made.Authority
+	return store, made.CAFile
 }
 
 func joinFiles(t *testing.T, to string, from ...string) {

@@ -78,7 +78,7 @@ func (b *state) newLinks(ctx context.Context) {
 type linkSchemas struct{ broker *Broker }
 
 func (s linkSchemas) Read(ctx context.Context, read func(*catalog.Catalog) error) error {
-	return s.broker.registry.service.Ask(ctx, read)
+	return s.broker.registry.service.Query(ctx, read)
 }
 
 func (s linkSchemas) Write(ctx context.Context, records []catalog.Record) error {

@@ -32,12 +32,12 @@ func (e *encryption) generateCertificate() error {
 	if err != nil {
 		return err
 	}
-	made, err := tlskeys.Make(dir, ownNames(e.cfg), time.Now())
+	made, err := tlskeys.Generate(dir, ownNames(e.cfg), time.Now())
 	if err != nil {
 		return err
 	}
 	e.own.CertFile, e.own.KeyFile, e.generated, e.renewed = made.Certificate, made.Key, &made, time.Now()
-	e.log.Info("clients must trust this broker's generated CA", "file", made.Authority)
+	e.log.Info("clients must trust this broker's generated CA", "file", made.CAFile)
 	return nil
 }
 

@@ -15,7 +15,7 @@ func (e *encryption) encryptHTTP() (err error) {
 		return nil
 	}
 	if e.own.CertFile != "" {
-		e.http, err = tlskeys.NewKeeper(func(name string) string {
+		e.http, err = tlskeys.NewReloader(func(name string) string {
 			switch name {
 			case tlskeys.CertificateFile:
 				return e.own.CertFile

@@ -49,16 +49,16 @@ func (b *Broker) Disturb(paused, cut bool) {
 func (o *operator) States() []control.BrokerState {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	s := control.BrokerState{ID: int(o.b.cfg.NodeID), State: control.BrokerRuns}
+	s := control.BrokerState{ID: int(o.b.cfg.NodeID), State: control.BrokerRunning}
 	switch {
 	case o.down != nil:
-		s.State = control.BrokerEnded
+		s.State = control.BrokerStopped
 	case !o.b.ready.Load():
 		return nil
 	case o.paused:
-		s.State = control.BrokerPauses
+		s.State = control.BrokerPaused
 	case o.cut:
-		s.State = control.BrokerIsCut
+		s.State = control.BrokerCutOff
 	}
 	s.Address = o.b.Addrs()[0]
 	return []control.BrokerState{s}
@@ -90,7 +90,7 @@ func (o *operator) CutOff(_ int, from control.Side) error {
 	return o.change(func() error {
 		if from != control.FromBrokers {
 			o.cut = true
-			o.b.control.BrokerEnds()
+			o.b.control.BrokerDisconnected()
 		}
 		return nil
 	})
@@ -117,7 +117,7 @@ func (o *operator) end(c *reset.Cluster) error {
 	b := o.b
 	c.Running = []reset.Broker{b.Resettable()}
 	o.paused = false
-	b.control.BrokerEnds()
+	b.control.BrokerDisconnected()
 	b.Disturb(false, o.cut || c.Crash)
 	down, ended := &outage{make(chan struct{}), make(chan error, 1)}, make(chan struct{})
 	go func() {

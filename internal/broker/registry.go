@@ -38,8 +38,8 @@ func (b *Broker) newRegistry(d *door.Door) {
 	r.service = registry.New(registry.Config{Broker: b.forRegistry, Logger: b.log,
 		DefaultLevel: catalog.Level(b.cfg.Registry.Level), History: &b.options.History.SchemaIDs})
 	if b.cfg.Registry.On {
-		r.routes = rest.New(rest.Config{Registry: r.service, Rights: topicsToWrite, Version: b.cfg.Version})
-		r.handler = d.Login(r.routes, r.routes.Refuse)
+		r.routes = rest.New(rest.Config{Registry: r.service, Permissions: topicsToWrite, Version: b.cfg.Version})
+		r.handler = d.Login(r.routes, r.routes.Reject)
 	}
 }
 
@@ -63,7 +63,7 @@ func (b *Broker) ingest() ingest.Gate { return ingest.Gate{Schemas: b.registry.s
 
 func (s controlledState) Ingest() ingest.Gate { return s.ingest() }
 
-func topicsToWrite(r *http.Request) registry.Rights {
+func topicsToWrite(r *http.Request) registry.Permissions {
 	caller := door.CallerOf(r.Context())
 	return func(topic string) bool { return caller.May(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, topic) }
 }
@@ -99,7 +99,7 @@ func (r *schemaRegistry) forHTTP() *httpapi.Registry {
 	if r.routes == nil {
 		return &httpapi.Registry{Stats: r.stats}
 	}
-	return &httpapi.Registry{Handler: r.handler, Refuse: r.routes.Refuse, Stats: r.stats, CORS: r.cors}
+	return &httpapi.Registry{Handler: r.handler, Refuse: r.routes.Reject, Stats: r.stats, CORS: r.cors}
 }
 
 func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {
@@ -110,7 +110,7 @@ func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {
 	if r.routes == nil {
 		return stats
 	}
-	for code, n := range r.routes.Refusals() {
+	for code, n := range r.routes.ErrorCounts() {
 		stats.Refusals[strconv.Itoa(int(code))] = n
 	}
 	if counts, ok := r.service.Counts(ctx); ok {
@@ -176,7 +176,7 @@ type registryCalls struct {
 // Call implements peers.Handler.
 func (c registryCalls) Call(ctx context.Context, from int32, request []byte) []byte {
 	if registry.IsCall(request) && from >= 0 {
-		return c.service.Answer(ctx, request)
+		return c.service.HandleCall(ctx, request)
 	}
 	return c.membership.Call(ctx, from, request)
 }

@@ -44,7 +44,7 @@ func (u scramUsers) Token(mechanism, id string) (c sasl.Credential, l sasl.Login
 		return c, l, false
 	}
 	c, err = sasl.PasswordCredential(mechanism, secrets.Password(id), sasl.NewSalt(u.SaltKey(), id))
-	l = sasl.Login{Principal: owner, Ends: time.UnixMilli(min(t.ExpiresMillis, t.MaxMillis)), Token: id}
+	l = sasl.Login{Principal: owner, ExpiresAt: time.UnixMilli(min(t.ExpiresMillis, t.MaxMillis)), Token: id}
 	return c, l, err == nil
 }
 

@@ -8,7 +8,7 @@ import (
 
 // serveShareGroups connects the group coordinator to the dependencies of share groups.
 func (b *state) serveShareGroups() {
-	b.groups.ServeShareGroups(groupcoord.ShareDeps{States: &b.shareStates, Ends: b.endOffsets})
+	b.groups.ServeShareGroups(groupcoord.ShareDeps{States: &b.shareStates, EndOffsets: b.endOffsets})
 }
 
 // endOffsets looks up the end offsets of partitions as consumers see them, on this broker or on others. Partitions

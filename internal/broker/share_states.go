@@ -51,7 +51,7 @@ func (b *state) newShareStates() {
 
 // served handles other brokers' requests for the share partitions that this broker coordinates.
 func (s *shareStates) served() sharecoord.Requests {
-	return sharecoord.Requests{Do: sharecoord.Within(sharecoord.RemotePatience, coord.Host{}, s.coordinator.Do)}
+	return sharecoord.Requests{Do: sharecoord.WithTimeout(sharecoord.RemoteTimeout, coord.Host{}, s.coordinator.Do)}
 }
 
 // shareCluster adapts the cluster to the share state router's interface.
@@ -147,7 +147,7 @@ func (b *state) startShareStates() {
 	topic := b.coordinatorTopic(sharecoord.StateTopic)
 	fresh := false // the first delta contains all existing partitions
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
-		coord.Follow(s.coordinator.Runtime(), topic, d, fresh)
+		coord.ApplyDelta(s.coordinator.Runtime(), topic, d, fresh)
 		if len(d.DeletedTopics) > 0 {
 			gone := map[[16]byte]bool{}
 			for _, t := range d.DeletedTopics {

@@ -9,17 +9,17 @@ import (
 )
 
 // asks carries out operations on a broker, one for each of many groups, and returns their responses.
-func asks(t *testing.T, b *Broker, op sharecoord.Operation) []sharecoord.Answer {
+func asks(t *testing.T, b *Broker, op sharecoord.Operation) []sharecoord.Result {
 	t.Helper()
 	const groups = 40
-	answers := make([]sharecoord.Answer, groups)
+	answers := make([]sharecoord.Result, groups)
 	done := make(chan struct{}, groups)
 	var ops []*sharecoord.Operation
 	for i := range groups {
 		o := op
 		o.Key.Group = fmt.Sprintf("group %d", i)
 		o.Key.TopicID = b.current.Load().node.Image().Topic("seeded").ID
-		o.Done = func(a sharecoord.Answer) {
+		o.Done = func(a sharecoord.Result) {
 			answers[i] = a
 			done <- struct{}{}
 		}

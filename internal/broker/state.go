@@ -37,7 +37,7 @@ type state struct {
 	coordinators
 	sharePartitions sharePartitions
 	shareStates     shareStates
-	tokens          *tokens.Book // nil if there are no delegation tokens
+	tokens          *tokens.Index // nil if there are no delegation tokens
 	handlers        *handlers.Handlers
 	links           *clusterlink.Service
 

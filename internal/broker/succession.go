@@ -179,5 +179,5 @@ func (b *state) removeRestoredMembers(ctx context.Context) error {
 		return nil
 	}
 	own := control.New(control.Config{Brokers: func() []control.Broker { return []control.Broker{controlledState{b}} }})
-	return own.Vacate(ctx, func(string) bool { return false })
+	return own.ClearClientState(ctx, func(string) bool { return false })
 }

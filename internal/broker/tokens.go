@@ -10,13 +10,13 @@ import (
 )
 
 // newTokens returns the delegation token store, or nil if no secret key is configured.
-func (b *state) newTokens() *tokens.Book {
+func (b *state) newTokens() *tokens.Index {
 	key := b.cfg.Static.String("delegation.token.secret.key")
 	if key == "" {
 		return nil
 	}
-	book := tokens.NewBook(key)
-	b.node.Subscribe(book.Follow)
+	book := tokens.NewIndex(key)
+	b.node.Subscribe(book.ApplyDelta)
 	interval := b.cfg.Static.Long("delegation.token.expiry.check.interval.ms")
 	every := time.Duration(min(interval, maxTokenInterval)) * time.Millisecond
 	b.tokenRounds = b.options.Clock.Rounds(every, every, func(wallMillis int64) bool {
@@ -45,9 +45,9 @@ func (b *state) removeExpiredTokens(ctx context.Context) error {
 				}
 			}
 			if b.node.Quorum().LeaderID == b.cfg.NodeID { // only the controller counts them, to avoid duplicates
-				b.options.Clock.Note(clock.Due{TokensExpired: expired})
+				b.options.Clock.RecordDue(clock.Due{TokensExpired: expired})
 			}
-			rounds.Over(expired > 0)
+			rounds.EndRound(expired > 0)
 		}
 	}
 }

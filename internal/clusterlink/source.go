@@ -98,7 +98,7 @@ type source struct {
 
 func (s *Service) newSource(l metadata.Link) *source {
 	return &source{network: s.network, clientID: "kbroker-follow-" + l.Name, connecting: make(chan struct{}, 1),
-		settings: kafkaclient.Settings{Brokers: l.From, Properties: l.Properties, Patience: connectRetryTime,
+		settings: kafkaclient.Settings{Brokers: l.From, Properties: l.Properties, ConnectTimeout: connectRetryTime,
 			HandshakeTimeout: requestTimeout},
 		stored: func() string {
 			text, _ := s.Node.Image().LinkNote(l.Name, brokersNote)

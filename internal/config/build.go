@@ -282,7 +282,7 @@ func (b *builder) nodeID(c *Config) error {
 	}
 	c.NodeID = int32(n)
 	if c.Cluster != nil && v.origin.Kind == FromDefault {
-		c.Cluster.AllotNodeID, c.NodeID = true, -1
+		c.Cluster.AssignNodeID, c.NodeID = true, -1
 		v.values = []string{"allotted"}
 	}
 	b.own[ownNodeID] = v

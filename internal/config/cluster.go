@@ -119,8 +119,8 @@ type Cluster struct {
 	BrokerNames []string
 	// BootstrapExpect is the number of new nodes that bootstrap a cluster together, or 0 if this node only joins one.
 	BootstrapExpect int
-	// AllotNodeID is true if the node was given no ID, so the cluster assigns one.
-	AllotNodeID bool
+	// AssignNodeID is true if the node was given no ID, so the cluster assigns one.
+	AssignNodeID bool
 	// AutoRebalance rebalances partitions when a broker joins, at AutoRebalanceThrottle bytes per second and broker.
 	AutoRebalance         bool
 	AutoRebalanceThrottle int64
@@ -191,17 +191,17 @@ func (b *builder) clusterOf() (*Cluster, error) {
 	if err := b.certificates(c); err != nil {
 		return nil, err
 	}
-	return c, b.keyless(c)
+	return c, b.checkKeyless(c)
 }
 
 // autoRebalance reads --auto-rebalance.
 func (b *builder) autoRebalance(c *Cluster) error {
 	v := b.own[ownAutoRebalance]
-	if truth(v.joined()) == "false" {
+	if normalizeBool(v.joined()) == "false" {
 		return nil
 	}
 	c.AutoRebalance, c.AutoRebalanceThrottle = true, DefaultRebalanceThrottle
-	if truth(v.joined()) == "true" {
+	if normalizeBool(v.joined()) == "true" {
 		return nil
 	}
 	size, err := parseSize(v.joined())
@@ -243,8 +243,8 @@ func (b *builder) certificates(c *Cluster) error {
 	return nil
 }
 
-// keyless rejects non-loopback cluster listeners without a cluster key, unless they are explicitly allowed.
-func (b *builder) keyless(c *Cluster) error {
+// checkKeyless rejects non-loopback cluster listeners without a cluster key, unless they are explicitly allowed.
+func (b *builder) checkKeyless(c *Cluster) error {
 	insecure, err := strconv.ParseBool(b.own[ownInsecureCluster].joined())
 	if err != nil {
 		return b.own[ownInsecureCluster].problem(ownInsecureCluster, "%q is neither true nor false",

@@ -31,7 +31,7 @@ func TestCluster_settings(t *testing.T) {
 		node int32
 	}{
 		{"defaults with a key", given{args: []string{"--join=a", "--cluster-key=" + clusterKey}},
-			Cluster{Join: []string{"a:7946"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey, AllotNodeID: true}, -1},
+			Cluster{Join: []string{"a:7946"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey, AssignNodeID: true}, -1},
 		{"on one machine without a key",
 			given{args: []string{"--internal=127.0.0.1:9093", "--gossip=localhost:7946", "--bootstrap-expect=3",
 				"--join=127.0.0.1:7946,127.0.0.1:7947", "--join=[::1]:7948", "--node-id=2"}},
@@ -43,19 +43,19 @@ func TestCluster_settings(t *testing.T) {
 			4},
 		{"from a file", given{file: map[string]string{
 			"k.yaml": "join: [a:1, b:2]\ninsecure-cluster: true\nbootstrap-expect: 2\n"}},
-			Cluster{Join: []string{"a:1", "b:2"}, Gossip: ":7946", Internal: ":9093", BootstrapExpect: 2, AllotNodeID: true},
+			Cluster{Join: []string{"a:1", "b:2"}, Gossip: ":7946", Internal: ":9093", BootstrapExpect: 2, AssignNodeID: true},
 			-1},
 		{"insecure as a flag without a value", given{args: []string{"--gossip=0.0.0.0:1", "--insecure-cluster"}},
-			Cluster{Gossip: "0.0.0.0:1", Internal: ":9093", AllotNodeID: true}, -1},
+			Cluster{Gossip: "0.0.0.0:1", Internal: ":9093", AssignNodeID: true}, -1},
 		{"certificates", given{args: []string{"--gossip=127.0.0.1:1", "--internal-cert=c", "--internal-cert-key=k",
 			"--internal-ca=a"}},
-			Cluster{Gossip: "127.0.0.1:1", Internal: ":9093", CertFile: "c", KeyFile: "k", CAFile: "a", AllotNodeID: true}, -1},
+			Cluster{Gossip: "127.0.0.1:1", Internal: ":9093", CertFile: "c", KeyFile: "k", CAFile: "a", AssignNodeID: true}, -1},
 		{"Kafka's node.id is a number that is given",
 			given{args: []string{"--join=a", "--cluster-key=" + clusterKey, "--set=node.id=9"}},
 			Cluster{Join: []string{"a:7946"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey}, 9},
 		{"voters of a Kafka cluster's file have no effect",
 			given{args: []string{"--join=a", "--cluster-key=" + clusterKey, "--set=controller.quorum.voters=1@a:1,2@b:1"}},
-			Cluster{Join: []string{"a:7946"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey, AllotNodeID: true}, -1},
+			Cluster{Join: []string{"a:7946"}, Gossip: ":7946", Internal: ":9093", Key: clusterKey, AssignNodeID: true}, -1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := mustLoad(t, tc.given)

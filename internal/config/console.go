@@ -24,7 +24,7 @@ const (
 func (b *builder) console(c *Config) (UI, error) {
 	v, given := b.own[ownUI]
 	switch {
-	case len(c.Listeners) == 0, given && truth(v.joined()) == "false": // a dedicated controller, or YAML's off
+	case len(c.Listeners) == 0, given && normalizeBool(v.joined()) == "false": // a dedicated controller, or YAML's off
 		v.values = []string{string(UIOff)}
 	case !given:
 		v = ownValue{values: []string{string(UIOff)}, origin: b.own[ownControl].origin}

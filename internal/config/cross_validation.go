@@ -9,16 +9,16 @@ import (
 func (s *Static) crossValidate() error {
 	for _, name := range []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"} {
 		if v, set := s.Get(name); set && trim(v) == "0" {
-			return s.refuse(name, "invalid value 0: must be at least 1, or -1 for unlimited")
+			return s.invalid(name, "invalid value 0: must be at least 1, or -1 for unlimited")
 		} else if set {
 			break // the first one that is set applies
 		}
 	}
 	if s.IsSet("log.roll.ms") && s.Long("log.roll.ms") < 1 {
-		return s.refuse("log.roll.ms", "invalid value %d: must be at least 1", s.Long("log.roll.ms"))
+		return s.invalid("log.roll.ms", "invalid value %d: must be at least 1", s.Long("log.roll.ms"))
 	}
 	if s.IsSet("log.roll.jitter.ms") && s.Long("log.roll.jitter.ms") < 0 {
-		return s.refuse("log.roll.jitter.ms", "invalid value %d: must be at least 0", s.Long("log.roll.jitter.ms"))
+		return s.invalid("log.roll.jitter.ms", "invalid value %d: must be at least 0", s.Long("log.roll.jitter.ms"))
 	}
 	for _, o := range orderedPairs {
 		if s.Long(o.least) > s.Long(o.most) {
@@ -26,38 +26,38 @@ func (s *Static) crossValidate() error {
 			if !s.IsSet(name) {
 				name = o.most
 			}
-			return s.refuse(name, "%s (%d) must not be greater than %s (%d)", o.least, s.Long(o.least),
+			return s.invalid(name, "%s (%d) must not be greater than %s (%d)", o.least, s.Long(o.least),
 				o.most, s.Long(o.most))
 		}
 	}
 	for _, prefix := range []string{"group.consumer", "group.share", "group.streams"} {
 		session, heartbeat := prefix+".session.timeout.ms", prefix+".heartbeat.interval.ms"
 		if s.Long(heartbeat) >= s.Long(session) {
-			return s.refuse(heartbeat, "invalid value %d: must be less than %s (%d)", s.Long(heartbeat), session,
+			return s.invalid(heartbeat, "invalid value %d: must be less than %s (%d)", s.Long(heartbeat), session,
 				s.Long(session))
 		}
 	}
 	if n := s.Long("queued.max.request.bytes"); n > 0 && n < s.Long("socket.request.max.bytes") {
-		return s.refuse("queued.max.request.bytes",
+		return s.invalid("queued.max.request.bytes",
 			"invalid value %d: must be -1, or at least socket.request.max.bytes (%d)", n, s.Long("socket.request.max.bytes"))
 	}
 	if s.Int("max.connections.per.ip") == 0 && s.String("max.connections.per.ip.overrides") == "" {
-		return s.refuse("max.connections.per.ip",
+		return s.invalid("max.connections.per.ip",
 			"invalid value 0: must be at least 1, unless max.connections.per.ip.overrides is set")
 	}
 	if _, err := s.ConnectionOverrides(); err != nil {
-		return s.refuse("max.connections.per.ip.overrides", "%v. Use HOST:LIMIT,HOST:LIMIT", err)
+		return s.invalid("max.connections.per.ip.overrides", "%v. Use HOST:LIMIT,HOST:LIMIT", err)
 	}
 	if n := s.Long("log.cleaner.dedupe.buffer.size") / max(1, s.Long("log.cleaner.threads")); n <= 1<<20 {
-		return s.refuse("log.cleaner.dedupe.buffer.size",
+		return s.invalid("log.cleaner.dedupe.buffer.size",
 			"only %d bytes per thread: must be more than 1 MiB for each of log.cleaner.threads", n)
 	}
 	if n := s.Int("offsets.topic.compression.codec"); n < 0 || n > 4 {
-		return s.refuse("offsets.topic.compression.codec",
+		return s.invalid("offsets.topic.compression.codec",
 			"invalid value %d: must be 0 (none), 1 (gzip), 2 (snappy), 3 (lz4) or 4 (zstd)", n)
 	}
 	if class := s.String("replica.selector.class"); class != "" && class != RackAwareReplicaSelector {
-		return s.refuse("replica.selector.class", "unknown class %q: must be empty or %s", class, RackAwareReplicaSelector)
+		return s.invalid("replica.selector.class", "unknown class %q: must be empty or %s", class, RackAwareReplicaSelector)
 	}
 	return nil
 }
@@ -66,8 +66,8 @@ func (s *Static) crossValidate() error {
 // (KIP-392).
 const RackAwareReplicaSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
-// CheckTogether validates the constraints between settings after a dynamic change.
-func (s *Static) CheckTogether() error { return s.crossValidate() }
+// CrossValidate validates the constraints between settings after a dynamic change.
+func (s *Static) CrossValidate() error { return s.crossValidate() }
 
 // orderedPairs lists pairs of settings in which the first must not be greater than the second.
 var orderedPairs = []struct{ least, most string }{
@@ -91,7 +91,7 @@ var orderedPairs = []struct{ least, most string }{
 	{"log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"},
 }
 
-func (s *Static) refuse(name, format string, args ...any) error {
+func (s *Static) invalid(name, format string, args ...any) error {
 	return fmt.Errorf("%s: %s: %s", s.Origin(name).place(), name, fmt.Sprintf(format, args...))
 }
 

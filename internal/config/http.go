@@ -50,7 +50,7 @@ func (b *builder) httpPaths(c *Config) (err error) {
 // onOrOff parses a boolean setting, and returns fallback if it isn't set.
 func (b *builder) onOrOff(name string, fallback bool) (bool, error) {
 	v, given := b.own[name]
-	switch choice := strings.ToLower(truth(v.joined())); {
+	switch choice := strings.ToLower(normalizeBool(v.joined())); {
 	case !given:
 		return fallback, nil
 	case choice == "true", choice == "on", choice == "false", choice == "off":

@@ -13,7 +13,7 @@ func (k *Key) lenientValue(value string) (string, bool) {
 	plain := unquote(value)
 	switch k.Type {
 	case TypeBoolean:
-		plain = truth(plain)
+		plain = normalizeBool(plain)
 	case TypeInt, TypeShort, TypeLong:
 		plain = normalizeInteger(plain)
 		if strings.Contains(k.Name, "bytes") || strings.HasSuffix(k.Name, ".size") {
@@ -50,8 +50,8 @@ func matchCase(s string, allowed []string) string {
 	return s
 }
 
-// truth normalizes the common spellings of booleans to "true" and "false". Other values are unchanged.
-func truth(s string) string {
+// normalizeBool normalizes the common spellings of booleans to "true" and "false". Other values are unchanged.
+func normalizeBool(s string) string {
 	switch strings.ToLower(s) {
 	case "yes", "on", "1", "y", "t":
 		return "true"

@@ -177,7 +177,7 @@ func (o ownSetting) lenientValues(values []string) []string {
 	for _, value := range values {
 		value = unquote(value)
 		if o.boolean {
-			value = truth(value)
+			value = normalizeBool(value)
 		}
 		plain = append(plain, value)
 	}

@@ -205,7 +205,7 @@ func (b *builder) oneOf(name string, allowed ...string) (string, error) {
 func (b *builder) httpAddress() (string, error) {
 	v := b.own[ownHTTP]
 	address := strings.TrimSuffix(strings.TrimPrefix(v.joined(), "http://"), "/")
-	off := strings.EqualFold(address, "off") || strings.EqualFold(truth(address), "false")
+	off := strings.EqualFold(address, "off") || strings.EqualFold(normalizeBool(address), "false")
 	if off {
 		address = "off"
 	} else if err := checkAddress(address); err != nil {
@@ -227,7 +227,7 @@ func (b *builder) control(p Profile) (bool, error) {
 		if p == ProfileDev {
 			v.values[0] = "on"
 		}
-	} else if t := truth(v.joined()); t == "true" || t == "false" { // YAML's on and off are parsed as booleans
+	} else if t := normalizeBool(v.joined()); t == "true" || t == "false" { // YAML's on and off are parsed as booleans
 		v.values = []string{map[string]string{"true": "on", "false": "off"}[t]}
 	}
 	b.own[ownControl] = v

@@ -123,7 +123,7 @@ func (b *builder) registryChoice(c *Config) (on bool, address string, err error)
 	case !given:
 		on = c.Profile == ProfileDev && !c.NoHTTPLogin
 		v.origin = Origin{Kind: FromProfile, Name: string(c.Profile)}
-	case strings.EqualFold(choice, "on") || truth(choice) == "true":
+	case strings.EqualFold(choice, "on") || normalizeBool(choice) == "true":
 		on = true
 	case isOff(choice):
 	default:
@@ -144,4 +144,6 @@ func withoutScheme(url string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(url, "http://"), "/")
 }
 
-func isOff(choice string) bool { return strings.EqualFold(choice, "off") || truth(choice) == "false" }
+func isOff(choice string) bool {
+	return strings.EqualFold(choice, "off") || normalizeBool(choice) == "false"
+}

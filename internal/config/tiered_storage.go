@@ -63,17 +63,17 @@ func (b *builder) tieredStorage(c *Config) (err error) {
 	v := b.own[ownTieredStorage]
 	switch {
 	case trim(v.joined()) != "":
-		if truth(enable.Value) == "false" {
+		if normalizeBool(enable.Value) == "false" {
 			b.warn(enable.Origin, "%s=false is ignored: tiered storage is enabled by %s", tieringEnable, v.origin.place())
 		}
-	case truth(enable.Value) == "true":
+	case normalizeBool(enable.Value) == "true":
 		if v = b.pluginLocation(c, enable); v.joined() == "" {
 			enable.Value = "false"
 			b.kafka[tieringEnable] = enable
 		}
 	}
 	if trim(v.joined()) == "" {
-		if s, _ := b.get(TieredByDefault); truth(s.Value) == "true" {
+		if s, _ := b.get(TieredByDefault); normalizeBool(s.Value) == "true" {
 			return propertyProblem(s)("there is no tiered storage. Set --%s", ownTieredStorage)
 		}
 		return nil
@@ -109,7 +109,7 @@ func (b *builder) pluginLocation(c *Config, enable Setting) ownValue {
 	backend, hasBackend := b.get(rsmBackend)
 	class := trim(backend.Value)
 	class = class[strings.LastIndexByte(class, '.')+1:]
-	if s, _ := b.get(rsmEncryption); truth(s.Value) == "true" {
+	if s, _ := b.get(rsmEncryption); normalizeBool(s.Value) == "true" {
 		b.warn(s.Origin, "client-side encryption is not supported, %s. Use the bucket's encryption, and remove %s",
 			consequence, rsmEncryption)
 		return ownValue{}
@@ -161,7 +161,7 @@ func tieredLocation(c *Config, v ownValue) (string, error) {
 	case location == MemoryDataDir:
 		return location, nil
 	case location == "memory" || strings.HasPrefix(location, MemoryDataDir) || strings.HasPrefix(location, "s3:") ||
-		slices.Contains([]string{"true", "false"}, truth(location)):
+		slices.Contains([]string{"true", "false"}, normalizeBool(location)):
 		return "", v.problem(ownTieredStorage, "invalid location %.100q: must be s3://BUCKET/PATH, a directory or %s",
 			location, MemoryDataDir)
 	}
@@ -200,7 +200,7 @@ func (b *builder) s3Properties(t *TieredStorage) error {
 	key, secret := b.take(rsmAccessKey), b.take(rsmSecretKey)
 	t.Endpoint, t.Region = endpoint.Value, b.take(rsmRegion).Value
 	t.AccessKeyID, t.SecretAccessKey = Secret(key.Value), Secret(secret.Value)
-	t.Addressing = map[string]string{"true": "path", "false": "virtual"}[truth(style.Value)]
+	t.Addressing = map[string]string{"true": "path", "false": "virtual"}[normalizeBool(style.Value)]
 	u, err := url.Parse(t.Endpoint)
 	switch {
 	case t.Endpoint != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"):
@@ -235,7 +235,7 @@ func (s *Static) checkLocalRetention() error {
 	for _, unit := range []string{"bytes", "ms"} {
 		name := "log.local.retention." + unit
 		if total, local := l.Long(Topic, "retention."+unit), s.Long(name); total >= 0 && (local == -1 || local > total) {
-			return s.refuse(name, "invalid value %d: must be -2, or from 0 to log.retention.%s (%d)", local, unit, total)
+			return s.invalid(name, "invalid value %d: must be -2, or from 0 to log.retention.%s (%d)", local, unit, total)
 		}
 	}
 	return nil

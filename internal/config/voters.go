@@ -102,7 +102,9 @@ func (b *builder) hasKey() bool {
 	return b.own[ownClusterKey].joined() != "" || b.own[ownClusterKeyFile].joined() != ""
 }
 
-func (b *builder) insecureCluster() bool { return truth(b.own[ownInsecureCluster].joined()) == "true" }
+func (b *builder) insecureCluster() bool {
+	return normalizeBool(b.own[ownInsecureCluster].joined()) == "true"
+}
 
 // joinMachines sets --join for controllers on other machines.
 func (b *builder) joinMachines(s Setting, voters []voter) error {

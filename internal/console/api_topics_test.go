@@ -127,8 +127,8 @@ func TestABrokersErrorIsNeverReportedAsSuccess(t *testing.T) {
 
 func TestFiguresOfAStoppedBrokerAreUnknown(t *testing.T) {
 	withCluster(t, localcluster.Spec{Brokers: 3}, "", func(f *fixture) {
-		testkit.MakeTopic(f.t, f.client, "replicated", 3, 3)
-		testkit.MakeTopic(f.t, f.client, "single", 3, 1)
+		testkit.CreateTopic(f.t, f.client, "replicated", 3, 3)
+		testkit.CreateTopic(f.t, f.client, "single", 3, 1)
 		f.expectColumn("GET disks", "broker", "1 2 3")
 		f.expectColumn("GET topics", "troubled", "null null")
 		f.commit("billing", "single", 0, 0)

@@ -30,7 +30,7 @@ func (c *call) listDisks() (any, error) {
 	var mu sync.Mutex
 	rows := []diskRow{}
 	problems := onEach(c.activeBrokers(), func(node int32, _ struct{}) error {
-		resp, err := ask[*kmsg.DescribeLogDirsResponse](ctx, c.kafka, node, 4, kmsg.NewPtrDescribeLogDirsRequest())
+		resp, err := sendRequest[*kmsg.DescribeLogDirsResponse](ctx, c.kafka, node, 4, kmsg.NewPtrDescribeLogDirsRequest())
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func TestSearchTerm_finds_text_in_any_JSON_encoding(t *testing.T) {
 		"MÜLLER": "Herr Müller", "müller": `"M\u00fcller"`, "Ärger": `"\u00C4rger"`, "😀": `"\ud83d\ude00"`,
 		`"sum": 5`: `{"sum":5}`, `"sum":5`: `{"sum": 5}`, "0x00 FF": "a\x00\xff", "0xab": "address 0xAB",
 	} {
-		if n := newNeedle(text); !n.in([]byte(in)) || n.in([]byte("Miller, sum 5")) {
+		if n := newSearchTerm(text); !n.in([]byte(in)) || n.in([]byte("Miller, sum 5")) {
 			t.Errorf("%s in %q", text, in)
 		}
 	}

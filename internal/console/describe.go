@@ -68,7 +68,7 @@ type progress struct {
 
 // groupsOf lists the groups that a broker coordinates, without members and offsets.
 func (k *kafka) groupsOf(ctx context.Context, node int32) ([]*group, error) {
-	resp, err := ask[*kmsg.ListGroupsResponse](ctx, k, node, 5, kmsg.NewPtrListGroupsRequest())
+	resp, err := sendRequest[*kmsg.ListGroupsResponse](ctx, k, node, 5, kmsg.NewPtrListGroupsRequest())
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (k *kafka) groupsOf(ctx context.Context, node int32) ([]*group, error) {
 	for i, g := range resp.Groups {
 		groups[i] = &group{Name: g.Group, Type: strings.ToLower(g.GroupType), State: g.GroupState, Node: node}
 	}
-	return groups, refusal(resp.ErrorCode, nil)
+	return groups, brokerError(resp.ErrorCode, nil)
 }
 
 // allGroups describes the groups of all brokers that respond, sorted by name.
@@ -177,7 +177,8 @@ func (g *group) addMember(id string, instance *string, client, host string) map[
 }
 
 func (d groupDescriber) classicMembers(names []string) error {
-	resp, err := ask[*kmsg.DescribeGroupsResponse](d.ctx, d.kafka, d.node, 5, &kmsg.DescribeGroupsRequest{Groups: names})
+	resp, err := sendRequest[*kmsg.DescribeGroupsResponse](d.ctx, d.kafka, d.node, 5,
+		&kmsg.DescribeGroupsRequest{Groups: names})
 	if err != nil {
 		return err
 	}
@@ -198,7 +199,7 @@ func (d groupDescriber) classicMembers(names []string) error {
 }
 
 func (d groupDescriber) consumerMembers(names []string) error {
-	resp, err := ask[*kmsg.ConsumerGroupDescribeResponse](d.ctx, d.kafka, d.node, 0,
+	resp, err := sendRequest[*kmsg.ConsumerGroupDescribeResponse](d.ctx, d.kafka, d.node, 0,
 		&kmsg.ConsumerGroupDescribeRequest{Groups: names})
 	if err != nil {
 		return err
@@ -217,7 +218,7 @@ func (d groupDescriber) consumerMembers(names []string) error {
 }
 
 func (d groupDescriber) shareMembers(names []string) error {
-	resp, err := ask[*kmsg.ShareGroupDescribeResponse](d.ctx, d.kafka, d.node, 1,
+	resp, err := sendRequest[*kmsg.ShareGroupDescribeResponse](d.ctx, d.kafka, d.node, 1,
 		&kmsg.ShareGroupDescribeRequest{GroupIDs: names})
 	if err != nil {
 		return err
@@ -236,7 +237,7 @@ func (d groupDescriber) shareMembers(names []string) error {
 }
 
 func (d groupDescriber) streamsMembers(names []string) error {
-	resp, err := ask[*kmsg.StreamsGroupDescribeResponse](d.ctx, d.kafka, d.node, 0,
+	resp, err := sendRequest[*kmsg.StreamsGroupDescribeResponse](d.ctx, d.kafka, d.node, 0,
 		&kmsg.StreamsGroupDescribeRequest{Groups: names})
 	if err != nil {
 		return err
@@ -271,12 +272,12 @@ func (d groupDescriber) offsets(names []string) error {
 		g.Group = name
 		req.Groups = append(req.Groups, g)
 	}
-	resp, err := ask[*kmsg.OffsetFetchResponse](d.ctx, d.kafka, d.node, 8, req)
+	resp, err := sendRequest[*kmsg.OffsetFetchResponse](d.ctx, d.kafka, d.node, 8, req)
 	if err != nil {
 		return err
 	}
 	for _, is := range resp.Groups {
-		if err := refusal(is.ErrorCode, nil); err != nil {
+		if err := brokerError(is.ErrorCode, nil); err != nil {
 			return err
 		}
 		g := d.byName[is.Group]
@@ -295,7 +296,7 @@ func (d groupDescriber) shareOffsets(names []string) error {
 	for _, name := range names {
 		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
 	}
-	resp, err := ask[*kmsg.DescribeShareGroupOffsetsResponse](d.ctx, d.kafka, d.node, 1, req)
+	resp, err := sendRequest[*kmsg.DescribeShareGroupOffsetsResponse](d.ctx, d.kafka, d.node, 1, req)
 	if err != nil {
 		return err
 	}
@@ -319,7 +320,7 @@ func (k *kafka) addLag(ctx context.Context, groups []*group) {
 	remaining := maxUnreadPartitions
 	for _, g := range groups {
 		g.addAssigned(img)
-		remaining -= g.addUnbegun(img, remaining)
+		remaining -= g.addUnreadPartitions(img, remaining)
 		slices.SortFunc(g.Progress, func(a, b progress) int {
 			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 		})
@@ -372,9 +373,9 @@ func (g *group) addAssigned(img *metadata.Image) {
 	g.Progress = slices.DeleteFunc(g.Progress, func(p progress) bool { return img.Partition(p.Topic, p.Partition) == nil })
 }
 
-// addUnbegun adds the remaining partitions of the group's topics, up to a limit, as unread from the log start offset.
-// It returns the number of partitions added.
-func (g *group) addUnbegun(img *metadata.Image, most int) (added int) {
+// addUnreadPartitions adds the remaining partitions of the group's topics, up to a limit, as unread from the log start
+// offset. It returns the number of partitions added.
+func (g *group) addUnreadPartitions(img *metadata.Image, most int) (added int) {
 	if g.Type == shareGroup {
 		return 0 // its start offset depends on share.auto.offset.reset
 	}

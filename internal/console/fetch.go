@@ -40,8 +40,8 @@ type record struct {
 	transaction string
 }
 
-// errEnough ends a scan early, without an error.
-var errEnough = errors.New("enough records")
+// errStopScan ends a scan early, without an error.
+var errStopScan = errors.New("enough records")
 
 // scan calls each with the records that a partition has in s, in order, without transaction markers.
 func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*record) error) error {
@@ -58,14 +58,14 @@ func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*rec
 			p, err = k.fetchAcrossTiers(ctx, id, s.start, size, readUncommitted)
 		}
 		if err == nil {
-			err = refusal(p.ErrorCode, nil)
+			err = brokerError(p.ErrorCode, nil)
 		}
 		next := s.start
 		if err == nil {
 			next, err = eachRecord(id, p, s, stable, each)
 		}
 		switch {
-		case errors.Is(err, errEnough):
+		case errors.Is(err, errStopScan):
 			return nil
 		case err != nil:
 			return fmt.Errorf("%s: %w", id, err)
@@ -96,12 +96,12 @@ func (k *kafka) fetch(ctx context.Context, id partitionID, offset int64, size in
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.MaxBytes, req.IsolationLevel, req.SessionEpoch = -1, size, isolation, -1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: id.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := ask[*kmsg.FetchResponse](ctx, k, leader, 12, req)
+	resp, err := sendRequest[*kmsg.FetchResponse](ctx, k, leader, 12, req)
 	if err != nil {
 		return nil, err
 	}
 	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return nil, cmp.Or(refusal(resp.ErrorCode, nil), unreachable(id))
+		return nil, cmp.Or(brokerError(resp.ErrorCode, nil), unreachable(id))
 	}
 	return &resp.Topics[0].Partitions[0], nil
 }
@@ -166,7 +166,7 @@ func (k *kafka) first(ctx context.Context, id partitionID, s span,
 			return nil
 		}
 		found = r
-		return errEnough
+		return errStopScan
 	})
 	return found, err
 }

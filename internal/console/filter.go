@@ -16,8 +16,8 @@ type searchTerm struct {
 	binary []byte
 }
 
-// newNeedle returns nil for an empty text, which matches everything.
-func newNeedle(text string) *searchTerm {
+// newSearchTerm returns nil for an empty text, which matches everything.
+func newSearchTerm(text string) *searchTerm {
 	if text = strings.TrimSpace(text); text == "" {
 		return nil
 	}
@@ -64,13 +64,13 @@ type recordFilter struct {
 }
 
 func (c *call) recordFilter() recordFilter {
-	f := recordFilter{key: newNeedle(c.query.Get("key")), value: newNeedle(c.query.Get("q"))}
+	f := recordFilter{key: newSearchTerm(c.query.Get("key")), value: newSearchTerm(c.query.Get("q"))}
 	header := c.query.Get("header")
 	if name, value, ok := strings.Cut(header, "="); ok {
 		name = strings.TrimSpace(name)
 		f.headerName, header = &name, value
 	}
-	f.header = newNeedle(header)
+	f.header = newSearchTerm(header)
 	return f
 }
 

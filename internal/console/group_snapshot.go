@@ -11,9 +11,9 @@ import (
 const (
 	// snapshotMaxAge is how long lists reuse the same snapshot.
 	snapshotMaxAge = 1500 * time.Millisecond
-	// Lag is sampled every sampleInterval, until watchTime after the page's last request. Each group keeps maxSamples.
+	// Lag is sampled every sampleInterval, until watchTimeout after the page's last request. Each group keeps maxSamples.
 	sampleInterval = 5 * time.Second
-	watchTime      = 5 * time.Minute
+	watchTimeout   = 5 * time.Minute
 	maxSamples     = 120
 	// stalledAfter is how long a group must stay at one offset to count as stalled. By default, clients commit every 5
 	// seconds.
@@ -90,7 +90,7 @@ func (s *groupSampler) run(ctx context.Context) {
 		s.mu.Lock()
 		close(s.next)
 		s.last, s.next, again = snapshot, make(chan struct{}), nil
-		if time.Since(s.watched) < watchTime {
+		if time.Since(s.watched) < watchTimeout {
 			again = time.After(sampleInterval)
 		}
 		s.mu.Unlock()
@@ -107,7 +107,7 @@ func (s *groupSampler) latest() *groupSnapshot {
 func (s *groupSampler) keepWatching() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.watched) >= watchTime {
+	if time.Since(s.watched) >= watchTimeout {
 		wake.Signal(s.woken)
 	}
 	s.watched = time.Now()
@@ -150,7 +150,7 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 // consumers.
 func (s *groupSnapshot) next(now time.Time, groups []*group,
 	nothingIn func(partitionID, span) bool) *groupSnapshot {
-	if now.Sub(s.startedAt) > watchTime { // the state in between is unknown
+	if now.Sub(s.startedAt) > watchTimeout { // the state in between is unknown
 		s = &groupSnapshot{}
 	}
 	snapshot := &groupSnapshot{startedAt: now, groups: groups, readers: map[string][]*group{},

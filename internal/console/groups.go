@@ -147,10 +147,10 @@ func (c *call) deleteGroup() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := ask[*kmsg.DeleteGroupsResponse](c.ctx, c.kafka, g.Node, 2,
+	resp, err := sendRequest[*kmsg.DeleteGroupsResponse](c.ctx, c.kafka, g.Node, 2,
 		&kmsg.DeleteGroupsRequest{Groups: []string{g.Name}})
 	if err != nil {
 		return nil, err
 	}
-	return done{}, refusal(resp.Groups[0].ErrorCode, nil)
+	return done{}, brokerError(resp.Groups[0].ErrorCode, nil)
 }

@@ -43,8 +43,9 @@ func newKafka(c Cluster, self int32) *kafka {
 		ClientID: "kbroker-console", Timeout: responseTimeout, Connections: connections, ChecksVersions: true})}
 }
 
-// ask sends a request in the given version, and waits for the response.
-func ask[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int16, req kmsg.Request) (R, error) {
+// sendRequest sends a request in the given version, and waits for the response.
+func sendRequest[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int16,
+	req kmsg.Request) (R, error) {
 	type result struct {
 		resp kmsg.Response
 		err  error
@@ -64,9 +65,9 @@ func ask[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int
 	}
 }
 
-// refusal returns a readable error for an error code, or nil for 0. The second argument is the broker's error message,
-// if any.
-func refusal(code int16, said *string) error {
+// brokerError returns a readable error for an error code, or nil for 0. The second argument is the broker's error
+// message, if any.
+func brokerError(code int16, said *string) error {
 	if code == 0 {
 		return nil
 	}
@@ -178,7 +179,7 @@ func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) 
 			}
 			req.Topics = append(req.Topics, t)
 		}
-		resp, err := ask[*kmsg.ListOffsetsResponse](ctx, k, node, version, req)
+		resp, err := sendRequest[*kmsg.ListOffsetsResponse](ctx, k, node, version, req)
 		if err != nil {
 			return err
 		}
@@ -234,7 +235,7 @@ func (k *kafka) sizes(ctx context.Context, ids []partitionID) map[partitionID]in
 		for topic, partitions := range topics {
 			req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: partitions})
 		}
-		resp, err := ask[*kmsg.DescribeLogDirsResponse](ctx, k, node, 4, req)
+		resp, err := sendRequest[*kmsg.DescribeLogDirsResponse](ctx, k, node, 4, req)
 		if err != nil {
 			return err
 		}

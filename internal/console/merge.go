@@ -131,7 +131,7 @@ func (m *merge) readForward(ctx context.Context, l *lane) error {
 		}
 		if seen == l.window || bytes >= windowBytes || len(l.steps) == m.limit {
 			whole = false
-			return errEnough
+			return errStopScan
 		}
 		return nil
 	})
@@ -156,7 +156,7 @@ func (m *merge) readBackward(ctx context.Context, l *lane) error {
 		}
 		heavy = bytes > 4*windowBytes
 		if heavy {
-			return errEnough
+			return errStopScan
 		}
 		bytes += weight(r)
 		if row := m.pick(r); row != nil {

@@ -151,7 +151,7 @@ func (c *call) moveOffsets() (any, error) {
 		return nil, statusErrorf(http.StatusConflict,
 			"no offset was changed: a client joined the group first. Try again, or stop the clients")
 	}
-	return map[string]int{"absent": absent}, cmp.Or(err, refusal(code, nil))
+	return map[string]int{"absent": absent}, cmp.Or(err, brokerError(code, nil))
 }
 
 // noGeneration is the generation of a commit from a non-member.
@@ -170,7 +170,7 @@ func (c *call) commitOffsets(g *group, memberID string, generation int32, moves 
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 	}
-	resp, err := ask[*kmsg.OffsetCommitResponse](c.ctx, c.kafka, g.Node, 9, req)
+	resp, err := sendRequest[*kmsg.OffsetCommitResponse](c.ctx, c.kafka, g.Node, 9, req)
 	if err != nil {
 		return 0, err
 	}
@@ -193,7 +193,7 @@ func (c *call) alterShareOffsets(g *group, moves []move) (code int16, err error)
 		t.Partitions = append(t.Partitions,
 			kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: m.Partition, StartOffset: m.To})
 	}
-	resp, err := ask[*kmsg.AlterShareGroupOffsetsResponse](c.ctx, c.kafka, g.Node, 0, req)
+	resp, err := sendRequest[*kmsg.AlterShareGroupOffsetsResponse](c.ctx, c.kafka, g.Node, 0, req)
 	if err != nil {
 		return 0, err
 	}
@@ -236,7 +236,7 @@ func (c *call) evict(g *group, members []*member) error {
 			if code == kerr.UnknownMemberID.Code { // the member has already left
 				return nil
 			}
-			return cmp.Or(err, refusal(code, nil))
+			return cmp.Or(err, brokerError(code, nil))
 		})
 	}
 	return leaving.Wait()
@@ -265,7 +265,7 @@ func (c *call) leave(ctx context.Context, g *group, m *member) (code int16, err 
 		req, version = &kmsg.LeaveGroupRequest{Group: g.Name, Members: []kmsg.LeaveGroupRequestMember{
 			{MemberID: m.ID, InstanceID: m.InstanceID, Reason: new("evicted in the console")}}}, 5
 	}
-	resp, err := ask[kmsg.Response](ctx, c.kafka, g.Node, version, req)
+	resp, err := sendRequest[kmsg.Response](ctx, c.kafka, g.Node, version, req)
 	switch r := resp.(type) {
 	case *kmsg.ConsumerGroupHeartbeatResponse:
 		code = r.ErrorCode

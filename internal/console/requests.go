@@ -37,7 +37,7 @@ func (c *call) requests(f journal.Filter) (iter.Seq[journal.Entry], error) {
 		return nil, err
 	}
 	img := c.Image()
-	return c.cfg.Journal.Newest(f, journal.View{TopicNames: func(id [16]byte) string {
+	return c.cfg.Journal.LatestFirst(f, journal.View{TopicNames: func(id [16]byte) string {
 		if t := img.TopicByID(id); t != nil {
 			return t.Name
 		}

@@ -17,7 +17,7 @@ import (
 func TestNeedle_MatchesBytesOnlyForWholeHexPairs(t *testing.T) {
 	for text, want := range map[string]bool{"0x00ff": true, "0x00 FF": true, "0x": false, "0x00f": false,
 		"0x00zz": false} {
-		if got := newNeedle(text).in([]byte{1, 0, 0xff}); got != want {
+		if got := newSearchTerm(text).in([]byte{1, 0, 0xff}); got != want {
 			t.Errorf("%s matches: %t", text, got)
 		}
 	}
@@ -106,7 +106,7 @@ func TestBrokerZeroIsALeaderAndMinusOneIsNone(t *testing.T) {
 		}
 	}
 	c := &call{session: &session{kafka: k}, cfg: &Config{}}
-	if row := c.summarize(k.Image().Topic("orders"), figures{}); row.Troubled != 1 {
+	if row := c.summarize(k.Image().Topic("orders"), partitionStats{}); row.Troubled != 1 {
 		t.Errorf("%d partitions are troubled, want 1", row.Troubled)
 	}
 }
@@ -133,8 +133,8 @@ func TestGroupSnapshot_AtItsLimits(t *testing.T) {
 		}
 	}
 	first := new(groupSnapshot).next(start, lagging(1, 99), nil)
-	for after, stalled := range map[time.Duration]bool{stalledAfter - 1: false, stalledAfter: true, watchTime: true,
-		watchTime + 1: false} {
+	for after, stalled := range map[time.Duration]bool{stalledAfter - 1: false, stalledAfter: true, watchTimeout: true,
+		watchTimeout + 1: false} {
 		if p := first.next(start.Add(after), lagging(1, 99), nil).groups[0].Progress[0]; p.StillMillis > 0 != stalled {
 			t.Errorf("after %v, the partition is %+v", after, p)
 		}
@@ -145,7 +145,7 @@ func TestAddUnbegun_AddsAtMostSoManyPartitions(t *testing.T) {
 	img := metadatatest.Image(t, 1, metadatatest.TopicRecords("orders", 1, 4)...)
 	for most, want := range map[int]int{0: 0, 2: 2, 9: 3} {
 		g := &group{Progress: []progress{{partitionID: partitionID{"orders", 1}}}}
-		if added := g.addUnbegun(img, most); added != want || len(g.Progress) != 1+want {
+		if added := g.addUnreadPartitions(img, most); added != want || len(g.Progress) != 1+want {
 			t.Errorf("with the limit %d, it has added %d: %+v", most, added, g.Progress)
 		}
 	}

@@ -85,7 +85,7 @@ func (c *call) listSubjects() (any, error) {
 		return nil, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
 	}
 	var page list[subjectRow]
-	err := c.cfg.Registry.Ask(c.ctx, func(subjects *catalog.Catalog) error {
+	err := c.cfg.Registry.Query(c.ctx, func(subjects *catalog.Catalog) error {
 		var rows []subjectRow
 		words := c.search()
 		for _, name := range subjects.Subjects(allContexts, catalog.Live) {

@@ -141,7 +141,7 @@ func (c *call) produce(id partitionID, records []byte) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	resp, err := ask[*kmsg.ProduceResponse](c.ctx, c.kafka, leader, 9, &kmsg.ProduceRequest{Acks: -1,
+	resp, err := sendRequest[*kmsg.ProduceResponse](c.ctx, c.kafka, leader, 9, &kmsg.ProduceRequest{Acks: -1,
 		TimeoutMillis: requestTimeoutMillis, Topics: []kmsg.ProduceRequestTopic{{Topic: id.Topic,
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: id.Partition, Records: records}}}}})
 	if err != nil {
@@ -151,5 +151,5 @@ func (c *call) produce(id partitionID, records []byte) (int64, error) {
 	if len(p.ErrorRecords) > 0 {
 		p.ErrorMessage = p.ErrorRecords[0].ErrorMessage
 	}
-	return p.BaseOffset, refusal(p.ErrorCode, p.ErrorMessage)
+	return p.BaseOffset, brokerError(p.ErrorCode, p.ErrorMessage)
 }

@@ -90,7 +90,7 @@ func (s *tempMember) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember,
 	subscription, emptyAssignment := kmsg.ConsumerMemberMetadata{Version: 1}, kmsg.ConsumerMemberAssignment{Version: 1}
 	millis := int32(rejoinTimeout.Milliseconds())
 	for wait.Err() == nil {
-		joined, err := ask[*kmsg.JoinGroupResponse](wait, s.kafka, s.group.Node, 9, &kmsg.JoinGroupRequest{
+		joined, err := sendRequest[*kmsg.JoinGroupResponse](wait, s.kafka, s.group.Node, 9, &kmsg.JoinGroupRequest{
 			Group: s.group.Name, MemberID: s.id, SessionTimeoutMillis: millis, RebalanceTimeoutMillis: millis,
 			ProtocolType: "consumer", Reason: new("offsets are being reset from the console"),
 			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: s.group.Assignor, Metadata: subscription.AppendTo(nil)}}})
@@ -102,7 +102,7 @@ func (s *tempMember) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember,
 		case joined.ErrorCode == kerr.MemberIDRequired.Code:
 			continue
 		case joined.ErrorCode != 0:
-			return nil, refusal(joined.ErrorCode, nil)
+			return nil, brokerError(joined.ErrorCode, nil)
 		case joined.LeaderID != s.id: // a member rejoined first
 			if err := s.evict(s.group, []*member{{ID: joined.LeaderID}}); err != nil {
 				return nil, err
@@ -114,13 +114,13 @@ func (s *tempMember) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember,
 			req.GroupAssignment = append(req.GroupAssignment,
 				kmsg.SyncGroupRequestGroupAssignment{MemberID: m.MemberID, MemberAssignment: emptyAssignment.AppendTo(nil)})
 		}
-		synced, err := ask[*kmsg.SyncGroupResponse](s.ctx, s.kafka, s.group.Node, 4, req)
+		synced, err := sendRequest[*kmsg.SyncGroupResponse](s.ctx, s.kafka, s.group.Node, 4, req)
 		if err != nil {
 			return nil, err
 		}
 		s.generation = joined.Generation
 		if synced.ErrorCode != kerr.RebalanceInProgress.Code {
-			return joined.Members, refusal(synced.ErrorCode, nil)
+			return joined.Members, brokerError(synced.ErrorCode, nil)
 		}
 	}
 	return nil, wait.Err()
@@ -134,7 +134,7 @@ func (s *tempMember) awaitRebalance(wait context.Context) {
 			return
 		case <-time.After(tempMemberHeartbeat):
 		}
-		resp, err := ask[*kmsg.HeartbeatResponse](wait, s.kafka, s.group.Node, 4,
+		resp, err := sendRequest[*kmsg.HeartbeatResponse](wait, s.kafka, s.group.Node, 4,
 			&kmsg.HeartbeatRequest{Group: s.group.Name, MemberID: s.id, Generation: s.generation})
 		if err != nil || resp.ErrorCode != 0 {
 			return

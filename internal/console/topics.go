@@ -91,13 +91,13 @@ func (r topicRow) totalBytes() int64 {
 	return add(r.Bytes, r.Remote.Bytes)
 }
 
-// figures holds the offsets and sizes of partitions.
-type figures struct {
+// partitionStats holds the offsets and sizes of partitions.
+type partitionStats struct {
 	spans map[partitionID]span
 	sizes map[partitionID]int64
 }
 
-func (c *call) measure(topics ...*metadata.TopicInfo) (f figures) {
+func (c *call) measure(topics ...*metadata.TopicInfo) (f partitionStats) {
 	ids := partitionsOf(topics...)
 	var asked sync.WaitGroup
 	asked.Go(func() { f.sizes = c.sizes(c.ctx, ids) })
@@ -106,7 +106,7 @@ func (c *call) measure(topics ...*metadata.TopicInfo) (f figures) {
 	return f
 }
 
-func (f figures) partition(t *metadata.TopicInfo, n int) partitionRow {
+func (f partitionStats) partition(t *metadata.TopicInfo, n int) partitionRow {
 	p, id := t.Partitions[n], partitionID{t.Name, int32(n)}
 	row := partitionRow{Partition: id.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...),
 		Start: unknown, End: unknown, Bytes: unknown, Remote: remotePartOf(p.Remote)}
@@ -119,7 +119,7 @@ func (f figures) partition(t *metadata.TopicInfo, n int) partitionRow {
 	return row
 }
 
-func (c *call) summarize(t *metadata.TopicInfo, f figures) topicRow {
+func (c *call) summarize(t *metadata.TopicInfo, f partitionStats) topicRow {
 	row := topicRow{Name: t.Name, Internal: c.internal(t.Name), Partitions: len(t.Partitions)}
 	for n := range t.Partitions {
 		p := f.partition(t, n)
@@ -270,12 +270,12 @@ func (c *call) createTopic() (any, error) {
 	for name, value := range in.Settings {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
-	resp, err := ask[*kmsg.CreateTopicsResponse](c.ctx, c.kafka, c.self, 7,
+	resp, err := sendRequest[*kmsg.CreateTopicsResponse](c.ctx, c.kafka, c.self, 7,
 		&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: requestTimeoutMillis})
 	if err != nil {
 		return nil, err
 	}
-	return done{}, refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	return done{}, brokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
 // nonInternalTopic is like topic, for changes that must not be applied to internal topics.
@@ -292,12 +292,12 @@ func (c *call) deleteTopic() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := ask[*kmsg.DeleteTopicsResponse](c.ctx, c.kafka, c.self, 5,
+	resp, err := sendRequest[*kmsg.DeleteTopicsResponse](c.ctx, c.kafka, c.self, 5,
 		&kmsg.DeleteTopicsRequest{TopicNames: []string{t.Name}, TimeoutMillis: requestTimeoutMillis})
 	if err != nil {
 		return nil, err
 	}
-	return done{}, refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	return done{}, brokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
 func (c *call) addPartitions() (any, error) {
@@ -309,12 +309,12 @@ func (c *call) addPartitions() (any, error) {
 	if err := c.body(&in); err != nil {
 		return nil, err
 	}
-	resp, err := ask[*kmsg.CreatePartitionsResponse](c.ctx, c.kafka, c.self, 3, &kmsg.CreatePartitionsRequest{
+	resp, err := sendRequest[*kmsg.CreatePartitionsResponse](c.ctx, c.kafka, c.self, 3, &kmsg.CreatePartitionsRequest{
 		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: t.Name, Count: in.Count}}, TimeoutMillis: requestTimeoutMillis})
 	if err != nil {
 		return nil, err
 	}
-	return done{}, refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	return done{}, brokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
 // emptyTopic deletes all records of a topic.
@@ -334,13 +334,13 @@ func (c *call) emptyTopic() (any, error) {
 		for _, n := range topics[t.Name] {
 			topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: n, Offset: latest})
 		}
-		resp, err := ask[*kmsg.DeleteRecordsResponse](c.ctx, c.kafka, node, 2,
+		resp, err := sendRequest[*kmsg.DeleteRecordsResponse](c.ctx, c.kafka, node, 2,
 			&kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{topic}, TimeoutMillis: requestTimeoutMillis})
 		if err != nil {
 			return err
 		}
 		for _, p := range resp.Topics[0].Partitions {
-			if err := refusal(p.ErrorCode, nil); err != nil {
+			if err := brokerError(p.ErrorCode, nil); err != nil {
 				return err
 			}
 		}
@@ -378,7 +378,7 @@ func (c *call) showSettings() (any, error) {
 		return nil, err
 	}
 	topic := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name}
-	resp, err := ask[*kmsg.DescribeConfigsResponse](c.ctx, c.kafka, c.self, 4,
+	resp, err := sendRequest[*kmsg.DescribeConfigsResponse](c.ctx, c.kafka, c.self, 4,
 		&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{topic}, IncludeDocumentation: true})
 	if err != nil {
 		return nil, err
@@ -392,7 +392,7 @@ func (c *call) showSettings() (any, error) {
 		}
 	}
 	slices.SortFunc(rows, func(a, b settingRow) int { return cmp.Or(a.rank()-b.rank(), cmp.Compare(a.Name, b.Name)) })
-	return rows, refusal(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	return rows, brokerError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }
 
 func orEmpty(s *string) string {
@@ -422,9 +422,9 @@ func (c *call) changeSetting() (any, error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
 		ResourceName: t.Name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change}}}
-	resp, err := ask[*kmsg.IncrementalAlterConfigsResponse](c.ctx, c.kafka, c.self, 1, req)
+	resp, err := sendRequest[*kmsg.IncrementalAlterConfigsResponse](c.ctx, c.kafka, c.self, 1, req)
 	if err != nil {
 		return nil, err
 	}
-	return done{}, refusal(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	return done{}, brokerError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }

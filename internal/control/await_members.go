@@ -37,13 +37,13 @@ func (b Comeback) Includes(group string) bool {
 
 func (b Comeback) check() error {
 	if len(b.Groups) > maxConditions || slices.Contains(b.Groups, "") {
-		return rest.Refuse("groups must have at most %d names, none of which may be empty", maxConditions)
+		return rest.BadRequest("groups must have at most %d names, none of which may be empty", maxConditions)
 	}
 	return nil
 }
 
-// BrokerEnds records that a broker's connections were closed. Its clients may still be running.
-func (c *Control) BrokerEnds() { c.disconnected.Store(true) }
+// BrokerDisconnected records that a broker's connections were closed. Its clients may still be running.
+func (c *Control) BrokerDisconnected() { c.disconnected.Store(true) }
 
 // expectedMembers returns how many members each awaited group will have, and the same for the other share groups. A
 // member whose client isn't connected was killed, and isn't counted.

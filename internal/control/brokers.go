@@ -35,10 +35,10 @@ const (
 
 // The states of a broker.
 const (
-	BrokerRuns   = "running"
-	BrokerEnded  = "stopped"
-	BrokerPauses = "paused"
-	BrokerIsCut  = "cutOff"
+	BrokerRunning = "running"
+	BrokerStopped = "stopped"
+	BrokerPaused  = "paused"
+	BrokerCutOff  = "cutOff"
 )
 
 // BrokerState is a broker's state according to an Operator.
@@ -82,7 +82,7 @@ func (c *Control) ListBrokers(context.Context, rest.Nothing) ([]BrokerInfo, erro
 func (c *Control) listBrokers() []BrokerInfo {
 	all := []BrokerInfo{}
 	for _, b := range c.cfg.Brokers() {
-		all = append(all, BrokerInfo{ID: b.Node().NodeID(), Addresses: b.Addrs(), State: BrokerRuns})
+		all = append(all, BrokerInfo{ID: b.Node().NodeID(), Addresses: b.Addrs(), State: BrokerRunning})
 	}
 	if c.cfg.Operator != nil {
 		for _, s := range c.cfg.Operator.States() {
@@ -137,7 +137,7 @@ type CutOffRequest struct {
 func (c *Control) cutOffBroker(_ context.Context, r CutOffRequest) (BrokerInfo, error) {
 	r.From = cmp.Or(r.From, FromAll)
 	if sides := []Side{FromAll, FromClients, FromBrokers}; !slices.Contains(sides, r.From) {
-		p := rest.Refuse("a broker can't be cut off from %q", r.From)
+		p := rest.BadRequest("a broker can't be cut off from %q", r.From)
 		for _, s := range sides {
 			p.Allowed = append(p.Allowed, string(s))
 		}

@@ -70,7 +70,7 @@ func (c *Control) MoveClock(ctx context.Context, m ClockMove) (ClockState, error
 		return ClockState{}, &rest.Problem{Status: http.StatusBadRequest, Text: "specify a clock operation",
 			Allowed: []string{`{"advance":"45s"}`, `{"freeze":true}`, `{"resume":true}`, `{"reset":true}`}}
 	case m.Freeze && m.Resume && m.Advance == nil:
-		return ClockState{}, rest.Refuse(
+		return ClockState{}, rest.BadRequest(
 			"freeze conflicts with resume; pass one of them, or both with advance")
 	}
 	if m.Reset {
@@ -90,7 +90,7 @@ func (c *Control) MoveClock(ctx context.Context, m ClockMove) (ClockState, error
 		became = &ClockDue{due.String(), due}
 		switch {
 		case errors.Is(err, clock.ErrMove):
-			return ClockState{}, rest.Refuse("%v", err)
+			return ClockState{}, rest.BadRequest("%v", err)
 		case err != nil:
 			s := clockState(k)
 			s.Due = became

@@ -13,7 +13,7 @@ func (c *Control) declareTopics(ctx context.Context, topics []NewTopic) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	existing, err := c.MakeTopics(ctx, topics)
+	existing, err := c.CreateTopics(ctx, topics)
 	if err != nil {
 		return err
 	}

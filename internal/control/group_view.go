@@ -57,7 +57,7 @@ const (
 // is its coordinator, or nil if that isn't in this process.
 func describeGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.CommittedOffset, b Broker) {
 	for _, b := range brokers {
-		err := b.Groups().Runtime().Look(b.Groups().PartitionFor(id), func(s *groupcoord.Shard) {
+		err := b.Groups().Runtime().Inspect(b.Groups().PartitionFor(id), func(s *groupcoord.Shard) {
 			g, offsets = groupIn(s, b.Node().Image(), id)
 		})
 		if err == nil {

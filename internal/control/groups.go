@@ -37,7 +37,7 @@ func (c *Control) ListGroups(ctx context.Context, _ rest.Nothing) ([]Group, erro
 		runtime := b.Groups().Runtime()
 		for _, p := range runtime.Partitions() {
 			var ids []string
-			_ = runtime.Look(p, func(s *groupcoord.Shard) { // a shard that this broker no longer leads has no groups
+			_ = runtime.Inspect(p, func(s *groupcoord.Shard) { // a shard that this broker no longer leads has no groups
 				for _, g := range s.List(nil, nil) {
 					ids = append(ids, g.Group)
 				}
@@ -242,7 +242,7 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 		return Group{}, err
 	}
 	if n.Group == "" || len(n.Offsets) == 0 {
-		return Group{}, rest.Refuse(`no offsets given; send {"topic": "orders", "offset": "start"} or a list of these`)
+		return Group{}, rest.BadRequest(`no offsets given; send {"topic": "orders", "offset": "start"} or a list of these`)
 	}
 	g, b, err := c.awaitGroupDescription(ctx, n.Group)
 	if err != nil {

@@ -65,7 +65,7 @@ func (c *Control) keepConsumers(ctx context.Context, ended EndedState, awaited [
 			continue
 		}
 		topics := g.topics(ended.Image)
-		if _, err := c.MakeTopics(ctx, definitionsOf(ended.Image, topics)); err != nil {
+		if _, err := c.CreateTopics(ctx, definitionsOf(ended.Image, topics)); err != nil {
 			return nil, err
 		}
 		if g.Membership == nil || slices.ContainsFunc(topics, func(t string) bool { return slices.Contains(rewound, t) }) {

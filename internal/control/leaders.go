@@ -75,7 +75,7 @@ func (c *Control) plan(img *metadata.Image, m LeaderMove) ([]Moved, error) {
 	runs := map[int32]bool{}
 	if c.cfg.Operator != nil {
 		for _, s := range c.cfg.Operator.States() {
-			runs[int32(s.ID)] = s.State == BrokerRuns
+			runs[int32(s.ID)] = s.State == BrokerRunning
 		}
 	}
 	ended := func(id int32) bool { running, known := runs[id]; return known && !running }
@@ -181,7 +181,7 @@ type CoordinatorMove struct {
 // partition of the coordinator's topic. It returns when that broker serves them.
 func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved, error) {
 	if (m.Group == "") == (m.TransactionalID == "") {
-		return Moved{}, rest.Refuse("specify either group or transactionalId")
+		return Moved{}, rest.BadRequest("specify either group or transactionalId")
 	}
 	if m.Group != "" {
 		if err := c.ensureCoordinator(ctx, m.Group); err != nil { // the group may be created later
@@ -213,9 +213,9 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 				return false
 			}
 			if topic == groupcoord.OffsetsTopic {
-				return b.Groups().Runtime().Look(partition, func(*groupcoord.Shard) {}) == nil
+				return b.Groups().Runtime().Inspect(partition, func(*groupcoord.Shard) {}) == nil
 			}
-			return b.Transactions().Runtime().Look(partition, func(*txncoord.Shard) {}) == nil
+			return b.Transactions().Runtime().Inspect(partition, func(*txncoord.Shard) {}) == nil
 		}), nil
 	})
 	if err == nil && !ready {
@@ -242,7 +242,7 @@ func (c *Control) ensureCoordinator(ctx context.Context, group string) error {
 			return false, nil
 		}
 		return slices.ContainsFunc(brokers, func(b Broker) bool {
-			return b.Groups().Runtime().Look(b.Groups().PartitionFor(group), func(*groupcoord.Shard) {}) == nil
+			return b.Groups().Runtime().Inspect(b.Groups().PartitionFor(group), func(*groupcoord.Shard) {}) == nil
 		}), nil
 	})
 	if !ready {

@@ -18,7 +18,7 @@ type position struct{ offsets.Position }
 func parsePosition(s string) (position, error) {
 	at, err := offsets.ParsePosition(cmp.Or(s, "start"), time.UTC)
 	if err != nil {
-		p := rest.Refuse("%q is not a position in a topic", s)
+		p := rest.BadRequest("%q is not a position in a topic", s)
 		p.Allowed = []string{"start", "end", "an offset such as 17", "-5 for the last five offsets",
 			"a time such as 2026-01-31T12:00:00Z"}
 		return position{}, p

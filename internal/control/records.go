@@ -63,7 +63,7 @@ func (r *NewRecord) UnmarshalJSON(b []byte) error {
 
 func (r *NewRecord) check() error {
 	if !r.Timestamp.IsZero() && r.Timestamp.UnixMilli() < 0 {
-		return rest.Refuse("a record's timestamp is before 1970")
+		return rest.BadRequest("a record's timestamp is before 1970")
 	}
 	return nil
 }
@@ -85,10 +85,10 @@ type Written struct {
 // Produce writes records and returns once they are committed. It creates the topic if needed.
 func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) {
 	if len(p.Records) == 0 {
-		return nil, rest.Refuse(`the request has no records: send {"value": "text"} or a list of such objects`)
+		return nil, rest.BadRequest(`the request has no records: send {"value": "text"} or a list of such objects`)
 	}
 	if ingest.CheckTopic(p.Topic, "") != nil {
-		return nil, rest.Refuse("cannot produce to %s: it is an internal topic that only the broker writes to", p.Topic)
+		return nil, rest.BadRequest("cannot produce to %s: it is an internal topic that only the broker writes to", p.Topic)
 	}
 	brokers, img, err := c.view()
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 		return nil, err
 	}
 	if img.Topic(p.Topic) == nil {
-		if _, err := c.MakeTopics(ctx, []NewTopic{{Name: p.Topic}}); err != nil {
+		if _, err := c.CreateTopics(ctx, []NewTopic{{Name: p.Topic}}); err != nil {
 			return nil, err
 		}
 	}
@@ -191,7 +191,7 @@ func checkSchemas(ctx context.Context, b Broker, topic string, records []ingest.
 	}
 	if invalid, ok := errors.AsType[*storage.AppendError](err); ok && len(invalid.RecordErrors) > 0 {
 		first := invalid.RecordErrors[0]
-		return rest.Refuse("record %d failed schema validation. %s", first.BatchIndex+1, first.Message)
+		return rest.BadRequest("record %d failed schema validation. %s", first.BatchIndex+1, first.Message)
 	}
 	return invalidBatchProblem(err)
 }
@@ -237,11 +237,11 @@ func invalidBatchProblem(err error) error {
 			Text: "the topic validates schemas, and the schema registry is unavailable; try again"}
 	case errors.Is(err, storage.ErrInvalidTimestamp), errors.Is(err, storage.ErrInvalidRecord):
 		if errors.As(err, &why) && len(why.RecordErrors) > 0 {
-			return rest.Refuse("the records were rejected: %s", why.RecordErrors[0].Message)
+			return rest.BadRequest("the records were rejected: %s", why.RecordErrors[0].Message)
 		}
-		return rest.Refuse("the records were rejected: %v", err)
+		return rest.BadRequest("the records were rejected: %v", err)
 	case errors.Is(err, storage.ErrMessageTooLarge):
-		return rest.Refuse("a record is larger than the topic's max.message.bytes allows")
+		return rest.BadRequest("a record is larger than the topic's max.message.bytes allows")
 	}
 	return err
 }

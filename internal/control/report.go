@@ -41,7 +41,7 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 		}
 	}
 	for _, broker := range c.listBrokers() {
-		if broker.State != BrokerRuns {
+		if broker.State != BrokerRunning {
 			fmt.Fprintf(&b, "broker %d: %s\n", broker.ID, broker.State)
 		}
 	}

@@ -58,7 +58,7 @@ func (c *Control) ListRequests(_ context.Context, q RequestQuery) (journal.List,
 
 func (q RequestQuery) check() error {
 	if q.Limit < 0 || q.Records < 0 || q.Records > maxShownRecords {
-		return rest.Refuse("limit and records must not be negative, and records must be at most %d", maxShownRecords)
+		return rest.BadRequest("limit and records must not be negative, and records must be at most %d", maxShownRecords)
 	}
 	return nil
 }

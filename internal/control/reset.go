@@ -97,7 +97,7 @@ func (c *Control) Reset(ctx context.Context, r ResetRequest) (ResetResult, error
 func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) (ResetResult, error) {
 	for _, what := range r.Keep {
 		if !slices.Contains(keepable, what) {
-			p := rest.Refuse("a reset can't keep %q", what)
+			p := rest.BadRequest("a reset can't keep %q", what)
 			p.Allowed = keepable
 			return ResetResult{}, p
 		}
@@ -202,7 +202,7 @@ func (c *Control) recoverBrokers(ctx context.Context) error {
 	}
 	var all errgroup.Group // concurrently: none is ready until a majority runs
 	for _, s := range o.States() {
-		if s.State != BrokerRuns {
+		if s.State != BrokerRunning {
 			all.Go(func() error { return errors.Join(o.Resume(s.ID), o.Connect(s.ID), o.Start(ctx, s.ID)) })
 		}
 	}
@@ -228,7 +228,7 @@ func (c *Control) countGroups() (n int) {
 	for _, b := range c.cfg.Brokers() {
 		groups := b.Groups().Runtime()
 		for _, partition := range groups.Partitions() {
-			_ = groups.Look(partition, func(s *groupcoord.Shard) { n += len(s.List(nil, nil)) })
+			_ = groups.Inspect(partition, func(s *groupcoord.Shard) { n += len(s.List(nil, nil)) })
 		}
 	}
 	return n

@@ -143,7 +143,7 @@ func topicNamed(img *metadata.Image, name string) (*metadata.TopicInfo, error) {
 // checkPartition rejects a partition that the topic doesn't have. nil means all partitions.
 func checkPartition(t *metadata.TopicInfo, partition *int32) error {
 	if partition != nil && (*partition < 0 || int(*partition) >= len(t.Partitions)) {
-		return rest.Refuse("topic %s has no partition %d; its partitions are 0 to %d", t.Name, *partition,
+		return rest.BadRequest("topic %s has no partition %d; its partitions are 0 to %d", t.Name, *partition,
 			len(t.Partitions)-1)
 	}
 	return nil
@@ -159,9 +159,9 @@ func problemFor(what string, err error) error {
 		return leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable,
 			Text: what + ": its coordinator is changing"}}
 	case errors.As(err, &refused) && refused.Message != "":
-		return rest.Refuse("%s: %s", what, refused.Message)
+		return rest.BadRequest("%s: %s", what, refused.Message)
 	case errors.As(err, &kafka):
-		return rest.Refuse("%s: %s", what, kafka.Description)
+		return rest.BadRequest("%s: %s", what, kafka.Description)
 	case errors.Is(err, replica.ErrShuttingDown): // also while its data is being replaced
 		return leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable,
 			Text: what + ": the broker is being reset or stopped"}}

@@ -135,7 +135,7 @@ func (e *encoders) encode(t serde.Target, given Data, isString bool, part string
 	}
 	data, err := encodeJSONOrText(encoder, given, isString)
 	if err != nil {
-		return nil, rest.Refuse("%s of record %d cannot be encoded for subject %s: %v", part, index+1, t.Subject, err)
+		return nil, rest.BadRequest("%s of record %d cannot be encoded for subject %s: %v", part, index+1, t.Subject, err)
 	}
 	return data, nil
 }
@@ -165,7 +165,7 @@ func (e *encoders) find(t serde.Target) (*serde.Encoder, error) {
 	case e.known[t] != nil:
 		return e.known[t], nil
 	case t.Subject == "":
-		return nil, rest.Refuse("message %s needs a subject: set keySchema or valueSchema", t.Message)
+		return nil, rest.BadRequest("message %s needs a subject: set keySchema or valueSchema", t.Message)
 	case e.codec == nil:
 		return nil, &rest.Problem{Status: http.StatusConflict,
 			Text: "the schema registry is disabled; start the broker with --registry=on, or send encoded bytes as base64"}
@@ -175,7 +175,7 @@ func (e *encoders) find(t serde.Target) (*serde.Encoder, error) {
 	case errors.Is(err, serde.ErrNotFound):
 		return nil, rest.NotFound(fmt.Sprintf("subject %s in the registry", t.Subject), nil)
 	case err != nil:
-		return nil, rest.Refuse("subject %s: %v", t.Subject, err)
+		return nil, rest.BadRequest("subject %s: %v", t.Subject, err)
 	}
 	e.known[t] = encoder
 	return encoder, nil

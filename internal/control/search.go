@@ -132,7 +132,7 @@ func newSearch(f RecordFilter) (*search, error) {
 		f.Limit = max(defaultLimit, f.Count)
 	}
 	if f.Limit < 0 || f.Limit > maxLimit || f.Count < 0 || f.Count > f.Limit {
-		return nil, rest.Refuse("limit and count must be 0 to %d, and count must not exceed limit", maxLimit)
+		return nil, rest.BadRequest("limit and count must be 0 to %d, and count must not exceed limit", maxLimit)
 	}
 	return &search{filter: f, from: from, positions: map[int32]*readPosition{}, lists: map[int32][]Record{},
 		partitions: -1}, nil

@@ -16,10 +16,10 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// Vacate removes the outdated client state from a restored snapshot: group members and producer sequence numbers. inUse
-// reports which transactional IDs were in use before the restore; their open transactions are aborted. Client requests
-// must still be paused.
-func (c *Control) Vacate(ctx context.Context, inUse func(transactionalID string) bool) error {
+// ClearClientState removes the outdated client state from a restored snapshot: group members and producer sequence
+// numbers. inUse reports which transactional IDs were in use before the restore; their open transactions are aborted.
+// Client requests must still be paused.
+func (c *Control) ClearClientState(ctx context.Context, inUse func(transactionalID string) bool) error {
 	_, img, err := c.view()
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.Top
 		loaded, _ := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
 			return slices.ContainsFunc(brokers, func(b Broker) bool {
 				coordinator = b
-				return runtimeOf(b).Look(partition, func(m M) { then = look(m) }) == nil
+				return runtimeOf(b).Inspect(partition, func(m M) { then = look(m) }) == nil
 			}), nil
 		})
 		if !loaded {

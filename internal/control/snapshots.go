@@ -122,7 +122,7 @@ func (c *Control) putSnapshot(ctx context.Context, in SnapshotName, file []byte)
 	}
 	began := time.Now()
 	if err := c.cfg.States.CheckSnapshot(file); err != nil {
-		return SnapshotInfo{}, rest.Refuse("%v", err)
+		return SnapshotInfo{}, rest.BadRequest("%v", err)
 	}
 	return c.storeSnapshot(in.Name, file, began)
 }

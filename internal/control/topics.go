@@ -20,7 +20,7 @@ func (c *Control) topicRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/topics", "Lists the topics with their offsets.", c.ListTopics),
 		rest.Call("POST", "/topics", "Creates topics with configs and records. Existing topics are left unchanged.",
-			c.MakeTopics),
+			c.CreateTopics),
 		rest.Call("GET", "/topics/{topic}", "Describes a topic.", c.showTopic),
 		rest.Call("DELETE", "/topics/{topic}", "Deletes a topic.", c.DeleteTopic),
 		rest.Call("POST", "/topics/{topic}/empty", "Deletes a topic's records. New records get later offsets.", c.EmptyTopic),
@@ -112,9 +112,9 @@ type NewTopic struct {
 	Records    []NewRecord       `json:"records,omitempty" jsonschema:"written if the topic is new"`
 }
 
-// MakeTopics creates topics and produces their records. If any step fails, the new topics are not kept. An existing
+// CreateTopics creates topics and produces their records. If any step fails, the new topics are not kept. An existing
 // topic is left unchanged and gets no records.
-func (c *Control) MakeTopics(ctx context.Context, topics []NewTopic) ([]Topic, error) {
+func (c *Control) CreateTopics(ctx context.Context, topics []NewTopic) ([]Topic, error) {
 	b, err := c.latestBroker()
 	if err != nil {
 		return nil, err

@@ -81,7 +81,7 @@ func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
 		conditions = append([]Condition{a.Condition}, a.All...)
 	}
 	if len(conditions) == 0 || len(conditions) > maxConditions {
-		return Reached{}, rest.Refuse(
+		return Reached{}, rest.BadRequest(
 			`specify 1 to %d conditions, each with fields such as "topic" and "records", or "group" and "lag"`,
 			maxConditions)
 	}
@@ -118,20 +118,20 @@ func (m *Condition) check() error {
 	ofGroup := m.State != "" || m.Members != nil || m.Assigned != nil || m.Lag != nil || m.Committed != nil
 	switch {
 	case ofTopic && m.Topic == "":
-		return rest.Refuse("records and endOffset need a topic")
+		return rest.BadRequest("records and endOffset need a topic")
 	case m.Partition != nil && (m.Topic == "" || *m.Partition < 0):
-		return rest.Refuse("partition needs a topic and must not be negative")
+		return rest.BadRequest("partition needs a topic and must not be negative")
 	case ofGroup && m.Group == "":
-		return rest.Refuse("state, members, assigned, lag and committed need a group")
+		return rest.BadRequest("state, members, assigned, lag and committed need a group")
 	case m.Group != "" && !ofGroup:
-		return rest.Refuse("no condition for group %s; specify state, members, assigned, lag or committed", m.Group)
+		return rest.BadRequest("no condition for group %s; specify state, members, assigned, lag or committed", m.Group)
 	case m.Hits != nil && m.Fault == nil:
-		return rest.Refuse("hits needs a fault")
+		return rest.BadRequest("hits needs a fault")
 	case m.State != "" && !slices.ContainsFunc(groupStates, func(s string) bool { return strings.EqualFold(s, m.State) }):
 		return &rest.Problem{Status: http.StatusBadRequest, Text: "unknown group state " + m.State, Allowed: groupStates}
 	case negative(m.Records) || negative(m.EndOffset) || negative(m.Lag) || negative(m.Committed) || negative(m.Members) ||
 		negative(m.Assigned) || negative(m.Hits):
-		return rest.Refuse("expected values must not be negative")
+		return rest.BadRequest("expected values must not be negative")
 	}
 	return nil
 }
@@ -278,7 +278,7 @@ func (m *Condition) compareOffsets(g *Group, now *Reached) {
 // awaitCoordinatorCommit waits until all writes of a group's coordinator are committed.
 func awaitCoordinatorCommit(ctx context.Context, b Broker, group string) error {
 	done := make(chan error, 1)
-	b.Groups().Settled(group, func(err error) { done <- err })
+	b.Groups().AwaitCommitted(group, func(err error) { done <- err })
 	select {
 	case err := <-done:
 		return err

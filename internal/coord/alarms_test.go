@@ -14,7 +14,7 @@ func TestAlarms_call_each_function_once(t *testing.T) {
 		var mu sync.Mutex
 		var log []string
 		after := func(name string, d time.Duration) {
-			a.After(Host{}.OrProcess(), d, func(closed bool) {
+			a.After(Host{}.OrDefault(), d, func(closed bool) {
 				if closed {
 					name += " at the end"
 				}

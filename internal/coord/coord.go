@@ -87,8 +87,8 @@ type Log interface {
 	// AwaitCommitted calls done once the high watermark has passed offset, or with an error if it never will. If offset is
 	// already committed, AwaitCommitted returns true and does not call done. cancel stops the wait.
 	AwaitCommitted(offset int64, done func(error)) (already bool, cancel func())
-	// Leads returns nil while this broker leads the partition under the leader epoch that this Log was created for.
-	Leads() error
+	// CheckLeader returns nil while this broker leads the partition under the leader epoch that this Log was created for.
+	CheckLeader() error
 	// MaxBatchBytes returns the maximum batch size that the log accepts.
 	MaxBatchBytes() int
 }

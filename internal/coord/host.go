@@ -30,8 +30,8 @@ type Alarm interface {
 	Reset(d time.Duration) bool
 }
 
-// OrProcess returns h, or the default host if h is the zero value.
-func (h Host) OrProcess() Host {
+// OrDefault returns h, or the default host if h is the zero value.
+func (h Host) OrDefault() Host {
 	if h.Go != nil {
 		return h
 	}
@@ -77,8 +77,8 @@ func (h *Host) Hold() clock.Hold {
 }
 
 // RecordDue reports time-triggered events to the test clock.
-func (h *Host) Note(d clock.Due) {
+func (h *Host) RecordDue(d clock.Due) {
 	if h.Clock != nil {
-		h.Clock.Note(d)
+		h.Clock.RecordDue(d)
 	}
 }

@@ -25,7 +25,7 @@ type Topic struct {
 // deltas has the same result as applying them one by one. Calls must be serialized and in metadata order. newInCluster
 // is true if a partition that is new in this delta was just created in the cluster. That does not hold at broker
 // startup, when the partition's log may have records from an earlier run.
-func Follow[M Machine](r *Runtime[M], t *Topic, d metadata.Delta, newInCluster bool) {
+func ApplyDelta[M Machine](r *Runtime[M], t *Topic, d metadata.Delta, newInCluster bool) {
 	for _, topic := range d.DeletedTopics {
 		if topic.Name != t.Name {
 			continue

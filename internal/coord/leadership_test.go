@@ -39,7 +39,7 @@ func newJournals(t *testing.T, nodes int) *journals {
 			Partition: func(p int32) (coord.Partition, error) { return j.Partition(node, journalTopic, p) },
 			Failed:    func(p int32, err error) { t.Errorf("broker %d, partition %d: %v", node, p, err) },
 		}
-		j.Subscribe(node, func(d metadata.Delta) { coord.Follow(r, topic, d, false) })
+		j.Subscribe(node, func(d metadata.Delta) { coord.ApplyDelta(r, topic, d, false) })
 	}
 	j.loaded()
 	return j
@@ -219,7 +219,7 @@ func TestApplyDelta_other_topics_deletions_and_unopenable_logs(t *testing.T) {
 	of := func(name string) *metadata.TopicInfo { return &metadata.TopicInfo{Name: name} }
 	mine := &metadata.PartitionInfo{Leader: 1, LeaderEpoch: 4}
 	r.LoadEmpty(0, 4, l)
-	coord.Follow(r, topic, metadata.Delta{
+	coord.ApplyDelta(r, topic, metadata.Delta{
 		DeletedTopics: []*metadata.TopicInfo{of("other")},
 		Partitions: []metadata.PartitionChange{
 			{Topic: of("other"), New: mine}, {Topic: of(journalTopic), New: mine}, {Topic: of(journalTopic),
@@ -233,7 +233,7 @@ func TestApplyDelta_other_topics_deletions_and_unopenable_logs(t *testing.T) {
 		t.Fatal("the shard is gone")
 	}
 	// A topic that was deleted and created again is a different topic.
-	coord.Follow(r, topic, metadata.Delta{
+	coord.ApplyDelta(r, topic, metadata.Delta{
 		DeletedTopics: []*metadata.TopicInfo{of(journalTopic)}, CreatedTopics: []*metadata.TopicInfo{of(journalTopic)},
 		Partitions: []metadata.PartitionChange{{Topic: of(journalTopic), New: mine}},
 	}, true)
@@ -270,7 +270,7 @@ func TestApplyDelta_log_cannot_be_opened_for_lack_of_space(t *testing.T) {
 							}}
 						return replica.NewPartition(host, tp, metadata.TopicID{}, info, 0, &replica.TopicStats{}), nil
 					}}
-				coord.Follow(r, topic, metadata.Delta{
+				coord.ApplyDelta(r, topic, metadata.Delta{
 					Partitions: []metadata.PartitionChange{{Topic: &metadata.TopicInfo{Name: journalTopic}, New: info}}}, true)
 				synctest.Wait()
 				return r

@@ -56,13 +56,13 @@ func (l *partitionLog) Size() int64 {
 // commit use AwaitCommitted.
 func (l *partitionLog) HighWatermark() int64 {
 	_, highWatermark, _ := l.p.OffsetsNoSync()
-	if l.Leads() != nil { // checked after the read, so that the high watermark is from this epoch
+	if l.CheckLeader() != nil { // checked after the read, so that the high watermark is from this epoch
 		return 0
 	}
 	return highWatermark
 }
 
-func (l *partitionLog) Leads() error {
+func (l *partitionLog) CheckLeader() error {
 	if err := l.p.Serving(); err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ type Runtime[M Machine] struct {
 
 // New returns a Runtime without shards. newMachine creates an empty machine for a partition under a leader epoch.
 func New[M Machine](cfg Config, newMachine func(partition, leaderEpoch int32) M) *Runtime[M] {
-	cfg.Host = cfg.Host.OrProcess()
+	cfg.Host = cfg.Host.OrDefault()
 	if cfg.ParallelLoads <= 0 {
 		cfg.ParallelLoads = defaultParallelLoads
 	}

@@ -113,7 +113,7 @@ func (s *shard[M]) do(op func(M, *Output), fromClient bool) error {
 		s.mu.Unlock()
 		return ErrNotCoordinator
 	}
-	if fromClient && s.log.Leads() != nil {
+	if fromClient && s.log.CheckLeader() != nil {
 		s.mu.Unlock()
 		return ErrNotCoordinator
 	}
@@ -155,7 +155,7 @@ func (s *shard[M]) finish(out *Output) {
 		wrote = s.flushWrites(out)
 		s.armTimers(out)
 	}()
-	s.runtime.cfg.Host.Note(out.Due)
+	s.runtime.cfg.Host.RecordDue(out.Due)
 	out.Deliver()
 	s.runtime.watchers.notify(wrote)
 	if s.commitSignaled.Load() {
@@ -191,7 +191,7 @@ func (s *shard[M]) write(w *Write, out *Output) {
 		return
 	}
 	highWatermark := s.log.HighWatermark()
-	if err := s.log.Leads(); err != nil { // another leader may have appended in the meantime
+	if err := s.log.CheckLeader(); err != nil { // another leader may have appended in the meantime
 		w.Done(out, err)
 		return
 	}
@@ -303,7 +303,7 @@ func (s *shard[M]) onCommit() {
 		s.flushWrites(out)
 		s.armTimers(out)
 		s.mu.Unlock()
-		s.runtime.cfg.Host.Note(out.Due)
+		s.runtime.cfg.Host.RecordDue(out.Due)
 		out.Deliver()
 		s.runtime.watchers.notify(false)
 	}
@@ -316,7 +316,7 @@ func (s *shard[M]) completePending(out *Output) {
 	highWatermark := s.log.HighWatermark()
 	// The high watermark is valid only if it was reached in the shard's leader epoch. In a later epoch, these offsets may
 	// hold different records.
-	notLeader := s.log.Leads()
+	notLeader := s.log.CheckLeader()
 	kept := s.pending[:0]
 	var ready []*pendingWrite
 	var errs []error
@@ -466,7 +466,7 @@ func (s *shard[M]) retryLoad(err error) {
 	// The partition already logs that it is out of disk space or memory.
 	if errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrMemoryBudget) {
 		wait = noSpaceLoadRetry
-	} else if s.log.Leads() == nil {
+	} else if s.log.CheckLeader() == nil {
 		s.runtime.cfg.Logger.Error("failed to load coordinator partition; retrying", "partition",
 			s.partition, "error", err)
 	}

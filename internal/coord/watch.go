@@ -50,7 +50,7 @@ func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 
 // Inspect gives the caller read-only access to a shard's state machine, without notifying watchers. It fails with
 // ErrNotCoordinator or ErrLoading.
-func (r *Runtime[M]) Look(partition int32, inspect func(m M)) error {
+func (r *Runtime[M]) Inspect(partition int32, inspect func(m M)) error {
 	r.mu.RLock()
 	s := r.shards[partition]
 	r.mu.RUnlock()
@@ -67,7 +67,7 @@ func (r *Runtime[M]) Look(partition int32, inspect func(m M)) error {
 	switch {
 	case s.state == loading:
 		return ErrLoading
-	case s.state != active || s.log.Leads() != nil:
+	case s.state != active || s.log.CheckLeader() != nil:
 		return ErrNotCoordinator
 	}
 	inspect(s.machine)

@@ -47,8 +47,8 @@ type Settings struct {
 	TLS func(host string) *tls.Config
 	// Credentials, if not nil, overrides the credentials in Properties.
 	Credentials *sasl.Password
-	// Patience is how long to wait for the first response; 0 for DefaultConnectTimeout.
-	Patience time.Duration
+	// ConnectTimeout is how long to wait for the first response; 0 for DefaultConnectTimeout.
+	ConnectTimeout time.Duration
 	// HandshakeTimeout, if longer than the connect timeout, is how long a broker that accepts the connection may take to
 	// respond.
 	HandshakeTimeout time.Duration
@@ -176,7 +176,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 
 // await waits until a broker responds. Only a failed connection attempt is retried: other errors are permanent.
 func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) error {
-	timeout := cmp.Or(s.Patience, DefaultConnectTimeout)
+	timeout := cmp.Or(s.ConnectTimeout, DefaultConnectTimeout)
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, s.HandshakeTimeout))
 	defer cancel()
 	start, notified := time.Now(), s.Waiting == nil

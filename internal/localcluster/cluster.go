@@ -117,7 +117,7 @@ func (c *Cluster) fill(ctx context.Context) error {
 	if len(c.filled) == 0 {
 		return nil
 	}
-	_, err := c.control.MakeTopics(ctx, c.filled)
+	_, err := c.control.CreateTopics(ctx, c.filled)
 	return err
 }
 
@@ -180,14 +180,14 @@ func (c *Cluster) controlledBrokers() (all []control.Broker) {
 func (c *Cluster) States() []control.BrokerState {
 	all := make([]control.BrokerState, 0, len(c.members))
 	for _, m := range c.members {
-		s := control.BrokerState{ID: m.id, Address: c.Addr(m.id), State: control.BrokerRuns}
+		s := control.BrokerState{ID: m.id, Address: c.Addr(m.id), State: control.BrokerRunning}
 		switch {
 		case c.Broker(m.id) == nil:
-			s.State = control.BrokerEnded
+			s.State = control.BrokerStopped
 		case m.forBrokers.paused.Load():
-			s.State = control.BrokerPauses
+			s.State = control.BrokerPaused
 		case m.forBrokers.isCut() || m.forClients.isCut():
-			s.State = control.BrokerIsCut
+			s.State = control.BrokerCutOff
 		}
 		all = append(all, s)
 	}
@@ -282,7 +282,7 @@ func (c *Cluster) awaitListed(ctx context.Context, id int) {
 	}
 	for _, s := range c.States() {
 		other := c.Broker(s.ID)
-		if other == nil || s.State != control.BrokerRuns {
+		if other == nil || s.State != control.BrokerRunning {
 			continue
 		}
 		for _, b := range other.ControlledBrokers() {
@@ -423,7 +423,7 @@ func (m *member) markStopping() *broker.Broker {
 	b := m.running
 	m.running, m.stopping = nil, b
 	m.mu.Unlock()
-	m.cluster.control.BrokerEnds()
+	m.cluster.control.BrokerDisconnected()
 	m.cluster.control.BrokersChanged()
 	return b
 }
@@ -473,7 +473,7 @@ func (c *Cluster) Resume(id int) error {
 func (c *Cluster) CutOff(id int, from control.Side) error {
 	return c.change(id, func(m *member) {
 		if from != control.FromBrokers {
-			c.control.BrokerEnds()
+			c.control.BrokerDisconnected()
 			m.forClients.close()
 		}
 		if from != control.FromClients {

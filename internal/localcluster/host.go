@@ -50,16 +50,16 @@ type hostedCluster struct {
 // Make starts a cluster, and returns when it is ready. An existing cluster with the same ID is left unchanged.
 func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.ClusterInfo, error) {
 	if r.Brokers < 0 || r.Brokers > MaxBrokers {
-		return control.ClusterInfo{}, rest.Refuse("a cluster can't have %d brokers: the number must be between 1 and %d",
+		return control.ClusterInfo{}, rest.BadRequest("a cluster can't have %d brokers: the number must be between 1 and %d",
 			r.Brokers, MaxBrokers)
 	}
 	if n := max(r.Brokers, 1); r.Port < 0 || r.Port > 65536-n {
-		return control.ClusterInfo{}, rest.Refuse("cannot assign %d consecutive ports starting at %d: the first port must "+
+		return control.ClusterInfo{}, rest.BadRequest("cannot assign %d consecutive ports starting at %d: the first port must "+
 			"be between 1 and %d",
 			n, r.Port, 65536-n)
 	}
 	if !validName(r.ID) {
-		return control.ClusterInfo{}, rest.Refuse("invalid cluster ID %q: it must have up to %d letters, digits, - and _",
+		return control.ClusterInfo{}, rest.BadRequest("invalid cluster ID %q: it must have up to %d letters, digits, - and _",
 			r.ID, maxClusterName)
 	}
 	c, first, err := h.findOrAdd(&r)
@@ -148,7 +148,7 @@ func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, e
 	}
 	c, err := Start(ctx, spec)
 	if err != nil {
-		return nil, rest.Refuse("the cluster can't start: %v", err)
+		return nil, rest.BadRequest("the cluster can't start: %v", err)
 	}
 	if err := c.security.ServeRegistry(h.Address, http.HandlerFunc(c.serveRegistry)); err != nil {
 		return nil, errors.Join(err, c.Close())

@@ -58,10 +58,10 @@ func TestHost_clusters_over_HTTP(t *testing.T) {
 	if status, text := a.call("POST", "/clusters", ""); status != http.StatusOK || !strings.Contains(text, `"id":"1"`) {
 		t.Errorf("a cluster without an id: %d %s", status, text)
 	}
-	for _, c := range []struct{ path, state string }{{"stop", control.BrokerEnded}, {"start", control.BrokerRuns},
-		{"kill", control.BrokerEnded}, {"kill", control.BrokerEnded}, {"start", control.BrokerRuns},
-		{"pause", control.BrokerPauses}, {"resume", control.BrokerRuns}, {"cutoff", control.BrokerIsCut},
-		{"connect", control.BrokerRuns}} {
+	for _, c := range []struct{ path, state string }{{"stop", control.BrokerStopped}, {"start", control.BrokerRunning},
+		{"kill", control.BrokerStopped}, {"kill", control.BrokerStopped}, {"start", control.BrokerRunning},
+		{"pause", control.BrokerPaused}, {"resume", control.BrokerRunning}, {"cutoff", control.BrokerCutOff},
+		{"connect", control.BrokerRunning}} {
 		if status, text := a.call("POST", "/clusters/shop/brokers/2/"+c.path, ""); status != http.StatusOK ||
 			!strings.Contains(text, fmt.Sprintf("%q", c.state)) {
 			t.Errorf("%s: %d %s", c.path, status, text)

@@ -52,7 +52,7 @@ func TestCluster_Reset(t *testing.T) {
 							t.Errorf("round %d: the reset waited for %v", round, took)
 						}
 						for _, s := range c.States() {
-							if s.State != control.BrokerRuns {
+							if s.State != control.BrokerRunning {
 								t.Errorf("round %d: broker %d is %q", round, s.ID, s.State)
 							}
 						}
@@ -73,7 +73,7 @@ func TestCluster_Reset_is_remembered_by_brokers_that_start_later(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, localcluster.Spec{Brokers: 3, InProcess: true})
 		ids := func(topic string) string {
-			topics, err := c.Control().MakeTopics(t.Context(), []control.NewTopic{{Name: topic}})
+			topics, err := c.Control().CreateTopics(t.Context(), []control.NewTopic{{Name: topic}})
 			testkit.Check(t, err)
 			return topics[0].ID
 		}

@@ -68,11 +68,11 @@ func (s *Security) createCertificate(names []string) (err error) {
 	if s.dir, err = os.MkdirTemp("", "kbroker-tls-"); err != nil {
 		return err
 	}
-	made, err := tlskeys.Make(s.dir, names, time.Now())
+	made, err := tlskeys.Generate(s.dir, names, time.Now())
 	if err != nil {
 		return err
 	}
-	ca, errCA := os.ReadFile(made.Authority)
+	ca, errCA := os.ReadFile(made.CAFile)
 	certificate, errCertificate := os.ReadFile(made.Certificate)
 	key, errKey := os.ReadFile(made.Key)
 	pair, errPair := tls.X509KeyPair(certificate, key)
@@ -81,7 +81,7 @@ func (s *Security) createCertificate(names []string) (err error) {
 	s.Settings = map[string]string{"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": string(certificate),
 		tlskeys.KeystoreKey: string(key)}
 	return errors.Join(errCA, errCertificate, errKey, errPair, os.RemoveAll(s.dir), os.Mkdir(s.dir, 0o700),
-		os.WriteFile(made.Authority, ca, 0o600))
+		os.WriteFile(made.CAFile, ca, 0o600))
 }
 
 // ForClients returns the client security settings for a broker's first listener, or nil for PLAINTEXT.
@@ -95,9 +95,9 @@ func (s *Security) ForClients(cfg *config.Config) *control.Security {
 		c.Mechanism, c.Username, c.Password = "PLAIN", user, string(password)
 	}
 	if s.dir != "" {
-		c.CAFile, c.CA = tlskeys.AuthorityIn(s.dir), s.caPEM
+		c.CAFile, c.CA = tlskeys.CAFileIn(s.dir), s.caPEM
 	} else if protocol.TLS() && !cfg.InMemory() {
-		file := tlskeys.AuthorityIn(cfg.DataDirs[0])
+		file := tlskeys.CAFileIn(cfg.DataDirs[0])
 		if ca, err := os.ReadFile(file); err == nil { // absent if the user supplied the certificate
 			c.CAFile, c.CA = file, string(ca)
 		}

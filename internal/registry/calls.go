@@ -48,7 +48,7 @@ func encode(message any) ([]byte, error) {
 func IsCall(request []byte) bool { return len(request) > 0 && request[0] == callKind }
 
 // HandleCall handles a request from another broker.
-func (r *Registry) Answer(ctx context.Context, request []byte) []byte {
+func (r *Registry) HandleCall(ctx context.Context, request []byte) []byte {
 	var c call
 	var a response
 	b, err := r.cfg.Broker(), json.Unmarshal(request[1:], &c)

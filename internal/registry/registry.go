@@ -129,7 +129,7 @@ func (t ctxLock) unlock() { <-t }
 
 // Query calls query with a catalog that reflects everything committed before the call. query must not retain the
 // catalog. The error is either the one that query returns or a *catalog.Error.
-func (r *Registry) Ask(ctx context.Context, query func(*catalog.Catalog) error) error {
+func (r *Registry) Query(ctx context.Context, query func(*catalog.Catalog) error) error {
 	if err := r.retry(ctx, requestTimeout, r.catchUp); err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (r *Registry) QueryImmutable(ctx context.Context, query func(*catalog.Catal
 	if served {
 		return err
 	}
-	return r.Ask(ctx, query)
+	return r.Query(ctx, query)
 }
 
 var errNotReady = errors.New("the broker is not ready")

@@ -34,9 +34,9 @@ func (r *Registry) SchemaByGUID(ctx context.Context, text string) (serde.Registe
 	})
 }
 
-// Newest implements serde.Source.
-func (r *Registry) Newest(ctx context.Context, subject string) (serde.Registered, error) {
-	return registered(ctx, r.Ask, func(c *catalog.Catalog) (catalog.Version, error) {
+// LatestSchema implements serde.Source.
+func (r *Registry) LatestSchema(ctx context.Context, subject string) (serde.Registered, error) {
+	return registered(ctx, r.Query, func(c *catalog.Catalog) (catalog.Version, error) {
 		return c.Version(c.Unalias(catalog.Qualify(catalog.DefaultContext, subject)), catalog.Latest, catalog.Live)
 	})
 }

@@ -25,12 +25,12 @@ var (
 
 // Permissions reports whether a caller has the Write permission on a topic. Write on _schemas allows every change.
 // Write on another topic allows registering schemas under its name, with or without the suffix -key or -value.
-type Rights func(topic string) bool
+type Permissions func(topic string) bool
 
 // Unrestricted grants all permissions. It is used for the broker's own changes.
 func Unrestricted(string) bool { return true }
 
-func (may Rights) check(change catalog.Change, subject, schemas string) error {
+func (may Permissions) check(change catalog.Change, subject, schemas string) error {
 	topic, isKey := strings.CutSuffix(subject, "-key")
 	if !isKey {
 		topic = strings.TrimSuffix(subject, "-value")
@@ -70,7 +70,7 @@ func (r *Registry) decide(change catalog.Change, earlier plan) (p plan, err erro
 // Change applies a change and returns once it is committed. Registering an existing schema changes nothing, and needs
 // neither permission nor the leader's write lock. The error is a *catalog.Error.
 func (r *Registry) Change(ctx context.Context, change catalog.Change,
-	permissions Rights) (o catalog.Outcome, err error) {
+	permissions Permissions) (o catalog.Outcome, err error) {
 	schemas := r.cfg.Broker().Topic
 	if change.Kind != catalog.Register {
 		if err := permissions.check(change, change.Subject, schemas); err != nil {

@@ -57,7 +57,7 @@ func (f formerMembers) OffsetCommit(c groupcoord.Caller, r *kmsg.OffsetCommitReq
 
 // StreamsGroupHeartbeat implements handlers.StreamsGroups.
 func (f formerMembers) StreamsGroupHeartbeat(c groupcoord.Caller, r *kmsg.StreamsGroupHeartbeatRequest,
-	done streams.Answer) {
+	done streams.HeartbeatCallback) {
 	member := r.MemberEpoch != 0
 	f.Service.StreamsGroupHeartbeat(c, r,
 		func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic) {

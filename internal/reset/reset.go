@@ -37,7 +37,7 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 		return nil
 	}, func(ctx context.Context) error {
 		if r.Snapshot != nil || shared.Config.Restore() != "" {
-			if err := shared.Control.Vacate(ctx, shared.History.Latest().awaits); err != nil {
+			if err := shared.Control.ClearClientState(ctx, shared.History.Latest().awaits); err != nil {
 				return err
 			}
 		}

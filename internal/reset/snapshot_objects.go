@@ -70,7 +70,7 @@ func listedObjects(img *metadata.Image, files []dirs.StoredFile) (listed []dirs.
 	}
 	for _, o := range remoteObjects(img) {
 		if int64(len(byName[o.name])) != o.bytes {
-			return nil, fmt.Errorf("%w: the object %s is missing", statefile.ErrDamaged, o.name)
+			return nil, fmt.Errorf("%w: the object %s is missing", statefile.ErrCorrupt, o.name)
 		}
 		listed = append(listed, dirs.StoredFile{Name: o.name, Bytes: byName[o.name]})
 	}

@@ -353,7 +353,7 @@ func (p *GroupPartition) expire() {
 	p.setTimer(next)
 	p.mu.Unlock()
 	if released {
-		p.svc.host.Note(clock.Due{LocksEnded: 1})
+		p.svc.host.RecordDue(clock.Due{LocksEnded: 1})
 		p.save()
 		p.serve(false)
 	}

@@ -96,7 +96,7 @@ func NewService(states States, deadLetters DeadLetterTopics, settings func(group
 func NewHosted(host coord.Host, states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
 	return &Service{states: states, deadLetters: deadLetters, settingsOf: settings, maxSessions: maxSessions,
-		host: host.OrProcess(), groups: map[string]*group{}}
+		host: host.OrDefault(), groups: map[string]*group{}}
 }
 
 // now returns the monotonic time.

@@ -192,8 +192,8 @@ func (s *Service) Reported(groupID, member string, failed []Key) {
 	}
 }
 
-// Acknowledges advances a session for a ShareAcknowledge request.
-func (s *Service) Acknowledges(groupID, member string, epoch int32) *kerr.Error {
+// ContinueForAcknowledge advances a session for a ShareAcknowledge request.
+func (s *Service) ContinueForAcknowledge(groupID, member string, epoch int32) *kerr.Error {
 	if epoch == OpenEpoch {
 		return kerr.InvalidShareSessionEpoch
 	}

@@ -222,7 +222,7 @@ func (b *broker) writeMarker(tp storage.TopicPartition, m coord.Marker, done fun
 		return
 	}
 	b.markers.WriteMarker(tp, m, func(err error) {
-		if errors.Is(err, txncoord.ErrBegun) {
+		if errors.Is(err, txncoord.ErrNextTxnStarted) {
 			b.w.stats.Begun++
 			if b.w.cfg.Faulty.OverlookBegun {
 				err = nil

@@ -76,7 +76,7 @@ func (x *coordinatorQuery) sameCodes(code int16) []int16 {
 // has no leader; ok is false if the topic doesn't exist. A zero Host uses the system clock and real goroutines.
 func NewAdmission(nodeID int32, local Coordinator, leader func(partition int32) (node int32, ok bool),
 	peers interbroker.Requester, host coord.Host) *Admission {
-	a := &Admission{nodeID: nodeID, local: local, leader: leader, host: host.OrProcess()}
+	a := &Admission{nodeID: nodeID, local: local, leader: leader, host: host.OrDefault()}
 	a.remote.Peers, a.remote.MaxWaiting = peers, maxAdmissions
 	a.remote.Request, a.remote.OnResponse = admissionRequest, a.handleRemoteResponse
 	return a

@@ -49,12 +49,12 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 		respond(out, kerr.PolicyViolation.Code)
 		return
 	case t == nil:
-		t = s.newTransaction(id, image{})
+		t = s.newTransaction(id, txnMetadata{})
 	case t.isPrepared():
 		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, respond)
 		return
 	case t.state == Ongoing: // markers with a bumped epoch would fence the producer
-		aborted := t.image
+		aborted := t.txnMetadata
 		aborted.state, aborted.version = PrepareAbort, 0
 		s.writeDecision(out, t, aborted, noProducerEpoch, func(out *coord.Output, err error) {
 			if err != nil {
@@ -65,7 +65,7 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 		})
 		return
 	}
-	next := image{
+	next := txnMetadata{
 		producerID: p.ID, previousProducerID: noProducerID, nextProducerID: noProducerID, producerEpoch: p.Epoch,
 		timeoutMillis: o.TimeoutMillis, state: CompleteAbort, startWall: -1,
 	}

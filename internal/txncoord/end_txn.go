@@ -77,7 +77,7 @@ func (s *Shard) handleEndRetry(out *coord.Output, t *transaction, r *EndTxn) {
 		return
 	}
 	respond := func(out *coord.Output, err error) { r.respond(out, p, coord.ResponseCode(err)) }
-	s.write(out, t, t.image, nil, func(out *coord.Output, err error) {
+	s.write(out, t, t.txnMetadata, nil, func(out *coord.Output, err error) {
 		if err != nil {
 			respond(out, err)
 			return
@@ -102,7 +102,7 @@ func (s *Shard) validEpoch(t *transaction, r *EndTxn, again bool) bool {
 
 // prepareEnd writes the PrepareCommit or PrepareAbort record that the producer requested.
 func (s *Shard) prepareEnd(out *coord.Output, t *transaction, r *EndTxn) {
-	next, last := t.image, t.lastProducerEpoch
+	next, last := t.txnMetadata, t.lastProducerEpoch
 	next.state, next.version = PrepareAbort, 0
 	if r.Commit {
 		next.state = PrepareCommit
@@ -128,7 +128,7 @@ func (s *Shard) prepareEnd(out *coord.Output, t *transaction, r *EndTxn) {
 			return
 		}
 		respond := func(out *coord.Output) { r.respond(out, then, 0) }
-		if !t.isPrepared() || t.image.producerEpoch != next.producerEpoch {
+		if !t.isPrepared() || t.txnMetadata.producerEpoch != next.producerEpoch {
 			respond(out)
 			return
 		}
@@ -138,7 +138,7 @@ func (s *Shard) prepareEnd(out *coord.Output, t *transaction, r *EndTxn) {
 
 // fence aborts an ongoing transaction on the coordinator's initiative, and fences its producer by bumping the epoch.
 func (s *Shard) fence(out *coord.Output, t *transaction, done func(out *coord.Output, err error)) {
-	next := t.image
+	next := t.txnMetadata
 	next.state, next.version = PrepareAbort, ProtocolV2
 	next.producerEpoch = min(t.producerEpoch, math.MaxInt16-1) + 1
 	s.writeDecision(out, t, next, t.producerEpoch, done)
@@ -168,7 +168,7 @@ func (s *Shard) abortTimedOut(out *coord.Output, t *transaction) {
 
 // writeDecision writes a PrepareCommit or PrepareAbort record, and sends the markers once it is committed. done is
 // called when the record is committed or the write has failed.
-func (s *Shard) writeDecision(out *coord.Output, t *transaction, next image, last int16,
+func (s *Shard) writeDecision(out *coord.Output, t *transaction, next txnMetadata, last int16,
 	done func(out *coord.Output, err error)) {
 	s.write(out, t, next, func(out *coord.Output) {
 		t.lastProducerEpoch = last
@@ -257,7 +257,7 @@ func (s *Shard) complete(out *coord.Output, t *transaction) {
 		!t.isPrepared() {
 		return
 	}
-	next, decision := t.image, t.decision
+	next, decision := t.txnMetadata, t.decision
 	next.state, next.partitions = CompleteAbort, nil
 	if t.state == PrepareCommit {
 		next.state = CompleteCommit

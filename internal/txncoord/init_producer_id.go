@@ -93,8 +93,8 @@ func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
 		out.Reply(r.NeedsID)
 		return
 	}
-	t := s.newTransaction(r.ID, image{})
-	next := image{
+	t := s.newTransaction(r.ID, txnMetadata{})
+	next := txnMetadata{
 		producerID: r.NewProducerID, previousProducerID: noProducerID, nextProducerID: noProducerID, producerEpoch: 0,
 		timeoutMillis: r.TimeoutMillis, state: Empty, startWall: -1,
 	}
@@ -107,7 +107,7 @@ func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
 // initIdle bumps the epoch of an ID that has no ongoing transaction. If the epoch is exhausted, it assigns a new
 // producer ID (TXN-06).
 func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
-	next, last := t.image, noProducerEpoch
+	next, last := t.txnMetadata, noProducerEpoch
 	expected := r.Expected != noProducer
 	// again is true if the client is retrying a request whose response was lost. No other client can have sent a request
 	// since, because that would have set lastProducerEpoch to -1.
@@ -137,6 +137,6 @@ func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 	s.write(out, t, next, func(*coord.Output) { t.lastProducerEpoch = last }, initDone(r, next))
 }
 
-func initDone(r *InitProducerID, next image) func(*coord.Output, error) {
+func initDone(r *InitProducerID, next txnMetadata) func(*coord.Output, error) {
 	return func(out *coord.Output, err error) { r.respond(out, next.producer(), coord.ResponseCode(err)) }
 }

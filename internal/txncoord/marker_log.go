@@ -77,7 +77,7 @@ func detectNextTxn(done func(error), p MarkerPartition, m coord.Marker) func(err
 	return func(err error) {
 		if errors.Is(err, storage.ErrInvalidProducerEpoch) {
 			if _, ongoing := p.TxnPoint(m.ProducerID, m.Epoch, batch.NoSequence); ongoing {
-				err = ErrBegun
+				err = ErrNextTxnStarted
 			}
 		}
 		done(err)

@@ -12,11 +12,11 @@ import (
 )
 
 // ErrMarkerNotNeeded means that the partition was deleted, or that the producer already has a later epoch there.
-var ErrGone = errors.New("the partition needs no marker")
+var ErrMarkerNotNeeded = errors.New("the partition needs no marker")
 
 // ErrNextTxnStarted means that the partition already has the marker, and that the producer's next transaction has
 // started there.
-var ErrBegun = fmt.Errorf("%w: the producer's next transaction has begun in the partition",
+var ErrNextTxnStarted = fmt.Errorf("%w: the producer's next transaction has begun in the partition",
 	storage.ErrInvalidProducerEpoch)
 
 const (
@@ -53,7 +53,7 @@ func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 	q.s.deps.Markers.WriteMarkers(m.Partitions, marker, func(tp TopicPartition, err error) {
 		mu.Lock()
 		switch {
-		case errors.Is(err, ErrBegun):
+		case errors.Is(err, ErrNextTxnStarted):
 			started = append(started, tp)
 		case err == nil, isMarkerNotNeeded(err):
 			done = append(done, tp)
@@ -75,7 +75,7 @@ func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 // isMarkerNotNeeded reports whether an error means that the marker isn't needed: the partition is gone, or a later
 // epoch of the producer was written there. That can only happen after the transaction has ended.
 func isMarkerNotNeeded(err error) bool {
-	return errors.Is(err, ErrGone) || errors.Is(err, storage.ErrInvalidProducerEpoch)
+	return errors.Is(err, ErrMarkerNotNeeded) || errors.Is(err, storage.ErrInvalidProducerEpoch)
 }
 
 // report notifies the shard of the partitions whose markers are written, and of those where the next transaction has

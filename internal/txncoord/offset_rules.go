@@ -22,7 +22,7 @@ func (r OffsetRules) Verification() Verification { return Verification{needed: r
 
 // ErrorCode maps the transaction coordinator's error code to the one for the client. It returns 0 if the offsets may be
 // appended.
-func (r OffsetRules) Refusal(code int16) int16 {
+func (r OffsetRules) ErrorCode(code int16) int16 {
 	switch code {
 	case kerr.ProducerFenced.Code: // TXN-07
 		return kerr.InvalidProducerEpoch.Code

@@ -43,12 +43,12 @@ func TestOffsetRules_TXN_07_16_maps_coordinator_errors(t *testing.T) {
 		{kerr.NotCoordinator, kerr.CoordinatorLoadInProgress, kerr.CoordinatorLoadInProgress},
 		{kerr.InvalidProducerIDMapping, kerr.InvalidProducerIDMapping, kerr.InvalidProducerIDMapping},
 	} {
-		v3, v4 := OffsetRules{Version: 3}.Refusal(c.said.Code), OffsetRules{Version: 4}.Refusal(c.said.Code)
+		v3, v4 := OffsetRules{Version: 3}.ErrorCode(c.said.Code), OffsetRules{Version: 4}.ErrorCode(c.said.Code)
 		if v3 != c.v3.Code || v4 != c.v4.Code {
 			t.Errorf("%v: %d, %d", c.said, v3, v4)
 		}
 	}
-	if code := (OffsetRules{}).Refusal(0); code != 0 {
+	if code := (OffsetRules{}).ErrorCode(0); code != 0 {
 		t.Error(code)
 	}
 }

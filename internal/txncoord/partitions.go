@@ -63,7 +63,7 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 		return
 	}
 	done := func(out *coord.Output, err error) { r.respond(out, addPartitionsErrorCode(err)) }
-	next := t.image
+	next := t.txnMetadata
 	if t.state != Ongoing {
 		next.state, next.partitions, next.startWall = Ongoing, nil, out.Wall
 	}
@@ -85,7 +85,7 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 	}
 	if r.Implicit && t.unwritten != nil && t.unwritten.coversAll(newPartitions) {
 		next.updateWall = out.Wall
-		t.image = next
+		t.txnMetadata = next
 		added(out)
 		r.respond(out, 0)
 		return

@@ -46,15 +46,15 @@ func TestProduceRules_TXN_16_17_map_coordinator_errors(t *testing.T) {
 		{kerr.NotCoordinator, kerr.NotEnoughReplicas, kerr.NotEnoughReplicas, "Unable to verify"},
 		{kerr.InvalidProducerIDMapping, kerr.InvalidProducerIDMapping, kerr.InvalidProducerIDMapping, ""},
 	} {
-		message, err := ProduceRules{}.Refusal(c.said.Code)
+		message, err := ProduceRules{}.BatchError(c.said.Code)
 		if !errors.Is(err, c.old) || !strings.Contains(message, c.message) || (message == "") != (c.message == "") {
 			t.Errorf("%v for older clients: %v, %q", c.said, err, message)
 		}
-		if _, err := (ProduceRules{KnowsAbortable: true}).Refusal(c.said.Code); !errors.Is(err, c.newer) {
+		if _, err := (ProduceRules{KnowsAbortable: true}).BatchError(c.said.Code); !errors.Is(err, c.newer) {
 			t.Errorf("%v: %v", c.said, err)
 		}
 	}
-	if message, err := (ProduceRules{}).Refusal(0); err != nil || message != "" {
+	if message, err := (ProduceRules{}).BatchError(0); err != nil || message != "" {
 		t.Errorf("no error: %v, %q", err, message)
 	}
 }

@@ -20,7 +20,7 @@ func recordKey(id string) []byte {
 
 func tombstone(id string) coord.Record { return coord.Record{Key: recordKey(id)} }
 
-func (m *image) record(id string) coord.Record {
+func (m *txnMetadata) record(id string) coord.Record {
 	v := kmsg.NewTxnMetadataValue()
 	v.Version = valueVersion
 	v.ProducerID, v.ProducerEpoch, v.PreviousProducerID, v.NextProducerID = m.producerID, m.producerEpoch,
@@ -43,7 +43,7 @@ func (m *image) record(id string) coord.Record {
 }
 
 // decodeRecord decodes a record. m is nil for a tombstone. id is empty for an unknown record type.
-func decodeRecord(key, value []byte) (id string, m *image, err error) {
+func decodeRecord(key, value []byte) (id string, m *txnMetadata, err error) {
 	k, ok, err := schema.ReadTxnMetadataKey(key)
 	if !ok {
 		return "", nil, err
@@ -55,7 +55,7 @@ func decodeRecord(key, value []byte) (id string, m *image, err error) {
 	if err != nil {
 		return "", nil, fmt.Errorf("transaction metadata: %w", err)
 	}
-	m = &image{
+	m = &txnMetadata{
 		producerID: v.ProducerID, producerEpoch: v.ProducerEpoch, previousProducerID: v.PreviousProducerID,
 		nextProducerID: v.NextProducerID,
 		timeoutMillis:  v.TimeoutMillis, state: State(v.State), version: v.ClientTransactionVersion,

@@ -31,7 +31,7 @@ func TestRecovery_TXN_27_TXN_24_after_every_record(t *testing.T) {
 	}
 	for n := range len(whole.Log) + 1 {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			last := map[string]*image{}
+			last := map[string]*txnMetadata{}
 			highest := map[int64]int16{}
 			for _, e := range whole.Log[:n] {
 				id, m, err := decodeRecord(e.Record.Key, e.Record.Value)

@@ -63,7 +63,7 @@ func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done
 		leader, ok := c.leader(tp)
 		switch {
 		case !ok:
-			done(tp, ErrGone)
+			done(tp, ErrMarkerNotNeeded)
 		case leader == c.nodeID:
 			local = append(local, tp)
 		case leader < 0:

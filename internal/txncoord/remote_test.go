@@ -140,7 +140,7 @@ func TestClusterMarkers_TXN_23_are_batched_per_leader(t *testing.T) {
 	a := coord.Marker{ProducerID: 7, Epoch: 3, Commit: true, CoordinatorEpoch: 9, RaisedEpoch: true}
 	b := coord.Marker{ProducerID: 8, Epoch: 1, CoordinatorEpoch: 9}
 	k.write("t", a, 0, 1, 2, 3, 4, 5)
-	k.want(t, "t-4: "+replica.ErrNotLeader.Error(), "t-5: "+ErrGone.Error(), "t-0: <nil>")
+	k.want(t, "t-4: "+replica.ErrNotLeader.Error(), "t-5: "+ErrMarkerNotNeeded.Error(), "t-0: <nil>")
 	// While a request is in flight, further markers wait for the next one.
 	k.write("u", a, 0)
 	k.write("t", b, 1)
@@ -273,7 +273,7 @@ func (a *handAlarm) Stop() bool {
 func (a *handAlarm) Reset(time.Duration) bool { panic("not used") }
 
 func (h *handHost) host() coord.Host {
-	host := coord.Host{}.OrProcess()
+	host := coord.Host{}.OrDefault()
 	host.RealMillis = func() int64 { return h.now }
 	host.AfterReal = func(d time.Duration, f func()) coord.Alarm {
 		a := &handAlarm{at: h.now + d.Milliseconds(), f: f}

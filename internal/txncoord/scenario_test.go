@@ -193,7 +193,7 @@ func (d *driver) run(words []string) {
 		d.showLog()
 	case "set":
 		p := d.producer(words[2])
-		m := image{producerID: p.ID, producerEpoch: p.Epoch, previousProducerID: -1, nextProducerID: -1,
+		m := txnMetadata{producerID: p.ID, producerEpoch: p.Epoch, previousProducerID: -1, nextProducerID: -1,
 			timeoutMillis: 60000, startWall: -1, updateWall: d.Now}
 		m.state = State(slices.Index(stateNames[:], words[3]))
 		d.Log = append(d.Log, coordtest.Logged{ProducerID: -1, Record: m.record(words[1])})

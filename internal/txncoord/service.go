@@ -77,7 +77,7 @@ type Service struct {
 
 // New returns a coordinator that has no shards yet.
 func New(cfg Config, log *slog.Logger, deps Deps) *Service {
-	deps.Host = deps.Host.OrProcess()
+	deps.Host = deps.Host.OrDefault()
 	s := &Service{cfg: cfg, log: log, deps: deps}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.markers.s = s

@@ -233,7 +233,7 @@ func TestMarkers_TXN_23_are_retried_until_written(t *testing.T) {
 }
 
 func TestMarkers_TXN_23_that_are_not_needed_are_skipped(t *testing.T) {
-	for _, err := range []error{ErrGone, fmt.Errorf("%w: topic", ErrGone),
+	for _, err := range []error{ErrMarkerNotNeeded, fmt.Errorf("%w: topic", ErrMarkerNotNeeded),
 		&storage.AppendError{Err: storage.ErrInvalidProducerEpoch}} {
 		synctest.Test(t, func(t *testing.T) {
 			x := &surroundings{}
@@ -437,7 +437,8 @@ func TestLocalMarkers(t *testing.T) {
 		t.Fatal("told", committed, "times of the commit")
 	}
 	part.err = storage.ErrClosed
-	if got := write(t0, m); len(got) != 1 || !errors.Is(got[0], storage.ErrClosed) || errors.Is(got[0], ErrGone) {
+	if got := write(t0, m); len(got) != 1 || !errors.Is(got[0], storage.ErrClosed) ||
+		errors.Is(got[0], ErrMarkerNotNeeded) {
 		t.Fatal(got)
 	}
 	part.err = fmt.Errorf("refused: %w", storage.ErrInvalidProducerEpoch)
@@ -445,12 +446,12 @@ func TestLocalMarkers(t *testing.T) {
 		t.Fatal(got)
 	}
 	part.open = true
-	if got := write(t0, m); len(got) != 1 || !errors.Is(got[0], ErrBegun) {
+	if got := write(t0, m); len(got) != 1 || !errors.Is(got[0], ErrNextTxnStarted) {
 		t.Fatal("the next transaction has begun:", got)
 	}
 	// The partition may just have moved to another broker, or its directory is offline and may come back.
 	for _, partErr = range []error{replica.ErrUnknownTopicOrPartition, replica.ErrNotLeader} {
-		if got := write(t0, m); len(got) != 1 || got[0] == nil || errors.Is(got[0], ErrGone) {
+		if got := write(t0, m); len(got) != 1 || got[0] == nil || errors.Is(got[0], ErrMarkerNotNeeded) {
 			t.Fatal(got)
 		}
 	}

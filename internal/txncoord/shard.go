@@ -105,8 +105,8 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	return nil
 }
 
-func (s *Shard) newTransaction(id string, m image) *transaction {
-	t := &transaction{id: id, image: m, lastProducerEpoch: noProducerEpoch, decision: uint64(s.incarnation) << 32}
+func (s *Shard) newTransaction(id string, m txnMetadata) *transaction {
+	t := &transaction{id: id, txnMetadata: m, lastProducerEpoch: noProducerEpoch, decision: uint64(s.incarnation) << 32}
 	t.timeout = coord.NewTimer(func(out *coord.Output) { s.abortTimedOut(out, t) })
 	t.retryTimer = coord.NewTimer(func(out *coord.Output) { s.onRetryTimer(out, t) })
 	return t
@@ -153,7 +153,7 @@ func (s *Shard) startTimeout(out *coord.Output, t *transaction) {
 
 // write writes a transaction's next state, which becomes current as soon as it is appended. then is called right after
 // the append. done is called once the record is committed or the write has failed. Both may be nil.
-func (s *Shard) write(out *coord.Output, t *transaction, next image, then func(out *coord.Output),
+func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then func(out *coord.Output),
 	done func(out *coord.Output, err error)) {
 	next.updateWall = out.Wall
 	t.writing = true
@@ -168,7 +168,7 @@ func (s *Shard) write(out *coord.Output, t *transaction, next image, then func(o
 		Lazy: next.state == CompleteCommit || next.state == CompleteAbort,
 		Appended: func(out *coord.Output) {
 			t.writing, applied = false, true
-			t.image, t.unwritten = next, nil
+			t.txnMetadata, t.unwritten = next, nil
 			if next.state != Ongoing {
 				s.timers.Cancel(t.timeout)
 			}

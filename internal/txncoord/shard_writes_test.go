@@ -33,7 +33,7 @@ func (d *driver) wantEvents(commands string, want ...string) {
 func TestRecord_HasANullTopicListOnlyWhenEmpty(t *testing.T) {
 	for _, state := range []State{Empty, CompleteCommit} {
 		var v kmsg.TxnMetadataValue
-		encoded := (&image{state: state}).record("x").Value
+		encoded := (&txnMetadata{state: state}).record("x").Value
 		testkit.Check(t, v.ReadFrom(encoded))
 		v.Topics = nil
 		if slices.Equal(v.AppendTo(nil), encoded) != (state == Empty) {
@@ -80,7 +80,7 @@ func TestShard_WritesOnlyCompletionsLazily(t *testing.T) {
 	for state, want := range map[State]bool{Ongoing: false, PrepareCommit: false, PrepareAbort: false,
 		CompleteCommit: true, CompleteAbort: true} {
 		var out coord.Output
-		d.Machine.write(&out, d.Machine.transactions["tx"], image{state: state}, nil, nil)
+		d.Machine.write(&out, d.Machine.transactions["tx"], txnMetadata{state: state}, nil, nil)
 		if lazy := out.Writes()[0].Lazy; lazy != want {
 			t.Errorf("%v is lazy: %t", state, lazy)
 		}

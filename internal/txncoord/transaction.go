@@ -46,8 +46,8 @@ const (
 // TopicPartition identifies a partition.
 type TopicPartition = storage.TopicPartition
 
-// image is the persisted state of a transactional ID. It is copied, modified and written as a whole.
-type image struct {
+// txnMetadata is the persisted state of a transactional ID. It is copied, modified and written as a whole.
+type txnMetadata struct {
 	producerID         int64
 	previousProducerID int64
 	// nextProducerID replaces producerID, whose epoch is exhausted, once the markers are written.
@@ -62,12 +62,12 @@ type image struct {
 	version int16
 }
 
-func (m *image) producer() Producer { return Producer{m.producerID, m.producerEpoch} }
+func (m *txnMetadata) producer() Producer { return Producer{m.producerID, m.producerEpoch} }
 
 // transaction is the in-memory state of a transactional ID.
 type transaction struct {
 	id string
-	image
+	txnMetadata
 	// lastProducerEpoch is the epoch before the last bump, with which a client that got no response may retry its request.
 	// It is -1 if no retry is allowed. As in Kafka, it is not persisted.
 	lastProducerEpoch int16
@@ -107,7 +107,7 @@ func (t *transaction) epochExhausted() bool { return t.producerEpoch >= epochLim
 func (t *transaction) isPrepared() bool { return t.state == PrepareCommit || t.state == PrepareAbort }
 
 // successor returns the producer that replaces this one once the markers of a decision are written.
-func (m *image) successor() Producer {
+func (m *txnMetadata) successor() Producer {
 	if m.nextProducerID >= 0 {
 		return Producer{m.nextProducerID, 0}
 	}
@@ -126,7 +126,7 @@ func (t *transaction) idle() bool {
 }
 
 // missing returns the partitions that aren't in the transaction yet, sorted and without duplicates.
-func (m *image) missing(partitions []TopicPartition) []TopicPartition {
+func (m *txnMetadata) missing(partitions []TopicPartition) []TopicPartition {
 	var newPartitions []TopicPartition
 	for _, p := range partitions {
 		if !m.has(p) {
@@ -137,7 +137,7 @@ func (m *image) missing(partitions []TopicPartition) []TopicPartition {
 	return slices.Compact(newPartitions)
 }
 
-func (m *image) has(p TopicPartition) bool {
+func (m *txnMetadata) has(p TopicPartition) bool {
 	_, ok := slices.BinarySearchFunc(m.partitions, p, TopicPartition.Compare)
 	return ok
 }

@@ -34,10 +34,10 @@ func (s *Shard) canDeferWrite(t *transaction) bool {
 }
 
 // deferWrite makes next the current state without writing a record. The markers of its decision have been appended.
-func (s *Shard) deferWrite(out *coord.Output, t *transaction, next image) {
+func (s *Shard) deferWrite(out *coord.Output, t *transaction, next txnMetadata) {
 	next.updateWall = out.Wall
 	t.unwritten = &unwritten{partitions: t.partitions, writeAt: out.Real + unwrittenMillis}
-	t.image = next
+	t.txnMetadata = next
 }
 
 // coversAll reports whether all partitions received markers for the decision.
@@ -101,7 +101,7 @@ func (s *Shard) flushUnwritten(out *coord.Output, t *transaction) {
 	if s.deferIfWriting(out, t, again, later) || s.waitForMarkerSync(out, t, again, later) {
 		return
 	}
-	s.write(out, t, t.image, nil, func(out *coord.Output, err error) {
+	s.write(out, t, t.txnMetadata, nil, func(out *coord.Output, err error) {
 		if err != nil {
 			later(out, 0)
 		}

@@ -40,7 +40,7 @@ func New(cfg Config) *Authorizer {
 }
 
 // ApplyDelta applies the ACL changes in a metadata delta. They are visible to all checks that start after it returns.
-func (a *Authorizer) Follow(d metadata.Delta, img *metadata.Image) {
+func (a *Authorizer) ApplyDelta(d metadata.Delta, img *metadata.Image) {
 	var changed []metadata.ACLPattern
 	for _, r := range d.Configs {
 		if p, ok := metadata.ACLPatternOf(r); ok {

@@ -51,7 +51,7 @@ func (f *follower) do(op metadata.Operation) any {
 		f.t.Fatal(err)
 	}
 	f.img = img
-	f.Follow(delta, img)
+	f.ApplyDelta(delta, img)
 	return d.Result
 }
 

@@ -70,7 +70,7 @@ var errResponse = errors.New("malformed OAUTHBEARER initial client response")
 
 func (e *exchange) Next(message []byte, now time.Time) ([]byte, *sasl.Login, error) {
 	if e.sentError != "" && string(message) == errorAck {
-		return nil, nil, sasl.Refuse("%s", e.sentError)
+		return nil, nil, sasl.ClientError("%s", e.sentError)
 	}
 	e.sentError = ""
 	as, token, ok := parseResponse(string(message))
@@ -83,10 +83,10 @@ func (e *exchange) Next(message []byte, now time.Time) ([]byte, *sasl.Login, err
 		return []byte(e.sentError), nil, nil
 	}
 	if as != "" && as != user {
-		return nil, nil, sasl.Refuse("Authentication failed: Client requested an authorization id (%s) that is different "+
+		return nil, nil, sasl.ClientError("Authentication failed: Client requested an authorization id (%s) that is different "+
 			"from the token's principal name (%s)", as, user)
 	}
-	return nil, &sasl.Login{Principal: auth.User(user), Ends: expiresAt}, nil
+	return nil, &sasl.Login{Principal: auth.User(user), ExpiresAt: expiresAt}, nil
 }
 
 // errorJSON returns the JSON error response for the client, in Kafka's format.

@@ -146,7 +146,7 @@ func TestSigned_SASL_10(t *testing.T) {
 			if told != test.want {
 				t.Fatalf("the client learns %q, want %q", told, test.want)
 			}
-			if l != nil && (l.Principal != auth.User("alice") || l.Ends.Unix() != claims["exp"]) {
+			if l != nil && (l.Principal != auth.User("alice") || l.ExpiresAt.Unix() != claims["exp"]) {
 				t.Errorf("login %+v", l)
 			}
 		})

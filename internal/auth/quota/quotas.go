@@ -27,7 +27,7 @@ func New(windows, mutationWindows rate.Windows, clock func() time.Time) *Quotas 
 }
 
 // ApplyDelta applies the quota changes in a metadata delta.
-func (q *Quotas) Follow(d metadata.Delta, img *metadata.Image) {
+func (q *Quotas) ApplyDelta(d metadata.Delta, img *metadata.Image) {
 	for _, r := range d.Configs {
 		if e, ok := metadata.QuotaEntityOf(r); ok {
 			q.set(e, img.Quota(e))
@@ -89,7 +89,7 @@ func (q *Quotas) Mutate(c Client, mutations int) time.Duration {
 }
 
 // MaxBurst returns the amount that an idle client may use at once; see tracker.MaxBurst.
-func (q *Quotas) Most(kind Kind, c Client) (amount float64, ok bool) {
+func (q *Quotas) MaxBurst(kind Kind, c Client) (amount float64, ok bool) {
 	if !q.Limits(kind) {
 		return 0, false
 	}

@@ -36,22 +36,22 @@ func (p plain) Begin() Exchange { return p }
 func (p plain) Next(token []byte, _ time.Time) ([]byte, *Login, error) {
 	parts := bytes.SplitN(token, []byte{0}, 4)
 	if len(parts) != 3 {
-		return nil, nil, Refuse("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(parts))
+		return nil, nil, ClientError("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(parts))
 	}
 	as, user, password := parts[0], string(parts[1]), parts[2]
 	if user == "" {
-		return nil, nil, Refuse("Authentication failed: username not specified")
+		return nil, nil, ClientError("Authentication failed: username not specified")
 	}
 	if len(password) == 0 {
-		return nil, nil, Refuse("Authentication failed: password not specified")
+		return nil, nil, ClientError("Authentication failed: password not specified")
 	}
 	want, known := p.users[user]
 	got := sha256.Sum256(password)
 	if same := subtle.ConstantTimeCompare(got[:], want[:]) == 1; !same || !known {
-		return nil, nil, Refuse("Authentication failed: Invalid username or password")
+		return nil, nil, ClientError("Authentication failed: Invalid username or password")
 	}
 	if len(as) > 0 && string(as) != user {
-		return nil, nil, Refuse(
+		return nil, nil, ClientError(
 			"Authentication failed: Client requested an authorization id that is different from username")
 	}
 	return nil, &Login{Principal: auth.User(user)}, nil

@@ -37,7 +37,7 @@ type Login struct {
 	Principal auth.Principal
 	// ExpiresAt is the expiration time of the credential, or zero if it never expires. A time in the past is not an error:
 	// the client must then reauthenticate before its next request.
-	Ends time.Time
+	ExpiresAt time.Time
 	// Token is the ID of the delegation token that the client authenticated with, if any.
 	Token string
 }
@@ -48,7 +48,7 @@ type failure struct{ Text string }
 func (f *failure) Error() string { return f.Text }
 
 // ClientError returns an authentication error whose message is sent to the client.
-func Refuse(format string, args ...any) error { return &failure{fmt.Sprintf(format, args...)} }
+func ClientError(format string, args ...any) error { return &failure{fmt.Sprintf(format, args...)} }
 
 // ClientText returns the error message to send to the client for an error of Next. again is true for a
 // reauthentication.

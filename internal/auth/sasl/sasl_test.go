@@ -13,7 +13,7 @@ func TestClientText(t *testing.T) {
 		again bool
 		want  string
 	}{
-		{"a failure is told", fmt.Errorf("login: %w", Refuse("no %s", "entry")), false, "no entry"},
+		{"a failure is told", fmt.Errorf("login: %w", ClientError("no %s", "entry")), false, "no entry"},
 		{"another error isn't", errors.New("bob is unknown"), false,
 			"Authentication failed during authentication due to invalid credentials with SASL mechanism SCRAM-SHA-256"},
 		{"a later login is named", errors.New("bob is unknown"), true,

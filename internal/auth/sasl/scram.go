@@ -73,7 +73,7 @@ func (e *scramExchange) Next(token []byte, _ time.Time) ([]byte, *Login, error) 
 		return nil, nil, err
 	}
 	if e.authorizationID != "" && e.authorizationID != e.user {
-		return nil, nil, Refuse(
+		return nil, nil, ClientError(
 			"Authentication failed: Client requested an authorization id that is different from username")
 	}
 	return response, &e.login, nil

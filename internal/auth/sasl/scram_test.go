@@ -28,7 +28,7 @@ func (p passwords) User(mechanism, name string) (Credential, bool) {
 func (p passwords) Token(mechanism, id string) (Credential, Login, bool) {
 	password, ok := p[id]
 	c, err := PasswordCredential(mechanism, password, []byte("salt"))
-	l := Login{Principal: auth.User("owner"), Token: id, Ends: time.Unix(99, 0)}
+	l := Login{Principal: auth.User("owner"), Token: id, ExpiresAt: time.Unix(99, 0)}
 	return c, l, ok && err == nil && strings.HasPrefix(id, "token-")
 }
 
@@ -95,7 +95,7 @@ func TestScram_DTOK_a_token_is_no_user(t *testing.T) {
 		}
 	}
 	l, _, err := scramLogin(t, m, scram.Auth{User: "token-1", Pass: "hmac", IsToken: true})
-	if err != nil || *l != (Login{Principal: auth.User("owner"), Token: "token-1", Ends: time.Unix(99, 0)}) {
+	if err != nil || *l != (Login{Principal: auth.User("owner"), Token: "token-1", ExpiresAt: time.Unix(99, 0)}) {
 		t.Errorf("by its token: %+v, %v", l, err)
 	}
 }

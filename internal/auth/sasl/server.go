@@ -49,8 +49,8 @@ func (s *Server) Mechanism(name string) Mechanism {
 func (s *Server) Lifetime(mechanism string, l *Login, now time.Time) (d time.Duration, limited bool) {
 	d = s.MaxSession[mechanism]
 	limited = d > 0
-	if !l.Ends.IsZero() {
-		if left := max(l.Ends.Sub(now), 0); !limited || left < d {
+	if !l.ExpiresAt.IsZero() {
+		if left := max(l.ExpiresAt.Sub(now), 0); !limited || left < d {
 			d = left
 		}
 		limited = true

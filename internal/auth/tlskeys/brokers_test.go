@@ -58,7 +58,7 @@ func TestCAs_TLS_02_expired_CA_is_trusted_as_in_Java(t *testing.T) {
 			t.Errorf("a client's certificate with %s left: %v", left, err)
 		}
 	}
-	if got := EndedAuthorities(s, time.Now()); len(got) != 1 || got[0] != "CN=authority" {
+	if got := ExpiredCAs(s, time.Now()); len(got) != 1 || got[0] != "CN=authority" {
 		t.Errorf("ended are %v", got)
 	}
 }

@@ -19,13 +19,13 @@ import (
 )
 
 // Generated holds the paths of the certificates and the key that the broker generated.
-type Made struct {
+type Generated struct {
 	// CAFile is the CA certificate, which clients have to trust.
-	Authority string
+	CAFile string
 	// Certificate and Key are the server's certificate and private key.
 	Certificate, Key string
 	// NewCA is set if the CA was just created.
-	NewAuthority bool
+	NewCA bool
 }
 
 const (
@@ -41,22 +41,22 @@ const (
 )
 
 // CAFileIn returns the path of the CA certificate that Generate has created in a directory.
-func AuthorityIn(dir string) string { return filepath.Join(dir, caFile) }
+func CAFileIn(dir string) string { return filepath.Join(dir, caFile) }
 
 // Generate creates a CA and a server certificate for the given host names and addresses in a directory. Existing files
 // are kept, unless they expire soon or the names have changed. A renewed CA keeps its key and its name, so that clients
 // with the previous CA certificate still accept the certificates that it issues.
-func Make(dir string, names []string, now time.Time) (Made, error) {
-	m := Made{Authority: AuthorityIn(dir), Certificate: filepath.Join(dir, certificateFile),
+func Generate(dir string, names []string, now time.Time) (Generated, error) {
+	m := Generated{CAFile: CAFileIn(dir), Certificate: filepath.Join(dir, certificateFile),
 		Key: filepath.Join(dir, keyFile)}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return m, err
 	}
-	ca, signer, err := readPair(m.Authority, m.caKeyPath())
-	if m.NewAuthority = errors.Is(err, fs.ErrNotExist); m.NewAuthority {
-		ca, signer, err = generateCA(m.Authority, m.caKeyPath(), now)
+	ca, signer, err := readPair(m.CAFile, m.caKeyPath())
+	if m.NewCA = errors.Is(err, fs.ErrNotExist); m.NewCA {
+		ca, signer, err = generateCA(m.CAFile, m.caKeyPath(), now)
 	} else if err == nil && ca.NotAfter.Sub(now) < certificateLifetime {
-		ca, err = renewCA(m.Authority, ca, signer, now)
+		ca, err = renewCA(m.CAFile, ca, signer, now)
 	}
 	if err != nil {
 		return m, err
@@ -81,8 +81,8 @@ func Make(dir string, names []string, now time.Time) (Made, error) {
 }
 
 // Renew is like Generate, for a running broker. The certificate keeps its existing names, which clients may be using.
-func (m Made) Renew(names []string, now time.Time) error {
-	if _, err := os.Stat(m.Authority); err != nil { // clients would not trust a new CA
+func (m Generated) Renew(names []string, now time.Time) error {
+	if _, err := os.Stat(m.CAFile); err != nil { // clients would not trust a new CA
 		return err
 	}
 	if _, err := os.Stat(m.caKeyPath()); err != nil {
@@ -91,7 +91,7 @@ func (m Made) Renew(names []string, now time.Time) error {
 	if own, err := Certificates("", m.Certificate); err == nil {
 		names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(names, altHosts(own[0])))))
 	}
-	_, err := Make(filepath.Dir(m.Authority), names, now)
+	_, err := Generate(filepath.Dir(m.CAFile), names, now)
 	return err
 }
 

@@ -51,11 +51,11 @@ func connect(t *testing.T, client, server *tls.Config, name string) error {
 }
 
 func TestClient_TLS_01_checks_servers_as_configured(t *testing.T) {
-	made, err := Make(t.TempDir(), []string{"broker"}, time.Now())
+	made, err := Generate(t.TempDir(), []string{"broker"}, time.Now())
 	testkit.Check(t, err)
 	server, err := Server(given(CertificateFile, made.Certificate, KeyFile, made.Key))
 	testkit.Check(t, err)
-	trust := []string{TruststoreType, "PEM", TruststoreLocation, made.Authority}
+	trust := []string{TruststoreType, "PEM", TruststoreLocation, made.CAFile}
 	for _, c := range []struct {
 		what, name, want string
 		settings         []string

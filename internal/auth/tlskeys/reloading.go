@@ -23,7 +23,7 @@ const (
 
 // Reloader holds the TLS configuration of one listener, and reloads it when configs or files change. Existing
 // connections are unaffected. An invalid configuration is rejected, and the current one stays in use.
-type Keeper struct {
+type Reloader struct {
 	current atomic.Pointer[tls.Config]
 
 	mu       sync.Mutex
@@ -33,8 +33,8 @@ type Keeper struct {
 
 // NewReloader loads the keys that the settings specify. If there are none, all handshakes fail until Replace provides a
 // key.
-func NewKeeper(s Settings) (*Keeper, error) {
-	k := &Keeper{settings: s, files: stat(s)}
+func NewReloader(s Settings) (*Reloader, error) {
+	k := &Reloader{settings: s, files: stat(s)}
 	cfg, err := Server(s)
 	if errors.Is(err, errNoKey) {
 		cfg, err = keyless, nil
@@ -52,10 +52,10 @@ var keyless = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certi
 }}
 
 // Config returns the configuration for new connections.
-func (k *Keeper) Config() *tls.Config { return k.current.Load() }
+func (k *Reloader) Config() *tls.Config { return k.current.Load() }
 
 // Certificate returns the certificate that is presented to clients by default; nil if there is no key yet.
-func (k *Keeper) Certificate() *x509.Certificate {
+func (k *Reloader) Certificate() *x509.Certificate {
 	if all := k.Config().Certificates; len(all) > 0 {
 		return all[0].Leaf
 	}
@@ -63,13 +63,13 @@ func (k *Keeper) Certificate() *x509.Certificate {
 }
 
 // Check returns the error that Replace would return for these settings, without applying them.
-func (k *Keeper) Check(s Settings) error {
+func (k *Reloader) Check(s Settings) error {
 	_, err := k.next(s)
 	return err
 }
 
 // Replace loads the keys that the new settings specify, and uses them for new connections.
-func (k *Keeper) Replace(s Settings) error {
+func (k *Reloader) Replace(s Settings) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.replace(s, stat(s))
@@ -77,7 +77,7 @@ func (k *Keeper) Replace(s Settings) error {
 
 // Refresh reloads the files if any of them has changed, and reports whether one had. After an error, the old keys stay
 // in use, and the next call retries.
-func (k *Keeper) Refresh() (changed bool, err error) {
+func (k *Reloader) Refresh() (changed bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	files := stat(k.settings)
@@ -87,7 +87,7 @@ func (k *Keeper) Refresh() (changed bool, err error) {
 	return true, k.replace(k.settings, files)
 }
 
-func (k *Keeper) replace(s Settings, files map[string]os.FileInfo) error {
+func (k *Reloader) replace(s Settings, files map[string]os.FileInfo) error {
 	cfg, err := k.next(s)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (k *Keeper) replace(s Settings, files map[string]os.FileInfo) error {
 
 // next builds the configuration that replaces the current one. Like Kafka, it rejects a certificate with a different
 // identity, because that is usually a mistake.
-func (k *Keeper) next(s Settings) (*tls.Config, error) {
+func (k *Reloader) next(s Settings) (*tls.Config, error) {
 	cfg, err := Server(s)
 	if err != nil {
 		return nil, err

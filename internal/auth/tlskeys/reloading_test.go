@@ -13,7 +13,7 @@ import (
 // made generates a certificate for the names in a new directory and returns its settings.
 func made(t *testing.T, names ...string) (map[string]string, Settings) {
 	t.Helper()
-	m, err := Make(t.TempDir(), names, time.Now())
+	m, err := Generate(t.TempDir(), names, time.Now())
 	testkit.Check(t, err)
 	settings := map[string]string{CertificateFile: m.Certificate, KeyFile: m.Key}
 	return settings, func(name string) string { return settings[name] }
@@ -21,7 +21,7 @@ func made(t *testing.T, names ...string) (map[string]string, Settings) {
 
 func TestReloader_TLS_01_reloads_changed_files(t *testing.T) {
 	settings, s := made(t, "localhost")
-	k, err := NewKeeper(s)
+	k, err := NewReloader(s)
 	testkit.Check(t, err)
 	first := k.Certificate()
 	if changed, err := k.Refresh(); changed || err != nil {
@@ -45,7 +45,7 @@ func TestReloader_TLS_01_reloads_changed_files(t *testing.T) {
 
 func TestReloader_TLS_01_rejects_a_certificate_with_a_different_identity(t *testing.T) {
 	_, s := made(t, "localhost", "127.0.0.1")
-	k, err := NewKeeper(s)
+	k, err := NewReloader(s)
 	testkit.Check(t, err)
 	other := []string{KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret"}
 	if err := k.Replace(given(other...)); err == nil || !strings.HasPrefix(err.Error(), KeystoreLocation) ||
@@ -72,9 +72,9 @@ func TestGenerate_keeps_its_certificate_until_it_expires_soon(t *testing.T) {
 	dir, now := filepath.Join(t.TempDir(), "data"), time.Now()
 	serial := func(names []string, now time.Time) (authority, own string) {
 		t.Helper()
-		m, err := Make(dir, names, now)
+		m, err := Generate(dir, names, now)
 		testkit.Check(t, err)
-		for _, path := range []string{m.Authority, m.Certificate} {
+		for _, path := range []string{m.CAFile, m.Certificate} {
 			certs, err := pemCertificates(path, file(t, path))
 			testkit.Check(t, err)
 			authority, own = own, certs[0].SerialNumber.String()
@@ -112,7 +112,7 @@ func TestGenerate_keeps_its_certificate_until_it_expires_soon(t *testing.T) {
 
 func TestWarning_starts_two_weeks_before_expiration(t *testing.T) {
 	_, s := made(t, "localhost")
-	k, err := NewKeeper(s)
+	k, err := NewReloader(s)
 	testkit.Check(t, err)
 	c := k.Certificate()
 	for want, now := range map[string]time.Time{"": c.NotAfter.Add(-expiryWarningPeriod),

@@ -122,7 +122,7 @@ func caPool(trusted []*x509.Certificate) *x509.CertPool {
 
 // ExpiredCAs returns the subjects of the expired certificates in the truststore. Non-Java clients reject certificates
 // issued by them.
-func EndedAuthorities(s Settings, now time.Time) (subjects []string) {
+func ExpiredCAs(s Settings, now time.Time) (subjects []string) {
 	trusted, _ := trustStore(s) // Server reports the error
 	for _, c := range trusted {
 		if now.After(c.NotAfter) {

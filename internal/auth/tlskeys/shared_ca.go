@@ -42,13 +42,13 @@ func sealer(clusterKey string) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-func (m Made) caKeyPath() string {
-	return filepath.Join(filepath.Dir(m.Authority), caKeyFile)
+func (m Generated) caKeyPath() string {
+	return filepath.Join(filepath.Dir(m.CAFile), caKeyFile)
 }
 
 // Share exports the CA for use by the other brokers.
-func (m Made) Share(clusterKey string) (Shared, error) {
-	ca, signer, err := readPair(m.Authority, m.caKeyPath())
+func (m Generated) Share(clusterKey string) (Shared, error) {
+	ca, signer, err := readPair(m.CAFile, m.caKeyPath())
 	if err != nil {
 		return Shared{}, err
 	}
@@ -65,15 +65,15 @@ func (m Made) Share(clusterKey string) (Shared, error) {
 }
 
 // Has reports whether the shared CA is this CA. It compares keys, which renewals don't change.
-func (m Made) Has(s Shared) bool {
-	own, err := Certificates("", m.Authority)
+func (m Generated) Has(s Shared) bool {
+	own, err := Certificates("", m.CAFile)
 	shared, err2 := pemCertificates("", s.Certificate)
 	return err == nil && err2 == nil && bytes.Equal(own[0].RawSubjectPublicKeyInfo, shared[0].RawSubjectPublicKeyInfo)
 }
 
 // Adopt installs the shared CA in the directory, and reports whether it replaced another. Renew then issues a
 // certificate from it. The previous CA, which clients may still trust, is kept under a different file name.
-func (m Made) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
+func (m Generated) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 	aead, err := sealer(clusterKey)
 	if err != nil {
 		return false, err
@@ -95,8 +95,8 @@ func (m Made) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 		return false, err
 	}
 	// The certificate is removed first and written last, so that after a crash the next startup repeats the process.
-	for _, path := range []string{m.Authority, m.caKeyPath()} {
-		if m.NewAuthority {
+	for _, path := range []string{m.CAFile, m.caKeyPath()} {
+		if m.NewCA {
 			err = os.Remove(path)
 		} else {
 			err = os.Rename(path, filepath.Join(filepath.Dir(path), formerPrefix+filepath.Base(path)))
@@ -108,5 +108,5 @@ func (m Made) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 	if err := replaceFile(m.caKeyPath(), keyBlock, der, 0o600); err != nil {
 		return false, err
 	}
-	return true, replaceFile(m.Authority, certificateBlock, pairs[0].Leaf.Raw, 0o644)
+	return true, replaceFile(m.CAFile, certificateBlock, pairs[0].Leaf.Raw, 0o644)
 }

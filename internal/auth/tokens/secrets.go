@@ -12,7 +12,7 @@ import (
 )
 
 // Index maps the secrets of all delegation tokens to their IDs. It is kept up to date from the cluster metadata.
-type Book struct {
+type Index struct {
 	key []byte
 
 	mu  sync.RWMutex
@@ -22,20 +22,20 @@ type Book struct {
 type secret [sha512.Size]byte
 
 // NewIndex returns an empty Index for the given delegation.token.secret.key.
-func NewBook(key string) *Book { return &Book{key: []byte(key), ids: map[secret]string{}} }
+func NewIndex(key string) *Index { return &Index{key: []byte(key), ids: map[secret]string{}} }
 
 // Secret returns a token's secret.
-func (b *Book) Secret(id string) []byte {
+func (b *Index) Secret(id string) []byte {
 	mac := hmac.New(sha512.New, b.key)
 	mac.Write([]byte(id))
 	return mac.Sum(nil)
 }
 
 // Password returns a token's secret in the form that clients use as the SCRAM password.
-func (b *Book) Password(id string) string { return base64.StdEncoding.EncodeToString(b.Secret(id)) }
+func (b *Index) Password(id string) string { return base64.StdEncoding.EncodeToString(b.Secret(id)) }
 
 // Find returns the ID of the token with this secret; ok is false if there is none.
-func (b *Book) Find(token []byte) (id string, ok bool) {
+func (b *Index) Find(token []byte) (id string, ok bool) {
 	if len(token) != sha512.Size {
 		return "", false
 	}
@@ -46,7 +46,7 @@ func (b *Book) Find(token []byte) (id string, ok bool) {
 }
 
 // ApplyDelta applies the token changes in a metadata delta.
-func (b *Book) Follow(d metadata.Delta, img *metadata.Image) {
+func (b *Index) ApplyDelta(d metadata.Delta, img *metadata.Image) {
 	for _, r := range d.Configs {
 		id, ok := metadata.TokenID(r)
 		if !ok {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestIndex_finds_existing_tokens(t *testing.T) {
-	b := NewBook("key")
+	b := NewIndex("key")
 	env := metadata.Env{NewUUID: func() metadata.TopicID { return metadata.TopicID{1} }}
 	img := &metadata.Image{}
 	apply := func(op metadata.Operation) any {
@@ -21,14 +21,14 @@ func TestIndex_finds_existing_tokens(t *testing.T) {
 			t.Fatal(err)
 		}
 		img = next
-		b.Follow(delta, img)
+		b.ApplyDelta(delta, img)
 		return d.Result
 	}
 	id := apply(metadata.CreateToken{Owner: "User:alice", LifeMillis: 10, RenewMillis: 10}).(metadata.Token).ID
 	if found, ok := b.Find(b.Secret(id)); !ok || found != id {
 		t.Errorf("found %q", found)
 	}
-	if _, ok := b.Find(NewBook("another key").Secret(id)); ok {
+	if _, ok := b.Find(NewIndex("another key").Secret(id)); ok {
 		t.Error("a token signed with another key is good")
 	}
 	apply(metadata.ChangeToken{ID: id, By: "User:alice", Millis: -1})

@@ -84,7 +84,7 @@ func TestAdvance_waits_for_the_work_that_it_triggered(t *testing.T) {
 				h.Release()
 				time.Sleep(time.Second)
 				d.note("done")
-				c.Note(Due{TransactionsAborted: 1})
+				c.RecordDue(Due{TransactionsAborted: 1})
 				next.Release()
 			}()
 		})
@@ -214,7 +214,7 @@ func TestRounds_without_work_are_skipped(t *testing.T) {
 					due = c.NowMillis() + (24 * time.Hour).Milliseconds()
 					d.note("worked")
 				}
-				r.Over(worked)
+				r.EndRound(worked)
 			}
 		}()
 		advance(t, c, 5*24*time.Hour)
@@ -241,7 +241,7 @@ func TestAdvance_finishes_with_a_round_for_due_work(t *testing.T) {
 				select {
 				case <-r.C:
 					d.note("round")
-					r.Over(false) // an expired timer stays expired
+					r.EndRound(false) // an expired timer stays expired
 				case <-stop:
 					return
 				}
@@ -265,10 +265,10 @@ func TestRounds_follow_the_system_clock(t *testing.T) {
 			<-r.C
 			d.note("round")
 			time.Sleep(time.Second)
-			r.Over(false)
+			r.EndRound(false)
 		}
 		r.Stop()
-		r.Over(true)
+		r.EndRound(true)
 		time.Sleep(time.Hour)
 		select {
 		case <-r.C:

@@ -21,7 +21,7 @@ type Due struct {
 }
 
 // RecordDue counts time-triggered events. They are reported only if they occur during an advance.
-func (c *Clock) Note(d Due) {
+func (c *Clock) RecordDue(d Due) {
 	if d == (Due{}) {
 		return
 	}

@@ -75,7 +75,7 @@ func (r *Rounds) SetInterval(d time.Duration) {
 }
 
 // EndRound ends a round. worked is true if the round had work.
-func (r *Rounds) Over(worked bool) {
+func (r *Rounds) EndRound(worked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopped {

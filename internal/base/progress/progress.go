@@ -105,7 +105,7 @@ func (m *Meter) Close() {
 
 // LineWriter returns a writer for complete lines that may go to the same terminal as the bar. It erases the bar before
 // each write.
-func (m *Meter) Beside(w io.Writer) io.Writer {
+func (m *Meter) LineWriter(w io.Writer) io.Writer {
 	if m == nil {
 		return w
 	}

@@ -55,7 +55,7 @@ func TestMeter_erases_the_bar_for_other_output_and_on_close(t *testing.T) {
 		m := start(&out, bar, "x", Count)
 		m.Set(1, 2)
 		time.Sleep(barDelay + time.Millisecond)
-		fmt.Fprintln(m.Beside(&out), "a line")
+		fmt.Fprintln(m.LineWriter(&out), "a line")
 		m.Set(3, 2) // the estimate was too low
 		time.Sleep(barInterval)
 		m.Close()

@@ -229,7 +229,7 @@ func (c *call) connect(props map[string]string, opts ...kgo.Opt) (err error) {
 	if err := c.need("bootstrap-server"); err != nil {
 		return err
 	}
-	s := kafkaclient.Settings{Properties: props, Patience: c.connectTimeout, Waiting: func(err error) {
+	s := kafkaclient.Settings{Properties: props, ConnectTimeout: c.connectTimeout, Waiting: func(err error) {
 		fmt.Fprintf(c.Err, "waiting for %s: %v\n", text.Printable(c.text("bootstrap-server")), err)
 	}}
 	if s.Brokers, err = kafkaclient.Addresses(c.text("bootstrap-server")); err != nil {

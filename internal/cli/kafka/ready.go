@@ -69,8 +69,8 @@ func ready(ctx context.Context, args []string, io IO) int {
 	if len(numbers) != 2 || len(s.Brokers) == 0 {
 		return fail(usageErrorf("cub kafka-ready -b HOST:PORT BROKERS SECONDS"))
 	}
-	s.Patience = time.Duration(numbers[1]) * time.Second
-	ctx, cancel := context.WithTimeout(ctx, s.Patience)
+	s.ConnectTimeout = time.Duration(numbers[1]) * time.Second
+	ctx, cancel := context.WithTimeout(ctx, s.ConnectTimeout)
 	defer cancel()
 	client, err := kafkaclient.New(ctx, s)
 	if err != nil {

@@ -120,7 +120,7 @@ func (a *connectionFlags) tlsConfig() (func(host string) *tls.Config, error) {
 
 // settings returns the client settings from the flags.
 func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
-	s.Patience = requestTimeout
+	s.ConnectTimeout = requestTimeout
 	if s.Brokers, err = kafkaclient.Addresses(cmp.Or(a.brokers, os.Getenv(brokersVariable), defaultBroker)); err != nil {
 		return s, fmt.Errorf("--broker: %w", err)
 	}

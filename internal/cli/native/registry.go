@@ -103,7 +103,7 @@ func (d *recordDecoder) SchemaByGUID(ctx context.Context, guid string) (serde.Re
 	return source.SchemaByGUID(ctx, guid)
 }
 
-func (d *recordDecoder) Newest(context.Context, string) (serde.Registered, error) {
+func (d *recordDecoder) LatestSchema(context.Context, string) (serde.Registered, error) {
 	return serde.Registered{}, errors.ErrUnsupported // only needed for encoding
 }
 

@@ -319,7 +319,8 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 }
 
 // incompatible prints why a subject rejects a schema, and returns the error.
-func (s *Session) incompatible(ctx context.Context, registry *client.Client, subject string, v client.Verdict) error {
+func (s *Session) incompatible(ctx context.Context, registry *client.Client, subject string,
+	v client.CompatibilityResult) error {
 	// Drop the previous schema and the compatibility settings, which registries append to the reasons.
 	reasons := slices.DeleteFunc(append([]string{}, v.Reasons...), func(reason string) bool {
 		return strings.HasPrefix(reason, "{oldSchema:") || strings.HasPrefix(reason, "{validateFields:") ||

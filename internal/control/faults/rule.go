@@ -56,7 +56,7 @@ const Always Times = -1
 func (t *Times) UnmarshalJSON(b []byte) error {
 	var n int
 	if err := json.Unmarshal(b, &n); err != nil || n < 0 {
-		return rest.Refuse("invalid times %s; it must be a whole number, or 0 for all requests", b)
+		return rest.BadRequest("invalid times %s; it must be a whole number, or 0 for all requests", b)
 	}
 	*t = Always
 	if n > 0 {
@@ -75,7 +75,7 @@ type Chance float64
 func (c *Chance) UnmarshalJSON(b []byte) error {
 	var p float64
 	if err := json.Unmarshal(b, &p); err != nil || !(p > 0 && p <= 1) {
-		return rest.Refuse("invalid probability %s; it must be more than 0 and at most 1", b)
+		return rest.BadRequest("invalid probability %s; it must be more than 0 and at most 1", b)
 	}
 	*c = Chance(p)
 	return nil
@@ -125,7 +125,7 @@ func (r Rule) check() (c checkedRule, err error) {
 	if r.API != "" {
 		var known bool
 		if c.api, known = message.APIKey(r.API); !known {
-			p := rest.Refuse("unknown Kafka API %s", r.API)
+			p := rest.BadRequest("unknown Kafka API %s", r.API)
 			p.Allowed = message.APINames()
 			return c, p
 		}
@@ -137,7 +137,7 @@ func (r Rule) check() (c checkedRule, err error) {
 	if r.Error != "" {
 		var known bool
 		if c.code, known = message.ErrorCode(r.Error); !known || c.code == 0 {
-			p := rest.Refuse("unknown Kafka error %s", r.Error)
+			p := rest.BadRequest("unknown Kafka error %s", r.Error)
 			p.Allowed = message.ErrorNames()
 			return c, p
 		}
@@ -167,7 +167,7 @@ func (r Rule) checkAction() error {
 		return &rest.Problem{Status: 400, Text: "the rule has no action",
 			Allowed: []string{"error", "delay", "jitter", "bandwidth", "throttle", "close", "noAnswer", "observe"}}
 	case ends > 1 || late && ends > 0 && r.Error == "":
-		return rest.Refuse("set only one of error, close, noAnswer and observe; delay, jitter, bandwidth and throttle can " +
+		return rest.BadRequest("set only one of error, close, noAnswer and observe; delay, jitter, bandwidth and throttle can " +
 			"be combined with error only")
 	case r.Close != "" && r.Close != Before && r.Close != After:
 		return &rest.Problem{Status: 400, Text: "close can't be " + string(r.Close),
@@ -176,17 +176,17 @@ func (r Rule) checkAction() error {
 		return &rest.Problem{Status: 400, Text: "from can't be " + string(r.From),
 			Allowed: []string{string(Clients), string(Brokers)}}
 	case min(r.Delay, r.Jitter, r.Throttle) < 0 || max(r.Delay, r.Jitter, r.Throttle) > maxDelay:
-		return rest.Refuse("jitter, delay and throttle must be between 0s and %v", maxDelay)
+		return rest.BadRequest("jitter, delay and throttle must be between 0s and %v", maxDelay)
 	case r.Bandwidth < 0:
-		return rest.Refuse("bandwidth can't be negative")
+		return rest.BadRequest("bandwidth can't be negative")
 	case pattern > maxPatternBytes:
-		return rest.Refuse("key, value, contains and headers total %d bytes; the limit is %d", pattern, maxPatternBytes)
+		return rest.BadRequest("key, value, contains and headers total %d bytes; the limit is %d", pattern, maxPatternBytes)
 	case r.Skip < 0 || r.Times < Always:
-		return rest.Refuse("times and skip can't be negative")
+		return rest.BadRequest("times and skip can't be negative")
 	case !(r.Probability >= 0 && r.Probability <= 1):
-		return rest.Refuse("probability must be at most 1")
+		return rest.BadRequest("probability must be at most 1")
 	case r.Partition != nil && r.Topic == "":
-		return rest.Refuse("partition requires a topic")
+		return rest.BadRequest("partition requires a topic")
 	}
 	return nil
 }
@@ -195,10 +195,11 @@ func (r Rule) checkAction() error {
 func (r Rule) checkAPI(api int16) error {
 	request := kmsg.RequestForKey(api)
 	if v := r.Version; v != nil && (*v < 0 || *v > request.MaxVersion()) && api != int16(kmsg.ApiVersions) {
-		return rest.Refuse("%s has no version %d; its versions are 0 to %d", message.APIName(api), *v, request.MaxVersion())
+		return rest.BadRequest("%s has no version %d; its versions are 0 to %d", message.APIName(api), *v,
+			request.MaxVersion())
 	}
 	if r.selectsByRecord() && api != int16(kmsg.Produce) {
-		return rest.Refuse("key, value, contains and headers apply only to Produce, not to %s",
+		return rest.BadRequest("key, value, contains and headers apply only to Produce, not to %s",
 			message.APIName(api))
 	}
 	about := message.About(request)

@@ -19,8 +19,8 @@ type Entry struct {
 	filter *filter
 }
 
-// Newest returns all requests, latest first, for paging. Entry.Matches applies f.
-func (j *Journal) Newest(f Filter, v View) (iter.Seq[Entry], error) {
+// LatestFirst returns all requests, latest first, for paging. Entry.Matches applies f.
+func (j *Journal) LatestFirst(f Filter, v View) (iter.Seq[Entry], error) {
 	checked, err := f.check(j.names(v))
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ func TestLatestFirst_merges_both_buffers(t *testing.T) {
 	for _, e := range []*entry{commit("billing", 0, 0), heartbeat(), commit("shipping", 1, 16)} {
 		j.add(e)
 	}
-	entries, err := j.Newest(Filter{Group: "billing"}, View{})
+	entries, err := j.LatestFirst(Filter{Group: "billing"}, View{})
 	testkit.Check(t, err)
 	var got []string
 	for e := range entries {

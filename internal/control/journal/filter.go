@@ -40,7 +40,7 @@ func (f Filter) check(names TopicNames) (*filter, error) {
 	if f.API != "" {
 		key, ok := message.APIKey(f.API)
 		if !ok {
-			p := rest.Refuse("unknown Kafka API %s", f.API)
+			p := rest.BadRequest("unknown Kafka API %s", f.API)
 			p.Allowed = message.APINames()
 			return nil, p
 		}
@@ -49,7 +49,7 @@ func (f Filter) check(names TopicNames) (*filter, error) {
 	if f.Error != "" {
 		code, ok := message.ErrorCode(f.Error)
 		if !ok {
-			p := rest.Refuse("unknown Kafka error %s", f.Error)
+			p := rest.BadRequest("unknown Kafka error %s", f.Error)
 			p.Allowed = message.ErrorNames()
 			return nil, p
 		}

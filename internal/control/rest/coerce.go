@@ -68,7 +68,7 @@ func coerce(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	case '"':
 		var err error
 		if s, err = Text(given); err != nil {
-			return nil, Refuse("%s: %v", at, err)
+			return nil, BadRequest("%s: %v", at, err)
 		}
 	default:
 		s = string(given)
@@ -105,7 +105,7 @@ func coerceList(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	list := []json.RawMessage{given}
 	if given[0] == '[' {
 		if err := json.Unmarshal(given, &list); err != nil {
-			return nil, Refuse("%s: %v", at, err)
+			return nil, BadRequest("%s: %v", at, err)
 		}
 	}
 	fitting := make([]any, len(list))
@@ -154,7 +154,7 @@ func parseTime(s, at string) (any, error) {
 	}
 	t, err := text.ParseTime(s, time.UTC)
 	if err != nil {
-		return nil, Refuse("%s: %v, or milliseconds since 1970", at, err)
+		return nil, BadRequest("%s: %v, or milliseconds since 1970", at, err)
 	}
 	return t, nil
 }
@@ -173,7 +173,7 @@ func typeError(at string, given json.RawMessage, t reflect.Type) error {
 	case len(given) > maxShown:
 		shown = "that"
 	}
-	return Refuse("%s can't be %s; it must be %s", cmp.Or(at, "the body"), shown, typeName(t))
+	return BadRequest("%s can't be %s; it must be %s", cmp.Or(at, "the body"), shown, typeName(t))
 }
 
 // typeName returns the JSON name of a type, for error messages.

@@ -37,7 +37,7 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 		return in, err
 	}
 	if err := json.Unmarshal(document(fitting), &in); err != nil {
-		return in, Refuse("%s", strings.TrimPrefix(err.Error(), "json: "))
+		return in, BadRequest("%s", strings.TrimPrefix(err.Error(), "json: "))
 	}
 	return in, nil
 }
@@ -47,13 +47,13 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 func withParameters(given json.RawMessage, t reflect.Type, r *http.Request) (json.RawMessage, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil { // unparsable parameters would be dropped
-		return nil, Refuse("malformed query: %v; escape %% as %%25 and ; as %%3B", err)
+		return nil, BadRequest("malformed query: %v; escape %% as %%25 and ; as %%3B", err)
 	}
 	if t.Kind() == reflect.Slice {
 		t = t.Elem()
 		switch {
 		case given == nil && len(query) == 0:
-			return nil, Refuse("the body is missing; send a JSON object or list")
+			return nil, BadRequest("the body is missing; send a JSON object or list")
 		case given != nil && len(query) == 0:
 			return given, nil
 		}
@@ -108,7 +108,7 @@ func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, e
 		return nil, &Problem{Status: http.StatusRequestEntityTooLarge,
 			Text: fmt.Sprintf("the body is larger than %d bytes", maxBytes)}
 	} else if err != nil {
-		return nil, Refuse("the body can't be read: %v", err)
+		return nil, BadRequest("the body can't be read: %v", err)
 	}
 	return content, nil
 }
@@ -126,7 +126,7 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	}
 	decoded, err := text.Decode(content)
 	if err != nil {
-		return nil, Refuse("the body isn't text: %v", err)
+		return nil, BadRequest("the body isn't text: %v", err)
 	}
 	if err := checkUTF8("the body", decoded); err != nil {
 		return nil, err
@@ -134,10 +134,10 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	var given json.RawMessage
 	d := json.NewDecoder(strings.NewReader(decoded))
 	if err := d.Decode(&given); err != nil {
-		return nil, Refuse("the body isn't JSON: %v", err)
+		return nil, BadRequest("the body isn't JSON: %v", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, Refuse("the body has trailing data after its JSON")
+		return nil, BadRequest("the body has trailing data after its JSON")
 	}
 	return given, nil
 }
@@ -151,7 +151,7 @@ func fieldByName(t reflect.Type, name string) (field, error) {
 		}
 		names = append(names, f.name)
 	}
-	p := Refuse("unknown field %q", name)
+	p := BadRequest("unknown field %q", name)
 	p.Allowed = names
 	return field{}, p
 }

@@ -82,7 +82,7 @@ func Text(given []byte) (s string, err error) {
 func checkUTF8(what, s string) error {
 	for at, r := range s {
 		if _, size := utf8.DecodeRuneInString(s[at:]); r == utf8.RuneError && size == 1 {
-			return Refuse(`%s isn't UTF-8: byte %d is 0x%02X; use {"base64": "..."} for binary record data`,
+			return BadRequest(`%s isn't UTF-8: byte %d is 0x%02X; use {"base64": "..."} for binary record data`,
 				what, at+1, s[at])
 		}
 	}

@@ -24,7 +24,7 @@ const day = 24 * time.Hour
 func duration(s, at string) (any, error) {
 	d, err := text.ParseDuration(s)
 	if err != nil {
-		return nil, Refuse("%s: %v", at, err)
+		return nil, BadRequest("%s: %v", at, err)
 	}
 	return int64(cmp.Or(d, AtOnce)), nil
 }

@@ -106,8 +106,8 @@ type Problem struct {
 
 func (p *Problem) Error() string { return p.Text }
 
-// Refuse returns a Problem with status 400.
-func Refuse(format string, args ...any) *Problem {
+// BadRequest returns a Problem with status 400.
+func BadRequest(format string, args ...any) *Problem {
 	return &Problem{Status: http.StatusBadRequest, Text: fmt.Sprintf(format, args...)}
 }
 

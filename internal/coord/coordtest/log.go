@@ -94,8 +94,8 @@ func (l *Log) EndEpoch(err error) {
 	l.leads, l.appendErr = err, err
 }
 
-// Leads implements coord.Log.
-func (l *Log) Leads() error {
+// CheckLeader implements coord.Log.
+func (l *Log) CheckLeader() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leads

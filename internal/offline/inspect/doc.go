@@ -13,9 +13,9 @@
 // truncates or rejects there counts as corruption, for whatever reason. Verify therefore always agrees with what
 // startup does.
 //
-// A Finding is Damage if records are lost, unreadable or wrong, or would be after a restart. It is Mend if the affected
-// file contains no records, and is rebuilt at startup or by the next reader. It is Note for everything else that is
-// worth knowing.
+// A Finding is Corruption if records are lost, unreadable or wrong, or would be after a restart. It is Repairable if
+// the affected file contains no records, and is rebuilt at startup or by the next reader. It is Note for everything
+// else that is worth knowing.
 //
 // # Resynchronizing
 //

@@ -9,11 +9,11 @@ import (
 type Severity string
 
 const (
-	// Damage means that records are lost, unreadable or wrong, or would be after a restart.
-	Damage Severity = "damage"
-	// Mend means that a file without records, such as an index, is invalid. It is rebuilt at startup or by the next
+	// Corruption means that records are lost, unreadable or wrong, or would be after a restart.
+	Corruption Severity = "damage"
+	// Repairable means that a file without records, such as an index, is invalid. It is rebuilt at startup or by the next
 	// reader.
-	Mend Severity = "mend"
+	Repairable Severity = "mend"
 	// Note means that the finding is worth knowing, but not a problem.
 	Note Severity = "note"
 )

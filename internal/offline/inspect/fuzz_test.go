@@ -97,7 +97,7 @@ func FuzzVerify(f *testing.F) {
 		})
 		var damage bool
 		o := VerifyOptions{Records: true, Limits: fuzzLimits, Now: time.UnixMilli(now), Found: func(f Finding) error {
-			damage = damage || f.Severity == Damage
+			damage = damage || f.Severity == Corruption
 			return nil
 		}}
 		if _, err := Verify(context.Background(), fsys, "/data", o); err != nil {

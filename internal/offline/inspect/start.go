@@ -24,24 +24,24 @@ func (p *partition) simulateStartup() error {
 	var cuts []storage.Truncation
 	cfg := storage.DefaultLogConfig()
 	cfg.Compact = p.compacted
-	if img := p.dir0().image; img != nil {
+	if img := p.dataDirState().image; img != nil {
 		info := img.Partition(p.tp.Topic, p.tp.Partition)
 		cfg.Tiering.Enabled = info != nil && info.Remote.Active()
 	}
 	o := storage.OpenOptions{
 		NowMillis: p.o.Now.UnixMilli(), CleanShutdown: !p.crashed(), RecoveryPoint: p.recoveryPoint, LogStart: p.logStart,
-		FirstDirty: p.dir0().cleaned[p.tp],
+		FirstDirty: p.dataDirState().cleaned[p.tp],
 		Logger:     slog.New(warnings), OnTruncation: func(c storage.Truncation) { cuts = append(cuts, c) },
 	}
 	if p.tp.Topic == quorum.MetadataTopic && !p.report.Running && p.fitsInMemory() {
 		// TryOpen reports all other errors too.
 		if err := quorum.FindCorruption(over, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataCorrupt) {
-			return p.tell("", Damage, "start-fails", -1, -1, "startup would fail: %v", err)
+			return p.reportFile("", Corruption, "start-fails", -1, -1, "startup would fail: %v", err)
 		}
 	}
 	_, err := storage.TryOpen(over, p.dir, p.tp, storage.TopicID{}, cfg, o)
 	if errors.Is(err, vfs.ErrBudget) {
-		return p.tell("", Note, "start-unknown", -1, -1,
+		return p.reportFile("", Note, "start-unknown", -1, -1,
 			"startup wasn't simulated: it would write more than %s", sizeText(maxSimulatedBytes))
 	}
 	for _, c := range cuts {
@@ -53,17 +53,17 @@ func (p *partition) simulateStartup() error {
 		}
 	}
 	if err != nil {
-		s := Damage
+		s := Corruption
 		if p.report.Running {
 			s = Note
 		}
-		return p.tell("", s, "start-fails", -1, -1, "startup would leave the partition offline: %v", err)
+		return p.reportFile("", s, "start-fails", -1, -1, "startup would leave the partition offline: %v", err)
 	}
 	if p.report.Running {
 		return nil
 	}
 	for _, w := range warnings.list {
-		if err := p.tell("", Mend, "start-mends", -1, -1, "startup would log: %s", w); err != nil {
+		if err := p.reportFile("", Repairable, "start-mends", -1, -1, "startup would log: %s", w); err != nil {
 			return err
 		}
 	}
@@ -85,15 +85,15 @@ func (p *partition) fitsInMemory() bool {
 // reportTruncation reports the records that startup would truncate.
 func (p *partition) reportTruncation(c storage.Truncation) error {
 	name := storage.SegmentFileName(c.Segment, storage.FileLog)
-	s := Damage
+	s := Corruption
 	if p.report.Running && c.Segments == 0 {
 		s = Note // data that is currently being written looks incomplete
 	}
 	if c.Segments > 0 {
-		return p.tell(name, s, "start-drops", c.Position, c.Offset,
+		return p.reportFile(name, s, "start-drops", c.Position, c.Offset,
 			"startup would drop the %d segments after this one: the log would end at offset %d", c.Segments, c.Offset)
 	}
-	return p.tell(name, s, "start-cuts", c.Position, c.Offset,
+	return p.reportFile(name, s, "start-cuts", c.Position, c.Offset,
 		"startup would truncate %d bytes (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
 }
 
@@ -101,7 +101,7 @@ func (p *partition) reportTruncation(c storage.Truncation) error {
 func (p *partition) changes(over *vfs.Overlay, cuts []storage.Truncation) error {
 	changes, err := over.Changes()
 	if err != nil {
-		return p.tell("", Note, "start-unknown", -1, -1, "can't determine what startup would change: %v", err)
+		return p.reportFile("", Note, "start-unknown", -1, -1, "can't determine what startup would change: %v", err)
 	}
 	var rewritten, removed []string
 	for _, c := range changes {
@@ -122,12 +122,12 @@ func (p *partition) changes(over *vfs.Overlay, cuts []storage.Truncation) error 
 		}
 	}
 	if len(rewritten) > 0 {
-		if err := p.tell("", Note, "start-writes", -1, -1, "startup would rewrite %s", names(rewritten)); err != nil {
+		if err := p.reportFile("", Note, "start-writes", -1, -1, "startup would rewrite %s", names(rewritten)); err != nil {
 			return err
 		}
 	}
 	if len(removed) > 0 {
-		return p.tell("", Note, "start-removes", -1, -1, "startup would remove or replace %s", names(removed))
+		return p.reportFile("", Note, "start-removes", -1, -1, "startup would remove or replace %s", names(removed))
 	}
 	return nil
 }

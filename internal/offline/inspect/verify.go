@@ -112,9 +112,9 @@ func (v *verifier) found(f Finding) error {
 
 func (v *verifier) count(s Severity) {
 	switch s {
-	case Damage:
+	case Corruption:
 		v.report.Damage++
-	case Mend:
+	case Repairable:
 		v.report.Mend++
 	case Note:
 		v.report.Note++
@@ -218,7 +218,7 @@ func (v *verifier) missing(dir string, seen map[storage.TopicPartition]bool) err
 		if v.dir.image != nil && v.dir.image.Partition(tp.Topic, tp.Partition) == nil {
 			continue // the partition was deleted
 		}
-		f := Finding{Severity: Damage, Code: "folder-missing", Partition: tp.String(), File: path.Join(dir, tp.String()),
+		f := Finding{Severity: Corruption, Code: "folder-missing", Partition: tp.String(), File: path.Join(dir, tp.String()),
 			Position: -1, Offset: point,
 			Message: fmt.Sprintf(
 				"the directory is missing, but the partition was durable up to offset %d; startup re-creates it empty", point)}
@@ -267,7 +267,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 			d.meta, err = dirs.ParseIdentity(b)
 		}
 		if err != nil {
-			if err := tell(string(dirs.FileMeta), Damage, "meta", "%v; startup rejects the directory", err); err != nil {
+			if err := tell(string(dirs.FileMeta), Corruption, "meta", "%v; startup rejects the directory", err); err != nil {
 				return err
 			}
 		}
@@ -291,7 +291,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 			*c.to, err = dirs.ParseOffsetCheckpoint(b)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			if err := tell(c.name, Mend, "checkpoint", "%v; it is re-created, and %s", err, c.missing); err != nil {
+			if err := tell(c.name, Repairable, "checkpoint", "%v; it is re-created, and %s", err, c.missing); err != nil {
 				return err
 			}
 		}
@@ -302,13 +302,13 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 		case err == nil && img.Index > 0:
 			d.image = img
 		case err != nil && !d.running:
-			if err := tell(metadata, Damage, "metadata", "the metadata is unreadable after entry %d: %v", imageIndex(img),
+			if err := tell(metadata, Corruption, "metadata", "the metadata is unreadable after entry %d: %v", imageIndex(img),
 				err); err != nil {
 				return err
 			}
 		}
 		if d.image != nil && d.meta.ClusterID != "" && d.image.ClusterID != "" && d.image.ClusterID != d.meta.ClusterID {
-			if err := tell(string(dirs.FileMeta), Damage, "cluster-id",
+			if err := tell(string(dirs.FileMeta), Corruption, "cluster-id",
 				"it belongs to cluster %s, but the metadata to %s; startup rejects it",
 				d.meta.ClusterID, d.image.ClusterID); err != nil {
 				return err

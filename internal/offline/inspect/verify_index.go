@@ -93,7 +93,7 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 			continue
 		}
 		if err != nil {
-			if err := x.report(c.kind, Mend, -1, "can't be read: %v", err); err != nil {
+			if err := x.report(c.kind, Repairable, -1, "can't be read: %v", err); err != nil {
 				return x, err
 			}
 			continue
@@ -122,7 +122,7 @@ func (x *indexes) path(kind storage.FileKind) string {
 func (x *indexes) severity() Severity { return x.p.auxiliarySeverity(x.base, x.active) }
 
 func (x *indexes) report(kind storage.FileKind, s Severity, pos int64, format string, args ...any) error {
-	return x.p.tell(storage.SegmentFileName(x.base, kind), s, string(kind), pos, -1, format, args...)
+	return x.p.reportFile(storage.SegmentFileName(x.base, kind), s, string(kind), pos, -1, format, args...)
 }
 
 // abandon stops comparing one index, because the entry that its reader returned last is wrong.
@@ -281,13 +281,13 @@ func (x *indexes) compareAborted(b *scanned) error {
 	}
 	// A transaction was aborted, but the index doesn't have it.
 	s := x.p.auxiliarySeverity(h.LastOffset(), x.active)
-	if s == Mend {
-		s = Damage
+	if s == Repairable {
+		s = Corruption
 		if x.aborted == nil && x.p.files[storage.SegmentFileName(x.base, storage.FileTxnIndex)] {
 			return nil // already reported as unusable; the next reader rebuilds it
 		}
 	}
-	return x.p.tell(storage.SegmentFileName(x.base, storage.FileTxnIndex), s, "txnindex-missing", -1, h.LastOffset(),
+	return x.p.reportFile(storage.SegmentFileName(x.base, storage.FileTxnIndex), s, "txnindex-missing", -1, h.LastOffset(),
 		"producer %d aborted offsets %d to %d, but the index has no entry: read_committed consumers get these records",
 		ended.producer,
 		ended.first, ended.last)
@@ -315,7 +315,7 @@ func (x *indexes) end() error {
 		r    *entryReader
 	}{{storage.FileIndex, x.offsets}, {storage.FileTimeIndex, x.times}, {storage.FileTxnIndex, x.aborted}} {
 		if c.r != nil && c.r.err != nil {
-			if err := x.report(c.kind, Mend, c.r.pos, "the rest can't be read: %v", c.r.err); err != nil {
+			if err := x.report(c.kind, Repairable, c.r.pos, "the rest can't be read: %v", c.r.err); err != nil {
 				return err
 			}
 		}

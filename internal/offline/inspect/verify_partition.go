@@ -58,7 +58,7 @@ func (v *verifier) partition(f directory) error {
 		return nil
 	}
 	if err != nil {
-		return p.tell("", Damage, "folder", -1, -1, "can't be read: %v", err)
+		return p.reportFile("", Corruption, "folder", -1, -1, "can't be read: %v", err)
 	}
 	for _, step := range []func() error{
 		func() error { return p.list(entries) }, p.identity, p.readEpochs, p.readSegments, p.checkEnds, p.checkSnapshots,
@@ -74,8 +74,9 @@ func (v *verifier) partition(f directory) error {
 	return nil
 }
 
-// tell reports a finding about a file in the directory, or about the directory if name is empty.
-func (p *partition) tell(name string, s Severity, code string, pos, offset int64, format string, args ...any) error {
+// reportFile reports a finding about a file in the directory, or about the directory if name is empty.
+func (p *partition) reportFile(name string, s Severity, code string, pos, offset int64, format string,
+	args ...any) error {
 	return p.found(Finding{Severity: s, Code: code, Partition: p.name, File: path.Join(p.dir, name), Position: pos,
 		Offset:  offset,
 		Message: fmt.Sprintf(format, args...)})
@@ -91,7 +92,7 @@ func (p *partition) auxiliarySeverity(offset int64, active bool) Severity {
 	if p.report.Running && active || p.crashed() && offset >= p.recoveryPoint {
 		return Note
 	}
-	return Mend
+	return Repairable
 }
 
 // list records which files the directory has, and reports those that don't belong there.
@@ -100,7 +101,8 @@ func (p *partition) list(entries []fs.DirEntry) error {
 		name, ok := dirs.ParseFileName(e.Name())
 		switch {
 		case e.IsDir():
-			if err := p.tell(e.Name(), Note, "foreign-folder", -1, -1, "a directory inside a partition directory"); err != nil {
+			if err := p.reportFile(e.Name(), Note, "foreign-folder", -1, -1,
+				"a directory inside a partition directory"); err != nil {
 				return err
 			}
 			continue
@@ -108,7 +110,7 @@ func (p *partition) list(entries []fs.DirEntry) error {
 			if p.report.Running {
 				continue
 			}
-			if err := p.tell(e.Name(), Note, "leftover", -1, -1, "%s", leftoverText(name.Leftover)); err != nil {
+			if err := p.reportFile(e.Name(), Note, "leftover", -1, -1, "%s", leftoverText(name.Leftover)); err != nil {
 				return err
 			}
 			continue
@@ -123,7 +125,7 @@ func (p *partition) list(entries []fs.DirEntry) error {
 				}
 				continue
 			}
-			if err := p.tell(e.Name(), Note, "foreign-file", -1, -1,
+			if err := p.reportFile(e.Name(), Note, "foreign-file", -1, -1,
 				"unexpected file in a partition directory; startup ignores it"); err != nil {
 				return err
 			}
@@ -141,11 +143,11 @@ func (p *partition) list(entries []fs.DirEntry) error {
 	slices.Sort(p.snapshots)
 	if len(p.segments) == 0 && !p.report.Running {
 		if p.recoveryPoint > 0 && p.recoveryPoint > p.logStart {
-			return p.tell("", Damage, "log-missing", -1, p.recoveryPoint,
+			return p.reportFile("", Corruption, "log-missing", -1, p.recoveryPoint,
 				"there is no .log file, but the partition was durable up to offset %d; startup re-creates it empty",
 				p.recoveryPoint)
 		}
-		return p.tell("", Note, "empty-folder", -1, -1, "there is no .log file; startup creates one")
+		return p.reportFile("", Note, "empty-folder", -1, -1, "there is no .log file; startup creates one")
 	}
 	return nil
 }
@@ -168,7 +170,7 @@ func (p *partition) checkMetadataCheckpoint(name string) error {
 		_, _, err = decodeMetadataCheckpoint(b)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return p.tell(name, Damage, "metadata-checkpoint", -1, -1,
+		return p.reportFile(name, Corruption, "metadata-checkpoint", -1, -1,
 			"%v; startup uses an older one if the log reaches back to it", err)
 	}
 	return nil
@@ -184,34 +186,34 @@ func (p *partition) identity() error {
 			id, err = storage.ParsePartitionMetadata(b)
 		}
 		if err != nil {
-			if err := p.tell(name, Mend, "topic-id", -1, -1, "%v; startup rewrites it", err); err != nil {
+			if err := p.reportFile(name, Repairable, "topic-id", -1, -1, "%v; startup rewrites it", err); err != nil {
 				return err
 			}
 		}
 	}
-	if p.dir0().image == nil || p.tp.Topic == quorum.MetadataTopic {
+	if p.dataDirState().image == nil || p.tp.Topic == quorum.MetadataTopic {
 		return nil
 	}
-	img := p.dir0().image
+	img := p.dataDirState().image
 	t := img.Topic(p.tp.Topic)
 	info := img.Partition(p.tp.Topic, p.tp.Partition)
 	s := Note
 	if !p.report.Running {
-		s = Damage
+		s = Corruption
 	}
 	switch {
 	case info == nil:
-		return p.tell("", s, "unknown-partition", -1, -1,
+		return p.reportFile("", s, "unknown-partition", -1, -1,
 			"the partition isn't in the metadata; startup renames the directory to -stray")
 	case id != (storage.TopicID{}) && t.ID != metadata.TopicID(id):
-		return p.tell("", s, "other-topic", -1, -1,
+		return p.reportFile("", s, "other-topic", -1, -1,
 			"it belongs to topic ID %s, but the metadata has %s; startup renames the directory to -stray",
 			storage.FormatID(id), storage.FormatID(storage.TopicID(t.ID)))
 	}
 	return nil
 }
 
-func (p *partition) dir0() *dirState { return &p.verifier.dir }
+func (p *partition) dataDirState() *dirState { return &p.verifier.dir }
 
 // readEpochs reads the leader epoch checkpoint.
 func (p *partition) readEpochs() error {
@@ -227,7 +229,7 @@ func (p *partition) readEpochs() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return p.tell(name, Mend, "leader-epochs", -1, -1, "%v; startup rebuilds it from the log", err)
+		return p.reportFile(name, Repairable, "leader-epochs", -1, -1, "%v; startup rebuilds it from the log", err)
 	}
 	p.epochsRead = true
 	return nil
@@ -254,15 +256,15 @@ func (p *partition) gap(base int64) error {
 	name := storage.SegmentFileName(base, storage.FileLog)
 	switch {
 	case base < p.next:
-		return p.tell(name, Damage, "overlap", -1, base,
+		return p.reportFile(name, Corruption, "overlap", -1, base,
 			"the segment starts at offset %d, but the previous one extends to %d", base, p.next-1)
 	case p.corrupt:
 		return nil // already reported
 	case p.compacted:
-		return p.tell(name, Note, "gap", -1, base, "offsets %d to %d are missing, as expected after compaction",
+		return p.reportFile(name, Note, "gap", -1, base, "offsets %d to %d are missing, as expected after compaction",
 			p.next, base-1)
 	}
-	return p.tell(name, Note, "gap", -1, base, "offsets %d to %d are missing", p.next, base-1)
+	return p.reportFile(name, Note, "gap", -1, base, "offsets %d to %d are missing", p.next, base-1)
 }
 
 // readSegment reads the batches of a segment, and compares its indexes with them.
@@ -275,7 +277,7 @@ func (p *partition) readSegment(i int) error {
 		return nil
 	}
 	if err != nil {
-		return p.tell(name, Damage, "unreadable", -1, base, "can't be read: %v", err)
+		return p.reportFile(name, Corruption, "unreadable", -1, base, "can't be read: %v", err)
 	}
 	defer f.Close()
 	p.report.Segments++
@@ -305,7 +307,7 @@ func (p *partition) readSegment(i int) error {
 		if p.ctx.Err() != nil || errors.As(err, new(*foundError)) {
 			return err
 		}
-		return p.tell(name, Damage, "unreadable", -1, p.next, "the rest can't be read: %v", err)
+		return p.reportFile(name, Corruption, "unreadable", -1, p.next, "the rest can't be read: %v", err)
 	}
 	p.next = scan.next
 	return x.end()
@@ -320,7 +322,7 @@ func (e *foundError) Unwrap() error { return e.error }
 func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, size int64) error {
 	torn := errors.Is(b.bad, storage.ErrTornBatch)
 	if p.report.Running && active && b.resume == size && (torn || b.badCRC || errors.Is(b.bad, storage.ErrZeroedBatch)) {
-		return p.tell(name, Note, "active-tail", b.pos, p.next,
+		return p.reportFile(name, Note, "active-tail", b.pos, p.next,
 			"the last %d bytes are an incomplete batch that the broker is writing", size-b.pos)
 	}
 	p.corrupt = true
@@ -339,15 +341,15 @@ func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, s
 	} else if b.resume > b.pos {
 		how = fmt.Sprintf("; the search found %s", b.how)
 	}
-	return p.tell(name, Damage, code, b.pos, p.next, "%v%s", b.bad, how)
+	return p.reportFile(name, Corruption, code, b.pos, p.next, "%v%s", b.bad, how)
 }
 
 // goodBatch compares a batch with the log before it and with the other files.
 func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) error {
 	h := &b.header
 	if h.LeaderEpoch >= 0 && h.LeaderEpoch < p.epoch {
-		if err := p.tell(name, Damage, "epoch-falls", b.pos, h.BaseOffset, "leader epoch %d follows %d", h.LeaderEpoch,
-			p.epoch); err != nil {
+		if err := p.reportFile(name, Corruption, "epoch-falls", b.pos, h.BaseOffset, "leader epoch %d follows %d",
+			h.LeaderEpoch, p.epoch); err != nil {
 			return err
 		}
 	}
@@ -355,7 +357,7 @@ func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) 
 	if p.epochsRead && h.LeaderEpoch >= 0 && h.LastOffset() >= p.logStart {
 		if at := epochOf(p.epochs, max(h.BaseOffset, p.logStart)); at != h.LeaderEpoch {
 			file := string(storage.FileLeaderEpochs)
-			if err := p.tell(file, p.auxiliarySeverity(h.LastOffset(), active), "leader-epochs", -1, h.BaseOffset,
+			if err := p.reportFile(file, p.auxiliarySeverity(h.LastOffset(), active), "leader-epochs", -1, h.BaseOffset,
 				"it has epoch %d for offset %d, but the log has %d", at, h.BaseOffset, h.LeaderEpoch); err != nil {
 				return err
 			}
@@ -402,7 +404,7 @@ func (p *partition) records(f vfs.File, name string, b *scanned) (*marker, error
 	h := &b.header
 	whole, err := readBatch(f, b, p.o.MaxBatchBytes)
 	if err != nil {
-		return nil, p.tell(name, Note, "not-read", b.pos, h.BaseOffset, "the records weren't read: %v", err)
+		return nil, p.reportFile(name, Note, "not-read", b.pos, h.BaseOffset, "the records weren't read: %v", err)
 	}
 	var m *marker
 	last := int64(-1)
@@ -425,10 +427,10 @@ func (p *partition) records(f vfs.File, name string, b *scanned) (*marker, error
 		return nil
 	})
 	if errors.Is(err, batch.ErrTooLarge) {
-		return m, p.tell(name, Note, "not-read", b.pos, h.BaseOffset, "the records weren't read: %v", err)
+		return m, p.reportFile(name, Note, "not-read", b.pos, h.BaseOffset, "the records weren't read: %v", err)
 	}
 	if err != nil {
-		return m, p.tell(name, Damage, "records", b.pos, h.BaseOffset,
+		return m, p.reportFile(name, Corruption, "records", b.pos, h.BaseOffset,
 			"the checksum is valid, but the records can't be read: %v", err)
 	}
 	return m, nil
@@ -439,34 +441,34 @@ func (p *partition) checkEnds() error {
 	if len(p.segments) == 0 || p.report.Running {
 		return nil
 	}
-	d := p.dir0()
+	d := p.dataDirState()
 	if point, ok := d.recoveryPoints[p.tp]; ok && point > p.next && !p.corrupt {
-		if err := p.tell("", Damage, "short", -1, p.next, "the log ends at offset %d, but was durable up to %d", p.next,
-			point); err != nil {
+		if err := p.reportFile("", Corruption, "short", -1, p.next, "the log ends at offset %d, but was durable up to %d",
+			p.next, point); err != nil {
 			return err
 		}
 	}
 	if p.hasLogStart && p.logStart > p.next {
-		if err := p.tell("", Mend, "log-start", -1, p.logStart,
+		if err := p.reportFile("", Repairable, "log-start", -1, p.logStart,
 			"the log ends at offset %d, before its start offset %d; startup resets it to the start offset",
 			p.next, p.logStart); err != nil {
 			return err
 		}
 	}
 	if hw, ok := d.highWatermarks[p.tp]; ok && hw > p.next {
-		if err := p.tell("", Note, "high-watermark", -1, p.next, "the log ends at offset %d, but its high watermark was %d",
-			p.next, hw); err != nil {
+		if err := p.reportFile("", Note, "high-watermark", -1, p.next,
+			"the log ends at offset %d, but its high watermark was %d", p.next, hw); err != nil {
 			return err
 		}
 	}
 	if n := len(p.epochs); n > 0 && p.epochs[n-1].StartOffset > p.next {
-		return p.tell(string(storage.FileLeaderEpochs), p.auxiliarySeverity(p.next, true), "leader-epochs", -1, p.next,
+		return p.reportFile(string(storage.FileLeaderEpochs), p.auxiliarySeverity(p.next, true), "leader-epochs", -1, p.next,
 			"epoch %d starts at offset %d, beyond the log end offset %d; startup drops it", p.epochs[n-1].Epoch,
 			p.epochs[n-1].StartOffset, p.next)
 	}
 	if !p.epochsRead && p.next > p.segments[0] && p.tp.Topic != quorum.MetadataTopic &&
 		!p.files[string(storage.FileLeaderEpochs)] && p.recoveryPoint > p.segments[0] {
-		return p.tell(string(storage.FileLeaderEpochs), Mend, "leader-epochs", -1, -1,
+		return p.reportFile(string(storage.FileLeaderEpochs), Repairable, "leader-epochs", -1, -1,
 			"missing; startup rebuilds it from the log")
 	}
 	return nil
@@ -494,16 +496,16 @@ func (p *partition) checkSnapshots() error {
 		}
 		switch {
 		case err != nil:
-			if err := p.tell(name, s, "snapshot", -1, offset, "%v; startup uses an older one or reads the log",
+			if err := p.reportFile(name, s, "snapshot", -1, offset, "%v; startup uses an older one or reads the log",
 				err); err != nil {
 				return err
 			}
 		case beyond != "":
-			if err := p.tell(name, s, "snapshot", -1, offset, "%s", beyond); err != nil {
+			if err := p.reportFile(name, s, "snapshot", -1, offset, "%s", beyond); err != nil {
 				return err
 			}
 		case offset > p.next && !p.report.Running:
-			if err := p.tell(name, s, "snapshot", -1, offset, "it is beyond the log end offset %d; startup removes it",
+			if err := p.reportFile(name, s, "snapshot", -1, offset, "it is beyond the log end offset %d; startup removes it",
 				p.next); err != nil {
 				return err
 			}

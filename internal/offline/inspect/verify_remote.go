@@ -12,7 +12,7 @@ import (
 
 // checkRemote verifies the part of a partition that is in tiered storage, or reports that it wasn't verified.
 func (p *partition) checkRemote() error {
-	img := p.dir0().image
+	img := p.dataDirState().image
 	if img == nil {
 		return nil
 	}
@@ -23,8 +23,9 @@ func (p *partition) checkRemote() error {
 	remote := info.Remote
 	if p.o.Store == nil {
 		p.report.RemoteUnchecked += int64(len(remote.Segments))
-		return p.tell("", Note, "remote-unchecked", -1, remote.Start, "offsets %d to %d are in %s in tiered storage. Pass "+
-			"--tiered-storage to check them", remote.Start, remote.End-1, text.Counted(len(remote.Segments), "segment"))
+		return p.reportFile("", Note, "remote-unchecked", -1, remote.Start,
+			"offsets %d to %d are in %s in tiered storage. Pass "+
+				"--tiered-storage to check them", remote.Start, remote.End-1, text.Counted(len(remote.Segments), "segment"))
 	}
 	for _, s := range remote.Segments {
 		key := s.Key(img.RemoteStoreID(), img.Topic(p.tp.Topic).ID, p.tp.Partition)
@@ -36,7 +37,7 @@ func (p *partition) checkRemote() error {
 }
 
 func (p *partition) checkRemoteSegment(key string, s metadata.RemoteSegment) error {
-	f := Finding{Severity: Damage, Partition: p.name, File: key, Position: -1, Offset: s.Base}
+	f := Finding{Severity: Corruption, Partition: p.name, File: key, Position: -1, Offset: s.Base}
 	p.report.RemoteSegments++
 	switch err := tierobject.Verify(p.ctx, p.o.Store, key, s); {
 	case err == nil:

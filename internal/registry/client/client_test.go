@@ -116,7 +116,7 @@ func TestClient_WorksWithARegistryThatHasFewRoutes(t *testing.T) {
 	}
 	_, err := c.Check(t.Context(), "new", Definition{Text: "{"})
 	wantError(t, err, "is not valid JSON")
-	if _, err := c.Newest(t.Context(), "new"); !errors.Is(err, serde.ErrNotFound) {
+	if _, err := c.LatestSchema(t.Context(), "new"); !errors.Is(err, serde.ErrNotFound) {
 		t.Error(err)
 	}
 }
@@ -139,7 +139,7 @@ func TestClient_EndlessReferencesAreRejected(t *testing.T) {
 		_, err := connect(t, "registry.test", func(w http.ResponseWriter, _ *http.Request) {
 			version += step
 			fmt.Fprintf(w, `{"schema":"\"int\"","references":[{"name":"a","subject":"s","version":%d}]}`, version)
-		}).Newest(t.Context(), "s")
+		}).LatestSchema(t.Context(), "s")
 		wantError(t, err, part)
 	}
 }

@@ -36,8 +36,8 @@ func (c *Client) SchemaByGUID(ctx context.Context, guid string) (serde.Registere
 	return c.resolve(ctx, v)
 }
 
-// Newest implements serde.Source.
-func (c *Client) Newest(ctx context.Context, subject string) (serde.Registered, error) {
+// LatestSchema implements serde.Source.
+func (c *Client) LatestSchema(ctx context.Context, subject string) (serde.Registered, error) {
 	v, err := c.Version(ctx, subject, Latest)
 	if err != nil {
 		return serde.Registered{}, err

@@ -146,8 +146,8 @@ func (c *Client) Register(ctx context.Context, subject string, d Definition) (Ve
 	return v, nil
 }
 
-// Verdict is the result of a compatibility check.
-type Verdict struct {
+// CompatibilityResult is the result of a compatibility check.
+type CompatibilityResult struct {
 	Compatible bool
 	// Reasons have no control characters. Confluent's registry adds the old schema and the level to them.
 	Reasons []string
@@ -158,23 +158,23 @@ const allVersions = -2
 
 // Check reports whether a subject would accept the schema as its next version. It changes nothing. A subject that does
 // not exist accepts any valid schema.
-func (c *Client) Check(ctx context.Context, subject string, d Definition) (Verdict, error) {
+func (c *Client) Check(ctx context.Context, subject string, d Definition) (CompatibilityResult, error) {
 	v, err := c.check(ctx, subject, allVersions, d)
 	if hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusMethodNotAllowed) {
 		v, err = c.check(ctx, subject, Latest, d) // older registries have only this route
 	}
 	if errors.Is(err, serde.ErrNotFound) {
 		_, err = c.Parse(ctx, subject, d)
-		return Verdict{Compatible: err == nil}, err
+		return CompatibilityResult{Compatible: err == nil}, err
 	}
 	return v, err
 }
 
-func (c *Client) check(ctx context.Context, subject string, version int, d Definition) (Verdict, error) {
+func (c *Client) check(ctx context.Context, subject string, version int, d Definition) (CompatibilityResult, error) {
 	result, err := call(ctx, c, func(ctx context.Context, cl *sr.Client) (sr.CheckCompatibilityResult, error) {
 		return cl.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), subject, version, d.request())
 	})
-	v := Verdict{Compatible: result.Is}
+	v := CompatibilityResult{Compatible: result.Is}
 	for _, reason := range result.Messages {
 		v.Reasons = append(v.Reasons, printable(reason))
 	}

@@ -155,7 +155,7 @@ func (q *request) draft() (catalog.Draft, error) {
 
 // queryCatalog runs a query on the up-to-date catalog.
 func queryCatalog[T any](q *request, query func(*catalog.Catalog) (T, error)) (found T, err error) {
-	err = q.cfg.Registry.Ask(q.http.Context(), func(c *catalog.Catalog) (err error) {
+	err = q.cfg.Registry.Query(q.http.Context(), func(c *catalog.Catalog) (err error) {
 		found, err = query(c)
 		return err
 	})
@@ -163,7 +163,7 @@ func queryCatalog[T any](q *request, query func(*catalog.Catalog) (T, error)) (f
 }
 
 func (q *request) change(change catalog.Change) (catalog.Outcome, error) {
-	return q.cfg.Registry.Change(q.http.Context(), change, q.cfg.Rights(q.http))
+	return q.cfg.Registry.Change(q.http.Context(), change, q.cfg.Permissions(q.http))
 }
 
 // formatted returns a version in the requested format, or err if it is not nil.

@@ -46,8 +46,8 @@ const (
 // Config configures a Handler.
 type Config struct {
 	Registry *registry.Registry
-	// Rights returns the permissions of a request's caller.
-	Rights func(*http.Request) registry.Rights
+	// Permissions returns the permissions of a request's caller.
+	Permissions func(*http.Request) registry.Permissions
 	// Version is the broker's version.
 	Version string
 }
@@ -68,15 +68,15 @@ func New(cfg Config) *Handler {
 		errorCounts: map[catalog.Code]uint64{}}
 }
 
-// Refusals counts error responses by error code.
-func (h *Handler) Refusals() map[catalog.Code]uint64 {
+// ErrorCounts counts error responses by error code.
+func (h *Handler) ErrorCounts() map[catalog.Code]uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return maps.Clone(h.errorCounts)
 }
 
 // Reject writes the response to a request that fails authentication or authorization.
-func (h *Handler) Refuse(w http.ResponseWriter, status int, reason string) {
+func (h *Handler) Reject(w http.ResponseWriter, status int, reason string) {
 	h.writeResponse(w, versionedType, nil, &catalog.Error{Code: catalog.Code(status), Message: reason})
 }
 

@@ -37,8 +37,8 @@ type Source interface {
 	SchemaByID(ctx context.Context, id int, subject string) (Registered, error)
 	// SchemaByGUID expects a lowercase UUID with hyphens.
 	SchemaByGUID(ctx context.Context, guid string) (Registered, error)
-	// Newest returns the latest version of a subject.
-	Newest(ctx context.Context, subject string) (Registered, error)
+	// LatestSchema returns the latest version of a subject.
+	LatestSchema(ctx context.Context, subject string) (Registered, error)
 }
 
 // Part is a record's key or its value.
@@ -154,7 +154,7 @@ func (c *Codec) Encoder(ctx context.Context, t Target) (*Encoder, error) {
 	var err error
 	if t.ID != 0 {
 		found, err = c.find(ctx, lookup{id: t.ID, subject: t.Subject})
-	} else if found, err = c.source.Newest(ctx, t.Subject); err != nil {
+	} else if found, err = c.source.LatestSchema(ctx, t.Subject); err != nil {
 		err = fmt.Errorf("subject %q: %w", t.Subject, err)
 	}
 	if err != nil {

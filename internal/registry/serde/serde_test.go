@@ -54,7 +54,7 @@ func (r *registry) SchemaByGUID(ctx context.Context, guid string) (Registered, e
 	return r.SchemaByID(ctx, int(strings.TrimPrefix(guid, guidPrefix)[0]-'0'), "")
 }
 
-func (r *registry) Newest(ctx context.Context, subject string) (Registered, error) {
+func (r *registry) LatestSchema(ctx context.Context, subject string) (Registered, error) {
 	return r.SchemaByID(ctx, map[string]int{"avro": 1, "protobuf": 2, "json": 3}[subject], subject)
 }
 

@@ -50,10 +50,10 @@ const (
 
 // Errors of Decode.
 var (
-	ErrNoSnapshot = errors.New("not a kbroker snapshot")
-	ErrDamaged    = errors.New("the snapshot is corrupt")
-	ErrNewer      = errors.New("the snapshot was written by a newer version of kbroker")
-	errTooLarge   = fmt.Errorf("the snapshot is larger than %d bytes", MaxBytes)
+	ErrNotSnapshot = errors.New("not a kbroker snapshot")
+	ErrCorrupt     = errors.New("the snapshot is corrupt")
+	ErrNewer       = errors.New("the snapshot was written by a newer version of kbroker")
+	errTooLarge    = fmt.Errorf("the snapshot is larger than %d bytes", MaxBytes)
 )
 
 // Broker is the data of one broker.
@@ -152,26 +152,26 @@ func Decode(file []byte) ([]Broker, error) {
 		return nil, errTooLarge
 	}
 	if len(file) < bodyStart {
-		return nil, fmt.Errorf("%w: it has %d bytes", ErrNoSnapshot, len(file))
+		return nil, fmt.Errorf("%w: it has %d bytes", ErrNotSnapshot, len(file))
 	}
 	first, err := tar.NewReader(bytes.NewReader(file)).Next()
 	if err != nil || first.Name != headerName || first.Size != headerBytes {
-		return nil, ErrNoSnapshot
+		return nil, ErrNotSnapshot
 	}
 	var a header
 	if err := json.Unmarshal(file[headerBytes:bodyStart], &a); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	switch {
 	case a.Version > version:
 		return nil, fmt.Errorf("%w: version %q wrote format %d, but this version supports up to %d", ErrNewer, a.Program,
 			a.Version, version)
 	case a.Version < baseVersion:
-		return nil, fmt.Errorf("%w: it has format %d", ErrDamaged, a.Version)
+		return nil, fmt.Errorf("%w: it has format %d", ErrCorrupt, a.Version)
 	case a.Bytes != int64(len(file)):
-		return nil, fmt.Errorf("%w: it has %d bytes instead of %d", ErrDamaged, len(file), a.Bytes)
+		return nil, fmt.Errorf("%w: it has %d bytes instead of %d", ErrCorrupt, len(file), a.Bytes)
 	case a.CRC != crc32.Checksum(file[bodyStart:], castagnoli):
-		return nil, fmt.Errorf("%w: its checksum is wrong", ErrDamaged)
+		return nil, fmt.Errorf("%w: its checksum is wrong", ErrCorrupt)
 	}
 	return brokersIn(file)
 }
@@ -184,18 +184,18 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 			break
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+			return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 		}
 		from := int64(len(file)) - int64(in.Len())
 		if h.Size < 0 || h.Size > int64(in.Len()) || h.Typeflag != tar.TypeReg {
-			return nil, fmt.Errorf("%w: invalid entry %q", ErrDamaged, h.Name)
+			return nil, fmt.Errorf("%w: invalid entry %q", ErrCorrupt, h.Name)
 		}
 		contents := file[from : from+h.Size : from+h.Size]
 		node, name, _ := strings.Cut(h.Name, "/")
 		id, err := strconv.ParseInt(node, 10, 32)
 		switch {
 		case err != nil || id < 0:
-			return nil, fmt.Errorf("%w: invalid entry %q", ErrDamaged, h.Name)
+			return nil, fmt.Errorf("%w: invalid entry %q", ErrCorrupt, h.Name)
 		case name == metadata:
 			brokers = append(brokers, Broker{NodeID: int32(id), Metadata: contents})
 			continue
@@ -203,7 +203,7 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 		name, isLog := strings.CutPrefix(name, logs)
 		object, isObject := strings.CutPrefix(h.Name, node+"/"+remote)
 		if len(brokers) == 0 || brokers[len(brokers)-1].NodeID != int32(id) || !isObject && (!isLog || !isSafePath(name)) {
-			return nil, fmt.Errorf("%w: invalid entry %q", ErrDamaged, h.Name)
+			return nil, fmt.Errorf("%w: invalid entry %q", ErrCorrupt, h.Name)
 		}
 		b := &brokers[len(brokers)-1]
 		if isObject {
@@ -213,7 +213,7 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 		}
 	}
 	if len(brokers) == 0 {
-		return nil, fmt.Errorf("%w: it contains no brokers", ErrDamaged)
+		return nil, fmt.Errorf("%w: it contains no brokers", ErrCorrupt)
 	}
 	return brokers, nil
 }

@@ -64,14 +64,14 @@ func TestDecode_refuses(t *testing.T) {
 	for i := 1024; i < len(file); i++ {
 		bad := slices.Clone(file)
 		bad[i] ^= 0x40
-		if _, err := statefile.Decode(bad); !errors.Is(err, statefile.ErrDamaged) {
+		if _, err := statefile.Decode(bad); !errors.Is(err, statefile.ErrCorrupt) {
 			t.Fatalf("byte %d changed: %v", i, err)
 		}
 	}
 	newer := bytes.Replace(file, []byte(`"version":1`), []byte(`"version":9`), 1)
 	for want, b := range map[error][]byte{statefile.ErrNewer: newer,
-		statefile.ErrNoSnapshot: []byte(strings.Repeat("x", 5000)),
-		statefile.ErrDamaged:    append(slices.Clone(file), 0)} {
+		statefile.ErrNotSnapshot: []byte(strings.Repeat("x", 5000)),
+		statefile.ErrCorrupt:     append(slices.Clone(file), 0)} {
 		if _, err := statefile.Decode(b); !errors.Is(err, want) {
 			t.Errorf("%v instead of %v", err, want)
 		}

@@ -18,7 +18,7 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 		return
 	}
 	var records []coord.Record
-	results := make([]Answer, 0, len(ops))
+	results := make([]Result, 0, len(ops))
 	written := map[Key]bool{} // keys written by these operations but not replayed yet
 	size := 0
 	for _, op := range ops {
@@ -59,7 +59,7 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 }
 
 // decide returns an operation's result, and the record that it writes, if any.
-func (s *Shard) decide(out *coord.Output, op *Operation) (Answer, *coord.Record) {
+func (s *Shard) decide(out *coord.Output, op *Operation) (Result, *coord.Record) {
 	if op.Key.Partition < 0 {
 		return errorResult(kerr.InvalidRequest, "The partition id cannot be a negative number."), nil
 	}
@@ -79,12 +79,12 @@ func (s *Shard) decide(out *coord.Output, op *Operation) (Answer, *coord.Record)
 		return s.write(out, op, st)
 	case Delete:
 		if st == nil {
-			return Answer{}, nil
+			return Result{}, nil
 		}
-		return Answer{}, new(tombstone(op.Key))
+		return Result{}, new(tombstone(op.Key))
 	default:
 		if st == nil {
-			return Answer{StartOffset: -1, CompleteCount: noCount}, nil
+			return Result{StartOffset: -1, CompleteCount: noCount}, nil
 		}
 		return st.result(), nil
 	}
@@ -92,7 +92,7 @@ func (s *Shard) decide(out *coord.Output, op *Operation) (Answer, *coord.Record)
 
 // validate checks an operation against the current state, in the same order as Kafka. The result's Code is 0 if the
 // operation is valid.
-func (s *Shard) validate(op *Operation) Answer {
+func (s *Shard) validate(op *Operation) Result {
 	reads := op.Kind == Read || op.Kind == Write
 	sets := op.Kind == Initialize || op.Kind == Write
 	st := s.states[op.Key]
@@ -110,11 +110,11 @@ func (s *Shard) validate(op *Operation) Answer {
 	case sets && st != nil && op.StateEpoch < st.stateEpoch:
 		return errorResult(kerr.FencedStateEpoch, kerr.FencedStateEpoch.Description)
 	}
-	return Answer{}
+	return Result{}
 }
 
-func (st *state) result() Answer {
-	return Answer{StateEpoch: st.stateEpoch, LeaderEpoch: st.leaderEpoch, StartOffset: st.startOffset,
+func (st *state) result() Result {
+	return Result{StateEpoch: st.stateEpoch, LeaderEpoch: st.leaderEpoch, StartOffset: st.startOffset,
 		CompleteCount: st.completeCount}
 }
 
@@ -125,14 +125,14 @@ func (st *state) used() bool {
 	return st.updates > 0 || st.leaderEpoch > 0 || len(st.batches) > 0 || st.completeCount > 0
 }
 
-func (s *Shard) initialize(out *coord.Output, op *Operation, st *state) (Answer, *coord.Record) {
+func (s *Shard) initialize(out *coord.Output, op *Operation, st *state) (Result, *coord.Record) {
 	next := snapshot{stateEpoch: op.StateEpoch, startOffset: op.StartOffset, createdWall: out.Wall, writtenWall: out.Wall}
 	if op.StartOffset == -1 {
 		next.completeCount = noCount
 	}
 	if st != nil {
 		if op.StateEpoch == st.stateEpoch && st.used() {
-			return Answer{}, nil
+			return Result{}, nil
 		}
 		next.snapshotEpoch = st.snapshotEpoch + 1
 	} else if len(op.Key.Group) > math.MaxInt16 {
@@ -140,11 +140,11 @@ func (s *Shard) initialize(out *coord.Output, op *Operation, st *state) (Answer,
 	} else if len(s.states) >= s.cfg.Limits.PartitionsPerShard {
 		return errorResult(kerr.PolicyViolation, "The share coordinator has too many share partitions."), nil
 	}
-	return Answer{}, new(next.record(op.Key))
+	return Result{}, new(next.record(op.Key))
 }
 
 // read returns the state to a new partition leader, and fences earlier leaders.
-func (s *Shard) read(out *coord.Output, op *Operation, st *state) (Answer, *coord.Record) {
+func (s *Shard) read(out *coord.Output, op *Operation, st *state) (Result, *coord.Record) {
 	a := st.result()
 	a.Batches = slices.Clone(st.batches)
 	if op.LeaderEpoch == st.fence {
@@ -154,7 +154,7 @@ func (s *Shard) read(out *coord.Output, op *Operation, st *state) (Answer, *coor
 		completeCount: st.completeCount}))
 }
 
-func (s *Shard) write(out *coord.Output, op *Operation, st *state) (Answer, *coord.Record) {
+func (s *Shard) write(out *coord.Output, op *Operation, st *state) (Result, *coord.Record) {
 	limits := &s.cfg.Limits
 	if len(st.batches)+len(op.Batches) > limits.BatchesPerPartition ||
 		s.batches+len(op.Batches) > limits.BatchesPerShard {
@@ -168,7 +168,7 @@ func (s *Shard) write(out *coord.Output, op *Operation, st *state) (Answer, *coo
 	case op.StartOffset < st.startOffset: // a stale write
 		u.completeCount = st.completeCount
 	}
-	return Answer{}, new(s.changeRecord(out, op.Key, st, u))
+	return Result{}, new(s.changeRecord(out, op.Key, st, u))
 }
 
 // changeRecord returns the record for a change: an update, or a snapshot once Config.UpdatesPerSnapshot is reached.

@@ -35,11 +35,11 @@ type Operation struct {
 	CompleteCount int32
 	Batches       []Batch // used by Write
 	// Done is called exactly once, with no lock held. The callback may retain the result.
-	Done func(Answer)
+	Done func(Result)
 }
 
 // Result is the outcome of an Operation. The fields after Message are set by Read and Summarize.
-type Answer struct {
+type Result struct {
 	// Code is a Kafka error code, and Message the corresponding error message.
 	Code    int16
 	Message string
@@ -50,11 +50,11 @@ type Answer struct {
 	Batches                 []Batch // set by Read
 }
 
-func errorResult(e *kerr.Error, message string) Answer { return Answer{Code: e.Code, Message: message} }
+func errorResult(e *kerr.Error, message string) Result { return Result{Code: e.Code, Message: message} }
 
 // failed returns the result of an operation that failed with a coordinator error. As in Kafka, the error message is
 // prefixed with a description of the operation.
-func (k Kind) failed(code int16) Answer {
+func (k Kind) failed(code int16) Result {
 	var prefix string
 	switch k {
 	case Initialize:
@@ -68,5 +68,5 @@ func (k Kind) failed(code int16) Answer {
 	case Summarize:
 		prefix = "Unable to read share group state summary: "
 	}
-	return Answer{Code: code, Message: prefix + kerr.TypedErrorForCode(code).Description}
+	return Result{Code: code, Message: prefix + kerr.TypedErrorForCode(code).Description}
 }

@@ -95,9 +95,9 @@ func buildRequest(waiting []*routed) (r kmsg.Request, n int) {
 }
 
 // resultsOf returns the results in a response.
-func resultsOf(resp kmsg.Response) map[partitionKey]Answer {
-	results := map[partitionKey]Answer{}
-	add := func(id [16]byte, partition int32, code int16, message *string, a Answer) {
+func resultsOf(resp kmsg.Response) map[partitionKey]Result {
+	results := map[partitionKey]Result{}
+	add := func(id [16]byte, partition int32, code int16, message *string, a Result) {
 		a.Code = code
 		if message != nil {
 			a.Message = *message
@@ -108,13 +108,13 @@ func resultsOf(resp kmsg.Response) map[partitionKey]Answer {
 	case *kmsg.InitializeShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, Answer{})
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, Result{})
 			}
 		}
 	case *kmsg.ReadShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				a := Answer{StateEpoch: p.StateEpoch, StartOffset: p.StartOffset}
+				a := Result{StateEpoch: p.StateEpoch, StartOffset: p.StartOffset}
 				for _, b := range p.StateBatches {
 					a.Batches = append(a.Batches, Batch{First: b.FirstOffset, Last: b.LastOffset, State: b.DeliveryState,
 						Count: b.DeliveryCount})
@@ -125,19 +125,19 @@ func resultsOf(resp kmsg.Response) map[partitionKey]Answer {
 	case *kmsg.WriteShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, Answer{})
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, Result{})
 			}
 		}
 	case *kmsg.DeleteShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, Answer{})
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, Result{})
 			}
 		}
 	case *kmsg.ReadShareGroupStateSummaryResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, Answer{StateEpoch: p.StateEpoch,
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, Result{StateEpoch: p.StateEpoch,
 					LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset, CompleteCount: p.DeliveryCompleteCount})
 			}
 		}

@@ -14,16 +14,16 @@ type Requests struct {
 }
 
 // run executes operations, and calls done with their results.
-func (r Requests) run(ops []*Operation, done func(results []Answer)) {
+func (r Requests) run(ops []*Operation, done func(results []Result)) {
 	if len(ops) == 0 {
 		done(nil)
 		return
 	}
-	results := make([]Answer, len(ops))
+	results := make([]Result, len(ops))
 	var left atomic.Int64
 	left.Store(int64(len(ops)))
 	for i, op := range ops {
-		op.Done = func(a Answer) {
+		op.Done = func(a Result) {
 			results[i] = a
 			if left.Add(-1) == 0 {
 				done(results)
@@ -63,7 +63,7 @@ func operations[T, P any](group string, topics []T, partitions func(*T) ([16]byt
 
 // forEachResult walks the results to build a response. It calls topic at the start of each topic, and row for each of
 // its partitions. A partition that appears twice in the request is reported once, with the last result.
-func forEachResult(ops []*Operation, results []Answer, topic func(id [16]byte), row func(partition int32, a *Answer)) {
+func forEachResult(ops []*Operation, results []Result, topic func(id [16]byte), row func(partition int32, a *Result)) {
 	last := make(map[Key]int, len(results))
 	for i := range results {
 		last[ops[i].Key] = i
@@ -83,7 +83,7 @@ func forEachResult(ops []*Operation, results []Answer, topic func(id [16]byte), 
 	}
 }
 
-func (a *Answer) message() *string {
+func (a *Result) message() *string {
 	if a.Code == 0 {
 		return nil
 	}
@@ -100,11 +100,11 @@ func (r Requests) Initialize(req *kmsg.InitializeShareGroupStateRequest,
 		}, func(op *Operation, p *kmsg.InitializeShareGroupStateRequestTopicPartition) {
 			op.Kind, op.Key.Partition, op.StateEpoch, op.StartOffset = Initialize, p.Partition, p.StateEpoch, p.StartOffset
 		})
-	r.run(ops, func(results []Answer) {
+	r.run(ops, func(results []Result) {
 		resp := req.ResponseKind().(*kmsg.InitializeShareGroupStateResponse)
 		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.InitializeShareGroupStateResponseTopic{TopicID: id})
-		}, func(partition int32, a *Answer) {
+		}, func(partition int32, a *Result) {
 			t := &resp.Topics[len(resp.Topics)-1]
 			t.Partitions = append(t.Partitions, kmsg.InitializeShareGroupStateResponseTopicPartition{
 				Partition: partition, ErrorCode: a.Code, ErrorMessage: a.message()})
@@ -121,11 +121,11 @@ func (r Requests) Read(req *kmsg.ReadShareGroupStateRequest, done func(*kmsg.Rea
 		}, func(op *Operation, p *kmsg.ReadShareGroupStateRequestTopicPartition) {
 			op.Kind, op.Key.Partition, op.LeaderEpoch = Read, p.Partition, p.LeaderEpoch
 		})
-	r.run(ops, func(results []Answer) {
+	r.run(ops, func(results []Result) {
 		resp := req.ResponseKind().(*kmsg.ReadShareGroupStateResponse)
 		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.ReadShareGroupStateResponseTopic{TopicID: id})
-		}, func(partition int32, a *Answer) {
+		}, func(partition int32, a *Result) {
 			row := kmsg.ReadShareGroupStateResponseTopicPartition{Partition: partition, ErrorCode: a.Code,
 				ErrorMessage: a.message(), StateEpoch: a.StateEpoch, StartOffset: a.StartOffset}
 			for _, b := range a.Batches {
@@ -152,11 +152,11 @@ func (r Requests) Write(req *kmsg.WriteShareGroupStateRequest, done func(*kmsg.W
 					Count: b.DeliveryCount})
 			}
 		})
-	r.run(ops, func(results []Answer) {
+	r.run(ops, func(results []Result) {
 		resp := req.ResponseKind().(*kmsg.WriteShareGroupStateResponse)
 		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.WriteShareGroupStateResponseTopic{TopicID: id})
-		}, func(partition int32, a *Answer) {
+		}, func(partition int32, a *Result) {
 			t := &resp.Topics[len(resp.Topics)-1]
 			t.Partitions = append(t.Partitions, kmsg.WriteShareGroupStateResponseTopicPartition{
 				Partition: partition, ErrorCode: a.Code, ErrorMessage: a.message()})
@@ -173,11 +173,11 @@ func (r Requests) Delete(req *kmsg.DeleteShareGroupStateRequest, done func(*kmsg
 		}, func(op *Operation, p *kmsg.DeleteShareGroupStateRequestTopicPartition) {
 			op.Kind, op.Key.Partition = Delete, p.Partition
 		})
-	r.run(ops, func(results []Answer) {
+	r.run(ops, func(results []Result) {
 		resp := req.ResponseKind().(*kmsg.DeleteShareGroupStateResponse)
 		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.DeleteShareGroupStateResponseTopic{TopicID: id})
-		}, func(partition int32, a *Answer) {
+		}, func(partition int32, a *Result) {
 			t := &resp.Topics[len(resp.Topics)-1]
 			t.Partitions = append(t.Partitions, kmsg.DeleteShareGroupStateResponseTopicPartition{
 				Partition: partition, ErrorCode: a.Code, ErrorMessage: a.message()})
@@ -196,11 +196,11 @@ func (r Requests) Summary(req *kmsg.ReadShareGroupStateSummaryRequest,
 		}, func(op *Operation, p *kmsg.ReadShareGroupStateSummaryRequestTopicPartition) {
 			op.Kind, op.Key.Partition = Summarize, p.Partition
 		})
-	r.run(ops, func(results []Answer) {
+	r.run(ops, func(results []Result) {
 		resp := req.ResponseKind().(*kmsg.ReadShareGroupStateSummaryResponse)
 		forEachResult(ops, results, func(id [16]byte) {
 			resp.Topics = append(resp.Topics, kmsg.ReadShareGroupStateSummaryResponseTopic{TopicID: id})
-		}, func(partition int32, a *Answer) {
+		}, func(partition int32, a *Result) {
 			row := kmsg.NewReadShareGroupStateSummaryResponseTopicPartition()
 			row.Partition, row.ErrorCode, row.ErrorMessage = partition, a.Code, a.message()
 			if a.Code == 0 {

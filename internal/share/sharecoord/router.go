@@ -55,7 +55,7 @@ type Router struct {
 // routed is an operation in flight.
 type routed struct {
 	Operation
-	done      func(Answer)
+	done      func(Result)
 	startedAt int64         // when it was first sent, in ms on the host's clock
 	backoff   time.Duration // how long to wait before the next attempt
 }
@@ -64,7 +64,7 @@ type routed struct {
 // doesn't support, because earlier versions have no share groups. A zero Host uses the system clock and real
 // goroutines.
 func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.Requester, host coord.Host) *Router {
-	r := &Router{nodeID: nodeID, local: local, cluster: cluster, host: host.OrProcess()}
+	r := &Router{nodeID: nodeID, local: local, cluster: cluster, host: host.OrDefault()}
 	r.remote.Peers, r.remote.MaxWaiting = peers, maxRouted
 	r.remote.Request, r.remote.OnResponse = buildRequest, r.handleRemoteResponse
 	return r
@@ -75,7 +75,7 @@ func (r *Router) Do(ops []*Operation) {
 	all := make([]*routed, len(ops))
 	for i, op := range ops {
 		x := &routed{Operation: *op, done: op.Done, startedAt: r.host.RealMillis(), backoff: routeRetryMin}
-		x.Done = func(a Answer) { r.handleResult(x, a) }
+		x.Done = func(a Result) { r.handleResult(x, a) }
 		all[i] = x
 	}
 	if n := int64(len(ops)); r.waiting.Add(n)-n >= maxRouted {
@@ -87,7 +87,7 @@ func (r *Router) Do(ops []*Operation) {
 	r.sendOperations(all)
 }
 
-func (r *Router) finish(x *routed, a Answer) {
+func (r *Router) finish(x *routed, a Result) {
 	r.waiting.Add(-1)
 	x.done(a)
 }
@@ -127,7 +127,7 @@ func (r *Router) unavailable(x *routed) {
 }
 
 // handleResult completes an operation, or retries it later if the error is transient.
-func (r *Router) handleResult(x *routed, a Answer) {
+func (r *Router) handleResult(x *routed, a Result) {
 	switch a.Code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code:
 	default:

@@ -88,12 +88,12 @@ func (p *pair) Request(_ int32, r kmsg.Request, done func(kmsg.Response, error))
 }
 
 // do executes operations on broker 1 and waits for their results.
-func (p *pair) do(ops ...*Operation) []Answer {
-	answers := make([]Answer, len(ops))
+func (p *pair) do(ops ...*Operation) []Result {
+	answers := make([]Result, len(ops))
 	done := make(chan struct{})
 	for i, op := range ops {
 		op.Key.Group = "g"
-		op.Done = func(a Answer) {
+		op.Done = func(a Result) {
 			answers[i] = a
 			done <- struct{}{}
 		}
@@ -186,16 +186,16 @@ func TestWithin(t *testing.T) {
 		s, log := newService(t, func(*Config) {})
 		log.Hold()
 		var codes []int16
-		note := func(a Answer) { codes = append(codes, a.Code) }
+		note := func(a Result) { codes = append(codes, a.Code) }
 		began := time.Now()
-		Within(time.Second, coord.Host{}, s.Do)(initialization("g", note))
+		WithTimeout(time.Second, coord.Host{}, s.Do)(initialization("g", note))
 		time.Sleep(1100 * time.Millisecond)
 		log.Release()
 		synctest.Wait()
 		if !slices.Equal(codes, []int16{kerr.CoordinatorNotAvailable.Code}) || time.Since(began) > 2*time.Second {
 			t.Error(codes)
 		}
-		Within(time.Second, coord.Host{}, s.Do)(initialization("g", note))
+		WithTimeout(time.Second, coord.Host{}, s.Do)(initialization("g", note))
 		if len(codes) != 2 || codes[1] != 0 {
 			t.Error(codes)
 		}

@@ -149,7 +149,7 @@ func (d *driver) operation(command string) *Operation {
 			panic(w)
 		}
 	}
-	op.Done = func(a Answer) {
+	op.Done = func(a Result) {
 		switch {
 		case a.Code != 0:
 			d.Event("%s %s: %s, %s", words[0], words[1], kerr.TypedErrorForCode(a.Code).Message, a.Message)

@@ -52,7 +52,7 @@ type shardQueue struct {
 
 // New returns a coordinator that has no shards yet.
 func New(cfg Config, log *slog.Logger, deps Deps) *Service {
-	deps.Host = deps.Host.OrProcess()
+	deps.Host = deps.Host.OrDefault()
 	if deps.Expected == nil {
 		deps.Expected = func() map[[16]byte]bool { return nil }
 	}
@@ -166,7 +166,7 @@ func (s *Service) executeQueued(shard int32, q *shardQueue) (more bool) {
 }
 
 func fail(ops []*Operation, code int16) {
-	var a Answer
+	var a Result
 	for i, op := range ops {
 		if i == 0 || op.Kind != ops[i-1].Kind {
 			a = op.Kind.failed(code)

@@ -26,7 +26,7 @@ func newService(t *testing.T, change func(*Config)) (*Service, *coordtest.Log) {
 	return s, log
 }
 
-func initialization(group string, done func(Answer)) []*Operation {
+func initialization(group string, done func(Result)) []*Operation {
 	return []*Operation{{Kind: Initialize, Key: Key{Group: group}, Done: done}}
 }
 
@@ -35,7 +35,7 @@ func TestService_rejects_group_IDs_too_long_for_a_record_key(t *testing.T) {
 	s, log := newService(t, func(*Config) {})
 	for length, want := range map[int]int16{1 << 15: kerr.InvalidRequest.Code, 1<<15 - 1: 0} {
 		code := int16(-1)
-		s.Do(initialization(strings.Repeat("g", length), func(a Answer) { code = a.Code }))
+		s.Do(initialization(strings.Repeat("g", length), func(a Result) { code = a.Code }))
 		if code != want {
 			t.Errorf("%d bytes: code %d", length, code)
 		}
@@ -50,12 +50,12 @@ func TestService_batches_operations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, log := newService(t, func(*Config) {})
 		var done atomic.Int32
-		count := func(a Answer) {
+		count := func(a Result) {
 			if a.Code == 0 {
 				done.Add(1)
 			}
 		}
-		s.Do(initialization("first", func(a Answer) {
+		s.Do(initialization("first", func(a Result) {
 			count(a)
 			for _, group := range []string{"a", "b", "c", "d"} {
 				s.Do(initialization(group, count))
@@ -72,9 +72,9 @@ func TestService_enforces_its_limits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := newService(t, func(c *Config) { c.Limits.Queued = 2 })
 		var codes []int16
-		s.Do(initialization("first", func(Answer) {
+		s.Do(initialization("first", func(Result) {
 			for _, group := range []string{"a", "b", "c"} {
-				s.Do(initialization(group, func(a Answer) { codes = append(codes, a.Code) }))
+				s.Do(initialization(group, func(a Result) { codes = append(codes, a.Code) }))
 			}
 		}))
 		synctest.Wait()
@@ -89,7 +89,7 @@ func TestService_responds_after_Close(t *testing.T) {
 		s, log := newService(t, func(*Config) {})
 		log.Hold()
 		var codes []int16
-		note := func(a Answer) { codes = append(codes, a.Code) }
+		note := func(a Result) { codes = append(codes, a.Code) }
 		s.Do(initialization("waits for its commit", note))
 		s.Close()
 		s.Do(initialization("comes too late", note))

@@ -11,12 +11,12 @@ import (
 // RemoteTimeout is how long a request from another broker waits for its operations to be committed. The remaining
 // operations then fail with COORDINATOR_NOT_AVAILABLE, so that one slow partition doesn't delay the responses for all
 // others on the same connection.
-const RemotePatience = time.Second
+const RemoteTimeout = time.Second
 
 // WithTimeout returns a function that executes operations with do, and fails those that exceed the timeout. An
 // operation that has timed out may still take effect.
-func Within(timeout time.Duration, host coord.Host, do func(ops []*Operation)) func(ops []*Operation) {
-	host = host.OrProcess()
+func WithTimeout(timeout time.Duration, host coord.Host, do func(ops []*Operation)) func(ops []*Operation) {
+	host = host.OrDefault()
 	return func(ops []*Operation) {
 		var mu sync.Mutex
 		var alarm coord.Alarm
@@ -24,7 +24,7 @@ func Within(timeout time.Duration, host coord.Host, do func(ops []*Operation)) f
 		copies, bounded := make([]Operation, len(ops)), make([]*Operation, len(ops))
 		for i, op := range ops {
 			copies[i], bounded[i] = *op, &copies[i]
-			copies[i].Done = func(a Answer) {
+			copies[i].Done = func(a Result) {
 				mu.Lock()
 				again := completed[i]
 				if !again {

@@ -46,7 +46,7 @@ func (l *life) coordinate(logger *slog.Logger) {
 	t.groups = groupcoord.NewHosted(host, func() string { return fmt.Sprintf("%016x", l.w.Rand.Uint64()) }, gc, logger,
 		groupcoord.ImageTopics(l.Image, l.w.static, l.n.id))
 	if !l.w.cfg.Faulty.OldOffsets {
-		t.groups.ReadNewest(l.awaitLatestMetadata)
+		t.groups.SetReadBarrier(l.awaitLatestMetadata)
 	}
 	t.local = &txncoord.LocalMarkers{
 		Partition:    func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) { return l.hosted(tp) },
@@ -91,8 +91,8 @@ func (l *life) coordinatorTopic(name string) *coord.Topic {
 // follow makes the coordinators' shards follow a change of the metadata.
 func (t *coordinators) follow(d metadata.Delta) {
 	t.following = true
-	coord.Follow(t.groups.Runtime(), t.offsets, d, t.known)
-	coord.Follow(t.Runtime(), t.transactions, d, t.known)
+	coord.ApplyDelta(t.groups.Runtime(), t.offsets, d, t.known)
+	coord.ApplyDelta(t.Runtime(), t.transactions, d, t.known)
 	t.following, t.known = false, true
 }
 

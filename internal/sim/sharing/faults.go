@@ -29,7 +29,7 @@ func (w *world) initialize(k partitionKey) {
 	b := w.brokers[w.Rand.IntN(brokers)]
 	if !b.Dead {
 		b.router.Do([]*sharecoord.Operation{{Kind: sharecoord.Initialize, Key: stateKey(k), StartOffset: -1,
-			Done: func(a sharecoord.Answer) {
+			Done: func(a sharecoord.Result) {
 				w.Note("broker %d initializes %v: code %d", b.id, k, a.Code)
 				w.truth[k].begun = w.truth[k].begun || a.Code == 0
 			}}})

@@ -102,19 +102,19 @@ type leaderLog struct {
 	as int32 // the leader epoch
 }
 
-func (l leaderLog) Leads() error {
+func (l leaderLog) CheckLeader() error {
 	if l.epoch != l.as {
 		return replica.ErrNotLeader
 	}
 	return nil
 }
 
-func (l leaderLog) LogStartOffset() (int64, error) { return l.start, l.Leads() }
-func (l leaderLog) LogEndOffset() (int64, error)   { return l.end, l.Leads() }
+func (l leaderLog) LogStartOffset() (int64, error) { return l.start, l.CheckLeader() }
+func (l leaderLog) LogEndOffset() (int64, error)   { return l.end, l.CheckLeader() }
 func (l leaderLog) MaxBatchBytes() int             { return 1 << 20 }
 
 func (l leaderLog) HighWatermark() int64 {
-	if l.Leads() != nil {
+	if l.CheckLeader() != nil {
 		return 0
 	}
 	return l.highWatermark
@@ -123,14 +123,14 @@ func (l leaderLog) HighWatermark() int64 {
 func (l leaderLog) Read(offset int64, _ int) ([]byte, error) {
 	for _, b := range l.batches {
 		if b.next > offset {
-			return b.bytes, l.Leads()
+			return b.bytes, l.CheckLeader()
 		}
 	}
-	return nil, l.Leads()
+	return nil, l.CheckLeader()
 }
 
 func (l leaderLog) Append(b coord.Batch) (int64, error) {
-	if err := l.Leads(); err != nil {
+	if err := l.CheckLeader(); err != nil {
 		return 0, err
 	}
 	if l.w.Chance(0.01) && !l.w.Healing {

@@ -146,7 +146,7 @@ func newWorldWith(t *testing.T, flags map[string][]string, partitions int32, set
 	})
 	cl := w.client()
 	w.admin = kadm.NewClient(cl)
-	testkit.MakeTopic(t, cl, topic, partitions, 2, append([]string{"remote.storage.enable=true", "retention.ms=-1",
+	testkit.CreateTopic(t, cl, topic, partitions, 2, append([]string{"remote.storage.enable=true", "retention.ms=-1",
 		"internal.segment.bytes=1024", "min.insync.replicas=1"}, settings...)...)
 	return w
 }

@@ -38,7 +38,7 @@ func TestDiskBudget_a_full_follower_gets_back_in_sync(t *testing.T) {
 		w := newWorldWith(t, map[string][]string{"tiered-storage": {location}, "data-dir": {dir}, "disk-budget": {"16MiB"}},
 			1, oneLargeSegment)
 		w.move(1, 2)
-		testkit.MakeTopic(t, w.client(), "ballast", 1, 1, "retention.ms=-1")
+		testkit.CreateTopic(t, w.client(), "ballast", 1, 1, "retention.ms=-1")
 		testkit.Check(t, w.reassignTopic("ballast", 0, 2))
 		time.Sleep(2 * time.Second)
 		w.writeLarge(w.client(kgo.DefaultProduceTopic("ballast")), 100)

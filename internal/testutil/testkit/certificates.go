@@ -36,7 +36,7 @@ func Certify(by *Certificate, name string, template x509.Certificate) *Certifica
 }
 
 // NewCA returns a self-signed CA certificate.
-func Authority(name string) *Certificate { return Certify(nil, name, x509.Certificate{}) }
+func NewCA(name string) *Certificate { return Certify(nil, name, x509.Certificate{}) }
 
 // PEM returns the certificate, without its key.
 func (c *Certificate) PEM() []byte {

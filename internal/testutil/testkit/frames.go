@@ -13,7 +13,7 @@ func Frame(clientID string, r kmsg.Request, correlation int32) []byte {
 }
 
 // ReadResponse reads the next response on a connection into resp, which must have the request's version.
-func ReadAnswer(conn io.Reader, resp kmsg.Response) (correlation int32, err error) {
+func ReadResponse(conn io.Reader, resp kmsg.Response) (correlation int32, err error) {
 	var head [8]byte // the length and the correlation ID
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return 0, err

@@ -14,7 +14,7 @@ import (
 const clientTimeout = time.Minute
 
 // CreateTopic creates a topic. settings are topic configs as NAME=VALUE.
-func MakeTopic(t testing.TB, cl *kgo.Client, name string, partitions int32, replicas int16, settings ...string) {
+func CreateTopic(t testing.TB, cl *kgo.Client, name string, partitions int32, replicas int16, settings ...string) {
 	t.Helper()
 	values := map[string]*string{}
 	for _, s := range settings {

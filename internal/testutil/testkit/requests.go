@@ -47,6 +47,6 @@ func Exchange(conn io.ReadWriter, r kmsg.Request) (kmsg.Response, error) {
 		return nil, err
 	}
 	resp := r.ResponseKind()
-	_, err := ReadAnswer(conn, resp)
+	_, err := ReadResponse(conn, resp)
 	return resp, err
 }
