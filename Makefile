@@ -66,7 +66,7 @@ unit: ## vet and the tests of every package, without external clients
 api: ## compare the public Go API with that of each released commit; needs the git history
 	cd compat-tests/api && $(GO) test -count=1 ./...
 
-mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); takes hours
+mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); about 12 CPU minutes for all
 	$(GO) run ./internal/testutil/mutate -n $(MUTANTS) -seed $(MUTATESEED) $(MUTATE)
 
 cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
@@ -117,6 +117,7 @@ compat: build ## real clients against the built binary: franz-go, kcat, Java and
 kdiff: build ## the same requests to Apache Kafka and to us, and every difference (needs Java and Maven)
 	compat-tests/kdiff.sh
 	compat-tests/kdiff_secure.sh
+	compat-tests/kdiff_tiered.sh
 
 kdiff-cluster: build ## the same with three brokers on each side, one of which stops; takes minutes and memory for three JVMs, and isn't part of make test-all
 	compat-tests/kdiff_cluster.sh
