@@ -55,7 +55,7 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 	}
 	file := testkit.TempFile(t, "state", snapshot)
 	for n, want := range map[int]string{1: "from a cluster of 3 brokers, but this is a standalone broker",
-		2: "of a cluster of 3 brokers, and this is a cluster of 2 brokers"} {
+		2: "from a cluster of 3 brokers, but this is a cluster of 2 brokers"} {
 		spec := localcluster.Spec{Brokers: n, InProcess: true}
 		small, err := localcluster.Start(t.Context(), spec)
 		testkit.Check(t, err)
