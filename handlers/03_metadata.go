@@ -56,8 +56,8 @@ func (h *Handlers) metadata(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// standing returns whether this broker can trust the leadership information in its image. A broker that is disconnected
-// from the controller, or whose disk is stalled, doesn't receive the record that fences it.
+// standing returns whether the partition leaders in this broker's metadata image can be assumed to be up to date. A
+// broker that is disconnected from the controller, or whose disk is stalled, doesn't receive the record that fences it.
 func (h *Handlers) standing() quorum.Standing {
 	if node, ok := h.Metadata.(interface{ Standing() quorum.Standing }); ok {
 		return node.Standing()
@@ -122,7 +122,9 @@ func (v *metadataView) brokers() {
 		row.NodeID, row.Host, row.Port, row.Rack = b.ID, host, port, b.Rack
 		v.resp.Brokers = append(v.resp.Brokers, row)
 		if v.resp.ControllerID == noController || b.ID == v.h.NodeID {
-			v.resp.ControllerID = b.ID // any broker handles admin requests, and naming this one saves a connection
+			// Any broker can handle admin requests. Reporting this broker as the controller saves the client a
+			// connection.
+			v.resp.ControllerID = b.ID
 		}
 	}
 	if v.img.ClusterID != "" {

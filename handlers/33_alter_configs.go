@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterConfigs (key 33) replaces all settings of the resources that it names, so omitted settings revert to their
+// AlterConfigs (key 33) replaces all dynamic configs of the given resources, so omitted configs revert to their
 // defaults. It is deprecated in favour of IncrementalAlterConfigs, but still served.
 func (h *Handlers) alterConfigs(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterConfigsRequest)
@@ -37,7 +37,7 @@ type outcome struct {
 	message *string
 }
 
-// alter changes settings, and returns one outcome for each resource.
+// alter changes configs, and returns one outcome for each resource.
 func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	outcomes := make([]outcome, len(op.Resources))
 	before := h.Metadata.Image()
@@ -45,7 +45,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	if h.Authorizer != nil {
 		op = op.Authorized(func(res metadata.ConfigResource) *metadata.APIError {
 			if res.Type == metadata.ResourceBrokerLogger {
-				return nil // the operation rejects these for any client
+				return nil // no ACL check: metadata.AlterConfigs rejects broker logger resources for every client
 			}
 			return h.authorizeAlterConfigs(r, res.Type, res.Name)
 		})
@@ -69,7 +69,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	return outcomes
 }
 
-// authorizeAlterConfigs returns the error for a client that may not alter the settings of a resource, or nil.
+// authorizeAlterConfigs returns the error for a client that may not alter the configs of a resource, or nil.
 func (h *Handlers) authorizeAlterConfigs(r *wire.Request, resourceType int8, name string) *metadata.APIError {
 	rejected := h.authorizeConfigs(r, kmsg.ACLOperationAlterConfigs, resourceType, name)
 	if rejected != nil && (resourceType == metadata.ResourceBroker || resourceType == metadata.ResourceBrokerLogger) {

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Fetch v0 to v3 are served only under --kafka-version before 4.0. Their clients get message sets, of magic 0 up to v1
-// and of magic 1 after that.
+// Fetch v0 to v3 are served only under --kafka-version before 4.0. Records are down-converted to message sets: magic 0
+// for Fetch v0 and v1, and magic 1 for Fetch v2 and v3.
 
 const (
 	fetchTimestampsSince = 2
@@ -46,7 +46,7 @@ func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.
 	if f.r.Version >= fetchTimestampsSince {
 		magic = 1
 	}
-	// Older clients recognize a message that exceeds their limit by its truncated start.
+	// Older clients detect that a message exceeds their fetch size when the response contains only part of it.
 	truncate := f.r.Version < fetchProgressSince
 	if truncate {
 		ask.AtLeastOne = ask.MaxBytes > 0
@@ -77,8 +77,8 @@ func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.
 	}
 }
 
-// toLegacy converts and releases records. It stops before the batch that makes the set exceed maxBytes, unless the set
-// is still empty. next is the offset after the last batch that it has converted.
+// toLegacy down-converts records to a message set and releases them. It stops before the batch that makes the set
+// exceed maxBytes, unless the set is still empty. next is the offset after the last batch that it has converted.
 func (h *Handlers) toLegacy(records storage.Records, magic int8, offset, maxBytes int64) (set []byte, next int64,
 	err error) {
 	defer records.Release()
@@ -117,7 +117,8 @@ func readChunks(records storage.Records) ([]byte, error) {
 	return all, nil
 }
 
-// maxConversions is how many message sets a broker converts at the same time. Each takes up to some tens of megabytes.
+// maxConversions is how many message sets a broker converts at the same time. Each down-conversion can use tens of
+// megabytes of memory.
 const maxConversions = 4
 
 // conversionSlots limits the conversions of message sets.

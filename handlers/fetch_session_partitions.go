@@ -2,8 +2,8 @@ package handlers
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
-// sessionPartitions has the partitions of a session. A client may keep thousands of them for its lifetime, so they
-// refer to each other by slice index, which takes less than half the memory of pointers and names.
+// sessionPartitions has the partitions of a session. A fetch session can hold thousands of partitions for the client's
+// lifetime, so entries use slice indexes instead of pointers and topic names, which more than halves the memory.
 type sessionPartitions struct {
 	// order has the partitions in the order in which they are read. Removed ones stay in it until sweep.
 	order      []sessionPartition
@@ -12,7 +12,7 @@ type sessionPartitions struct {
 	topics  []sessionTopic
 	topicAt map[topicKey]int32 // indexes into topics
 	unused  []int32            // indexes into topics
-	latest  int32              // the topic that was found last, which the next partition usually has too
+	latest  int32              // last topic looked up; consecutive partitions usually belong to the same topic
 }
 
 // sessionPartition is a partition of a session, with the state that was last sent to the client.
@@ -131,7 +131,7 @@ func (p *sessionPartition) applyRequest(ask *fetchPartition) {
 	p.currentLeaderEpoch, p.lastFetchedEpoch = ask.currentLeaderEpoch, ask.lastFetchedEpoch
 }
 
-// toFetchPartition returns the partition as a request without a session would list it. t is its topic.
+// toFetchPartition converts the cached partition to its form in a sessionless fetch request. t is its topic.
 func (p *sessionPartition) toFetchPartition(t *sessionTopic) fetchPartition {
 	return fetchPartition{
 		topic: t.topic, id: t.id, partition: p.partition, resolved: t.resolved, offset: p.offset, maxBytes: p.maxBytes,

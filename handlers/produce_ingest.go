@@ -7,14 +7,15 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// checkRecords applies the topic's rules to a batch. Like admissions, it may block the connection's later requests,
-// which must not be handled before this one.
+// checkRecords applies the topic's rules to a batch. It may block, as transaction verification in admissions does.
+// Later requests on the connection then wait, which preserves request order.
 func (p *produceCall) checkRecords(part Partition, topic string, sent *sentBatch) error {
 	err := p.h.Ingest.Check(p.h.Context, p.h.Metadata.Image(), topic, p.r.ClientID, sent.Batch)
 	if err == nil || !errors.Is(err, ingest.ErrRegistryUnavailable) {
 		return err
 	}
-	// The client will retry. Until then the log must not accept a later batch as the producer's first one.
+	// The client will retry. Until then, the log must reject batches with higher sequence numbers, even if it has no state
+	// for this producer.
 	if stored, ok := part.(interface{ Log() (*storage.Log, error) }); ok {
 		if log, offline := stored.Log(); offline == nil {
 			header := sent.Header

@@ -34,7 +34,8 @@ var (
 )
 
 // saslSession handles the frames of a connection whose client must authenticate, now or later. The connection's reader
-// owns it. A connection has none if it needs no authentication, or its session doesn't expire.
+// owns it. A connection has no saslSession if it needs no authentication, or if the client has authenticated and never
+// has to re-authenticate.
 //
 //	greeting ── SaslHandshake ─► exchanging ── the last token ─► inSession ── SaslHandshake ─► exchanging ...
 type saslSession struct {

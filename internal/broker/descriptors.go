@@ -6,10 +6,10 @@ import (
 	"syscall"
 )
 
-// Segment files must release descriptors for connections when only 1/scarceFileShare of them are free.
+// When only 1/scarceFileShare of the file descriptors are free, segment files are closed to free some for connections.
 const scarceFileShare = 8
 
-// shareDescriptors makes segment files release descriptors for client connections.
+// shareDescriptors makes the client listeners close segment files when file descriptors run low.
 func (b *state) shareDescriptors() {
 	for i := range b.reserved { // empty after a reset, since the listeners stay open
 		b.reserved[i].shared = func() {
@@ -23,11 +23,11 @@ func (b *state) shareDescriptors() {
 // sharingListener calls releaseFiles when a new connection leaves few descriptors free.
 type sharingListener struct {
 	net.Listener
-	scarce       int // descriptor number at which few are free; a new one always gets the lowest free number
+	scarce       int // threshold: the OS assigns the lowest free descriptor, so one this high means that few remain
 	releaseFiles func()
 }
 
-// sharing returns l, which calls releaseFiles if descriptors run out. releaseFiles may be nil.
+// sharing wraps l in a listener that calls releaseFiles when file descriptors run low. releaseFiles may be nil.
 func sharing(l net.Listener, releaseFiles func()) net.Listener {
 	files, known := maxOpenFiles()
 	if !known || releaseFiles == nil {

@@ -33,7 +33,8 @@ const (
 	shadowLink = "shadow"
 	// linkRequestTimeout is how long a broker of this cluster may take to respond to a link.
 	linkRequestTimeout = 10 * time.Second
-	// linkConnections is how many connections links have to each broker: a commit must not delay a ListOffsets.
+	// linkConnections is the number of connections from cluster links to each broker. There are several so that an offset
+	// commit doesn't delay a ListOffsets request.
 	linkConnections = 4
 	// linksAddress is the address at which a broker's cluster links connect to it, on a private in-memory network.
 	linksAddress = "127.0.0.1:9092"
@@ -87,7 +88,8 @@ func (s linkSchemas) Write(ctx context.Context, records []catalog.Record) error 
 	return err
 }
 
-// serveOwnLinks serves this broker's own cluster links like inter-broker connections, until ctx is canceled.
+// serveOwnLinks accepts in-process connections from this broker's cluster links and treats them as inter-broker
+// connections, until ctx is canceled.
 func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
 	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
 	if err != nil {

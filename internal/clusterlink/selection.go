@@ -38,7 +38,8 @@ func compileAnchored(patterns []string) (all []*regexp.Regexp, err error) {
 	return all, nil
 }
 
-// has reports whether a topic is selected. Without patterns, every name that does not start with an underscore is.
+// has reports whether a topic is selected. If there are no include patterns, topics are selected by default unless
+// their name starts with an underscore.
 func (s selection) has(topic string) bool {
 	matches := func(p *regexp.Regexp) bool { return p.MatchString(topic) }
 	switch {

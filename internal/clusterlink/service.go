@@ -43,9 +43,11 @@ type Deps struct {
 	Log    *slog.Logger
 	// Ask sends a request to a broker of this cluster, with all permissions. The caller sets the version.
 	Ask func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error)
-	// Coordinator returns the broker that coordinates a key of an internal topic, and creates the topic if necessary.
+	// Coordinator returns the coordinator for a key, such as a group ID, of an internal topic. It creates the topic if
+	// necessary.
 	Coordinator func(ctx context.Context, topic, key string) (int32, error)
-	// Adopt registers a transactional ID's producer with this broker's transaction coordinator. It returns an error code.
+	// Adopt registers the source cluster's producer ID and epoch for a transactional ID with this broker's transaction
+	// coordinator. It returns an error code.
 	Adopt func(ctx context.Context, id string, producerID int64, epoch int16, timeoutMillis int32) int16
 	// Schemas is this cluster's schema registry, which stores its data in SchemasTopic.
 	Schemas      Registry
@@ -110,7 +112,7 @@ func (s *Service) runLinks(ctx context.Context, wanted []metadata.Link) {
 // runningLinks returns the links that this broker runs. They may briefly lag behind the metadata.
 func (s *Service) runningLinks() map[string]*link { return *s.links.Load() }
 
-// link is a link as one broker runs it. A link that changes is stopped and replaced.
+// link is the runtime state of a cluster link on this broker. A link that changes is stopped and replaced.
 type link struct {
 	metadata.Link
 	*Service
@@ -125,13 +127,13 @@ type link struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	// mu keeps tasks from being added once stop waits for them.
+	// mu prevents new tasks from starting after stop has begun waiting for the running ones.
 	mu    sync.Mutex
 	tasks sync.WaitGroup
 }
 
-// newLink returns a link that runs no tasks yet. A command uses one of its own, so that it does not depend on the
-// running one. The caller must stop it.
+// newLink returns a link that runs no tasks yet. Admin commands create a separate instance, so that they do not depend
+// on the running instance. The caller must stop it.
 func (s *Service) newLink(ctx context.Context, spec metadata.Link) *link {
 	l := &link{Link: spec, Service: s, log: s.Log.With("link", spec.Name), source: s.newSource(spec)}
 	l.selection, _ = newSelection(spec) // validated before it was stored
@@ -172,8 +174,9 @@ func (l *link) stop() {
 	l.source.close()
 }
 
-// confirm records that this broker keeps mirrors read-only; no topic is mirrored before all brokers have done so. It
-// also clears the waiting groups of an earlier run.
+// confirm acknowledges that this broker treats mirror topics as read-only. Mirroring starts only after all brokers have
+// acknowledged. It also clears the notes, left by an earlier run, about groups whose first member this broker was
+// delaying.
 func (l *link) confirm(ctx context.Context) {
 	notes := replacing(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
 	notes[metadata.BrokerNote(l.Node.NodeID())] = confirmedWithDrain
@@ -181,14 +184,15 @@ func (l *link) confirm(ctx context.Context) {
 	}
 }
 
-// do has the controller apply an operation.
+// do sends an operation to the controller, which applies it.
 func (s *Service) do(ctx context.Context, op metadata.Operation) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return s.Node.Do(ctx, op)
 }
 
-// isCoordinator reports whether this broker is the active one with the lowest ID.
+// isCoordinator reports whether this broker is the link coordinator: the broker with the lowest ID that is neither
+// fenced nor draining.
 func (s *Service) isCoordinator(img *metadata.Image) bool {
 	for _, b := range img.Brokers() {
 		if b.Active() {

@@ -1,6 +1,6 @@
 package config
 
-// groupShownKeys are a group's settings that aren't hidden, sorted by name.
+// groupShownKeys are the group configs that DescribeConfigs returns even if they aren't set, sorted by name.
 var groupShownKeys = []Key{
 	{Scope: Group, Name: "consumer.assignment.interval.ms", Type: TypeInt, Default: "1000", HasDefault: true,
 		Valid: "[0,...]", Synonyms: []string{"group.consumer.assignment.interval.ms"}, Effect: true,

@@ -8,9 +8,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
 )
 
-// clientListeners opens a broker's listeners for clients, at the same addresses on each start. Clients in this process
-// can connect to each of them in memory, through network. Unless private is set, a TCP port with the same address is
-// opened for all other clients.
+// clientListeners opens a broker's listeners for clients, at the same addresses on each start. In-process clients can
+// connect to each listener through the in-memory network (the network field). Unless private is set, a TCP port with
+// the same address is opened for all other clients.
 type clientListeners struct {
 	network *memnet.Network
 	private bool
@@ -70,7 +70,7 @@ type twoListeners struct {
 	once   sync.Once
 }
 
-// accepted is the outcome of an Accept.
+// accepted holds the result of one Accept call.
 type accepted struct {
 	nc  net.Conn
 	err error

@@ -13,8 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// States is the share coordinator. Calls are retried for a while if the coordinator is moving. done is called exactly
-// once, from any goroutine, possibly before the method returns.
+// States reads and writes share partition state through the share coordinator, like Kafka's Persister. Calls are
+// retried for a while if the coordinator is moving. done is called exactly once, from any goroutine, possibly before
+// the method returns.
 type States interface {
 	Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse))
 	Write(r *kmsg.WriteShareGroupStateRequest, done func(*kmsg.WriteShareGroupStateResponse))
@@ -34,7 +35,7 @@ type DeadLetters struct {
 	Log Log
 }
 
-// Settings are a group's settings.
+// Settings are a share group's configs.
 type Settings struct {
 	Rules
 	Isolation replica.Isolation
@@ -91,8 +92,8 @@ func NewService(states States, deadLetters DeadLetterTopics, settings func(group
 	return NewHosted(coord.Host{}, states, deadLetters, settings, maxSessions)
 }
 
-// NewHosted is like NewService, with the clock, timers and goroutines of host. host.Go must run its function
-// asynchronously.
+// NewHosted is like NewService, but uses the host argument to read the clock, set timers and start goroutines. host.Go
+// must run its function asynchronously.
 func NewHosted(host coord.Host, states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
 	return &Service{states: states, deadLetters: deadLetters, settingsOf: settings, maxSessions: maxSessions,
@@ -155,7 +156,7 @@ func (s *Service) Partition(groupID string, key Key, log Log) *GroupPartition {
 	p.mu.Lock()
 	over := p.failed != nil
 	p.mu.Unlock()
-	if over { // it failed before the watch was registered, so remove the watch
+	if over { // the share partition may have failed before log.Watch, too early to unregister itself
 		log.Unwatch(p)
 	}
 	p.load(0)
@@ -189,8 +190,8 @@ func (s *Service) evictGroup(g *group) {
 	}
 }
 
-// retire drops a partition whose group has no sessions left, once all changes are persisted. An administrator may
-// change the group's offsets before a member reads again.
+// retire drops a partition whose group has no sessions left, once all changes are persisted. The cached state could
+// otherwise become stale, because an administrator can alter the offsets of an empty group.
 func (s *Service) retire(p *GroupPartition) {
 	if p.group.members.Load() > 0 { // the usual case; retire is called again when the last session ends
 		return
@@ -210,7 +211,8 @@ func (s *Service) retire(p *GroupPartition) {
 	}
 }
 
-// Close releases all locks and cancels all waits. The share coordinator must still be running.
+// Close releases all acquisition locks and cancels all delayed share fetches. The share coordinator must still be
+// running.
 func (s *Service) Close() {
 	s.mu.Lock()
 	s.closed = true

@@ -23,17 +23,17 @@ import (
 //	B,A or NEW,A,B, or metadata.log.dir is new    is rejected                                     metadataElsewhere
 //	A is omitted or not mounted                   is rejected                                     metadata(Dir)Missing
 //	A has lost its log                            is rejected; a cluster node rejoins             metadataMissing
-//	A is an older copy than B                     is rejected; a cluster node catches up          metadataOlder
+//	A's metadata is older than B's partitions     is rejected; a cluster node catches up          metadataOlder
 //	B is another cluster's or another node's      is rejected                                     OpenManager
 //	B is another broker's, with the same IDs      is rejected                                     checkForeignDir
 //	B can't be read                               B's partitions are offline                      Findings.Unreadable
-//	B is omitted, not mounted, or replaced        B's partitions aren't led, and not re-created   Findings.Missing
-//	B is back                                     its partitions are led again                    Findings.Returned
-//	B is back, and its replacement is missing     partitions only in B are stale, and aren't led  Findings.Missing
+//	B is omitted, not mounted, or replaced        B's replicas are offline, not re-created        Findings.Missing
+//	B is back                                     its replicas come back online                   Findings.Returned
+//	B is back, and its replacement is missing     replicas only in B are stale and stay offline   Findings.Missing
 //
 // A rejected startup changes no partition and no metadata.
 
-// ErrMismatch means that the directories and the metadata is inconsistent. The message explains what to do.
+// ErrMismatch means that the data directories are inconsistent with the metadata. The message explains what to do.
 var ErrMismatch = errors.New("the data directories don't match the metadata")
 
 // Role determines whether a node can get its metadata from other nodes.
@@ -142,7 +142,7 @@ func metadataOlder(all []contents) error {
 	return nil
 }
 
-// Expected is what the metadata records about a broker.
+// Expected is a broker's state according to the cluster metadata.
 type Expected struct {
 	// MetadataDir is the directory that the metadata was read from.
 	MetadataDir string
@@ -163,7 +163,7 @@ type Findings struct {
 	// Unreadable are the replicas that may be in a directory that can't be read.
 	Unreadable []storage.TopicPartition
 	// Missing are the replicas that have no current log in any directory. If Gone is set, their records are lost.
-	// Otherwise they never had any.
+	// Otherwise these replicas never contained records.
 	Missing []storage.TopicPartition
 	// Returned are the replicas in directories that weren't there at the previous startup.
 	Returned []storage.TopicPartition
@@ -204,8 +204,8 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 		if returned {
 			f.Returned = append(f.Returned, l.TP)
 		}
-		// The replica may have received more records in the missing directory. A new directory holds data that was copied
-		// from the missing one.
+		// The replica may have received more records in the missing directory. If the directory is new, assume that its data
+		// was copied from the missing one.
 		if outdated := returned && f.Gone && !d.New; !outdated {
 			current[l.TP] = true
 		}

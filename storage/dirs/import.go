@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// ImportedLog is a log directory that Import turns into a partition of the data directory that contains it.
+// ImportedLog is a directory of segments, inside a data directory, that Import turns into a partition directory.
 type ImportedLog struct {
 	TP      storage.TopicPartition
 	TopicID storage.TopicID

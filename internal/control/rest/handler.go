@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxCalls is the maximum number of concurrent calls. Most of them are waits.
+	// maxCalls is the maximum number of concurrent calls. Most are long-polling requests.
 	maxCalls = 1000
 	// bodyReadTimeout is how long a client may take to send a body.
 	bodyReadTimeout = time.Minute
