@@ -324,7 +324,7 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	}
 	v := l.view.Load()
 	if offset > v.leo {
-		return fmt.Errorf("%w: %d is beyond the end %d of %s", ErrOffsetOutOfRange, offset, v.leo, l.name)
+		return fmt.Errorf("%w: offset %d is beyond the log end offset %d of %s", ErrOffsetOutOfRange, offset, v.leo, l.name)
 	}
 	if offset <= v.start {
 		return nil

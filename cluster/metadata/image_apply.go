@@ -101,7 +101,7 @@ func (e *imageEdit) apply(r Record) error {
 	switch r := r.(type) {
 	case ClusterRecord:
 		if e.clusterID != "" && e.clusterID != r.ClusterID {
-			return fmt.Errorf("the cluster is %s already, not %s", e.clusterID, r.ClusterID)
+			return fmt.Errorf("cluster ID mismatch: expected %s, got %s", e.clusterID, r.ClusterID)
 		}
 		e.clusterID = r.ClusterID
 	case TopicRecord:

@@ -19,7 +19,7 @@ var (
 	// the partition's epoch first.
 	ErrEpochAhead = errors.New("the source's leader epoch is above this partition's")
 	// ErrMirrorMoved means that the log end is no longer at the position that the caller expects.
-	ErrMirrorMoved = errors.New("the copy has changed meanwhile")
+	ErrMirrorMoved = errors.New("the mirror partition's log end is no longer at the expected position")
 	// errNoMarker wraps the error that coordinators interpret as "this partition needs no marker".
 	errNoMarker = fmt.Errorf("%w: a copy has no records of this cluster's transactions", storage.ErrInvalidProducerEpoch)
 )

@@ -41,7 +41,7 @@ func (p program) adoptCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.from, "from", nil, "A log directory (log.dirs) of a stopped Kafka broker. Repeatable.")
 	flags.StringVar(&f.topics, "topic", "",
-		"Adopt only topics whose whole name matches `REGEXP`, with their group offsets.")
+		"Import only topics whose whole name matches `REGEXP`, and their committed offsets.")
 	flags.BoolVar(&f.noGroups, "no-groups", false, "Skip group offsets (__consumer_offsets).")
 	flags.BoolVar(&f.noTransactions, "no-transactions", false,
 		"Skip transactional IDs (__transaction_state). Open transactions then stay open.")
@@ -56,7 +56,8 @@ func (p program) adoptCommand() *cobra.Command {
 	flags.BoolVar(&f.missingEmpty, "missing-as-empty", false,
 		"Create an empty partition for each partition that is not found in any --from directory.")
 	flags.BoolVar(&f.acceptLoss, "accept-loss", false,
-		"Adopt partitions even if records would be lost because files are corrupt or the records are only in tiered storage.")
+		"Import partitions even if records would be lost because files are corrupt or the records are only in tiered "+
+			"storage.")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "Print what would be done, and change nothing.")
 	return cmd
 }

@@ -43,10 +43,10 @@ func (p program) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "backup DIR|-|s3://BUCKET/PATH", Short: "Back up a running broker or cluster", Args: oneLocation,
 		Long: "Take a consistent point-in-time backup of the cluster that the broker at --http belongs to. It includes " +
-			"topics, configs, users, ACLs, quotas, records, committed offsets and schemas. The broker must have been started " +
-			"with --backups on or --user.\n\nBackups in one location share files, so only new records are copied. If the " +
-			"location is -, a tar archive is written to standard output. The exit code is 0 only if the backup is " +
-			"complete.\n\n" + s3Help,
+			"topics, configs, users, ACLs, quotas, records, committed offsets and schemas. Backups must be enabled on the " +
+			"broker (--backups=on, the default if --user is set).\n\nBackups in one location share files, so only new " +
+			"records are copied. If the location is -, a tar archive is written to standard output. The exit code is 0 only " +
+			"if the backup is complete.\n\n" + s3Help,
 		Example: "  kbroker backup /var/backups/kbroker --keep 7\n" +
 			"  kbroker backup s3://my-bucket/kbroker --http broker-1:9644 --user-file users.txt\n" +
 			"  kbroker backup - | gzip > kbroker.tar.gz",
@@ -60,7 +60,7 @@ func (p program) backupCommand() *cobra.Command {
 		"their checksums. Faster, but corruption goes unnoticed until kbroker backup verify runs.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Store the backup even if some partitions are offline "+
 		"or corrupt.")
-	flags.StringVar(&f.rate, "rate", "", "Read at most this `SIZE` per second from the brokers, such as 50MiB.")
+	flags.StringVar(&f.rate, "rate", "", "Maximum read rate from the brokers, as a `SIZE` per second, such as 50MiB.")
 	flags.Var(text.NewDurationFlag(&f.wait, 2*time.Minute), "wait", "How long to wait for a restarting broker or for a "+
 		"partition leader.")
 	addS3AddressingFlag(flags, &f.s3)

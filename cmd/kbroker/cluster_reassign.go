@@ -28,14 +28,14 @@ const (
 
 // reassignHelp is appended to the help of all commands that reassign partitions.
 const reassignHelp = "\n\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
-	"continue. It finds the cluster through the HTTP address HOST:PORT or --http. If clients must authenticate, it " +
-	"uses SCRAM with the credentials from --user or --user-file, or the client properties in --command-config.\n\nThe " +
-	"exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
+	"continue. It connects to a broker's HTTP listener, given as the HOST:PORT argument or with --http. If clients " +
+	"must authenticate, it uses SCRAM with the credentials from --user or --user-file, or the client properties in " +
+	"--command-config.\n\nThe exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
 
 func (p program) clusterSpreadCommand() *cobra.Command {
 	var topics string
 	cmd := &cobra.Command{
-		Use: "spread [HOST:PORT]", Short: "Raise existing topics to the default replication factor", Args: oneAddress,
+		Use: "spread [HOST:PORT]", Short: "Raise the replication factor of existing topics to the default", Args: oneAddress,
 		Long: "Raise the replication factor of topics that are below the cluster's default, and wait until the new " +
 			"replicas are in sync. min.insync.replicas is also raised to the default, unless the topic overrides it. " +
 			"Existing replicas are not moved or removed." + reassignHelp,

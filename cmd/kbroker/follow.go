@@ -70,10 +70,9 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f.StringArrayVar(&a.Exclude, "exclude", nil, "Do not mirror topics whose whole name matches `REGEXP`. Repeatable.")
 	f.StringVar(&a.Since, "since", "", "Skip records older than `DURATION`, such as 24h or 7d; by default none are skipped.")
 	f.StringVar(&a.Rate, "rate", "", "Mirror at most `SIZE` per second, such as 50MiB; 0 for no limit.")
-	f.StringVar(&a.Interval, "interval", interval, "Interval (`DURATION`) at which topics, configs, group offsets and "+
-		"ACLs are synchronized.")
+	f.StringVar(&a.Interval, "interval", interval, "Synchronize topics, configs, group offsets and ACLs every `DURATION`.")
 	f.BoolVar(&a.NoGroups, "no-groups", false, "Do not copy consumer group offsets.")
-	f.BoolVar(&a.NoRights, "no-rights", false, "Do not copy ACLs and quotas.")
+	f.BoolVar(&a.NoRights, "no-rights", false, "Do not copy ACLs or quotas.")
 	f.BoolVar(&a.Forward, "forward", false, "Forward produce requests for mirror topics to the source cluster until the "+
 		"topics are promoted.")
 	f.BoolVar(&a.Writable, "writable", false, "Allow writes to mirror topics. The first write to a topic stops its "+
@@ -137,15 +136,16 @@ func (p program) followPromoteCommand() *cobra.Command {
 	var a clusterlink.Promote
 	cmd := p.linkCommand("promote", "Catch up with the source, then make the mirror topics writable", http.MethodPost,
 		"/promote", func() (any, error) { return a, nil })
-	cmd.Long = "Waits until no producer writes to the source and the mirrors have caught up, compares topics, settings, " +
-		"groups, ACLs and schemas with the source, and makes the topics writable. During the promotion, producers " +
-		"on this cluster get a retriable error.\n\nIf the wait times out or there are differences, nothing is promoted " +
-		"and the exit code is 1."
+	cmd.Long = "Wait until writes to the source have stopped and the mirror topics have caught up. Then compare " +
+		"topics, configs, group offsets, ACLs and schemas with the source, and make the topics writable. During the " +
+		"promotion, producers on this cluster get a retriable error.\n\nIf the wait times out or there are differences, " +
+		"nothing is promoted and the exit code is 1."
 	f := cmd.Flags()
 	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
-	f.StringVar(&a.Quiet, "quiet", "", "Require `DURATION` without writes to the source. With --forward, forwarded "+
-		"writes are paused only for the last second. Default: "+clusterlink.DefaultQuiet.String())
+	f.StringVar(&a.Quiet, "quiet", "", "Promote only after the source has received no writes for `DURATION`. If the "+
+		"link forwards produce requests, they are paused only during the final second of this period. Default: "+
+		clusterlink.DefaultQuiet.String())
 	f.BoolVar(&a.Force, "force", false, "Promote without waiting for the source, for example if it is down, and list "+
 		"what is missing.")
 	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote despite differences from the source, and list them.")

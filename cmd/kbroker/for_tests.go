@@ -45,7 +45,8 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		Long: "Run an in-memory broker on free ports until standard input closes. If a program starts the broker with a " +
 			"pipe as standard input, the broker exits together with that program, even if the program is killed.\n\nThe " +
 			`command prints one line of JSON: {"bootstrap": ..., "url": ...} when it is ready, or {"error": ...}. With TLS ` +
-			`or SASL, "security" has the CA certificate, its path and the credentials.\n\nAll broker flags are accepted. ` +
+			`or SASL, the "security" field contains the CA certificate, its path and the credentials.` +
+			"\n\nAll broker flags are accepted. " +
 			"KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are ignored: they are meant for the " +
 			"service under test, or for a broker with real data.",
 		Example: "  kbroker for-tests --topic orders:3 --security-protocol SASL_SSL",

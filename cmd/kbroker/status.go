@@ -269,7 +269,7 @@ func (r *report) print(out io.Writer) (verdict error) {
 		facts := r.facts[:min(len(r.facts), max(1, statusLines-1-len(r.problems)))]
 		if lines = slices.Concat(facts, r.problems); len(lines) >= statusLines {
 			lines = lines[:statusLines-1]
-			verdict = fmt.Errorf("%w, %d are shown", verdict, len(lines)-len(facts))
+			verdict = fmt.Errorf("%w (showing the first %d)", verdict, len(lines)-len(facts))
 		}
 	}
 	for _, line := range lines {

@@ -267,7 +267,8 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 		return nil, fmt.Errorf("decoding the broker's metadata: %w", err)
 	}
 	if len(resp.Extents) != img.NumPartitions() {
-		return nil, fmt.Errorf("the broker reported %d of %d partitions", len(resp.Extents), img.NumPartitions())
+		return nil, fmt.Errorf("the broker's response has %d partitions, but its metadata has %d",
+			len(resp.Extents), img.NumPartitions())
 	}
 	m := &Manifest{Time: time.UnixMilli(resp.Millis).UTC(), Cluster: img.ClusterID, Metadata: resp.Metadata,
 		CompactionChecked: true}

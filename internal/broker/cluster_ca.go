@@ -112,7 +112,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 
 // useAdoptedAuthority replaces the broker's certificate with one issued by the CA that it has just adopted.
 func (e *encryption) useAdoptedAuthority() {
-	e.log.Info("adopted the cluster's CA", "file", e.generated.CAFile)
+	e.log.Info("switched to the cluster's CA", "file", e.generated.CAFile)
 	e.renewed = time.Time{}
 	e.renew(time.Now())
 	e.refresh(time.Now())

@@ -203,8 +203,8 @@ func (l saslSettings) plain() (sasl.Mechanism, error) {
 	for _, more := range []map[string]config.Secret{l.cfg.ImageUsers(), l.cfg.Users()} {
 		for user, password := range more {
 			if before, ok := users[user]; ok && before != string(password) {
-				l.log.Warn("user has two passwords; --user takes precedence, then the image's environment variables", "user", user,
-					"listener", l.listener.Name)
+				l.log.Warn("user is defined with different passwords; --user overrides the image's environment variables, which "+
+					"override the JAAS configuration", "user", user, "listener", l.listener.Name)
 			}
 			users[user] = string(password)
 		}

@@ -37,10 +37,10 @@ var clusterSettings = []ownSetting{
 	{name: ownGossip, argument: "HOST:PORT",
 		doc: "Address for discovery between brokers, TCP and UDP. The default in a cluster is " + defaultGossip + "."},
 	{name: ownInternal, argument: "HOST:PORT",
-		doc: "Address for replication and metadata traffic. The default in a cluster is " + defaultInternal + "."},
+		doc: "Address of the inter-broker and controller listener. The default in a cluster is " + defaultInternal + "."},
 	{name: ownClusterAdvertise, argument: "auto|HOST", fallback: "auto",
-		doc: "Host that is advertised to other brokers and, by default, to clients. With auto, it is the listen address, " +
-			"or else the machine's address."},
+		doc: "Host that is advertised to other brokers and, by default, to clients. With auto, the host of --internal is " +
+			"used, or the machine's IP address if --internal listens on all interfaces."},
 	{name: ownClusterKey, argument: "KEY", secret: true,
 		doc: "Shared secret, of at least 16 characters, that authenticates and encrypts traffic between brokers."},
 	{name: ownClusterKeyFile, argument: "FILE", doc: "Read the cluster key from this file."},

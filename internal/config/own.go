@@ -100,7 +100,7 @@ var configurationSettings = []ownSetting{
 			"under the key kafka."},
 	{name: ownProfile, argument: "dev|production", fallback: "dev",
 		doc: "Configuration profile, which selects a set of defaults. With production, writes are synced to disk, topics " +
-			"aren't created automatically, and the control API is disabled."},
+			"aren't created automatically, and the HTTP control API for tests (--control) is disabled."},
 	{name: ownSet, argument: "PROPERTY=VALUE", repeatable: true, separator: ";", hidden: true,
 		doc: "Set a Kafka broker property. Repeatable; in the environment variable, separate properties with semicolons."},
 	{name: ownOverride, argument: "PROPERTY=VALUE", repeatable: true, separator: ";", hidden: true,
@@ -131,8 +131,8 @@ var storageSettings = []ownSetting{
 		doc: "Above this percentage of --disk-budget, delete the oldest segments of topics that have no retention " +
 			"setting of their own. 100 disables this."},
 	{name: ownMemoryBudget, argument: "SIZE",
-		doc: "Memory limit, such as 512MiB or 1.5GiB, for requests and for the records of an in-memory broker. The default " +
-			"is half of the container's or machine's memory."},
+		doc: "Memory limit for in-flight requests, such as 512MiB or 1.5GiB. On an in-memory broker, it also covers the " +
+			"stored records. The default is half of the container's or machine's memory."},
 }
 
 var nodeSettings = []ownSetting{
@@ -154,7 +154,8 @@ var adoptSettings = []ownSetting{
 var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
 		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. On by " +
-			"default in dev, unless authentication or ACLs are configured by other means than --user. Off in production."},
+			"default in dev, unless authentication or ACLs are configured with Kafka properties instead of --user. Off in " +
+			"production."},
 	{name: ownRestore, argument: "FILE",
 		doc: "Start from this snapshot (GET /v1/snapshots/NAME) if the broker has no data. Existing data is never " +
 			"replaced."},

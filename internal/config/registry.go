@@ -19,7 +19,7 @@ var registrySettings = []ownSetting{
 	{name: ownRegistry, argument: "HOST:PORT|on|off",
 		doc: "Schema registry. With on, it is served under /registry on the --http port. With an address such as " +
 			"localhost:8081, it is also served on that port. On by default in the dev profile, unless authentication is " +
-			"configured by other means than --user. Off by default in production."},
+			"configured with Kafka properties instead of --user. Off by default in production."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
 		doc: "Additional schema registry address. Ignored if the registry is off or --registry specifies an address. " +
 			"Repeatable. An address that is in use is skipped with a warning. The container images set 0.0.0.0:8081."},

@@ -45,10 +45,10 @@ const (
 var (
 	errShort     = errors.New("the body is truncated")
 	errNull      = errors.New("null in a field that is not nullable")
-	errTooMany   = errors.New("too many elements or tags")
+	errTooMany   = errors.New("too many array elements or tagged fields")
 	errTooLong   = errors.New("a string of more than 32767 bytes")
 	errTooCostly = errors.New("the decoded body would need too much memory")
-	errTagSize   = errors.New("a tag's size does not match its field")
+	errTagSize   = errors.New("a tagged field's declared size does not match its contents")
 	errNoSchema  = errors.New("no schema for this request")
 )
 

@@ -112,7 +112,8 @@ func (s *Session) produceCommand() *cobra.Command {
 	cmd.Flags().StringArrayVarP(&headers, "header", "H", nil, "Add a header to all records, as `NAME=VALUE`. Repeatable.")
 	cmd.Flags().StringVar(&e.valueSubject, "schema", "",
 		"Parse values as JSON and encode them with the latest schema of this `SUBJECT`.")
-	cmd.Flags().StringVar(&e.keySubject, "key-schema", "", "Like --schema, with a `SUBJECT` for keys.")
+	cmd.Flags().StringVar(&e.keySubject, "key-schema", "", "Parse keys as JSON and encode them with the latest schema "+
+		"of this `SUBJECT`.")
 	cmd.Flags().StringVar(&e.message, "message", "",
 		"`NAME` of the Protobuf message type of the values. The default is the schema's first message.")
 	s.addRegistryFlag(cmd.Flags())

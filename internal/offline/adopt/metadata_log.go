@@ -109,7 +109,8 @@ func readMetadataFrom(fsys vfs.FS, folder, snapshot string, logs []string) (*kaf
 		}
 		m.epoch = int32(epoch)
 		if !r.footer {
-			return nil, fmt.Errorf("%w: %s/%s has no footer", errIncompleteBatch, folder, snapshot)
+			return nil, fmt.Errorf("%w: metadata snapshot %s/%s has no SnapshotFooterRecord",
+				errIncompleteBatch, folder, snapshot)
 		}
 	}
 	r := metadataReplay{m: m}

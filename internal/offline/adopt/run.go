@@ -281,10 +281,10 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 		}
 	}
 	if err := r.adoptLaterOffsets(ctx, node); err != nil {
-		return fmt.Errorf("adopting group offsets: %w", err)
+		return fmt.Errorf("importing group offsets: %w", err)
 	}
 	if err := errors.Join(r.adoptLaterShareStates(ctx, node), r.adoptLaterShareGroups(ctx, node)); err != nil {
-		return fmt.Errorf("adopting share group state: %w", err)
+		return fmt.Errorf("importing share group state: %w", err)
 	}
 	if _, err := node.Do(ctx, r.operation(r.topics)); err != nil {
 		return fmt.Errorf("registering the topics: %w", err)

@@ -187,7 +187,7 @@ func applyMetadata(fsys vfs.FS, file string, img *metadata.Image, limits Limits)
 			continue
 		}
 		if index != img.Index+1 {
-			return img, fmt.Errorf("entry %d follows entry %d", index, img.Index)
+			return img, fmt.Errorf("metadata log entries are not consecutive: entry %d follows entry %d", index, img.Index)
 		}
 		b, err := readBatch(f, &scanned{pos: walk.Position(), header: h}, limits.MaxBatchBytes)
 		if err != nil {

@@ -84,7 +84,7 @@ func decodeInternal(topic string, key, value []byte) *decoded {
 	switch topic {
 	case offsetsTopic, txnTopic:
 		if len(key) > maxTypedBytes || len(value) > maxTypedBytes {
-			return &decoded{kind: "record", err: fmt.Errorf("larger than the %s that are decoded", sizeText(maxTypedBytes))}
+			return &decoded{kind: "record", err: fmt.Errorf("exceeds the %s size limit for decoding", sizeText(maxTypedBytes))}
 		}
 		if len(key) < 2 {
 			return &decoded{kind: "record", err: fmt.Errorf("a key of %d bytes", len(key))}
@@ -107,7 +107,7 @@ func decodeControl(key, value []byte) *decoded {
 	}
 	d := &decoded{kind: fmt.Sprintf("control type %d", kind), value: object{}}
 	if len(value) > maxTypedBytes {
-		d.err = fmt.Errorf("larger than the %s that are decoded", sizeText(maxTypedBytes))
+		d.err = fmt.Errorf("exceeds the %s size limit for decoding", sizeText(maxTypedBytes))
 		return d
 	}
 	switch kind {

@@ -146,7 +146,7 @@ func closure(t Type, refs []Reference, bytes int) ([]Reference, error) {
 			}
 			bytes += len(k.text)
 			if bytes > MaxTotalBytes {
-				return nil, fmt.Errorf("%w: with its references it has more than %d bytes", ErrTooLarge, MaxTotalBytes)
+				return nil, fmt.Errorf("%w: the schema and its references exceed %d bytes", ErrTooLarge, MaxTotalBytes)
 			}
 		}
 		if next == len(all) {
