@@ -62,7 +62,12 @@ def use(config, what, topic, group):
             producer.purge()
     except KafkaException as e:
         errors.append(e.args[0])
-    return errors[0].name() if errors else "works"
+    return error_name(errors[0]) if errors else "works"
+
+
+def error_name(error):
+    """librdkafka reports an untrusted certificate as _TRANSPORT, not _SSL, if it arrives during the first handshake call."""
+    return "_SSL" if "certificate verify failed" in error.str() else error.name()
 
 
 cases = json.load(sys.stdin)
