@@ -155,12 +155,12 @@ func (s alteredSource) Read(ctx context.Context, r service.ReadRequest) (service
 
 func TestTakeDistrustsItsSource(t *testing.T) {
 	for want, alter := range map[string]func(*service.Response){
-		"reported 0 of 1 partitions": func(r *service.Response) { r.Extents = nil },
-		"metadata":                   func(r *service.Response) { r.Metadata = nil },
-		"no records from offset 0":   func(r *service.Response) { r.Batches = nil },
-		"wrong checksum":             func(r *service.Response) { r.Batches = bytes.ToUpper(r.Batches) },
-		"gave up after 12 attempts":  func(r *service.Response) { r.Start = 1 },
-		"on broker 3 is corrupt":     func(r *service.Response) { r.CorruptReplicas = []int32{3} },
+		"response has 0 partitions": func(r *service.Response) { r.Extents = nil },
+		"metadata":                  func(r *service.Response) { r.Metadata = nil },
+		"no records from offset 0":  func(r *service.Response) { r.Batches = nil },
+		"wrong checksum":            func(r *service.Response) { r.Batches = bytes.ToUpper(r.Batches) },
+		"gave up after 12 attempts": func(r *service.Response) { r.Start = 1 },
+		"on broker 3 is corrupt":    func(r *service.Response) { r.CorruptReplicas = []int32{3} },
 	} {
 		w := newWorld(t)
 		w.createTopic(metadata.ShareGroupStateTopic, nil)
