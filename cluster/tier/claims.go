@@ -69,7 +69,7 @@ func (m *Manager) mayDelete(ctx context.Context) (bool, error) {
 	if err == nil {
 		m.counts.claimFailure.clear()
 	} else if m.stopped.Err() == nil && m.counts.claimFailure.set(err) {
-		m.log.Warn("nothing is deleted from tiered storage for now", "error", err)
+		m.log.Warn("deletions from tiered storage are suspended", "error", err)
 	}
 	return err == nil && !time.Now().Before(m.claim.graceEnd), err
 }
