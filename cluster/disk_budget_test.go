@@ -171,7 +171,7 @@ func TestFullDisk_a_sync_is_tried_again(t *testing.T) {
 		time.Sleep(3 * replica.SyncRetryMillis * time.Millisecond)
 		synctest.Wait()
 		if got := contents(t, p); len(got) != 1 || len(told) != 0 {
-			t.Fatalf("before there was room: %v, %d answers", got, len(told))
+			t.Fatalf("before there was room: %v, %d responses", got, len(told))
 		}
 		if n.DiskStats().RefusedWrites == 0 {
 			t.Error("nobody is told of it")

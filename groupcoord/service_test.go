@@ -397,7 +397,7 @@ func TestDeleteGroups_CGRP_44_responds_in_request_order(t *testing.T) {
 		}
 		resp := call(w.DeleteGroups, r)
 		if len(resp.Groups) != 8 {
-			t.Fatalf("%d answers", len(resp.Groups))
+			t.Fatalf("%d responses", len(resp.Groups))
 		}
 		for i, g := range resp.Groups {
 			want := int16(0)

@@ -265,7 +265,7 @@ func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.
 						got++
 					}
 					if got > each || i%2 == 1 && got != each {
-						t.Errorf("round %d: client %d got %d answers", round, i, got)
+						t.Errorf("round %d: client %d got %d responses", round, i, got)
 					}
 				})
 			}

@@ -112,7 +112,7 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 		}
 		most := limits.normalized().queueMemory() / responseBytes
 		if n := responded.Load(); n > most+1 || n < most/2 {
-			t.Errorf("%d answers wait, the bound is %d", n, most)
+			t.Errorf("%d responses wait, the bound is %d", n, most)
 		}
 		for range conns {
 			answerEmpty(<-park.parked)

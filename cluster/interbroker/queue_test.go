@@ -137,7 +137,7 @@ func TestQueue_completes_each_query_once(t *testing.T) {
 	}
 	for i := range responses {
 		if n := responses[i].Load(); n != 1 {
-			t.Fatalf("question %d got %d answers", i, n)
+			t.Fatalf("request %d got %d responses", i, n)
 		}
 	}
 }
@@ -158,6 +158,6 @@ func BenchmarkQueue(b *testing.B) {
 		}
 	}
 	if responded != b.N*100 {
-		b.Fatalf("%d answers", responded)
+		b.Fatalf("%d responses", responded)
 	}
 }
