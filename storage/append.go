@@ -229,7 +229,8 @@ func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 			err = errors.New("wrong checksum")
 		}
 		if err != nil {
-			return AppendInfo{}, &AppendError{Err: ErrCorruptMessage, Message: fmt.Sprintf("batch for %s: %v", l.name, err),
+			return AppendInfo{}, &AppendError{Err: ErrCorruptMessage, Message: fmt.Sprintf("invalid batch in append to %s: %v",
+				l.name, err),
 				LogStartOffset: -1}
 		}
 		if n := len(headers); n > 0 && h.BaseOffset <= headers[n-1].LastOffset() {
@@ -246,7 +247,7 @@ func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 	}
 	if span := headers[len(headers)-1].LastOffset() - headers[0].BaseOffset; span > MaxRelativeOffset {
 		return AppendInfo{}, &AppendError{Err: ErrCorruptMessage, LogStartOffset: -1,
-			Message: fmt.Sprintf("batches for %s span %d offsets", l.name, span)}
+			Message: fmt.Sprintf("the batches in append to %s span %d offsets, more than a segment can hold", l.name, span)}
 	}
 	records = records[:len(records)-len(rest)]
 	l.mu.Lock()

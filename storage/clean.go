@@ -61,7 +61,7 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	defer close(ended)
 	l.cleaning.Store(&ended)
 	if l.Moving() {
-		return CleanResult{}, fmt.Errorf("%w: %v is being moved", ErrCleaningAborted, l.tp)
+		return CleanResult{}, fmt.Errorf("%w: %v is being moved to another data directory", ErrCleaningAborted, l.tp)
 	}
 	// A record may only be removed once the later record that replaces it is durable.
 	if err := l.SyncClosed(); err != nil {

@@ -13,7 +13,7 @@ import (
 
 // ErrStaleCopy means that the directory of an earlier copy can't be used. A new copy must be started in another
 // directory.
-var ErrStaleCopy = errors.New("the earlier copy can't be used")
+var ErrStaleCopy = errors.New("the existing future replica can't be reused")
 
 // Copy copies a log, its source, into another data directory (KIP-113, Kafka's ReplicaAlterLogDirsThread). The copy is
 // called the future log. It receives the source's batches, segment by segment, while clients continue to write to the

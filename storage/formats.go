@@ -192,7 +192,7 @@ func checkSnapshot(f vfs.File) (entries int64, err error) {
 		return 0, err
 	}
 	if size < snapshotHeaderSize || size > maxSnapshotFile {
-		return 0, fmt.Errorf("%w: %d bytes", errBadSnapshot, size)
+		return 0, fmt.Errorf("%w: invalid size of %d bytes", errBadSnapshot, size)
 	}
 	var header [snapshotHeaderSize]byte
 	if err := vfs.ReadFull(f, header[:], 0); err != nil {
@@ -200,11 +200,12 @@ func checkSnapshot(f vfs.File) (entries int64, err error) {
 	}
 	be := binary.BigEndian
 	if v := be.Uint16(header[:]); v != snapshotVersion {
-		return 0, fmt.Errorf("%w: version %d", errBadSnapshot, v)
+		return 0, fmt.Errorf("%w: unsupported version %d", errBadSnapshot, v)
 	}
 	n := int64(int32(be.Uint32(header[6:])))
 	if n < 0 || n*snapshotEntrySize != size-snapshotHeaderSize {
-		return 0, fmt.Errorf("%w: %d entries in %d bytes", errBadSnapshot, n, size-snapshotHeaderSize)
+		return 0, fmt.Errorf("%w: the header declares %d entries, but %d bytes follow", errBadSnapshot, n,
+			size-snapshotHeaderSize)
 	}
 	crc := crc32.Checksum(header[6:], castagnoli)
 	buf := make([]byte, min(snapshotBlock*snapshotEntrySize, n*snapshotEntrySize))
@@ -301,7 +302,7 @@ func ParseLeaderEpochs(b []byte) ([]EpochStart, error) {
 			return nil, fmt.Errorf("%w: %q", ErrBadCheckpoint, line)
 		}
 		if n := len(entries); n > 0 && (entries[n-1].Epoch >= int32(epoch) || entries[n-1].StartOffset > start) {
-			return nil, fmt.Errorf("%w: epochs don't increase at %q", ErrBadCheckpoint, line)
+			return nil, fmt.Errorf("%w: leader epochs don't increase at line %q", ErrBadCheckpoint, line)
 		}
 		entries = append(entries, EpochStart{Epoch: int32(epoch), StartOffset: start})
 	}

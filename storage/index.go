@@ -174,14 +174,14 @@ func (s *segment) readIndexes(size int64) ([]offsetEntry, []timeEntry, error) {
 		return nil, nil, err
 	}
 	if len(ob)%offsetEntrySize != 0 || len(tb)%timeEntrySize != 0 {
-		return nil, nil, fmt.Errorf("%w: torn entry in segment %d", errIndexCorrupt, s.base)
+		return nil, nil, fmt.Errorf("%w: incomplete entry in segment %d", errIndexCorrupt, s.base)
 	}
 	offsets := make([]offsetEntry, 0, len(ob)/offsetEntrySize)
 	last := offsetEntry{rel: -1, pos: 0}
 	for ; len(ob) > 0; ob = ob[offsetEntrySize:] {
 		e := decodeOffsetEntry(ob)
 		if e.rel <= last.rel || e.pos <= last.pos || int64(e.pos) >= size {
-			return nil, nil, fmt.Errorf("%w: offset entry %d of segment %d", errIndexCorrupt, len(offsets), s.base)
+			return nil, nil, fmt.Errorf("%w: invalid offset index entry %d in segment %d", errIndexCorrupt, len(offsets), s.base)
 		}
 		offsets, last = append(offsets, e), e
 	}
@@ -190,7 +190,7 @@ func (s *segment) readIndexes(size int64) ([]offsetEntry, []timeEntry, error) {
 	for ; len(tb) > 0; tb = tb[timeEntrySize:] {
 		e := decodeTimeEntry(tb)
 		if e.timestamp <= lastTime.timestamp || e.rel <= lastTime.rel {
-			return nil, nil, fmt.Errorf("%w: time entry %d of segment %d", errIndexCorrupt, len(times), s.base)
+			return nil, nil, fmt.Errorf("%w: invalid time index entry %d in segment %d", errIndexCorrupt, len(times), s.base)
 		}
 		times, lastTime = append(times, e), e
 	}
@@ -254,7 +254,7 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 			entry = timeEntrySize
 		}
 		if n%entry != 0 {
-			return nil, fmt.Errorf("%w: torn entry in segment %d", errIndexCorrupt, s.base)
+			return nil, fmt.Errorf("%w: incomplete entry in segment %d", errIndexCorrupt, s.base)
 		}
 		if n == 0 {
 			continue
@@ -266,14 +266,14 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 		if suffix == suffixIndex {
 			e := decodeOffsetEntry(b[:])
 			if e.rel < 0 || e.pos <= 0 || int64(e.pos) >= size {
-				return nil, fmt.Errorf("%w: last offset entry of segment %d", errIndexCorrupt, s.base)
+				return nil, fmt.Errorf("%w: invalid last offset index entry in segment %d", errIndexCorrupt, s.base)
 			}
 			x.offsets = int(n / entry)
 			continue
 		}
 		e := decodeTimeEntry(b[:])
 		if n > entry && e.timestamp <= 0 && e.rel == 0 { // preallocated zeros that were never truncated
-			return nil, fmt.Errorf("%w: last time entry of segment %d", errIndexCorrupt, s.base)
+			return nil, fmt.Errorf("%w: invalid last time index entry in segment %d", errIndexCorrupt, s.base)
 		}
 		x.times, x.lastTime = int(n/entry), e.timestamp
 		s.maxTime.CompareAndSwap(nil, &e)

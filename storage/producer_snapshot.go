@@ -76,11 +76,11 @@ func (p *producer) encode(b []byte) []byte {
 // as seen now, because a snapshot has only those that hadn't expired.
 func (s *producerState) decode(b []byte, end, now int64) error {
 	if len(b) < snapshotHeaderSize {
-		return fmt.Errorf("%w: %d bytes", errBadSnapshot, len(b))
+		return fmt.Errorf("%w: invalid size of %d bytes", errBadSnapshot, len(b))
 	}
 	be := binary.BigEndian
 	if v := be.Uint16(b); v != snapshotVersion {
-		return fmt.Errorf("%w: version %d", errBadSnapshot, v)
+		return fmt.Errorf("%w: unsupported version %d", errBadSnapshot, v)
 	}
 	if crc := crc32.Checksum(b[6:], castagnoli); crc != be.Uint32(b[2:]) {
 		return fmt.Errorf("%w: wrong checksum", errBadSnapshot)
@@ -88,7 +88,7 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 	n := int64(int32(be.Uint32(b[6:])))
 	b = b[snapshotHeaderSize:]
 	if n < 0 || n*snapshotEntrySize != int64(len(b)) {
-		return fmt.Errorf("%w: %d entries in %d bytes", errBadSnapshot, n, len(b))
+		return fmt.Errorf("%w: the header declares %d entries, but %d bytes follow", errBadSnapshot, n, len(b))
 	}
 	producers := map[int64]*producer{}
 	var inOrder []*producer

@@ -182,8 +182,8 @@ func (s *producerState) recordExpectedSequence(id int64, epoch int16, sequence i
 func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offset int64) error {
 	p := s.producers[h.ProducerID]
 	if r.Verified != nil && h.IsTransactional() && (p == nil || p.txnFirstOffset < 0) && !r.Verified.same(p.point()) {
-		return fmt.Errorf("%w: producer %d was verified before its last marker; record at offset %d in partition %v",
-			ErrStaleVerification, h.ProducerID, offset, s.tp)
+		return fmt.Errorf("%w: a transaction marker of producer %d was written after verification; rejecting the record at "+
+			"offset %d in partition %v", ErrStaleVerification, h.ProducerID, offset, s.tp)
 	}
 	if p == nil {
 		if h.IsControl() {
@@ -203,7 +203,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 				ErrOutOfOrderSequence, h.ProducerID, offset, s.tp, h.BaseSequence, e.sequence)
 		}
 		if h.IsTransactional() && s.atHardLimit(len(s.open)) {
-			return fmt.Errorf("%w: partition %v has %d", ErrTooManyProducers, s.tp, len(s.open))
+			return fmt.Errorf("%w: partition %v has %d open transactions", ErrTooManyProducers, s.tp, len(s.open))
 		}
 		return nil
 	}

@@ -42,9 +42,10 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 		case !ok:
 			bad = fmt.Errorf("%w: wrong checksum", ErrInvalidBatch)
 		case w.header.BaseOffset < next:
-			bad = fmt.Errorf("%w: offset %d after %d", ErrInvalidBatch, w.header.BaseOffset, next-1)
+			bad = fmt.Errorf("%w: base offset %d is not greater than the previous offset %d", ErrInvalidBatch,
+				w.header.BaseOffset, next-1)
 		case w.header.LastOffset()-s.base > MaxRelativeOffset:
-			bad = fmt.Errorf("%w: offset %d is too far from the segment's base", ErrInvalidBatch, w.header.LastOffset())
+			bad = fmt.Errorf("%w: offset %d is too far from the segment's base offset", ErrInvalidBatch, w.header.LastOffset())
 		}
 		if bad != nil {
 			w.err = bad

@@ -56,7 +56,7 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 		}
 		if notABatch(err) {
 			// Truncating here would drop the durable records that follow. That is left to the operator.
-			err = fmt.Errorf("%w: damage below the recovery point: %w", ErrCorruptMessage, err)
+			err = fmt.Errorf("%w: corruption below the recovery point: %w", ErrCorruptMessage, err)
 		}
 		return nil, fmt.Errorf("opening the log of %v in %s: %w", tp, dir, err)
 	}
@@ -191,7 +191,8 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	clean := o.CleanShutdown
 	if clean {
 		if err := l.findEnd(v); err != nil {
-			l.logger.Warn("the log's end isn't as a clean stop leaves it; recovering", "partition", l.name, "cause", err)
+			l.logger.Warn("the end of the log is invalid despite a clean shutdown; recovering the log", "partition", l.name,
+				"cause", err)
 			clean = false
 		} else {
 			recoveryPoint = v.leo
@@ -225,7 +226,8 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	v.start = max(o.LogStart, v.segments[0].base)
 	if v.start > v.leo {
 		// The log start is durable, but the records before it weren't. Their offsets must not be reused.
-		l.logger.Warn("the log ends before its start; it begins anew there", "partition", l.name, "end", v.leo, "start",
+		l.logger.Warn("log end offset is below the log start offset; resetting the log", "partition", l.name, "end", v.leo,
+			"start",
 			v.start)
 		l.view.Store(v)
 		if err := l.restart(v.start, o.NowMillis); err != nil {
@@ -356,7 +358,8 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		if !cut && !gap {
 			continue
 		}
-		l.logger.Warn("dropping segments behind a cut or missing end", "partition", l.name, "end", next, "segments",
+		l.logger.Warn("deleting the segments that follow a truncated or incomplete segment", "partition", l.name, "end",
+			next, "segments",
 			len(v.segments)-i-1,
 			"first", v.segments[i+1].base)
 		l.reportTruncation(Truncation{Segment: s.base, Position: s.size.Load(), Offset: next,
@@ -424,7 +427,7 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 		}
 		// If nothing in the log was durable, the file wasn't either, so its absence is normal.
 		if !missing || l.durable.Load() > v.segments[0].base {
-			l.logger.Warn("rebuilding the leader epochs from the log", "partition", l.name, "cause", err)
+			l.logger.Warn("rebuilding the leader epoch checkpoint from the log", "partition", l.name, "cause", err)
 		}
 		l.epochs.set(nil)
 		from = v.segments[0].base

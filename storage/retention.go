@@ -333,7 +333,7 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 		return err
 	}
 	if _, _, err := l.publishStart(offset, v.segments[0].base, 0); err != nil {
-		return l.fail("writing the log start", err)
+		return l.fail("writing the log start offset", err)
 	}
 	return nil
 }
@@ -364,7 +364,7 @@ func (l *Log) saveLogStart(offset int64) error {
 		}
 	}
 	if err != nil {
-		return l.fail("writing the log start", err)
+		return l.fail("writing the log start offset", err)
 	}
 	return l.writable()
 }

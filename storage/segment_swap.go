@@ -23,7 +23,7 @@ import (
 // has to end where the old ones did: the last batch of the old segments is always kept, empty if necessary.
 
 // errSegmentsGone means that segments were deleted or truncated while they were being cleaned.
-var errSegmentsGone = fmt.Errorf("%w: the log's segments changed", ErrCleaningAborted)
+var errSegmentsGone = fmt.Errorf("%w: segments were deleted or truncated during compaction", ErrCleaningAborted)
 
 var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 
@@ -60,10 +60,10 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, rewinds
 		return err
 	}
 	if err := l.fs.SyncDir(l.dir); err != nil {
-		return l.failStop("swapping a cleaned segment in", err)
+		return l.failStop("swapping in a cleaned segment", err)
 	}
 	if err := l.finishSwap(s, old, txns, now, at); err != nil {
-		return l.failStop("swapping a cleaned segment in", err)
+		return l.failStop("swapping in a cleaned segment", err)
 	}
 	return nil
 }

@@ -224,7 +224,7 @@ func (l *Log) epochsBefore(offset int64) (epochs []EpochStart) {
 func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 	last := v.floor(offset) - 1
 	if last < 0 || v.endOf(last) != offset {
-		return nil, fmt.Errorf("%w: no closed segment of %s ends at %d", ErrOffsetOutOfRange, l.name, offset)
+		return nil, fmt.Errorf("%w: no closed segment of %s ends at offset %d", ErrOffsetOutOfRange, l.name, offset)
 	}
 	l.mu.Lock()
 	rewound, dir, now := l.rewound.Load(), l.dir, l.nowMillis

@@ -93,7 +93,7 @@ func (l *Log) lowerOffsets(end int64) error {
 		return fmt.Errorf("writing the recovery point: %w", err)
 	}
 	if err := l.lowerFirstDirty(end); err != nil {
-		return fmt.Errorf("writing the cleaner's offset: %w", err)
+		return fmt.Errorf("writing the cleaner checkpoint: %w", err)
 	}
 	return nil
 }
@@ -272,7 +272,7 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 // there. The high watermark becomes offset.
 func (l *Log) Reset(offset int64) error {
 	if offset < 0 {
-		return fmt.Errorf("%w: %s can't start at %d", ErrOffsetOutOfRange, l.name, offset)
+		return fmt.Errorf("%w: can't reset %s to the negative offset %d", ErrOffsetOutOfRange, l.name, offset)
 	}
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -293,16 +293,16 @@ func (l *Log) restartLogged(offset int64) error {
 	defer l.startCeiling.Store(noCeiling)
 	defer l.startFloor.Store(0)
 	if err := l.saveResetOffset(offset); err != nil {
-		return l.fail("writing the log start", err)
+		return l.fail("writing the log start offset", err)
 	}
 	if err := l.lowerDurable(min(offset, l.view.Load().segments[0].base)); err != nil {
 		return l.fail("writing the recovery point", err)
 	}
 	if err := l.lowerFirstDirty(0); err != nil {
-		return l.fail("writing the cleaner's offset", err)
+		return l.fail("writing the cleaner checkpoint", err)
 	}
 	if err := l.restart(offset, l.nowMillis); err != nil {
-		return l.failStop("starting anew", err) // partially done, so fatal even if the cause is a lack of space
+		return l.failStop("resetting the log", err) // partially done, so fatal even if the cause is a lack of space
 	}
 	l.highWatermark.Store(offset)
 	l.needsTruncation = false

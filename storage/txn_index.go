@@ -55,10 +55,10 @@ func (s *segment) readTxns() ([]AbortedTxn, error) {
 		return nil, err
 	}
 	if size > maxTxnFile {
-		return nil, fmt.Errorf("%w: %d bytes in segment %d", errTxnIndexCorrupt, size, s.base)
+		return nil, fmt.Errorf("%w: its size of %d bytes in segment %d exceeds the limit", errTxnIndexCorrupt, size, s.base)
 	}
 	if size%txnEntrySize != 0 {
-		return nil, fmt.Errorf("%w: torn entry in segment %d", errTxnIndexCorrupt, s.base)
+		return nil, fmt.Errorf("%w: incomplete entry in segment %d", errTxnIndexCorrupt, s.base)
 	}
 	n := size / txnEntrySize
 	txns := make([]AbortedTxn, 0, min(n, txnBlock))
@@ -72,7 +72,7 @@ func (s *segment) readTxns() ([]AbortedTxn, error) {
 		for b := block; len(b) > 0; b = b[txnEntrySize:] {
 			t, version := DecodeTxnIndexEntry(b)
 			if version != 0 || t.LastOffset <= last || t.LastOffset < s.base || t.FirstOffset > t.LastOffset {
-				return nil, fmt.Errorf("%w: entry %d of segment %d", errTxnIndexCorrupt, len(txns), s.base)
+				return nil, fmt.Errorf("%w: invalid entry %d in segment %d", errTxnIndexCorrupt, len(txns), s.base)
 			}
 			txns, last = append(txns, t), t.LastOffset
 		}

@@ -105,11 +105,11 @@ func CheckStoredHeader(h *batch.Header, left int64, b []byte) error {
 	case allZero(b):
 		return ErrZeroedBatch
 	case h.Magic != batch.Magic:
-		return fmt.Errorf("%w: magic %d", ErrInvalidBatch, h.Magic)
+		return fmt.Errorf("%w: unsupported magic %d", ErrInvalidBatch, h.Magic)
 	case int64(h.Length) < batch.HeaderSize-batch.Overhead:
-		return fmt.Errorf("%w: length %d", ErrInvalidBatch, h.Length)
+		return fmt.Errorf("%w: length %d is too small for a batch header", ErrInvalidBatch, h.Length)
 	case h.BaseOffset < 0 || h.LastOffsetDelta < 0 || h.LastOffset() < h.BaseOffset:
-		return fmt.Errorf("%w: offsets %d to %d", ErrInvalidBatch, h.BaseOffset, h.LastOffset())
+		return fmt.Errorf("%w: invalid offset range %d to %d", ErrInvalidBatch, h.BaseOffset, h.LastOffset())
 	case int64(h.Size()) > left:
 		return ErrTornBatch
 	}

@@ -88,9 +88,10 @@ type Conn struct {
 
 // Reasons for closing a connection.
 var (
-	errIdle               = errors.New("idle for longer than connections.max.idle.ms")
-	errSlowFrame          = errors.New("timed out reading a request")
-	errStalledFrame       = errors.New("an incomplete request stalled while others were waiting for its memory")
+	errIdle         = errors.New("idle for longer than connections.max.idle.ms")
+	errSlowFrame    = errors.New("timed out reading a request")
+	errStalledFrame = errors.New("the client stopped sending in the middle of a request while other connections " +
+		"were waiting for memory")
 	errSlowPeer           = errors.New("timed out writing a response: the client isn't reading")
 	errShutdown           = errors.New("the server is shutting down")
 	errConnectionClosed   = errors.New("the connection is closed")

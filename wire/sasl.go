@@ -152,7 +152,7 @@ func (l *saslSession) handshake(r *Request) {
 	m := l.sasl.Mechanism(req.Mechanism)
 	if m == nil {
 		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
-		l.fail(r, resp, fmt.Errorf("%w %.64q, the listener has %s", errMechanism, req.Mechanism,
+		l.fail(r, resp, fmt.Errorf("%w %.64q, the listener supports %s", errMechanism, req.Mechanism,
 			strings.Join(l.sasl.Names(), ", ")))
 		return
 	}

@@ -247,7 +247,7 @@ func TestDisk_theirs_is_adopted_LOG_17(t *testing.T) {
 				t.Errorf("the broker ended with %d: %s", code, b.Output())
 			}
 			sameTree(t, "Kafka's directory after work on ours", treeOf(t, k.data()), before)
-			if out, err = b.Command(t, adopt...); err != nil || !strings.Contains(out, "is here already") {
+			if out, err = b.Command(t, adopt...); err != nil || !strings.Contains(out, "already imported") {
 				t.Errorf("adopting again: %v\n%s", err, out)
 			}
 		})

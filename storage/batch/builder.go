@@ -109,7 +109,7 @@ func (b *Builder) Build() []byte {
 		}
 	}
 	if len(out) > math.MaxInt32 {
-		panic("batch: larger than 2 GiB")
+		panic("batch: the batch is larger than 2 GiB")
 	}
 	h.Length = int32(len(out) - Overhead)
 	h.AppendTo(out[:0])
@@ -147,10 +147,10 @@ func EndTxnMarker(timestampMillis, producerID int64, producerEpoch int16, kind C
 // ParseControl reads the kind of a control record from its key.
 func ParseControl(key []byte) (ControlType, error) {
 	if len(key) < controlKeySize {
-		return 0, malformed("a control record's key has %d bytes", len(key))
+		return 0, malformed("the control record key has only %d bytes", len(key))
 	}
 	if v := int16(binary.BigEndian.Uint16(key)); v < 0 {
-		return 0, malformed("a control record's key has version %d", v)
+		return 0, malformed("the control record key has the invalid version %d", v)
 	}
 	return ControlType(binary.BigEndian.Uint16(key[2:])), nil
 }
@@ -158,10 +158,10 @@ func ParseControl(key []byte) (ControlType, error) {
 // ParseEndTxnValue reads the coordinator epoch from the value of a ControlAbort or ControlCommit record.
 func ParseEndTxnValue(value []byte) (coordinatorEpoch int32, err error) {
 	if len(value) < endTxnValueSize {
-		return 0, malformed("an end marker's value has %d bytes", len(value))
+		return 0, malformed("the end transaction marker has only %d bytes", len(value))
 	}
 	if v := int16(binary.BigEndian.Uint16(value)); v < 0 {
-		return 0, malformed("an end marker's value has version %d", v)
+		return 0, malformed("the end transaction marker has the invalid version %d", v)
 	}
 	return int32(binary.BigEndian.Uint32(value[2:])), nil
 }

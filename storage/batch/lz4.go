@@ -41,7 +41,7 @@ const (
 var (
 	errLZ4Frame    = errors.New("invalid or unsupported lz4 frame")
 	errLZ4Checksum = errors.New("checksum mismatch")
-	errLZ4Block    = errors.New("block larger than the frame's maximum")
+	errLZ4Block    = errors.New("lz4 block exceeds the frame's maximum block size")
 )
 
 func (r *lz4Reader) reset(src []byte) error {

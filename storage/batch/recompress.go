@@ -88,7 +88,7 @@ func (w *rewriter) begin(st *recordStream, size int, timestamp int64) (io.Writer
 	delta := timestamp - w.base
 	total := 1 + sizeVarint64(delta) + sizeVarint32(w.next) + size
 	if total > DefaultMaxDecompressedBytes {
-		return nil, fmt.Errorf("%w: a record of %d bytes", ErrTooLarge, total)
+		return nil, fmt.Errorf("%w: a record of %d bytes exceeds the decompression limit", ErrTooLarge, total)
 	}
 	p := appendVarint32(st.prefix[:0], int32(total))
 	p = append(p, 0)

@@ -27,7 +27,7 @@ func (m *Manager) warnAboutMissingLogs() {
 	if len(names) > 0 {
 		slices.Sort(names)
 		m.cfg.Logger.Warn("partition directories with records have disappeared since the last shutdown; unless other "+
-			"brokers have replicas, they restart empty at offset 0",
+			"brokers have replicas, these partitions are re-created empty at offset 0",
 			"count", len(names), "partitions", names[:min(len(names), maxReportedPartitions)])
 	}
 }

@@ -64,7 +64,7 @@ func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
 	ml := m.logs[tp]
 	switch {
 	case m.closed || ml == nil || ml.log == nil:
-		return fmt.Errorf("%w: %v isn't open", storage.ErrClosed, tp)
+		return fmt.Errorf("%w: partition %v isn't open", storage.ErrClosed, tp)
 	case ml.dir.err != nil:
 		return ml.dir.err
 	case ml.dir == d || m.moves[tp] != nil:

@@ -53,7 +53,7 @@ func (m *Manager) rename(tp storage.TopicPartition, d *dataDir) error {
 	if err := m.cfg.FS.Rename(was, is); err != nil {
 		return fmt.Errorf("%w: renaming %v to -stray: %w", storage.ErrStorage, tp, err)
 	}
-	m.cfg.Logger.Warn("renamed a stray partition directory", "was", was, "is", is)
+	m.cfg.Logger.Warn("renamed a stray partition directory", "from", was, "to", is)
 	// The partition's offsets are removed from the checkpoint files at the next write, at the latest before a partition
 	// with the same name is created.
 	delete(d.stored, tp)

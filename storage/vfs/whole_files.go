@@ -43,7 +43,7 @@ func ReadFull(f File, b []byte, off int64) error {
 	case n == len(b):
 		return nil
 	case err == nil || errors.Is(err, io.EOF):
-		return fmt.Errorf("%w: %s at %d", ErrShortRead, f.Name(), off)
+		return fmt.Errorf("%w: reading %s at position %d", ErrShortRead, f.Name(), off)
 	default:
 		return err
 	}

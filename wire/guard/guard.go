@@ -43,11 +43,11 @@ const (
 
 // Reasons for rejecting a body. The errors of Check wrap one of them.
 var (
-	errShort     = errors.New("the body is truncated")
+	errShort     = errors.New("the request body is truncated")
 	errNull      = errors.New("null in a field that is not nullable")
 	errTooMany   = errors.New("too many array elements or tagged fields")
-	errTooLong   = errors.New("a string of more than 32767 bytes")
-	errTooCostly = errors.New("the decoded body would need too much memory")
+	errTooLong   = errors.New("a string is longer than 32767 bytes")
+	errTooCostly = errors.New("the decoded request would need too much memory")
 	errTagSize   = errors.New("a tagged field's declared size does not match its contents")
 	errNoSchema  = errors.New("no schema for this request")
 )

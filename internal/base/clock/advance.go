@@ -36,8 +36,8 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	c.mu.Lock()
 	if s := c.shift.Load(); d > maxAhead || s != nil && s.wall > maxAhead-d || c.Elapsed() > maxElapsed-d {
 		c.mu.Unlock()
-		return Due{}, fmt.Errorf("%w: %v is too far; the limit is 100 years ahead, and 290 years across all resets",
-			ErrMove, d)
+		return Due{}, fmt.Errorf("%w: %v is too large; the clock can be at most 100 years ahead, and advance by 290 years "+
+			"in total across resets", ErrMove, d)
 	}
 	c.stop()
 	c.advancing, c.due = true, Due{}

@@ -91,7 +91,7 @@ func TestRun_takes_records_ids_epochs_and_groups(t *testing.T) {
 		if err != nil || !inv.Clean || inv.RecoveryPoints[storage.TopicPartition{Topic: "orders"}] != 25 {
 			t.Errorf("our directory: %+v, %v", inv, err)
 		}
-		if _, out, err = adoptAll(t, fsys, nil); err != nil || strings.Count(out, "is here already") != 5 {
+		if _, out, err = adoptAll(t, fsys, nil); err != nil || strings.Count(out, "already imported") != 5 {
 			t.Errorf("again: %v\n%s", err, out)
 		}
 	}
@@ -130,7 +130,7 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 		{"the same directory", nil, from("/ours"), "is also the target data directory"},
 		{"a running Kafka", nil, func(o *Options) {
 			o.LockSource = func(string) (io.Closer, error) { return nil, ErrRunning }
-		}, "a running broker uses it"},
+		}, "in use by a running broker"},
 		{"our broker runs", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, fsys.MkdirAll("/ours"))
 			if _, err := fsys.Lock("/ours/.lock"); err != nil {
@@ -159,7 +159,7 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 			}
 		}, nil, "has the id of the topic 'other'"},
 		{"a partition twice", func(t *testing.T, fsys vfs.FS) { second(t, fsys, "orders", "") }, from("/kafka", "/second"),
-			"unknown which is newer"},
+			"the newer copy cannot be determined"},
 		{"a partition missing", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, fsys.RemoveAll("/kafka/orders-0"))
 		}, nil, "partition 0 is in none of the directories"},
@@ -170,14 +170,14 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 		}, nil, "message format 1"},
 		{"a setting that there isn't", nil, func(o *Options) {
 			o.TopicSettings.Given = map[string]map[string]string{"orders": {"no.such": "1"}}
-		}, `no topic setting "no.such"`},
+		}, `unknown topic config "no.such"`},
 		{"a setting of a topic that isn't taken", nil, func(o *Options) {
 			o.TopicSettings.Given = map[string]map[string]string{"other": {"retention.ms": "1"}}
-		}, `"other" is not among the adopted topics`},
+		}, `"other" is not among the imported topics`},
 		{"nothing to take", nil, func(o *Options) {
 			o.Topics, o.NoGroups, o.NoTransactions = regexp.MustCompile("^none$"),
 				true, true
-		}, "contain no topic to adopt"},
+		}, "contain no topic to import"},
 		{"a damaged log start", func(t *testing.T, fsys vfs.FS) {
 			put(t, fsys, "/kafka/log-start-offset-checkpoint", []byte("0\n7\nx"))
 		}, nil, "malformed checkpoint"},
@@ -269,11 +269,11 @@ func TestRun_an_open_transaction_is_told(t *testing.T) {
 	k.stop(true)
 	_, out, err := adoptAll(t, fsys.Clone(), nil)
 	if err != nil || !strings.Contains(out,
-		"tx-0 has an open transaction of producer ID 9 starting at offset 2: its producer ends it") {
+		"tx-0 has an open transaction of producer ID 9 starting at offset 2: it stays open until") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	_, out, err = adoptAll(t, fsys, func(o *Options) { o.NoTransactions = true })
-	if err != nil || !strings.Contains(out, "starting at offset 2: its transactional ID is not adopted") {
+	if err != nil || !strings.Contains(out, "starting at offset 2: its transactional ID is not imported") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -345,7 +345,7 @@ func TestRun_offsets_of_topics_that_come_later_are_kept(t *testing.T) {
 	}
 	_, out, err := adoptAll(t, fsys, only("orders"))
 	if err != nil || !strings.Contains(out,
-		"groups have offsets in 2 topics that are not adopted: elsewhere, payments") {
+		"groups have offsets in 2 topics that are not imported: elsewhere, payments") {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	img := ourImage(t, fsys)

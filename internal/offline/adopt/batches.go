@@ -46,7 +46,7 @@ func walkBatches(fsys vfs.FS, name string, fn func(f vfs.File, at *storage.Batch
 	err = batches.Err()
 	if errors.Is(err, storage.ErrTornBatch) || errors.Is(err, storage.ErrZeroedBatch) ||
 		errors.Is(err, storage.ErrInvalidBatch) {
-		return fmt.Errorf("%w at %d of %s: %w", errIncompleteBatch, batches.Position(), name, err)
+		return fmt.Errorf("%w at position %d of %s: %w", errIncompleteBatch, batches.Position(), name, err)
 	}
 	return err
 }
@@ -57,14 +57,15 @@ func eachBatch(fsys vfs.FS, name string, fn func(h batch.Header, b []byte) error
 	return walkBatches(fsys, name, func(f vfs.File, at *storage.Batches) error {
 		h := at.Header()
 		if h.Size() > maxBatchBytes {
-			return fmt.Errorf("%w at %d of %s: it has %d bytes", errIncompleteBatch, at.Position(), name, h.Size())
+			return fmt.Errorf("%w at position %d of %s: its declared size of %d bytes is too large", errIncompleteBatch,
+				at.Position(), name, h.Size())
 		}
 		b = slices.Grow(b[:0], h.Size())[:h.Size()]
 		if err := readAt(f, b, at.Position()); err != nil {
 			return err
 		}
 		if !batch.ValidCRC(b) {
-			return fmt.Errorf("%w at %d of %s: checksum mismatch", errIncompleteBatch, at.Position(), name)
+			return fmt.Errorf("%w at position %d of %s: checksum mismatch", errIncompleteBatch, at.Position(), name)
 		}
 		return fn(h, b)
 	})
@@ -92,7 +93,7 @@ func readAt(f vfs.File, b []byte, at int64) error {
 		if err == nil || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
-		return fmt.Errorf("%s at %d: %w", f.Name(), at, err)
+		return fmt.Errorf("reading %s at position %d: %w", f.Name(), at, err)
 	}
 	return nil
 }

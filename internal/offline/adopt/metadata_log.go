@@ -177,7 +177,7 @@ func (r *metadataReplay) batch(h batch.Header, b []byte, from int64) error {
 		}
 		decoded, err := decodeMetadataRecord(record.Value)
 		if err != nil {
-			return fmt.Errorf("offset %d: %w", h.BaseOffset+int64(i), err)
+			return fmt.Errorf("metadata record at offset %d: %w", h.BaseOffset+int64(i), err)
 		}
 		switch decoded.kind {
 		case kindBeginTxn:

@@ -132,12 +132,12 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 		r.name = d.string()
 	}
 	if !d.Ok() {
-		return r, fmt.Errorf("%w: kind %d: %w", errBadMetadata, r.kind, errShort)
+		return r, fmt.Errorf("%w: record type %d: %w", errBadMetadata, r.kind, errShort)
 	}
 	return r, nil
 }
 
-var errShort = errors.New("it is truncated")
+var errShort = errors.New("the record is truncated")
 
 // decoder reads Kafka's compact encodings. After its first error, everything that it reads is zero.
 type decoder struct{ kbin.Reader }

@@ -58,7 +58,7 @@ type openTxn struct {
 
 func (p *partition) sourceDir() string { return p.from.dir + "/" + partitionName(p.tp) }
 
-var errNothing = errors.New("from: the directories contain no topic to adopt")
+var errNothing = errors.New("from: the directories contain no topic to import")
 
 // makePlan decides what to adopt, and collects all errors that would prevent it.
 func (r *run) makePlan() error {
@@ -75,7 +75,7 @@ func (r *run) makePlan() error {
 	}
 	for name := range r.o.TopicSettings.Given {
 		if !slices.ContainsFunc(r.topics, func(t *topic) bool { return t.name == name }) {
-			return fmt.Errorf("topic-config: topic %q is not among the adopted topics", name)
+			return fmt.Errorf("topic-config: topic %q is not among the imported topics", name)
 		}
 	}
 	if err := r.checkTiered(); err != nil {
@@ -140,7 +140,7 @@ func (r *run) chooseTopics() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		if found[name] == nil {
-			r.note("%s is skipped: it is not in Kafka's metadata, so it was deleted", name)
+			r.note("%s is skipped: it is not in Kafka's metadata, which means that it was deleted", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
@@ -173,7 +173,7 @@ func (r *run) choosePartitions() error {
 			count = int32(len(known.partitions))
 		}
 		if count > metadata.MaxPartitionsPerCluster {
-			return fmt.Errorf("topic %s would have %d partitions; this broker supports %d", t.name, count,
+			return fmt.Errorf("topic %s would have %d partitions; this broker supports at most %d", t.name, count,
 				metadata.MaxPartitionsPerCluster)
 		}
 		var missing []string
@@ -198,8 +198,8 @@ func (r *run) choosePartitions() error {
 		}
 		if len(missing) > 0 && !r.o.MissingEmpty {
 			return fmt.Errorf(
-				"topic %s has %d partitions, and partition %s is in none of the directories. Pass the others with --from, "+
-					"omit the topic with --topic, or pass --missing-as-empty",
+				"topic %s has %d partitions, and partition %s is in none of the directories. Pass the remaining log directories "+
+					"with --from, omit the topic with --topic, or pass --missing-as-empty",
 				t.name, count, strings.Join(missing, ", "))
 		}
 		if len(missing) > 0 {
@@ -233,13 +233,13 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 		return nil
 	case 1:
 	default:
-		return fmt.Errorf("partition %v is in %s and in %s: it is unknown which is newer. Pass only one of them", p.tp,
-			has[0].dir, has[1].dir)
+		return fmt.Errorf("partition %v is in both %s and %s, and the newer copy cannot be determined. "+
+			"Pass only one of them", p.tp, has[0].dir, has[1].dir)
 	}
 	p.from = has[0]
 	if known != nil && p.from.NodeID >= 0 && !known.complete(p.from.NodeID) {
-		r.note("%v: node %d, whose directory this is, was not in the ISR %v, so records may be missing", p.tp, p.from.NodeID,
-			known.isr)
+		r.note("%v: the source directory belongs to node %d, which was not in the ISR %v, so records may be missing", p.tp,
+			p.from.NodeID, known.isr)
 	}
 	return nil
 }
@@ -304,7 +304,8 @@ func (r *run) checkConflicts() error {
 			}
 			if r.stagedFrom(is.Dir, p.tp) == "" {
 				errs = append(errs, fmt.Errorf(
-					"%s/%v exists but is not in the metadata. Start the broker once, which renames it to -stray", is.Dir, p.tp))
+					"%s/%v exists but is not in the metadata. Start the broker once, so that it renames the directory with the "+
+						"suffix -stray", is.Dir, p.tp))
 				continue
 			}
 			p.inPlace, p.dir = true, is.Dir
@@ -315,7 +316,7 @@ func (r *run) checkConflicts() error {
 
 func (r *run) conflict(t *topic, err error) error {
 	if t.name == metadata.ConsumerOffsetsTopic && r.image.Topic(t.name) != nil {
-		return fmt.Errorf("%w (--no-groups skips Kafka's groups, --no-transactions its transactional IDs)", err)
+		return fmt.Errorf("%w (--no-groups skips Kafka's groups, and --no-transactions skips its transactional IDs)", err)
 	}
 	return err
 }

@@ -17,9 +17,10 @@ func (r *run) printPlan() {
 			s.state())
 	}
 	if r.metadata != nil {
-		r.printf("settings and leader epochs: from Kafka's metadata log in %s\n", r.metadataDir)
+		r.printf("configs and leader epochs: from Kafka's metadata log in %s\n", r.metadataDir)
 	} else {
-		r.printf("settings: as given; none of the directories has Kafka's metadata log (__cluster_metadata-0)\n")
+		r.printf("configs: only those given on the command line; none of the directories has Kafka's metadata log " +
+			"(__cluster_metadata-0)\n")
 	}
 	how := "copied"
 	if r.o.Link {
@@ -27,7 +28,7 @@ func (r *run) printPlan() {
 	}
 	r.printf("to %v, %s\n", r.o.DataDirs, how)
 	w := tabwriter.NewWriter(r.o.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "TOPIC\tID\tPARTITIONS\tSIZE\tSETTINGS")
+	fmt.Fprintln(w, "TOPIC\tID\tPARTITIONS\tSIZE\tCONFIGS")
 	for _, t := range r.topics {
 		bytes := int64(0)
 		for _, p := range t.partitions {
@@ -41,7 +42,7 @@ func (r *run) printPlan() {
 			state += key + "=" + t.configs[key]
 		}
 		if t.registered {
-			state = "is here already, nothing to do"
+			state = "already imported, nothing to do"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", t.name, storage.FormatID(t.id), len(t.partitions), progress.Bytes(bytes),
 			state)
@@ -61,18 +62,18 @@ const maxNamed = 20
 func (r *run) printSummary() {
 	for _, p := range r.partitions() {
 		for _, txn := range p.log.openTxns {
-			ends := "its producer ends it, or it is aborted when it times out"
+			ends := "it stays open until its producer commits or aborts it, or it times out"
 			if r.o.NoTransactions {
 				ends =
-					"its transactional ID is not adopted, so it blocks read_committed consumers until kafka-transactions aborts it"
+					"its transactional ID is not imported, so it blocks read_committed consumers until kafka-transactions aborts it"
 			}
 			r.printf("note: %v has an open transaction of producer ID %d starting at offset %d: %s\n", p.tp, txn.producerID,
 				txn.firstOffset, ends)
 		}
 	}
 	if len(r.expected) > 0 {
-		r.printf("note: groups have offsets in %d topics that are not adopted: %s. They are kept for a later run.\n",
-			len(r.expected), joinNames(slices.Sorted(maps.Keys(r.expected))))
+		r.printf("note: groups have offsets in %d topics that are not imported: %s. "+
+			"These offsets are kept for a later run.\n", len(r.expected), joinNames(slices.Sorted(maps.Keys(r.expected))))
 	}
 	r.printf("adopted: %d topics, %d partitions, %s (%s of it linked)\n", r.summary.Topics, r.summary.Partitions,
 		progress.Bytes(r.summary.Bytes), progress.Bytes(r.summary.Linked))

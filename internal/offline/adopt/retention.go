@@ -64,8 +64,9 @@ func (r *run) preserveRetention() error {
 	}
 	if len(names) > 0 {
 		r.note(
-			"Kafka kept records longer than this broker would (log.retention.*): %s. They are kept until you set "+
-				"retention.ms. To keep Kafka's value, pass its server.properties with --config", joinNames(names))
+			"Kafka kept records longer than this broker's default retention (log.retention.*) in: %s. These topics keep "+
+				"their records until you set retention.ms. To use Kafka's retention, pass its server.properties with --config",
+			joinNames(names))
 	}
 	return nil
 }

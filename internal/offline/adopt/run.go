@@ -144,7 +144,8 @@ func (r *run) checkTargetDirs() error {
 			return fmt.Errorf("data-dir: %w", err)
 		}
 		if !begun {
-			return fmt.Errorf("data-dir: %s is a Kafka directory. Use a new directory or one of kbroker's", k.Dir)
+			return fmt.Errorf("data-dir: %s is a Kafka directory. Use a new directory or an existing kbroker data directory",
+				k.Dir)
 		}
 	}
 	if err := r.checkDirectoriesMatch(); err != nil {
@@ -295,7 +296,7 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 			return fmt.Errorf("%v cannot be opened in its new directory: %w", p.tp, err)
 		}
 		if end := is.LogEndOffset(); p.from != nil && end != p.log.end {
-			return fmt.Errorf("%v ends at offset %d in its new directory, instead of %d", p.tp, end, p.log.end)
+			return fmt.Errorf("%v has the log end offset %d in its new directory, expected %d", p.tp, end, p.log.end)
 		}
 	}
 	return nil
@@ -319,10 +320,10 @@ func (r *run) adoptClusterConfigs(ctx context.Context, node *cluster.Node) error
 			}
 			result, err := node.Do(ctx, op.ValidatedLocally(node.Image(), r.o.Static))
 			if err != nil {
-				return fmt.Errorf("adopting %s=%s: %w", key, value, err)
+				return fmt.Errorf("importing the cluster config %s=%s: %w", key, value, err)
 			}
 			if refusals, ok := result.([]*metadata.APIError); ok && len(refusals) == 1 && refusals[0] != nil {
-				r.printf("note: the cluster setting %s=%s is not adopted: %s\n", key, value, refusals[0].Error())
+				r.printf("note: the cluster config %s=%s is not imported: %s\n", key, value, refusals[0].Error())
 			}
 		}
 	}

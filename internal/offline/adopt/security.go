@@ -122,15 +122,15 @@ func (r *run) noteSecurity() {
 	}
 	s := &r.metadata.kafkaSecurity
 	if n := len(s.acls) + len(s.quotas) + len(s.scrams); n > 0 {
-		what := "adopted"
+		what := "imported"
 		if !r.fresh {
-			what = "not adopted, because the data directory already has topics"
+			what = "not imported, because the data directory already has topics"
 		}
 		r.printf("note: %s: %d ACLs, quotas of %d entities, %d SCRAM credentials\n", what, len(s.acls), len(s.quotas),
 			len(s.scrams))
 	}
 	if len(s.tokens) > 0 {
-		r.printf("note: not adopted: %d delegation tokens\n", len(s.tokens))
+		r.printf("note: not imported: %d delegation tokens\n", len(s.tokens))
 	}
 }
 
@@ -177,11 +177,11 @@ func (r *run) adoptScramCredentials(ctx context.Context, node *cluster.Node) err
 		}
 		result, err := node.Do(ctx, op)
 		if err != nil {
-			return fmt.Errorf("adopting SCRAM credentials: %w", err)
+			return fmt.Errorf("importing SCRAM credentials: %w", err)
 		}
 		for _, u := range result.([]metadata.ScramResult) {
 			if u.Refusal != nil {
-				r.printf("note: the SCRAM credential of %s is not adopted: %s\n", u.User, u.Refusal.Error())
+				r.printf("note: the SCRAM credential of %s is not imported: %s\n", u.User, u.Refusal.Error())
 			}
 		}
 	}
@@ -196,12 +196,12 @@ func (r *run) applyEntries(ctx context.Context, node *cluster.Node, op metadata.
 	name func(row int) string) error {
 	result, err := node.Do(ctx, op)
 	if err != nil {
-		return fmt.Errorf("adopting %s and others: %w", name(0), err)
+		return fmt.Errorf("importing %s and the following entries: %w", name(0), err)
 	}
 	refusals, _ := result.([]*metadata.APIError)
 	for i, refusal := range refusals {
 		if refusal != nil {
-			r.printf("note: %s is not adopted: %s\n", name(i), refusal.Error())
+			r.printf("note: %s is not imported: %s\n", name(i), refusal.Error())
 		}
 	}
 	return nil

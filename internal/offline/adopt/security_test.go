@@ -31,7 +31,7 @@ func TestRun_takes_ACLs_users_and_quotas(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if says := "adopted: 3 ACLs, quotas of 2 entities, 1 SCRAM credentials\n"; !strings.Contains(out, says) {
+	if says := "imported: 3 ACLs, quotas of 2 entities, 1 SCRAM credentials\n"; !strings.Contains(out, says) {
 		t.Errorf("the plan doesn't say %q:\n%s", says, out)
 	}
 	img := ourImage(t, fsys)

@@ -37,7 +37,7 @@ func (r *run) chooseConfigs(t *topic) error {
 	t.tiered = strings.EqualFold(strings.TrimSpace(theirs["remote.storage.enable"]), "true")
 	for key, value := range theirs {
 		if why := unsupportedConfig(key, value); why != "" {
-			r.note("%s: %s=%s is not adopted: %s", t.name, key, value, why)
+			r.note("%s: %s=%s is not imported: %s", t.name, key, value, why)
 			continue
 		}
 		t.configs[key] = value
@@ -45,7 +45,7 @@ func (r *run) chooseConfigs(t *topic) error {
 	for key, value := range r.o.TopicSettings.Given[t.name] {
 		k, known := config.Lookup(config.Topic, key)
 		if !known {
-			return fmt.Errorf("topic-config: %s: there is no topic setting %q", t.name, key)
+			return fmt.Errorf("topic-config: %s: unknown topic config %q", t.name, key)
 		}
 		if err := k.Check(value); err != nil {
 			return fmt.Errorf("topic-config: %s: %w", t.name, err)
@@ -59,7 +59,7 @@ func (r *run) chooseConfigs(t *topic) error {
 func unsupportedConfig(key, value string) string {
 	k, known := config.Lookup(config.Topic, key)
 	if !known {
-		return "it is not a known setting"
+		return "unknown config"
 	}
 	if err := k.Check(value); err != nil {
 		return err.Error()
@@ -81,14 +81,14 @@ func (r *run) printUnknownSettings() {
 	if len(names) == 0 {
 		return
 	}
-	r.printf("note: Kafka's settings of %d topics are unknown: %s\n", len(names), joinNames(names))
+	r.printf("note: the Kafka configs of %d topics are unknown: %s\n", len(names), joinNames(names))
 	r.printf(
 		"      None of their records is deleted or compacted until you set retention.ms, retention.bytes and cleanup.policy " +
 			"(kafka-configs --alter).\n")
 	r.printf(
-		"      To adopt Kafka's settings, also pass its metadata.log.dir with --from, or pass --topic-config a " +
-			"file with what\n" +
-			"      kafka-configs --describe --entity-type topics prints.\n")
+		"      To import Kafka's configs, also pass its metadata.log.dir with --from, or give --topic-config a " +
+			"file with the output of\n" +
+			"      kafka-configs --describe --entity-type topics\n")
 }
 
 // joinNames joins at most maxNamed names.

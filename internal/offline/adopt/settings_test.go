@@ -33,8 +33,8 @@ func TestRun_without_Kafkas_metadata_nothing_is_deleted(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for _, says := range []string{"settings of 2 topics are unknown: logs, orders\n",
-		"changelog: made.up=1 is not adopted"} {
+	for _, says := range []string{"configs of 2 topics are unknown: logs, orders\n",
+		"changelog: made.up=1 is not imported"} {
 		if !strings.Contains(out, says) {
 			t.Errorf("the plan doesn't say %q:\n%s", says, out)
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrRunning reports that a running broker uses a data directory.
-var ErrRunning = errors.New("a running broker uses it; stop it first")
+var ErrRunning = errors.New("the directory is in use by a running broker; stop the broker first")
 
 // source is one of Kafka's data directories.
 type source struct {
@@ -59,7 +59,8 @@ func (r *run) openSources() error {
 		if r.clusterID == "" {
 			r.clusterID = s.ClusterID
 		} else if s.ClusterID != "" && s.ClusterID != r.clusterID {
-			return fmt.Errorf("from: %s belongs to cluster %s, another one to %s", dir, s.ClusterID, r.clusterID)
+			return fmt.Errorf("from: %s belongs to cluster %s, but another source directory belongs to cluster %s", dir,
+				s.ClusterID, r.clusterID)
 		}
 		metadata, err := readMetadata(r.o.FS, dir)
 		if err != nil {

@@ -268,8 +268,8 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	}
 	if point := p.from.recoveryPoint(p.tp); p.log.end < point && !r.o.AcceptLoss {
 		return fmt.Errorf(
-			"%w: Kafka had synced it up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for details. "+
-				"Pass --accept-loss to adopt the valid part, or omit the topic with --topic",
+			"%w: Kafka had flushed the log up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for "+
+				"details. Pass --accept-loss to import the valid part, or omit the topic with --topic",
 			storage.ErrCorruptMessage, point, p.log.end)
 	}
 	if now, err := readPartitionFiles(fsys, p.sourceDir()); err != nil || now.fingerprint != p.sourceFiles.fingerprint {

@@ -13,7 +13,7 @@ import (
 const remoteMetadataTopic = "__remote_log_metadata"
 
 // errTiered reports that some records are only in Kafka's remote storage.
-var errTiered = errors.New("some records are only in tiered storage, which adopt cannot read")
+var errTiered = errors.New("some records are only in tiered storage, which 'kbroker adopt' cannot read")
 
 // checkTiered rejects a plan that would leave records behind in tiered storage, unless the loss is accepted.
 func (r *run) checkTiered() error {
@@ -37,10 +37,10 @@ func (r *run) checkTiered() error {
 	case len(remote) == 0:
 	case !r.o.AcceptLoss:
 		return fmt.Errorf("%w: %s. Start Kafka and migrate with 'kbroker follow', which also copies remote records, "+
-			"or pass --accept-loss to leave them behind", errTiered, joinNames(remote))
+			"or pass --accept-loss to import without them", errTiered, joinNames(remote))
 	default:
 		for _, offsets := range remote {
-			r.note("%s are only in tiered storage and are left behind", offsets)
+			r.note("%s are only in tiered storage and are not imported", offsets)
 		}
 	}
 	return nil

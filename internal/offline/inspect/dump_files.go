@@ -26,7 +26,7 @@ func (d *fileDump) entries(size int, fn func(i int64, b []byte) error) error {
 		return d.bad(r.pos, r.err.Error())
 	}
 	if rest := d.size % int64(size); rest != 0 {
-		return d.bad(d.size-rest, fmt.Sprintf("torn entry of %d bytes", rest))
+		return d.bad(d.size-rest, fmt.Sprintf("incomplete entry of %d bytes", rest))
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (d *fileDump) txnIndex() error {
 		problem := ""
 		switch {
 		case version != 0:
-			problem = fmt.Sprintf("entry %d has version %d", i, version)
+			problem = fmt.Sprintf("entry %d has the unsupported version %d", i, version)
 		case t.LastOffset <= last || t.FirstOffset > t.LastOffset:
 			problem = fmt.Sprintf("entry %d is out of order", i)
 		}
@@ -200,7 +200,8 @@ func (d *fileDump) metadataCheckpoint(index uint64) error {
 		return d.bad(-1, err.Error())
 	}
 	if img.Index != index {
-		if err := d.bad(-1, fmt.Sprintf("the snapshot declares %d as its last entry", img.Index)); err != nil {
+		if err := d.bad(-1, fmt.Sprintf("the snapshot's last entry, %d, doesn't match its file name",
+			img.Index)); err != nil {
 			return err
 		}
 	}

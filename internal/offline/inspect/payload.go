@@ -87,7 +87,7 @@ func decodeInternal(topic string, key, value []byte) *decoded {
 			return &decoded{kind: "record", err: fmt.Errorf("exceeds the %s size limit for decoding", sizeText(maxTypedBytes))}
 		}
 		if len(key) < 2 {
-			return &decoded{kind: "record", err: fmt.Errorf("a key of %d bytes", len(key))}
+			return &decoded{kind: "record", err: fmt.Errorf("the key has only %d bytes", len(key))}
 		}
 		if topic == txnTopic {
 			return decodeTxn(key, value)
@@ -239,7 +239,7 @@ func decodeOffsets(key, value []byte) *decoded {
 	}
 	name, fields := groupKey(kind)
 	if name == "" {
-		return &decoded{kind: fmt.Sprintf("record of kind %d", kind), err: fmt.Errorf("unknown kind")}
+		return &decoded{kind: fmt.Sprintf("record of type %d", kind), err: fmt.Errorf("unknown kind")}
 	}
 	d := &decoded{kind: name}
 	d.err = schema.ReadKey(key, schema.FieldsFunc(func(c *schema.Codec) {
@@ -389,7 +389,7 @@ func skipTags(r *kbin.Reader) {
 func decodeTxn(key, value []byte) *decoded {
 	d := &decoded{kind: "transaction"}
 	if kind := int16(binary.BigEndian.Uint16(key)); kind != schema.KindTxnMetadata {
-		d.kind, d.err = fmt.Sprintf("record of kind %d", kind), fmt.Errorf("unknown kind")
+		d.kind, d.err = fmt.Sprintf("record of type %d", kind), fmt.Errorf("unknown kind")
 		return d
 	}
 	var k kmsg.TxnMetadataKey

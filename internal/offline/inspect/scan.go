@@ -81,9 +81,10 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 			b.badCRC = true
 			b.bad = fmt.Errorf("%w: wrong checksum", storage.ErrInvalidBatch)
 		case h.BaseOffset < s.next:
-			b.bad = fmt.Errorf("%w: offset %d where at least %d is expected", storage.ErrInvalidBatch, h.BaseOffset, s.next)
+			b.bad = fmt.Errorf("%w: base offset is %d, expected at least %d", storage.ErrInvalidBatch, h.BaseOffset, s.next)
 		case s.base >= 0 && h.LastOffset()-s.base > storage.MaxRelativeOffset:
-			b.bad = fmt.Errorf("%w: offset %d is too far from the segment's base", storage.ErrInvalidBatch, h.LastOffset())
+			b.bad = fmt.Errorf("%w: offset %d is too far from the segment's base offset", storage.ErrInvalidBatch,
+				h.LastOffset())
 		}
 		if b.bad == nil {
 			s.next = h.NextOffset()
@@ -161,7 +162,8 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 			return s.size, "no valid batch: too much corruption to search further", nil
 		}
 		if from-pos > maxResyncBytes {
-			return s.size, fmt.Sprintf("no valid batch within %s; the rest wasn't read", sizeText(maxResyncBytes)), nil
+			return s.size, fmt.Sprintf("no valid batch within %s; the rest of the file wasn't read", sizeText(maxResyncBytes)),
+				nil
 		}
 		b := buf[:min(int64(len(buf)), s.size-from)]
 		if n, err := s.file.ReadAt(b, from); n < len(b) {
@@ -228,7 +230,7 @@ func readBatch(f vfs.File, b *scanned, most int) ([]byte, error) {
 	}
 	buf := make([]byte, b.size())
 	if n, err := f.ReadAt(buf, b.pos); n < len(buf) {
-		return nil, fmt.Errorf("%d of %d bytes could be read: %w", n, len(buf), err)
+		return nil, fmt.Errorf("only %d of %d bytes could be read: %w", n, len(buf), err)
 	}
 	return buf, nil
 }

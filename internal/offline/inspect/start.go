@@ -91,7 +91,7 @@ func (p *partition) reportTruncation(c storage.Truncation) error {
 	}
 	if c.Segments > 0 {
 		return p.reportFile(name, s, "start-drops", c.Position, c.Offset,
-			"startup would drop the %d segments after this one: the log would end at offset %d", c.Segments, c.Offset)
+			"startup would delete the %d segments after this one: the log would end at offset %d", c.Segments, c.Offset)
 	}
 	return p.reportFile(name, s, "start-cuts", c.Position, c.Offset,
 		"startup would truncate %d bytes (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)

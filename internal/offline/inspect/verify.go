@@ -160,7 +160,7 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 		switch {
 		case f.suffix == "-future":
 			if err := v.foundIn(p, Note, "future-folder",
-				"a future replica of an unfinished move; startup resumes or removes it"); err != nil {
+				"a future replica of an unfinished move between data directories; startup resumes or removes it"); err != nil {
 				return err
 			}
 			continue
@@ -221,7 +221,7 @@ func (v *verifier) missing(dir string, seen map[storage.TopicPartition]bool) err
 		f := Finding{Severity: Corruption, Code: "folder-missing", Partition: tp.String(), File: path.Join(dir, tp.String()),
 			Position: -1, Offset: point,
 			Message: fmt.Sprintf(
-				"the directory is missing, but the partition was durable up to offset %d; startup re-creates it empty", point)}
+				"the directory is missing, but the partition was flushed up to offset %d; startup re-creates it empty", point)}
 		if v.dir.image == nil {
 			f.Severity, f.Message = Note, fmt.Sprintf("the directory is missing, but %s lists the partition up to offset %d",
 				dirs.RecoveryPointCheckpoint, point)
@@ -279,8 +279,8 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 	}{
 		{dirs.RecoveryPointCheckpoint, &d.recoveryPoints, "startup after a crash recovers every log from its beginning"},
 		{dirs.LogStartCheckpoint, &d.logStarts,
-			"records that DeleteRecords removed, but whose segments remain, come back"},
-		{dirs.HighWatermarkCheckpoint, &d.highWatermarks, "startup uses each log's end offset"},
+			"records removed by DeleteRecords become readable again if their segments still exist"},
+		{dirs.HighWatermarkCheckpoint, &d.highWatermarks, "startup uses each log's end offset as its high watermark"},
 		{dirs.CleanerCheckpoint, &d.cleaned, "compaction restarts from the beginning"},
 	} {
 		if !present[c.name] {
@@ -309,7 +309,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 		}
 		if d.image != nil && d.meta.ClusterID != "" && d.image.ClusterID != "" && d.image.ClusterID != d.meta.ClusterID {
 			if err := tell(string(dirs.FileMeta), Corruption, "cluster-id",
-				"it belongs to cluster %s, but the metadata to %s; startup rejects it",
+				"the directory belongs to cluster %s, but the metadata belongs to cluster %s; startup rejects the directory",
 				d.meta.ClusterID, d.image.ClusterID); err != nil {
 				return err
 			}

@@ -100,7 +100,7 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 		}
 		x.files = append(x.files, f)
 		if rest := n % int64(c.entry); rest != 0 {
-			if err := x.report(c.kind, x.severity(), n-rest, "a torn entry of %d bytes; the file is rebuilt from the log",
+			if err := x.report(c.kind, x.severity(), n-rest, "an incomplete entry of %d bytes; the file is rebuilt from the log",
 				rest); err != nil {
 				return x, err
 			}
@@ -204,7 +204,8 @@ func (x *indexes) compareOffsets(b *scanned) error {
 	rel := b.header.LastOffset() - x.base
 	if e.RelativeOffset <= x.lastOffset.RelativeOffset || e.Position <= x.lastOffset.Position ||
 		int64(e.Position) != b.pos || int64(e.RelativeOffset) != rel {
-		err := x.abandon(storage.FileIndex, &x.offsets, "offset %d at %d points to no batch that ends there",
+		err := x.abandon(storage.FileIndex, &x.offsets,
+			"for offset %d points to position %d, where no batch has that last offset",
 			x.base+int64(e.RelativeOffset), e.Position)
 		x.offset = nil
 		return err
@@ -223,19 +224,20 @@ func (x *indexes) compareTimes(b *scanned) error {
 	case e == nil:
 		return nil
 	case e.RelativeOffset <= x.lastTime.RelativeOffset || e.TimestampMillis <= x.lastTime.TimestampMillis:
-		problem = fmt.Sprintf("timestamp %d of offset %d is out of order", e.TimestampMillis, x.base+int64(e.RelativeOffset))
+		problem = fmt.Sprintf("with timestamp %d and offset %d is out of order", e.TimestampMillis,
+			x.base+int64(e.RelativeOffset))
 	case int64(e.RelativeOffset) < h.BaseOffset-x.base:
-		problem = fmt.Sprintf("timestamp %d of offset %d: no batch has that offset", e.TimestampMillis,
+		problem = fmt.Sprintf("with timestamp %d and offset %d is invalid: no batch has that offset", e.TimestampMillis,
 			x.base+int64(e.RelativeOffset))
 	case int64(e.RelativeOffset) > last:
 		x.largest = max(x.largest, h.MaxTimestamp)
 		return nil
 	case x.largest > e.TimestampMillis:
-		problem = fmt.Sprintf("timestamp %d of offset %d: there is a larger one, %d, before it", e.TimestampMillis,
-			x.base+int64(e.RelativeOffset), x.largest)
+		problem = fmt.Sprintf("with timestamp %d and offset %d is invalid: an earlier batch has the larger timestamp %d",
+			e.TimestampMillis, x.base+int64(e.RelativeOffset), x.largest)
 	case h.MaxTimestamp != e.TimestampMillis:
-		problem = fmt.Sprintf("timestamp %d of offset %d: the batch there has %d", e.TimestampMillis,
-			x.base+int64(e.RelativeOffset), h.MaxTimestamp)
+		problem = fmt.Sprintf("with timestamp %d and offset %d is invalid: that batch has the max timestamp %d",
+			e.TimestampMillis, x.base+int64(e.RelativeOffset), h.MaxTimestamp)
 	}
 	x.largest = max(x.largest, h.MaxTimestamp)
 	if problem != "" {
@@ -288,9 +290,8 @@ func (x *indexes) compareAborted(b *scanned) error {
 		}
 	}
 	return x.p.reportFile(storage.SegmentFileName(x.base, storage.FileTxnIndex), s, "txnindex-missing", -1, h.LastOffset(),
-		"producer %d aborted offsets %d to %d, but the index has no entry: read_committed consumers get these records",
-		ended.producer,
-		ended.first, ended.last)
+		"producer %d aborted offsets %d to %d, but the transaction index has no entry for them: read_committed consumers "+
+			"receive these records", ended.producer, ended.first, ended.last)
 }
 
 // end reports entries after the last batch, and indexes that couldn't be read to their end.
@@ -299,13 +300,13 @@ func (x *indexes) end() error {
 		return nil
 	}
 	if e := x.offset; e != nil {
-		if err := x.abandon(storage.FileIndex, &x.offsets, "offset %d at %d is beyond the log end offset",
+		if err := x.abandon(storage.FileIndex, &x.offsets, "for offset %d at position %d is beyond the log end offset",
 			x.base+int64(e.RelativeOffset), e.Position); err != nil {
 			return err
 		}
 	}
 	if e := x.time; e != nil {
-		if err := x.abandon(storage.FileTimeIndex, &x.times, "timestamp %d of offset %d is beyond the log end offset",
+		if err := x.abandon(storage.FileTimeIndex, &x.times, "with timestamp %d and offset %d is beyond the log end offset",
 			e.TimestampMillis, x.base+int64(e.RelativeOffset)); err != nil {
 			return err
 		}
@@ -315,7 +316,7 @@ func (x *indexes) end() error {
 		r    *entryReader
 	}{{storage.FileIndex, x.offsets}, {storage.FileTimeIndex, x.times}, {storage.FileTxnIndex, x.aborted}} {
 		if c.r != nil && c.r.err != nil {
-			if err := x.report(c.kind, Repairable, c.r.pos, "the rest can't be read: %v", c.r.err); err != nil {
+			if err := x.report(c.kind, Repairable, c.r.pos, "the rest of the file can't be read: %v", c.r.err); err != nil {
 				return err
 			}
 		}

@@ -102,7 +102,7 @@ func (p *partition) list(entries []fs.DirEntry) error {
 		switch {
 		case e.IsDir():
 			if err := p.reportFile(e.Name(), Note, "foreign-folder", -1, -1,
-				"a directory inside a partition directory"); err != nil {
+				"unexpected subdirectory in a partition directory"); err != nil {
 				return err
 			}
 			continue
@@ -144,7 +144,7 @@ func (p *partition) list(entries []fs.DirEntry) error {
 	if len(p.segments) == 0 && !p.report.Running {
 		if p.recoveryPoint > 0 && p.recoveryPoint > p.logStart {
 			return p.reportFile("", Corruption, "log-missing", -1, p.recoveryPoint,
-				"there is no .log file, but the partition was durable up to offset %d; startup re-creates it empty",
+				"there is no .log file, but the partition was flushed up to offset %d; startup re-creates it empty",
 				p.recoveryPoint)
 		}
 		return p.reportFile("", Note, "empty-folder", -1, -1, "there is no .log file; startup creates one")
@@ -171,7 +171,7 @@ func (p *partition) checkMetadataCheckpoint(name string) error {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return p.reportFile(name, Corruption, "metadata-checkpoint", -1, -1,
-			"%v; startup uses an older one if the log reaches back to it", err)
+			"%v; startup uses an older snapshot if the log has all entries after it", err)
 	}
 	return nil
 }
@@ -207,7 +207,7 @@ func (p *partition) identity() error {
 			"the partition isn't in the metadata; startup renames the directory to -stray")
 	case id != (storage.TopicID{}) && t.ID != metadata.TopicID(id):
 		return p.reportFile("", s, "other-topic", -1, -1,
-			"it belongs to topic ID %s, but the metadata has %s; startup renames the directory to -stray",
+			"the directory belongs to topic ID %s, but the metadata has %s; startup renames the directory to -stray",
 			storage.FormatID(id), storage.FormatID(storage.TopicID(t.ID)))
 	}
 	return nil
@@ -307,7 +307,7 @@ func (p *partition) readSegment(i int) error {
 		if p.ctx.Err() != nil || errors.As(err, new(*foundError)) {
 			return err
 		}
-		return p.reportFile(name, Corruption, "unreadable", -1, p.next, "the rest can't be read: %v", err)
+		return p.reportFile(name, Corruption, "unreadable", -1, p.next, "the rest of the file can't be read: %v", err)
 	}
 	p.next = scan.next
 	return x.end()
@@ -337,7 +337,7 @@ func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, s
 	}
 	how := ""
 	if b.resume < size {
-		how = fmt.Sprintf("; the next valid batch is at %d (%s)", b.resume, b.how)
+		how = fmt.Sprintf("; the next valid batch is at position %d (%s)", b.resume, b.how)
 	} else if b.resume > b.pos {
 		how = fmt.Sprintf("; the search found %s", b.how)
 	}
@@ -348,8 +348,8 @@ func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, s
 func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) error {
 	h := &b.header
 	if h.LeaderEpoch >= 0 && h.LeaderEpoch < p.epoch {
-		if err := p.reportFile(name, Corruption, "epoch-falls", b.pos, h.BaseOffset, "leader epoch %d follows %d",
-			h.LeaderEpoch, p.epoch); err != nil {
+		if err := p.reportFile(name, Corruption, "epoch-falls", b.pos, h.BaseOffset,
+			"the leader epoch decreases: %d follows %d", h.LeaderEpoch, p.epoch); err != nil {
 			return err
 		}
 	}
@@ -358,7 +358,8 @@ func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) 
 		if at := epochOf(p.epochs, max(h.BaseOffset, p.logStart)); at != h.LeaderEpoch {
 			file := string(storage.FileLeaderEpochs)
 			if err := p.reportFile(file, p.auxiliarySeverity(h.LastOffset(), active), "leader-epochs", -1, h.BaseOffset,
-				"it has epoch %d for offset %d, but the log has %d", at, h.BaseOffset, h.LeaderEpoch); err != nil {
+				"the file has leader epoch %d for offset %d, but the batch has leader epoch %d", at, h.BaseOffset,
+				h.LeaderEpoch); err != nil {
 				return err
 			}
 		}
@@ -443,14 +444,14 @@ func (p *partition) checkEnds() error {
 	}
 	d := p.dataDirState()
 	if point, ok := d.recoveryPoints[p.tp]; ok && point > p.next && !p.corrupt {
-		if err := p.reportFile("", Corruption, "short", -1, p.next, "the log ends at offset %d, but was durable up to %d",
+		if err := p.reportFile("", Corruption, "short", -1, p.next, "the log ends at offset %d, but was flushed up to %d",
 			p.next, point); err != nil {
 			return err
 		}
 	}
 	if p.hasLogStart && p.logStart > p.next {
 		if err := p.reportFile("", Repairable, "log-start", -1, p.logStart,
-			"the log ends at offset %d, before its start offset %d; startup resets it to the start offset",
+			"the log ends at offset %d, below the log start offset %d; startup resets the log to the log start offset",
 			p.next, p.logStart); err != nil {
 			return err
 		}
@@ -496,7 +497,7 @@ func (p *partition) checkSnapshots() error {
 		}
 		switch {
 		case err != nil:
-			if err := p.reportFile(name, s, "snapshot", -1, offset, "%v; startup uses an older one or reads the log",
+			if err := p.reportFile(name, s, "snapshot", -1, offset, "%v; startup uses an older snapshot or replays the log",
 				err); err != nil {
 				return err
 			}
@@ -505,8 +506,8 @@ func (p *partition) checkSnapshots() error {
 				return err
 			}
 		case offset > p.next && !p.report.Running:
-			if err := p.reportFile(name, s, "snapshot", -1, offset, "it is beyond the log end offset %d; startup removes it",
-				p.next); err != nil {
+			if err := p.reportFile(name, s, "snapshot", -1, offset,
+				"the snapshot is beyond the log end offset %d; startup removes it", p.next); err != nil {
 				return err
 			}
 		}
