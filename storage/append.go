@@ -23,10 +23,10 @@ func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 // written with one system call.
 func (l *Log) AppendBatches(rs []LeaderAppend, done []Appended) {
 	cfg := l.cfg.Load()
-	var few [MaxBatchesPerAppend]accepted // on the stack
+	var few [MaxBatchesPerAppend]validatedBatch // on the stack
 	batches := few[:len(rs)]
 	for i := range rs {
-		done[i] = Appended{Err: l.accept(&rs[i], cfg, &batches[i])}
+		done[i] = Appended{Err: l.validateBatch(&rs[i], cfg, &batches[i])}
 	}
 	l.mu.Lock()
 	grown := false
@@ -75,9 +75,9 @@ func (l *Log) recordRejectedBatch(origin Origin, h *batch.Header) {
 	}
 }
 
-// prepare does everything that can fail before a batch is written: it rolls the segment if that is due, and reserves
+// prepareAppend does everything that can fail before a batch is written: it rolls the segment if that is due, and reserves
 // memory for index entries.
-func (l *Log) prepare(cfg *LogConfig, now, timestamp, firstOffset, lastOffset int64, size int) error {
+func (l *Log) prepareAppend(cfg *LogConfig, now, timestamp, firstOffset, lastOffset int64, size int) error {
 	l.nowMillis = max(l.nowMillis, now)
 	if err := l.repairBeforeAppend(); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (l *Log) write(parts [][]byte) error {
 	}
 	defer h.unref()
 	s.dirty.Store(true)
-	l.writeAhead(s, h, parts)
+	l.writeZeroPadding(s, h, parts)
 	n, err := vfs.WriteParts(h.log, parts, v.size)
 	if err == nil {
 		return nil
@@ -137,9 +137,9 @@ func (l *Log) write(parts [][]byte) error {
 	return err
 }
 
-// commit adds a batch, which was written at position pos of the active segment, to the indexes, the producer state
+// applyBatch adds a batch, which was written at position pos of the active segment, to the indexes, the producer state
 // and the leader epochs. It can't fail.
-func (l *Log) commit(now int64, h *batch.Header, m *marker, pos int64, interval int) {
+func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, interval int) {
 	s := l.view.Load().active()
 	s.indexBatch(h.LastOffset(), indexedTime(h), pos, h.Size(), interval)
 	if pos == 0 {
@@ -164,7 +164,7 @@ func (l *Log) publish(v *view, leo int64, written int) {
 	*next = view{segments: v.segments, start: v.start, leo: leo, size: v.size + int64(written), closed: v.closed}
 	l.view.Store(next)
 	v.active().size.Store(v.size + int64(written))
-	l.home.Load().bytes.Add(int64(written))
+	l.dataDir.Load().bytes.Add(int64(written))
 }
 
 // appendError converts err to an AppendError. Kafka returns the real log start offset for batches that the log itself
@@ -274,7 +274,7 @@ func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header
 			Message: fmt.Sprintf("Unexpected offset in append to %s: first offset %d is less than the next offset %d", l.name,
 				first, v.leo)}
 	}
-	if err := l.prepare(cfg, now, latest, first, last, len(records)); err != nil {
+	if err := l.prepareAppend(cfg, now, latest, first, last, len(records)); err != nil {
 		return AppendInfo{}, err
 	}
 	if err := l.write([][]byte{records}); err != nil {
@@ -290,7 +290,7 @@ func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header
 				m = &parsed
 			}
 		}
-		l.commit(now, h, m, v.size+pos, cfg.IndexIntervalBytes)
+		l.applyBatch(now, h, m, v.size+pos, cfg.IndexIntervalBytes)
 		pos += int64(h.Size())
 	}
 	l.publish(v, last+1, len(records))

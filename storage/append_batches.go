@@ -11,15 +11,15 @@ import (
 // requests in flight.
 const MaxBatchesPerAppend = 5
 
-// accepted is a batch that has passed the checks that don't depend on producer state.
-type accepted struct {
+// validatedBatch is a batch that has passed the checks that don't depend on producer state.
+type validatedBatch struct {
 	batch.Header
 	bytes  []byte
 	marker *marker
 }
 
-// accept validates a batch.
-func (l *Log) accept(r *LeaderAppend, cfg *LogConfig, out *accepted) error {
+// validateBatch validates a batch.
+func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch) error {
 	valid, err := batch.Validate(r.Batch, batch.Rules{
 		Partition:                l.name,
 		CompactedTopic:           cfg.Compact,
@@ -59,7 +59,7 @@ func (l *Log) accept(r *LeaderAppend, cfg *LogConfig, out *accepted) error {
 // continues reports whether b can skip the producer state check because it directly follows a, which has passed it.
 // That is the case if neither has a producer ID, or if both have the same producer and state, and consecutive sequence
 // numbers.
-func (b *accepted) continues(a *accepted) bool {
+func (b *validatedBatch) continues(a *validatedBatch) bool {
 	if b.ProducerID != a.ProducerID || b.ProducerEpoch != a.ProducerEpoch || b.IsControl() || a.IsControl() ||
 		b.IsTransactional() != a.IsTransactional() {
 		return false
@@ -69,9 +69,9 @@ func (b *accepted) continues(a *accepted) bool {
 
 // appendRun appends the first batch in one write with all following batches that are consecutive and fit into the
 // segment. It returns the number of batches whose results it has set. The caller holds mu.
-func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []accepted, done []Appended) int {
+func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatch, done []Appended) int {
 	held.Check(&l.mu)
-	info, err := l.prepareFor(r, cfg, &batches[0])
+	info, err := l.prepareLeaderAppend(r, cfg, &batches[0])
 	if err != nil || info.Duplicate {
 		done[0] = Appended{info, err}
 		return 1
@@ -101,16 +101,16 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []accepted, don
 	pos := v.size
 	for i := range run {
 		b := &run[i]
-		l.commit(r.NowMillis, &b.Header, b.marker, pos, cfg.IndexIntervalBytes)
+		l.applyBatch(r.NowMillis, &b.Header, b.marker, pos, cfg.IndexIntervalBytes)
 		pos += int64(len(b.bytes))
 	}
 	l.publish(l.view.Load(), next, size)
 	return len(run)
 }
 
-// prepareFor checks whether a batch may be appended, and performs all other steps that can fail before the write. For a
+// prepareLeaderAppend checks whether a batch may be appended, and performs all other steps that can fail before the write. For a
 // duplicate, it returns the final result.
-func (l *Log) prepareFor(r *LeaderAppend, cfg *LogConfig, b *accepted) (AppendInfo, error) {
+func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedBatch) (AppendInfo, error) {
 	if err := l.writable(); err != nil {
 		return AppendInfo{}, err
 	}
@@ -133,7 +133,7 @@ func (l *Log) prepareFor(r *LeaderAppend, cfg *LogConfig, b *accepted) (AppendIn
 		info.LogAppendTimeMillis = r.NowMillis
 	}
 	last := v.leo + int64(b.LastOffsetDelta)
-	if err := l.prepare(cfg, r.NowMillis, b.MaxTimestamp, v.leo, last, len(b.bytes)); err != nil {
+	if err := l.prepareAppend(cfg, r.NowMillis, b.MaxTimestamp, v.leo, last, len(b.bytes)); err != nil {
 		l.recordRejectedBatch(r.Origin, &b.Header)
 		return AppendInfo{}, err
 	}
@@ -141,7 +141,7 @@ func (l *Log) prepareFor(r *LeaderAppend, cfg *LogConfig, b *accepted) (AppendIn
 }
 
 // runLength returns how many of the batches one write appends. v is the view before it.
-func (l *Log) runLength(v *view, cfg *LogConfig, now int64, batches []accepted, done []Appended) int {
+func (l *Log) runLength(v *view, cfg *LogConfig, now int64, batches []validatedBatch, done []Appended) int {
 	if v.size == 0 { // the first batch's timestamp determines when the segment is rolled
 		return 1
 	}

@@ -193,7 +193,7 @@ func TestLog_concurrent_readers(t *testing.T) {
 	cfg.RetentionBytes = 20_000
 	cfg.FileDeleteDelayMillis = 0
 	fsys := testDirFS(t)
-	l := openTest(t, fsys, cfg, OpenOptions{Home: homeWith(fsys, NewFileCache(3, 100))})
+	l := openTest(t, fsys, cfg, OpenOptions{DataDir: dataDirWith(fsys, NewFileCache(3, 100))})
 	const n = 3000
 	var wg sync.WaitGroup
 	done := make(chan struct{})
@@ -260,7 +260,7 @@ func ignoreRange(err error) error {
 func TestFileCache_bounds_open_files(t *testing.T) {
 	cache := NewFileCache(4, 100)
 	fsys := testDirFS(t)
-	l := openTest(t, fsys, testConfig(), OpenOptions{Home: homeWith(fsys, cache)})
+	l := openTest(t, fsys, testConfig(), OpenOptions{DataDir: dataDirWith(fsys, cache)})
 	workload(t, l)
 	testkit.Check(t, l.Sync())
 	for range 3 {
@@ -284,7 +284,7 @@ func TestFileCache_bounds_files_with_unsynced_bytes(t *testing.T) {
 	for i := range 9 {
 		tp := TopicPartition{Topic: "t", Partition: int32(i)}
 		l, err := OpenLog(fsys, fmt.Sprintf("/data/t-%d", i), tp, testID, testConfig(),
-			OpenOptions{NowMillis: testNow, Home: homeWith(fsys, cache)})
+			OpenOptions{NowMillis: testNow, DataDir: dataDirWith(fsys, cache)})
 		testkit.Check(t, err)
 		logs = append(logs, l)
 	}
@@ -342,7 +342,7 @@ func TestLog_on_the_operating_systems_files(t *testing.T) {
 }
 
 // The result of a read with atLeastOne, which may exceed maxBytes, must not be reused for a read without it.
-func TestRead_FETCH_05_at_least_one_is_each_reads_own(t *testing.T) {
+func TestRead_FETCH_05_at_least_one_applies_per_read(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	mustAppend(t, l, produce{size: 100})
 	mustAppend(t, l, produce{size: 100})

@@ -19,8 +19,8 @@ type batchReader struct {
 	batch  []byte
 	header batch.Header
 	err    error
-	// pace is called with the number of bytes before each read. An error from it stops the reader.
-	pace func(bytes int) error
+	// throttle is called with the number of bytes before each read. An error from it stops the reader.
+	throttle func(bytes int) error
 
 	buf    []byte // grows if a batch is larger, until the next call of start
 	size   int    // normal size of buf
@@ -76,7 +76,7 @@ func (r *batchReader) fill(n int, left int64) bool {
 	}
 	have := copy(buf, r.data)
 	want := int(min(int64(len(buf)-have), r.end-r.readAt))
-	if r.err = r.pace(want); r.err != nil {
+	if r.err = r.throttle(want); r.err != nil {
 		return false
 	}
 	if err := vfs.ReadFull(r.file, buf[have:have+want], r.readAt); err != nil {

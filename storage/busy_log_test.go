@@ -257,7 +257,7 @@ func (b *busyLog) read() error {
 
 // closeFiles closes all files that aren't in use.
 func (b *busyLog) closeFiles() {
-	cache := b.l.home.Load().files
+	cache := b.l.dataDir.Load().files
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	for range 2 {

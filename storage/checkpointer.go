@@ -39,7 +39,7 @@ func (l *Log) OffsetsToSave() Offsets {
 	if ceiling != noCeiling {
 		start = min(start, ceiling)
 	}
-	if start > l.firstNamed.Load() {
+	if start > l.durableFirstBase.Load() {
 		o.LogStart = start
 	}
 	return o

@@ -67,12 +67,12 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	if err := l.SyncClosed(); err != nil {
 		return CleanResult{}, err
 	}
-	c := cleaning{log: l, now: r.NowMillis, pace: r.Throttle}
+	c := cleaning{log: l, now: r.NowMillis, throttle: r.Throttle}
 	c.cfg = l.cfg.Load()
 	size := cmp.Or(r.BufferBytes, defaultCleanBuffer)
 	c.reader.size = max(size, minCleanBuffer)
 	c.out = make([]byte, 0, c.reader.size)
-	c.reader.pace = c.step
+	c.reader.throttle = c.beforeIO
 	c.filter = recordFilter{cfg: c.cfg, now: r.NowMillis, keys: r.Keys}
 	err := c.run()
 	c.result.RecordsRead, c.result.RecordsKept = c.filter.recordsRead, c.filter.recordsKept
@@ -91,31 +91,31 @@ func (l *Log) CompactionReach() int64 {
 
 // cleaning is one run of Clean.
 type cleaning struct {
-	log     *Log
-	cfg     *LogConfig
-	now     int64
-	pace    func(bytes int) (more bool, err error)
-	rewinds int64
-	reader  batchReader
-	out     []byte
-	filter  recordFilter
-	result  CleanResult
+	log           *Log
+	cfg           *LogConfig
+	now           int64
+	throttle      func(bytes int) (more bool, err error)
+	truncationSeq int64
+	reader        batchReader
+	out           []byte
+	filter        recordFilter
+	result        CleanResult
 }
 
-// step is called before each read and write. It returns an error if the cleaning must be aborted.
-func (c *cleaning) step(bytes int) error {
+// beforeIO is called before each read and write. It returns an error if the cleaning must be aborted.
+func (c *cleaning) beforeIO(bytes int) error {
 	l := c.log
 	for {
 		if l.shutDown.Load() {
 			return ErrCleaningAborted
 		}
-		if l.rewound.Load() != c.rewinds || l.Moving() {
+		if l.truncationSeq.Load() != c.truncationSeq || l.Moving() {
 			return errSegmentsGone
 		}
-		if c.pace == nil {
+		if c.throttle == nil {
 			return nil
 		}
-		if more, err := c.pace(bytes); !more || err != nil {
+		if more, err := c.throttle(bytes); !more || err != nil {
 			return err
 		}
 		bytes = 0
@@ -128,7 +128,7 @@ func (c *cleaning) toCleanError(err error) error {
 	case errors.Is(err, ErrCleaningAborted), errors.Is(err, ErrStorage), errors.Is(err, ErrClosed):
 	case c.log.shutDown.Load():
 		return fmt.Errorf("%w: the log was closed", ErrCleaningAborted)
-	case notABatch(err) && !errors.Is(err, ErrCorruptMessage):
+	case isInvalidBatch(err) && !errors.Is(err, ErrCorruptMessage):
 		err = fmt.Errorf("%w: %w", ErrCorruptMessage, err)
 	}
 	return fmt.Errorf("cleaning %v: %w", c.log.tp, err)
@@ -141,7 +141,7 @@ func (c *cleaning) run() error {
 		l.mu.Unlock()
 		return err
 	}
-	c.rewinds = l.rewound.Load()
+	c.truncationSeq = l.truncationSeq.Load()
 	v := l.view.Load()
 	l.mu.Unlock()
 	state, err := l.cleanState(v, c.now)
@@ -188,7 +188,7 @@ func (c *cleaning) run() error {
 		}
 		first += n
 	}
-	if err := l.setCleanedOffset(reached, c.rewinds); err != nil {
+	if err := l.setCleanedOffset(reached, c.truncationSeq); err != nil {
 		return err
 	}
 	c.result.CleanedTo = reached
@@ -197,9 +197,9 @@ func (c *cleaning) run() error {
 
 // setCleanedOffset stores the offset up to which the log is clean. It fails if the log was truncated during the
 // cleaning.
-func (l *Log) setCleanedOffset(offset, rewinds int64) error {
+func (l *Log) setCleanedOffset(offset, truncationSeq int64) error {
 	l.mu.Lock()
-	if l.rewound.Load() != rewinds {
+	if l.truncationSeq.Load() != truncationSeq {
 		l.mu.Unlock()
 		return errSegmentsGone
 	}
@@ -260,9 +260,9 @@ func (c *cleaning) mapSegment(txns *cleanedTxns, h *handle, pos, size, from int6
 		}
 		switch {
 		case r.header.IsControl():
-			txns.control(&r.header, r.batch)
+			txns.onControlBatch(&r.header, r.batch)
 			continue
-		case txns.data(&r.header):
+		case txns.onDataBatch(&r.header):
 			continue // aborted records don't replace earlier ones
 		}
 		if full, err := c.filter.mapKeys(r.batch, &r.header, from); full >= 0 || err != nil {
@@ -318,22 +318,22 @@ func (c *cleaning) group(v *view, first, last int) (int, error) {
 func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	l := c.log
 	old := v.segments[first:last]
-	w := cleanedWriter{log: l, dir: old[0].dir, base: old[0].base, buf: c.out, pace: c.step}
+	w := cleanedWriter{log: l, dir: old[0].dir, base: old[0].base, buf: c.out, throttle: c.beforeIO}
 	w.index = indexBuilder{interval: c.cfg.IndexIntervalBytes, base: w.base,
 		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
-	c.filter.lastOf = l.lastBatches()
+	c.filter.lastBatches = l.lastBatches()
 	c.filter.txns.kept = nil
 	cleaned, err := c.cleanInto(&w, v, first, old)
 	if err == nil && cleaned != nil {
 		if err = l.dropProducerSnapshotsUpTo(c.filter.lastMarkerDropped); err == nil {
-			err = l.swapIn(cleaned, old, c.filter.txns.kept, c.now, c.rewinds)
+			err = l.swapIn(cleaned, old, c.filter.txns.kept, c.now, c.truncationSeq)
 		}
 	}
 	if err != nil {
 		if l.Err() == nil {
 			w.discard(cleaned)
 		}
-		if errors.Is(err, errSegmentsGone) && old[len(old)-1].deleted.Load() && l.rewound.Load() == c.rewinds && !l.Moving() {
+		if errors.Is(err, errSegmentsGone) && old[len(old)-1].deleted.Load() && l.truncationSeq.Load() == c.truncationSeq && !l.Moving() {
 			// Retention has deleted the whole group, and the transactions in it. If it had deleted only some of its segments,
 			// the rest wouldn't be clean, and the cleaning would have to restart.
 			c.filter.txns = cleanedTxns{}
@@ -417,7 +417,7 @@ func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, last
 		// new segment too large.
 		case &b[0] == &r.batch[0], w.end+int64(len(b))+size-end+left > math.MaxInt32:
 			if i == 0 {
-				err = w.same(r.batch, &r.header, r.pos)
+				err = w.addUnchanged(r.batch, &r.header, r.pos)
 			} else {
 				err = w.add(r.batch, &r.header)
 			}

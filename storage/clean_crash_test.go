@@ -196,7 +196,7 @@ func checkCleanAfterCrash(t *testing.T, fsys *vfs.Mem, h *cleanHistory, truncati
 	testkit.Check(t, err)
 	l := openIn(t, m, cleanCrashConfig())
 	l.SetHighWatermark(l.LogEndOffset())
-	for _, name := range folderOf(t, fsys, "/data/t-0") {
+	for _, name := range dirOf(t, fsys, "/data/t-0") {
 		if strings.HasSuffix(name, suffixCleaned) || strings.HasSuffix(name, suffixSwap) ||
 			strings.HasSuffix(name, suffixTemp) {
 			t.Fatal(name, "stayed behind")

@@ -16,15 +16,15 @@ type recordFilter struct {
 	// they were aborted.
 	from, to int64
 	txns     cleanedTxns
-	// lastOf has the last batch of each active producer, by producer ID. That batch is retained even if all its records
+	// lastBatches has the last batch of each active producer, by producer ID. That batch is retained even if all its records
 	// are removed.
-	lastOf map[int64]lastBatch
+	lastBatches map[int64]lastBatch
 
-	records []byte // the current batch's records, decompressed
-	moved   []byte // the retained records, encoded
-	kept    []keptRecord
-	hashes  []keyHash
-	out     []byte
+	records  []byte // the current batch's records, decompressed
+	retained []byte // the retained records, encoded
+	kept     []keptRecord
+	hashes   []keyHash
+	out      []byte
 
 	recordsRead, recordsKept int64
 	// lastMarkerDropped is the offset of the last marker that was removed, or 0 if there is none.
@@ -53,34 +53,34 @@ func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, erro
 	}
 	f.recordsRead += int64(h.NumRecords)
 	last = last || h.HasProducerID() && f.isLast(h)
-	useless, drop := false, false
+	discardable, drop := false, false
 	if h.IsControl() {
-		useless = f.txns.control(h, b)
+		discardable = f.txns.onControlBatch(h, b)
 		horizon, ok := h.DeleteHorizonMillis()
-		drop = useless && (h.NumRecords == 0 || ok && horizon <= f.now)
+		drop = discardable && (h.NumRecords == 0 || ok && horizon <= f.now)
 		if drop && h.NumRecords > 0 {
 			f.lastMarkerDropped = h.LastOffset()
 		}
 	} else {
-		drop = f.txns.data(h)
+		drop = f.txns.onDataBatch(h)
 	}
 	if drop || h.NumRecords == 0 {
-		return f.emptied(b, h, last)
+		return f.emptyBatch(b, h, last)
 	}
 	if !h.IsControl() && h.BaseOffset >= f.to {
 		f.recordsKept += int64(h.NumRecords)
 		return b, nil
 	}
-	_, stamped := h.DeleteHorizonMillis()
-	if h.IsControl() && (!useless || stamped) {
+	_, hasHorizon := h.DeleteHorizonMillis()
+	if h.IsControl() && (!discardable || hasHorizon) {
 		f.recordsKept += int64(h.NumRecords)
 		return b, nil
 	}
-	return f.rewrite(b, h, last, useless && !stamped)
+	return f.rewrite(b, h, last, discardable && !hasHorizon)
 }
 
 func (f *recordFilter) isLast(h *batch.Header) bool {
-	l, ok := f.lastOf[h.ProducerID]
+	l, ok := f.lastBatches[h.ProducerID]
 	if !ok {
 		return false
 	}
@@ -90,8 +90,8 @@ func (f *recordFilter) isLast(h *batch.Header) bool {
 	return h.IsControl() && h.ProducerEpoch == l.epoch
 }
 
-// emptied returns a batch without its records, or nil if the empty batch isn't needed.
-func (f *recordFilter) emptied(b []byte, h *batch.Header, keep bool) ([]byte, error) {
+// emptyBatch returns a batch without its records, or nil if the empty batch isn't needed.
+func (f *recordFilter) emptyBatch(b []byte, h *batch.Header, keep bool) ([]byte, error) {
 	switch {
 	case !keep:
 		return nil, nil
@@ -106,7 +106,7 @@ func (f *recordFilter) emptied(b []byte, h *batch.Header, keep bool) ([]byte, er
 
 // rewrite returns a batch with only the retained records. It adds a delete horizon if stamp is set, or if a tombstone
 // is retained and the batch has no delete horizon yet.
-func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]byte, error) {
+func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool) ([]byte, error) {
 	records := b[batch.HeaderSize:]
 	if c := h.Codec(); c != batch.None {
 		var err error
@@ -115,10 +115,10 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]b
 		}
 		records = f.records
 	}
-	stamped := false
+	hasHorizon := false
 	horizon := int64(0)
 	if at, ok := h.DeleteHorizonMillis(); ok {
-		stamped, horizon = true, at
+		hasHorizon, horizon = true, at
 	}
 	whole := h.NumRecords == h.LastOffsetDelta+1
 	f.kept = f.kept[:0]
@@ -132,7 +132,7 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]b
 			return nil, fmt.Errorf("%w: record %d: %w", ErrCorruptMessage, i, err)
 		}
 		pos = r.End
-		r.delta = deltaOf(r.OffsetDelta, i, whole, h.LastOffsetDelta)
+		r.delta = offsetDeltaOf(r.OffsetDelta, i, whole, h.LastOffsetDelta)
 		f.kept = append(f.kept, r)
 		f.hashes = append(f.hashes, f.keys.hash(r.Key))
 	}
@@ -153,7 +153,7 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]b
 			case r.Key == nil: // written before the topic was compacted
 			case f.keys.latest(f.hashes[i]) > offset:
 			case r.Tombstone:
-				keep = !stamped || f.now < horizon
+				keep = !hasHorizon || f.now < horizon
 				tombstones = tombstones || keep
 			default:
 				keep = true
@@ -166,50 +166,50 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, stamp bool) ([]b
 		maxTimestamp = max(maxTimestamp, h.BaseTimestamp+r.TimestampDelta)
 		f.kept = append(f.kept, *r)
 	}
-	stamp = stamp || tombstones && !stamped
+	setHorizon = setHorizon || tombstones && !hasHorizon
 	f.recordsKept += int64(len(f.kept))
 	switch {
 	case len(f.kept) == 0:
-		return f.emptied(b, h, last)
-	case len(f.kept) == int(h.NumRecords) && !stamp:
+		return f.emptyBatch(b, h, last)
+	case len(f.kept) == int(h.NumRecords) && !setHorizon:
 		return b, nil
 	}
 	w := batch.Rewritten{NumRecords: int32(len(f.kept)), BaseTimestamp: h.BaseTimestamp, MaxTimestamp: maxTimestamp,
-		SetHorizon: stamp,
+		SetHorizon: setHorizon,
 		Level:      f.level(h.Codec())}
 	if h.TimestampType() == batch.LogAppendTime {
 		w.MaxTimestamp = h.MaxTimestamp
 	}
-	if stamp {
-		w.BaseTimestamp = f.now + min(f.cfg.DeleteRetentionMillis, farTime-f.now)
+	if setHorizon {
+		w.BaseTimestamp = f.now + min(f.cfg.DeleteRetentionMillis, maxDeleteHorizon-f.now)
 	}
-	w.Records = f.joined(records, inPlace && !stamp, h.BaseTimestamp-w.BaseTimestamp)
+	w.Records = f.encodeRetained(records, inPlace && !setHorizon, h.BaseTimestamp-w.BaseTimestamp)
 	out, err := batch.AppendRewritten(f.out[:0], *h, w)
 	f.out = out
 	return out, err
 }
 
-// farTime is a time in milliseconds in the distant future. It keeps delete horizons from overflowing.
-const farTime = 1 << 61
+// maxDeleteHorizon is a time in milliseconds in the distant future. It keeps delete horizons from overflowing.
+const maxDeleteHorizon = 1 << 61
 
-// deltaOf returns a record's correct offset delta. The stored one may be wrong, because leaders accept uncompressed
+// offsetDeltaOf returns a record's correct offset delta. The stored one may be wrong, because leaders accept uncompressed
 // batches with the producer's offset deltas. If a batch still has all its records (whole), a record's index is its
 // delta.
-func deltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
+func offsetDeltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
 	if whole {
 		return index
 	}
 	return min(max(stored, 0), lastDelta)
 }
 
-// joined encodes the retained records. If inPlace is set, they are unchanged, and adjacent ones are copied in one step.
+// encodeRetained encodes the retained records. If inPlace is set, they are unchanged, and adjacent ones are copied in one step.
 // Otherwise shift is added to their timestamp deltas.
-func (f *recordFilter) joined(records []byte, inPlace bool, shift int64) []byte {
-	f.moved = f.moved[:0]
+func (f *recordFilter) encodeRetained(records []byte, inPlace bool, shift int64) []byte {
+	f.retained = f.retained[:0]
 	for i := 0; i < len(f.kept); {
 		r := &f.kept[i]
 		if !inPlace {
-			f.moved = r.AppendMoved(f.moved, records, r.TimestampDelta+shift, r.delta)
+			f.retained = r.AppendMoved(f.retained, records, r.TimestampDelta+shift, r.delta)
 			i++
 			continue
 		}
@@ -217,9 +217,9 @@ func (f *recordFilter) joined(records []byte, inPlace bool, shift int64) []byte 
 		for i++; i < len(f.kept) && f.kept[i].Start == end; i++ {
 			end = f.kept[i].End
 		}
-		f.moved = append(f.moved, records[start:end]...)
+		f.retained = append(f.retained, records[start:end]...)
 	}
-	return f.moved
+	return f.retained
 }
 
 func (f *recordFilter) level(c batch.Codec) int {
@@ -253,7 +253,7 @@ func (f *recordFilter) mapKeys(b []byte, h *batch.Header, from int64) (full int6
 			return -1, fmt.Errorf("%w: record %d: %w", ErrCorruptMessage, i, err)
 		}
 		pos = r.End
-		offset := h.BaseOffset + int64(deltaOf(r.OffsetDelta, i, whole, h.LastOffsetDelta))
+		offset := h.BaseOffset + int64(offsetDeltaOf(r.OffsetDelta, i, whole, h.LastOffsetDelta))
 		if offset < from || r.Key == nil {
 			continue
 		}

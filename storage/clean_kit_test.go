@@ -275,7 +275,7 @@ func (l *cleanLog) reopen(clean bool) {
 	l.SetHighWatermark(high)
 }
 
-func folderOf(t testing.TB, fsys vfs.FS, dir string) []string {
+func dirOf(t testing.TB, fsys vfs.FS, dir string) []string {
 	t.Helper()
 	entries, err := fsys.ReadDir(dir)
 	testkit.Check(t, err)

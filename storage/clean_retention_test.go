@@ -137,7 +137,7 @@ func (m *meddled) wrong() error {
 // Records may be appended and deleted at any moment of a cleaning. For example, retention may delete the first
 // segments of the group that is being cleaned. Readers must never get aborted records, and no old value may stay in
 // the part that counts as clean.
-func TestClean_COMPACT_04_07_whatever_happens_to_the_log_meanwhile(t *testing.T) {
+func TestClean_COMPACT_04_07_with_concurrent_changes_to_the_log(t *testing.T) {
 	for seed := range uint64(1500) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		cfg := cleanConfig()

@@ -186,7 +186,7 @@ func TestClean_COMPACT_10_a_lookup_by_time_passes_over_empty_batches(t *testing.
 	}
 }
 
-func TestClean_COMPACT_11_records_without_a_key_go(t *testing.T) {
+func TestClean_COMPACT_11_records_without_a_key_are_removed(t *testing.T) {
 	l := openClean(t, cleanConfig())
 	l.put(kv{"", "1"}, kv{"a", "1"})
 	l.put(kv{"", "2"})
@@ -265,7 +265,7 @@ func TestClean_COMPACT_13_a_corrupt_batch_is_reported_and_nothing_changes(t *tes
 					t.Fatal("the log stopped")
 				}
 				l.put(kv{"c", "1"}) // appends still succeed
-				for _, name := range folderOf(t, l.fs, "/data/t-0") {
+				for _, name := range dirOf(t, l.fs, "/data/t-0") {
 					if strings.HasSuffix(name, suffixCleaned) || strings.HasSuffix(name, suffixSwap) {
 						t.Fatal(name, "stayed behind")
 					}
@@ -407,7 +407,7 @@ func TestClean_reads_continue_while_segments_are_replaced(t *testing.T) {
 	testkit.Check(t, err)
 	l.compact()
 	testkit.Check(t, l.RemoveDeleted(l.now+5000))
-	if n := slices.IndexFunc(folderOf(t, l.fs, "/data/t-0"),
+	if n := slices.IndexFunc(dirOf(t, l.fs, "/data/t-0"),
 		func(s string) bool { return strings.HasSuffix(s, suffixDeleted) }); n < 0 {
 		t.Fatal("the files of a read that goes on were removed")
 	}
@@ -415,7 +415,7 @@ func TestClean_reads_continue_while_segments_are_replaced(t *testing.T) {
 		t.Fatal(got)
 	}
 	testkit.Check(t, l.RemoveDeleted(l.now+5000))
-	for _, name := range folderOf(t, l.fs, "/data/t-0") {
+	for _, name := range dirOf(t, l.fs, "/data/t-0") {
 		if strings.HasSuffix(name, suffixDeleted) {
 			t.Fatal(name)
 		}
@@ -544,7 +544,7 @@ func TestClean_a_failure_before_the_swap_leaves_the_log_as_it_was(t *testing.T) 
 }
 
 // A batch that was accepted under a higher max.decompressed.message.bytes isn't treated as damaged.
-func TestClean_a_batch_that_unpacks_to_more_than_is_allowed_today(t *testing.T) {
+func TestClean_a_batch_above_the_current_decompression_limit(t *testing.T) {
 	l := openClean(t, cleanConfig())
 	cfg := l.Config()
 	cfg.MaxDecompressedBytes = 100 << 20

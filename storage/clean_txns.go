@@ -14,7 +14,7 @@ type cleanedTxns struct {
 	// pending are the aborted transactions that begin after the current batch, sorted by first offset.
 	pending []AbortedTxn
 	// aborted are the aborted transactions that have begun and whose marker hasn't been read yet, by producer ID.
-	aborted map[int64]*abortedInWalk
+	aborted map[int64]*abortedTxnState
 	// committed are the IDs of producers with a batch of a committed transaction whose marker hasn't been read yet.
 	committed map[int64]struct{}
 	// kept are the aborted transactions that still have at least one batch before their marker. They have to stay in the
@@ -22,7 +22,7 @@ type cleanedTxns struct {
 	kept []AbortedTxn
 }
 
-type abortedInWalk struct {
+type abortedTxnState struct {
 	AbortedTxn
 	// seen is true if one of the transaction's batches was read.
 	seen bool
@@ -40,24 +40,24 @@ func (c *cleanedTxns) add(txns []AbortedTxn) {
 	c.pending = slices.Compact(c.pending)
 }
 
-// reach moves the transactions that begin at or before offset from pending to aborted.
-func (c *cleanedTxns) reach(offset int64) {
+// advanceTo moves the transactions that begin at or before offset from pending to aborted.
+func (c *cleanedTxns) advanceTo(offset int64) {
 	n := 0
 	for ; n < len(c.pending) && c.pending[n].FirstOffset <= offset; n++ {
 		t := c.pending[n]
 		if c.aborted == nil {
-			c.aborted = map[int64]*abortedInWalk{}
+			c.aborted = map[int64]*abortedTxnState{}
 		}
 		if c.aborted[t.ProducerID] == nil {
-			c.aborted[t.ProducerID] = &abortedInWalk{AbortedTxn: t}
+			c.aborted[t.ProducerID] = &abortedTxnState{AbortedTxn: t}
 		}
 	}
 	c.pending = c.pending[n:]
 }
 
-// data must be called for each batch of records. It reports whether they were aborted.
-func (c *cleanedTxns) data(h *batch.Header) bool {
-	c.reach(h.LastOffset())
+// onDataBatch must be called for each batch of records. It reports whether they were aborted.
+func (c *cleanedTxns) onDataBatch(h *batch.Header) bool {
+	c.advanceTo(h.LastOffset())
 	if !h.IsTransactional() {
 		return false
 	}
@@ -72,10 +72,10 @@ func (c *cleanedTxns) data(h *batch.Header) bool {
 	return false
 }
 
-// control must be called for each control batch. It reports whether the batch is no longer needed: it has no records,
+// onControlBatch must be called for each control batch. It reports whether the batch is no longer needed: it has no records,
 // or it is the marker of a transaction that has no batches left.
-func (c *cleanedTxns) control(h *batch.Header, b []byte) bool {
-	c.reach(h.LastOffset())
+func (c *cleanedTxns) onControlBatch(h *batch.Header, b []byte) bool {
+	c.advanceTo(h.LastOffset())
 	if h.NumRecords == 0 {
 		return true
 	}

@@ -59,7 +59,7 @@ func TestClean_COMPACT_06_COMPACT_07_aborted_transactions_and_markers(t *testing
 	l.want("0-1 0:a=1", "7-7 7:c=1", tail[0], tail[1], "12-12 12:b=3", "15-15 15:d=1")
 }
 
-func TestClean_COMPACT_06_a_marker_is_durable_before_what_it_aborted_goes(t *testing.T) {
+func TestClean_COMPACT_06_a_marker_is_durable_before_its_aborted_records_are_removed(t *testing.T) {
 	l := openClean(t, cleanConfig())
 	l.send(send{records: []kv{{"a", "1"}}, pid: 1, txn: true})
 	l.newSegment()
@@ -147,7 +147,7 @@ func TestClean_COMPACT_08_the_last_batch_of_each_producer_stays(t *testing.T) {
 	}
 	check()
 	// A start without snapshots finds the producers in the batches alone, and so does a follower.
-	for _, name := range folderOf(t, l.fs, "/data/t-0") {
+	for _, name := range dirOf(t, l.fs, "/data/t-0") {
 		if strings.HasSuffix(name, suffixSnapshot) {
 			testkit.Check(t, l.fs.Remove("/data/t-0/"+name))
 		}

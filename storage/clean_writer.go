@@ -11,12 +11,12 @@ import (
 // the same as the beginning of the first segment, it writes nothing, so a segment in which nothing changes isn't
 // rewritten.
 type cleanedWriter struct {
-	log    *Log
-	dir    string // the log's directory
-	base   int64
-	source vfs.File // the .log file of the group's first segment
-	buf    []byte
-	pace   func(bytes int) error
+	log      *Log
+	dir      string // the log's directory
+	base     int64
+	source   vfs.File // the .log file of the group's first segment
+	buf      []byte
+	throttle func(bytes int) error
 
 	file    vfs.File // nil until something has to be written
 	index   indexBuilder
@@ -30,8 +30,8 @@ func (w *cleanedWriter) path(suffix string) string {
 	return w.dir + "/" + offsetFile(w.base, suffix) + suffixCleaned
 }
 
-// same adds a batch that is unchanged and is at position pos of the first segment.
-func (w *cleanedWriter) same(b []byte, h *batch.Header, pos int64) error {
+// addUnchanged adds a batch that is unchanged and is at position pos of the first segment.
+func (w *cleanedWriter) addUnchanged(b []byte, h *batch.Header, pos int64) error {
 	if w.file == nil && pos == w.end {
 		w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), len(b))
 		w.end += int64(len(b))
@@ -42,7 +42,7 @@ func (w *cleanedWriter) same(b []byte, h *batch.Header, pos int64) error {
 
 // add adds a batch. h must contain the batch's last offset and timestamp.
 func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
-	if err := w.begin(); err != nil {
+	if err := w.createFile(); err != nil {
 		return err
 	}
 	w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), len(b))
@@ -59,8 +59,8 @@ func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
 	return nil
 }
 
-// begin creates the .log file, unless it exists, and copies to it what was added unchanged from the first segment.
-func (w *cleanedWriter) begin() error {
+// createFile creates the .log file, unless it exists, and copies to it what was added unchanged from the first segment.
+func (w *cleanedWriter) createFile() error {
 	if w.file != nil {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (w *cleanedWriter) begin() error {
 	w.file = f
 	for w.written < w.end {
 		b := w.buf[:min(int64(cap(w.buf)), w.end-w.written)]
-		if err := w.pace(len(b)); err != nil {
+		if err := w.throttle(len(b)); err != nil {
 			return err
 		}
 		if err := vfs.ReadFull(w.source, b, w.written); err != nil {
@@ -95,7 +95,7 @@ func (w *cleanedWriter) flush() error {
 }
 
 func (w *cleanedWriter) write(b []byte) error {
-	if err := w.pace(len(b)); err != nil {
+	if err := w.throttle(len(b)); err != nil {
 		return err
 	}
 	if _, err := w.file.WriteAt(b, w.written); err != nil {
@@ -108,7 +108,7 @@ func (w *cleanedWriter) write(b []byte) error {
 // finish makes the segment and its indexes durable. withTxns is true if an old segment had a transaction index; then
 // the new one gets one, too.
 func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, error) {
-	if err := w.begin(); err != nil { // the file must exist, even if nothing is left of the group
+	if err := w.createFile(); err != nil { // the file must exist, even if nothing is left of the group
 		return nil, err
 	}
 	if err := w.flush(); err != nil {
@@ -126,7 +126,7 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 		{suffixTxns, appendTxnEntries(nil, txns)}}
 	h := &handle{log: w.file}
 	h.refs.Store(1)
-	besides := int64(0)
+	indexBytes := int64(0)
 	for _, c := range files {
 		if c.suffix == suffixTxns && !withTxns {
 			continue
@@ -141,7 +141,7 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 		if err == nil {
 			err = f.Sync()
 		}
-		besides += int64(len(c.b))
+		indexBytes += int64(len(c.b))
 		switch c.suffix {
 		case suffixIndex:
 			h.index = f
@@ -156,11 +156,11 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 	}
 	s := newSegment(w.log, w.base)
 	s.size.Store(w.end)
-	newest := w.index.maxTime
-	s.maxTime.Store(&newest)
+	maxTime := w.index.maxTime
+	s.maxTime.Store(&maxTime)
 	s.index.Store(x.written())
 	s.handle.Store(h)
-	s.indexBytesPlusOne.Store(besides + 1)
+	s.indexBytesPlusOne.Store(indexBytes + 1)
 	w.file = nil
 	return s, nil
 }

@@ -79,7 +79,7 @@ func (c *Copy) truncatedTo(offset int64) {
 
 // Open opens or creates the future log in a directory, unless it is already open. For a resumed copy, it keeps the
 // prefix that still matches the source. It sets the offsets in o itself.
-func (c *Copy) Open(folder string, o OpenOptions) error {
+func (c *Copy) Open(dir string, o OpenOptions) error {
 	if c.future.Load() != nil {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (c *Copy) Open(folder string, o OpenOptions) error {
 	if v := l.view.Load(); !c.resumed {
 		o.LogStart = v.segments[v.floor(v.start)].base
 	}
-	f, err := OpenLog(l.fs, folder, l.tp, l.id, cfg, o)
+	f, err := OpenLog(l.fs, dir, l.tp, l.id, cfg, o)
 	if err == nil && c.resumed {
 		var end int64
 		if end, err = c.matchingEndOffset(f); err == nil {
@@ -111,7 +111,7 @@ func (c *Copy) Open(folder string, o OpenOptions) error {
 		return err
 	}
 	c.resumed = true
-	if err := c.seed(f); err != nil {
+	if err := c.copyProducerSnapshot(f); err != nil {
 		f.Discard()
 		return err
 	}
@@ -171,8 +171,8 @@ func headers(l *Log, v *view, from int64) iter.Seq[batch.Header] {
 	}
 }
 
-// seed copies the source's producer snapshot at the future log's first offset into an empty future log.
-func (c *Copy) seed(f *Log) error {
+// copyProducerSnapshot copies the source's producer snapshot at the future log's first offset into an empty future log.
+func (c *Copy) copyProducerSnapshot(f *Log) error {
 	base := f.LogEndOffset()
 	if f.Size() > 0 || base == 0 {
 		return nil
@@ -199,7 +199,7 @@ func (c *Copy) seed(f *Log) error {
 // catchUp copies up to about limit bytes. It returns 0 if the future log has caught up.
 func (c *Copy) catchUp(now, limit int64) (copied int64, err error) {
 	for copied < limit {
-		n, err := c.copySome(now, limit-copied)
+		n, err := c.copyBatches(now, limit-copied)
 		if err != nil || n == 0 {
 			return copied, err
 		}
@@ -208,9 +208,9 @@ func (c *Copy) catchUp(now, limit int64) (copied int64, err error) {
 	return copied, nil
 }
 
-// copySome copies a run of batches from one segment. It returns 0 if the future log has caught up. futureErr
+// copyBatches copies a run of batches from one segment. It returns 0 if the future log has caught up. futureErr
 // distinguishes errors of the future log from errors of the source.
-func (c *Copy) copySome(now, limit int64) (int64, error) {
+func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 	f, l := c.future.Load(), c.source
 	if at := c.truncation.Swap(math.MaxInt64); at < f.LogEndOffset() {
 		if err := f.TruncateTo(at); err != nil {
@@ -221,7 +221,7 @@ func (c *Copy) copySome(now, limit int64) (int64, error) {
 	var futureErr error
 	err := l.withView(func(v *view) error {
 		first := v.floor(v.start)
-		if futureErr = c.followStart(now, v.segments[first].base); futureErr != nil {
+		if futureErr = c.matchLogStart(now, v.segments[first].base); futureErr != nil {
 			return nil
 		}
 		for i := first; i < len(v.segments) && n == 0; i++ {
@@ -255,9 +255,9 @@ func (c *Copy) copySome(now, limit int64) (int64, error) {
 	return n, errors.Join(err, futureErr)
 }
 
-// followStart deletes the future log's segments below base, the first offset of the segment with the source's log
+// matchLogStart deletes the future log's segments below base, the first offset of the segment with the source's log
 // start.
-func (c *Copy) followStart(now, base int64) error {
+func (c *Copy) matchLogStart(now, base int64) error {
 	f := c.future.Load()
 	switch fv := f.view.Load(); {
 	case fv.active().base < base && fv.leo < base:

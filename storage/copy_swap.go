@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// swapTail is how many bytes may remain to be copied while the source is locked and appends are blocked.
-const swapTail = 1 << 20
+// maxSwapBytes is how many bytes may remain to be copied while the source is locked and appends are blocked.
+const maxSwapBytes = 1 << 20
 
 // Finish takes all locks of the source and copies the rest. If the future log has then caught up, it calls swap and
 // returns its error. busy means that the source is being compacted.
@@ -27,8 +27,8 @@ func (c *Copy) Finish(now int64, swap func(Swap) error) (busy bool, err error) {
 	if err := l.writable(); err != nil {
 		return false, err
 	}
-	copied, err := c.catchUp(now, swapTail)
-	if err != nil || copied >= swapTail || c.truncation.Load() != math.MaxInt64 {
+	copied, err := c.catchUp(now, maxSwapBytes)
+	if err != nil || copied >= maxSwapBytes || c.truncation.Load() != math.MaxInt64 {
 		return false, err
 	}
 	return false, swap(Swap{c, now})
@@ -146,16 +146,16 @@ func (c *Copy) copyTxnIndexes(v *view) error {
 // switchDir switches the log to its new directory. The caller holds all locks of the source.
 func (c *Copy) switchDir(name string) {
 	l, f := c.source, c.future.Load()
-	home := f.home.Load()
+	dataDir := f.dataDir.Load()
 	v, fv := l.view.Load(), f.view.Load()
-	home.files.mu.Lock()
+	dataDir.files.mu.Lock()
 	for _, s := range fv.segments {
 		s.log, s.dir = l, name
 	}
-	home.files.mu.Unlock()
+	dataDir.files.mu.Unlock()
 	l.dir = name
 	l.publishedDir.Store(&name)
-	l.home.Store(home)
+	l.dataDir.Store(dataDir)
 	next := &view{segments: fv.segments, start: v.start, leo: v.leo, size: fv.size, closed: fv.closed}
 	l.view.Store(next)
 	for _, s := range v.segments {
@@ -170,7 +170,7 @@ func (c *Copy) switchDir(name string) {
 	}
 	l.epochs.moved(name + "/" + leaderEpochFile)
 	l.durable.Store(v.leo)
-	l.firstNamed.Store(fv.segments[0].base)
+	l.durableFirstBase.Store(fv.segments[0].base)
 	l.pendingDeletions, f.pendingDeletions = f.pendingDeletions, nil
 	l.pendingDeletionBytes.Store(f.pendingDeletionBytes.Load())
 	l.dirUnsynced, l.dirCreatedChange, l.needsTruncation = false, 0, false

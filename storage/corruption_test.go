@@ -31,7 +31,7 @@ func spit(t testing.TB, fsys vfs.FS, path string, b []byte) {
 func files(t testing.TB, fsys vfs.FS, suffix string) []string {
 	t.Helper()
 	var names []string
-	for _, name := range folderOf(t, fsys, "/data/t-0") {
+	for _, name := range dirOf(t, fsys, "/data/t-0") {
 		if strings.HasSuffix(name, suffix) {
 			names = append(names, "/data/t-0/"+name)
 		}

@@ -69,7 +69,7 @@ func TestEarlyDeletion_TakesOnlyClosedSegmentsBelowTheHighWatermark(t *testing.T
 	}
 }
 
-func TestOutlivedAndDeletedDue_PredictTheirOperations(t *testing.T) {
+func TestRetentionDueAndRemovalDue_PredictTheirOperations(t *testing.T) {
 	l := logOfPairs(t, 3, func(cfg *LogConfig) { cfg.RetentionMillis, cfg.FileDeleteDelayMillis = 10_000, 500 })
 	const expired = testNow + 11_001
 	wantEqual(t, "outlived", []bool{l.RetentionDue(testNow, 3), l.RetentionDue(expired, 1), l.RetentionDue(expired, 3)},
@@ -115,7 +115,7 @@ func TestTruncateTo_LeavesTheOtherNamesOfAFileUnchanged(t *testing.T) {
 }
 
 // A successful SyncLogs replaces the syncs of Close. After a failed one, Close syncs the same files as without it.
-func TestSyncTogether_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
+func TestSyncLogs_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 	closeAfter := func(before func(*Log)) (synced map[string]bool, fsys *vfs.Mem) {
 		l := logOfPairs(t, 3, func(*LogConfig) {})
 		testkit.Check(t, l.fs.SyncDir("/")) // which has the data directory
@@ -152,7 +152,7 @@ func TestSyncTogether_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 		[]int{int(l.LogEndOffset()), int(l.LatestEpoch()), len(testkit.Must(l.AbortedTxns(0, 5)))}, []int{5, 1, 1})
 }
 
-func TestSyncTogether_SkipsALogThatItCannotWrite(t *testing.T) {
+func TestSyncLogs_SkipsALogThatItCannotWrite(t *testing.T) {
 	l := logOfPairs(t, 3, func(*LogConfig) {})
 	mustAppend(t, l, idem(7, 0, 0, 1))
 	l.fs.(*vfs.Mem).SetFault(vfs.FailWhere(func(op vfs.Op) bool { return strings.Contains(op.Name, suffixSnapshot) },

@@ -25,7 +25,7 @@ func DiskFailed(err error) bool {
 	return err != nil && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
 		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) &&
 		!errors.Is(err, ErrClosed) && !errors.Is(err, fs.ErrClosed) &&
-		!errors.Is(err, ErrCorruptMessage) && !errors.Is(err, ErrInconsistentTopicID) && !notABatch(err) &&
+		!errors.Is(err, ErrCorruptMessage) && !errors.Is(err, ErrInconsistentTopicID) && !isInvalidBatch(err) &&
 		!errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE)
 }
 
@@ -53,7 +53,7 @@ func (l *Log) failStop(op string, err error) error {
 		l.logger.Error("log is offline after an I/O error; fix the cause and restart the broker",
 			"partition", l.tp.String(), "dir", l.Dir(), "op", op, "err", err)
 		if DiskFailed(err) {
-			l.home.Load().failed(wrapped)
+			l.dataDir.Load().failed(wrapped)
 		}
 	}
 	return wrapped
@@ -112,6 +112,6 @@ func (l *Log) truncateFailedAppend() error {
 		v.active().dropped = vfs.NoSpaceToSync(err)
 		return l.syncError(v.segments[len(v.segments)-1:], err)
 	}
-	l.needsTruncation, v.active().ahead.end = false, 0
+	l.needsTruncation, v.active().padding.end = false, 0
 	return nil
 }

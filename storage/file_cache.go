@@ -12,9 +12,9 @@ type FileCache struct {
 	mu                   sync.Mutex
 	open                 []*segment
 	hand                 int
-	// pause is the number of opens to skip before the next eviction search, because the last search found no file without
+	// skipEvictions is the number of opens to skip before the next eviction search, because the last search found no file without
 	// unsynced bytes.
-	pause int
+	skipEvictions int
 }
 
 const (
@@ -23,16 +23,16 @@ const (
 	noSlot          = -1
 	// maxEvictionSteps limits the search for a file to close: thousands may have unsynced bytes.
 	maxEvictionSteps = 256
-	// evictionPause is the number of opens that skip the eviction search after a search found nothing to close.
-	evictionPause = 64
+	// evictionBackoff is the number of opens that skip the eviction search after a search found nothing to close.
+	evictionBackoff = 64
 	// releaseBatchSize is the number of files that ReleaseDescriptors closes.
 	releaseBatchSize = 256
 )
 
 // NewFileCache returns a cache that closes synced files once limit files are open, and also unsynced ones once most
 // files are open.
-func NewFileCache(limit, most int) *FileCache {
-	return &FileCache{softLimit: limit, hardLimit: max(limit, most)}
+func NewFileCache(softLimit, hardLimit int) *FileCache {
+	return &FileCache{softLimit: softLimit, hardLimit: max(softLimit, hardLimit)}
 }
 
 // add registers a segment that was just opened, and closes others if too many are open. If all are in use, the limit is
@@ -42,10 +42,10 @@ func NewFileCache(limit, most int) *FileCache {
 func (c *FileCache) add(s *segment, descriptor int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pause > 0 {
-		c.pause--
+	if c.skipEvictions > 0 {
+		c.skipEvictions--
 	} else if len(c.open) >= c.softLimit && !c.evict(c.softLimit, min(2*len(c.open), maxEvictionSteps), false) {
-		c.pause = min(evictionPause, c.softLimit/8)
+		c.skipEvictions = min(evictionBackoff, c.softLimit/8)
 	}
 	limit := c.hardLimit
 	if descriptor >= c.hardLimit {

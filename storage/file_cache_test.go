@@ -8,13 +8,13 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestFileCache_gives_way_to_others(t *testing.T) {
+func TestFileCache_releases_descriptors_for_other_uses(t *testing.T) {
 	const logs = 600
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	cache := NewFileCache(10, 1000)
 	for i := range logs {
 		l, err := OpenLog(fsys, fmt.Sprintf("/data/t-%d", i), TopicPartition{"t", int32(i)}, testID, testConfig(),
-			OpenOptions{NowMillis: testNow, Home: homeWith(fsys, cache)})
+			OpenOptions{NowMillis: testNow, DataDir: dataDirWith(fsys, cache)})
 		testkit.Check(t, err)
 		mustAppend(t, l, produce{})
 	}

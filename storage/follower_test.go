@@ -49,7 +49,7 @@ func TestTruncateTo_LOG_04_the_batch_that_holds_the_log_start(t *testing.T) {
 	}
 }
 
-func TestTruncateTo_REPL_01_the_high_watermark_comes_down(t *testing.T) {
+func TestTruncateTo_REPL_01_the_high_watermark_is_lowered(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	m, l := openCrashLog(t, fsys, testConfig())
 	for range 10 {
@@ -104,7 +104,7 @@ func TestTruncateTo_REPL_01_where_offsets_are_missing(t *testing.T) {
 
 // If a batch's last offset is too far from the segment's base offset, the batch begins a new segment at its own
 // offset. Recovery must not take the gap before that segment for a loss.
-func TestAppendAsFollower_LOG_04_behind_a_gap_that_no_index_reaches_over(t *testing.T) {
+func TestAppendAsFollower_LOG_04_after_a_gap_that_overflows_relative_offsets(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	for _, b := range []struct {
 		offset int64
@@ -272,7 +272,7 @@ func followScript(fsys vfs.FS, h *followed) error {
 // After a crash at any file system operation, a follower still has everything that it had synced, because it has told
 // its leader so. That holds wherever the log was truncated or begun anew before. Truncated records don't come back
 // after newer ones, and the high watermark isn't above the log's end.
-func TestCrash_REPL_01_03_a_followers_life_at_every_operation(t *testing.T) {
+func TestCrash_REPL_01_03_of_a_follower_at_every_operation(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, followScript(fsys, &followed{}))
 	crashAtEach(t, fsys.Ops(), func(fsys *vfs.Mem) (func(t *testing.T, left *vfs.Mem), error) {

@@ -321,8 +321,8 @@ type Truncation struct {
 	Segments int
 	// Cause is why the end of the segment was truncated; nil if later segments were removed.
 	Cause error
-	// Ahead means that only the preallocated zeros after the log end were truncated.
-	Ahead bool
+	// Padding means that only the preallocated zeros after the log end were truncated.
+	Padding bool
 }
 
 // Opened is the result of TryOpen.

@@ -44,7 +44,7 @@ func fullAt(n int64, lasts int64, part int, code error) vfs.Fault {
 
 // untilRoom calls do until it doesn't fail for lack of room. It returns the last call's error, and the number of
 // calls that found no room.
-func untilRoom(do func() error) (err error, rejected int) {
+func untilSpace(do func() error) (err error, rejected int) {
 	for rejected = 0; ; rejected++ {
 		if err = do(); !errors.Is(err, ErrNoSpace) || rejected > 100 {
 			return err, rejected
@@ -58,7 +58,7 @@ func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, 
 	t.Helper()
 	must := func(what string, do func() error) {
 		t.Helper()
-		err, n := untilRoom(do)
+		err, n := untilSpace(do)
 		rejected += n
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
@@ -265,7 +265,7 @@ func TestFullDisk_a_torn_write_is_truncated_even_if_the_system_doesnt_report_its
 		t.Fatal(err)
 	}
 	fsys.SetFault(nil)
-	if n := zerosBehind(t, l); n != 0 {
+	if n := paddingBytes(t, l); n != 0 {
 		t.Error(n, "bytes are left behind the log's end")
 	}
 }

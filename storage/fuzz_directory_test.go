@@ -23,7 +23,7 @@ type damage struct {
 }
 
 // parseDamage decodes up to eight changes of four bytes each.
-func parseDamage(b []byte) []damage {
+func parseCorruption(b []byte) []damage {
 	var list []damage
 	for ; len(b) >= 4 && len(list) < 8; b = b[4:] {
 		list = append(list, damage{how: b[0], which: b[1], at: uint16(b[2])<<8 | uint16(b[3])})
@@ -139,7 +139,7 @@ func goodPrefix(t testing.TB, fsys vfs.FS, dir string) []batch.Header {
 
 // checkDamagedFolder damages a copy of a directory, opens the log, and compares its batches with goodPrefix. Then
 // appending to the log, closing it and opening it again must succeed.
-func checkDamagedFolder(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoint int64, clean bool) {
+func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoint int64, clean bool) {
 	const dir = "/data/t-0"
 	fsys := built.Clone()
 	plain := true
@@ -203,7 +203,7 @@ func headerLines(hs []batch.Header) string {
 	return b.String()
 }
 
-func builtFolder(t testing.TB) (built *vfs.Mem, end int64) {
+func builtDir(t testing.TB) (built *vfs.Mem, end int64) {
 	t.Helper()
 	built = vfs.NewMem(vfs.MemOptions{})
 	testkit.Check(t, built.MkdirAll("/data"))
@@ -217,20 +217,20 @@ func builtFolder(t testing.TB) (built *vfs.Mem, end int64) {
 // Whatever is damaged in a directory (.log files, indexes, file names, leftovers of a crash), recovery never panics,
 // and loses no good batch before the first bad one.
 func FuzzRecovery_LOG_03_LOG_18_corrupt_directory(f *testing.F) {
-	built, end := builtFolder(f)
+	built, end := builtDir(f)
 	for how := range byte(damageKinds) {
 		f.Add([]byte{how, how * 3, 1, 7}, int64(0), false)
 		f.Add([]byte{how, 2, 0, 90, flipBit, 5, 2, 2}, int64(-1), false)
 		f.Add([]byte{how, how, 0, 90}, end, how%2 == 0)
 	}
 	f.Fuzz(func(t *testing.T, changes []byte, recoveryPoint int64, clean bool) {
-		checkDamagedFolder(t, built, parseDamage(changes), recoveryPoint, clean)
+		checkCorruptDir(t, built, parseCorruption(changes), recoveryPoint, clean)
 	})
 }
 
 // If a crash leaves any of the files huge and sparse, a start still needs little memory.
 func TestRecovery_LOG_03_huge_sparse_files(t *testing.T) {
-	built, _ := builtFolder(t)
+	built, _ := builtDir(t)
 	entries, err := built.ReadDir("/data/t-0")
 	testkit.Check(t, err)
 	for _, e := range entries {
@@ -265,17 +265,17 @@ func allocatedBytes() uint64 {
 }
 
 func TestRecovery_LOG_03_LOG_18_each_file_corrupted_in_each_way(t *testing.T) {
-	built, end := builtFolder(t)
+	built, end := builtDir(t)
 	entries, err := built.ReadDir("/data/t-0")
 	testkit.Check(t, err)
 	for which := range entries {
 		for how := range byte(damageKinds) {
 			for _, at := range []uint16{0, 61, 999} {
 				d := []damage{{how: how, which: byte(which), at: at}}
-				checkDamagedFolder(t, built, d, -1, false)
-				checkDamagedFolder(t, built, d, 0, false)
-				checkDamagedFolder(t, built, d, end/2, false)
-				checkDamagedFolder(t, built, d, end, true)
+				checkCorruptDir(t, built, d, -1, false)
+				checkCorruptDir(t, built, d, 0, false)
+				checkCorruptDir(t, built, d, end/2, false)
+				checkCorruptDir(t, built, d, end, true)
 			}
 		}
 	}

@@ -299,8 +299,8 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	b.seal()
 	x := b.index()
 	if b.maxTime.timestamp != noTimestamp {
-		newest := b.maxTime
-		s.maxTime.Store(&newest)
+		largest := b.maxTime
+		s.maxTime.Store(&largest)
 	}
 	if err := s.writeIndexes(x); err != nil {
 		s.log.logger.Warn("failed to write the rebuilt index", "partition", s.log.tp.String(), "segment", s.base, "err", err)

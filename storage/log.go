@@ -28,8 +28,8 @@ type Log struct {
 	id           TopicID // the topic's ID, or zero if there is none
 	name         string  // tp as text, for messages
 	logger       *slog.Logger
-	// home is the data directory that holds dir. It changes with dir.
-	home         atomic.Pointer[Home]
+	// dataDir is the data directory that holds dir. It changes with dir.
+	dataDir      atomic.Pointer[DataDir]
 	checkpointer Checkpointer
 	// onTruncation is called for everything that recovery truncates. It may be nil.
 	onTruncation func(Truncation)
@@ -63,9 +63,9 @@ type Log struct {
 	firstDirty atomic.Int64
 	// compactionReach is the value of CompactionReach.
 	compactionReach atomic.Int64
-	// rewound is incremented when a truncation starts and ends; it is odd while files that are still in the view are
+	// truncationSeq is incremented when a truncation starts and ends; it is odd while files that are still in the view are
 	// being removed.
-	rewound atomic.Int64
+	truncationSeq atomic.Int64
 
 	// startMu orders changes of the log start and removals of segments. It is taken before syncMu and mu, and stays
 	// held while the change is made durable.
@@ -74,9 +74,9 @@ type Log struct {
 	startFloor atomic.Int64
 	// startCeiling is a lower log start that is being made durable and that readers don't see yet, or noCeiling.
 	startCeiling atomic.Int64
-	// firstNamed is the base offset of the first segment according to the durable names in the directory, or -1 if
+	// durableFirstBase is the base offset of the first segment according to the durable names in the directory, or -1 if
 	// unknown. A log start above it is recorded only in log-start-offset-checkpoint.
-	firstNamed atomic.Int64
+	durableFirstBase atomic.Int64
 	// pendingDeletionBytes is the total size of the files in pendingDeletions.
 	pendingDeletionBytes atomic.Int64
 	// syncMu orders syncs and truncations. It is taken before mu, and held during the fsync.
@@ -173,8 +173,8 @@ type OpenOptions struct {
 	// LazyDir means that the log is new, and that its first write creates the directory.
 	LazyDir bool
 
-	// Home is the log's data directory. If it is nil, the log shares no state with others.
-	Home *Home
+	// DataDir is the log's data directory. If it is nil, the log shares no state with others.
+	DataDir *DataDir
 	// Checkpointer may be nil if RecoveryPoint is always 0, or if the log is never truncated.
 	Checkpointer Checkpointer
 	Logger       *slog.Logger
@@ -384,7 +384,7 @@ func (l *Log) roll(now, base int64) error {
 	if err := l.saveSnapshot(); err != nil {
 		return l.fail("writing a producer snapshot", err)
 	}
-	if err := l.truncateZerosAhead(old); err != nil {
+	if err := l.truncateZeroPadding(old); err != nil {
 		return err
 	}
 	s, err := l.createSegment(base, now)
@@ -495,7 +495,7 @@ func (l *Log) closeClean(now int64) error {
 	if err == nil {
 		v := l.view.Load()
 		active := v.active()
-		l.needsTruncation = l.needsTruncation || active.ahead.end > 0
+		l.needsTruncation = l.needsTruncation || active.padding.end > 0
 		if err = l.truncateFailedAppend(); err == nil {
 			err = active.flushIndexes(v.size > 0)
 		}

@@ -94,7 +94,7 @@ func TestLogStart_LOG_10_reads_continue_while_segments_are_deleted(t *testing.T)
 	fsys.set(func(string) {
 		for _, s := range l.view.Load().segments { // so that reads have to open the files again
 			if h := s.handle.Swap(nil); h != nil {
-				l.home.Load().files.remove(s)
+				l.dataDir.Load().files.remove(s)
 				h.unref()
 			}
 		}

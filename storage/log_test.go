@@ -46,8 +46,8 @@ func openTest(t testing.TB, fsys vfs.FS, cfg LogConfig, o OpenOptions) *Log {
 }
 
 // homeWith returns a Home for logs in /data.
-func homeWith(fsys vfs.FS, files *FileCache) *Home {
-	return NewHome(fsys, "/data", files, new(atomic.Int64), func(error) {})
+func dataDirWith(fsys vfs.FS, files *FileCache) *DataDir {
+	return NewDataDir(fsys, "/data", files, new(atomic.Int64), func(error) {})
 }
 
 // savedOffsets is a Checkpointer that keeps two offsets in memory.

@@ -83,22 +83,22 @@ func (m *OffsetMap) resize(slots int) {
 	}
 	for _, s := range old {
 		if s.rest != 0 {
-			i := m.home(s.low)
+			i := m.firstSlot(s.low)
 			for m.slots[i].rest != 0 {
-				i = m.after(i)
+				i = m.nextSlot(i)
 			}
 			m.slots[i] = s
 		}
 	}
 }
 
-// home returns the slot where the search for a hash begins.
-func (m *OffsetMap) home(low uint64) int {
+// firstSlot returns the slot where the search for a hash begins.
+func (m *OffsetMap) firstSlot(low uint64) int {
 	i, _ := bits.Mul64(low, uint64(len(m.slots)))
 	return int(i)
 }
 
-func (m *OffsetMap) after(i int) int {
+func (m *OffsetMap) nextSlot(i int) int {
 	i++
 	if i == len(m.slots) {
 		return 0
@@ -121,7 +121,7 @@ func (m *OffsetMap) put(h keyHash, offset int64) bool {
 		return false
 	}
 	entry := h.high | uint64(rel+1)
-	for i := m.home(h.low); ; i = m.after(i) {
+	for i := m.firstSlot(h.low); ; i = m.nextSlot(i) {
 		s := &m.slots[i]
 		if s.rest == 0 {
 			if m.n >= m.limit {
@@ -147,7 +147,7 @@ func (m *OffsetMap) latest(h keyHash) int64 {
 	if m.n == 0 {
 		return -1
 	}
-	for i := m.home(h.low); ; i = m.after(i) {
+	for i := m.firstSlot(h.low); ; i = m.nextSlot(i) {
 		s := &m.slots[i]
 		if s.rest == 0 {
 			return -1

@@ -47,8 +47,8 @@ func (l *idleProducers) remove(p *producer) {
 	p.older, p.newer = nil, nil
 }
 
-// seen updates p's place among the idle producers after a batch or marker of p.
-func (s *producerState) seen(p *producer, now int64) {
+// touch updates p's place among the idle producers after a batch or marker of p.
+func (s *producerState) touch(p *producer, now int64) {
 	p.seenMillis = now
 	if p == s.idle.newest && p.txnFirstOffset < 0 {
 		return
@@ -61,8 +61,8 @@ func (s *producerState) seen(p *producer, now int64) {
 
 // expire evicts up to the given number of producers, the longest idle first. It returns false if no more can be
 // evicted.
-func (s *producerState) expire(now int64, most int) (more bool) {
-	for range most {
+func (s *producerState) expire(now int64, limit int) (more bool) {
+	for range limit {
 		if !s.expires(now) {
 			return false
 		}
@@ -80,8 +80,8 @@ func (s *producerState) expires(now int64) bool {
 		return false
 	}
 	p.seenMillis = min(p.seenMillis, now) // the clock may have moved backwards
-	silent, many := now-p.seenMillis, len(s.producers) > s.maxProducers
-	return silent >= s.expiryMillis || many && (silent >= retryMillis || s.atHardLimit(len(s.producers)-1))
+	idleMillis, many := now-p.seenMillis, len(s.producers) > s.maxProducers
+	return idleMillis >= s.expiryMillis || many && (idleMillis >= retryMillis || s.atHardLimit(len(s.producers)-1))
 }
 
 // atHardLimit reports whether n producers reach the hard limit.

@@ -47,7 +47,7 @@ func (p *producer) point() TxnPoint {
 	if p == nil {
 		return TxnPoint{epoch: batch.NoProducerEpoch}
 	}
-	return TxnPoint{epoch: p.epoch, marker: p.marked}
+	return TxnPoint{epoch: p.epoch, marker: p.afterMarker}
 }
 
 func (p TxnPoint) same(o TxnPoint) bool { return p.epoch == o.epoch && p.marker == o.marker }
@@ -60,7 +60,7 @@ type producer struct {
 	lastTimestamp    int64           // timestamp of the last batch or marker
 	seenMillis       int64           // when this process last appended for it or loaded it; used for expiration
 	txnFirstOffset   int64           // -1 if there is no open transaction
-	marked           int64           // the offset after the producer's last marker
+	afterMarker      int64           // the offset after the producer's last marker
 	batches          []batchMetadata // oldest first, at most dedupWindow; many producers only send one
 	older, newer     *producer       // neighbours in the list of idle producers
 }
@@ -125,8 +125,8 @@ type producerState struct {
 	// firstUnstable is the smallest first offset in open and unreplicated, or -1 if both are empty.
 	firstUnstable atomic.Int64
 	hasUnstable   atomic.Bool // whether unreplicated has entries
-	// held keeps the published offsets unchanged while the state is rebuilt.
-	held bool
+	// rebuilding keeps the published offsets unchanged while the state is rebuilt.
+	rebuilding bool
 	// snapshots are the offsets of the existing snapshot files, ascending.
 	snapshots []int64
 }
@@ -139,7 +139,7 @@ func (s *producerState) reset(end int64) {
 }
 
 func (s *producerState) publish() {
-	if s.held {
+	if s.rebuilding {
 		return
 	}
 	first := int64(-1)
@@ -279,13 +279,13 @@ func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done compl
 		delete(s.expected, h.ProducerID)
 		s.expire(now, 2) // evict up to two per new producer, so that they can't accumulate
 	}
-	defer s.seen(p, now)
+	defer s.touch(p, now)
 	if p.epoch != h.ProducerEpoch {
 		p.epoch, p.batches = h.ProducerEpoch, p.batches[:0]
 	}
 	p.lastTimestamp = h.MaxTimestamp
 	if m != nil {
-		p.coordinatorEpoch, p.marked = m.coordinatorEpoch, h.NextOffset()
+		p.coordinatorEpoch, p.afterMarker = m.coordinatorEpoch, h.NextOffset()
 		if p.txnFirstOffset < 0 {
 			return completedTxn{}, 0, false
 		}

@@ -34,13 +34,13 @@ func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, erro
 // withView calls it again with the new view. The append side may call withView too.
 func (l *Log) withView(fn func(v *view) error) error {
 	for {
-		rewound := l.rewound.Load()
+		truncationSeq := l.truncationSeq.Load()
 		v := l.view.Load()
 		err := fn(v)
 		if err == nil {
 			return nil
 		}
-		if rewound%2 != 0 || rewound != l.rewound.Load() {
+		if truncationSeq%2 != 0 || truncationSeq != l.truncationSeq.Load() {
 			// A truncation ran during fn, so fn's error is irrelevant. The truncation holds mu until it is complete or has
 			// stopped the log.
 			l.mu.Lock()
@@ -53,7 +53,7 @@ func (l *Log) withView(fn func(v *view) error) error {
 		// After a truncation that failed halfway, the view references removed files. That doesn't mean that the directory has
 		// failed.
 		if l.Err() == nil && errors.Is(err, ErrStorage) && DiskFailed(err) {
-			l.home.Load().failed(err)
+			l.dataDir.Load().failed(err)
 		}
 		return err
 	}
@@ -109,7 +109,7 @@ func (l *Log) readError(s *segment, err error) error {
 	if errors.Is(err, ErrClosed) {
 		return ErrClosed
 	}
-	if notABatch(err) {
+	if isInvalidBatch(err) {
 		return fmt.Errorf("%w: %s segment %d: %w", ErrCorruptMessage, l.name, s.base, err)
 	}
 	return fmt.Errorf("%w: reading segment %d of %s: %w", ErrStorage, s.base, l.name, err)

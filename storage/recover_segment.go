@@ -13,7 +13,7 @@ const recoverBuffer = 256 << 10
 // recoverSegment verifies a segment's batches from the recovery point on, or all of them if the indexes can't locate
 // the recovery point. first is the offset where it began to read, next the offset after the last valid batch. cut means
 // that bytes were truncated.
-func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, cut bool, err error) {
+func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, truncated bool, err error) {
 	h, err := s.acquire()
 	if err != nil {
 		return 0, 0, false, err
@@ -32,7 +32,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 	w := newWalker(h.log, from, size)
 	defer w.close()
 	for w.next() {
-		if err := l.checkNotAbandoned(); err != nil {
+		if err := l.checkCanceled(); err != nil {
 			return 0, 0, false, err
 		}
 		bad := error(nil)
@@ -54,24 +54,24 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 		b.add(w.header.LastOffset(), indexedTime(&w.header), int32(w.pos), w.header.Size())
 		next = w.header.NextOffset()
 	}
-	if err := w.err; err != nil && !notABatch(err) {
+	if err := w.err; err != nil && !isInvalidBatch(err) {
 		return 0, 0, false, err
 	}
 	if w.err != nil {
 		ahead := false
 		if last && errors.Is(w.err, ErrZeroedBatch) {
-			if ahead, err = EndsWithZerosAhead(h.log, w.pos, size); err != nil {
+			if ahead, err = EndsWithZeroPadding(h.log, w.pos, size); err != nil {
 				return 0, 0, false, err
 			}
 		}
-		cut = !ahead
-		if cut {
+		truncated = !ahead
+		if truncated {
 			l.logger.Warn("truncating the log after its last valid batch", "partition", l.name, "segment", s.base,
 				"position", w.pos,
 				"offset", next, "bytes", size-w.pos, "cause", w.err)
 		}
 		l.reportTruncation(Truncation{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err,
-			Ahead: ahead})
+			Padding: ahead})
 		if err := s.truncateLogFile(h, w.pos); err != nil {
 			return 0, 0, false, err
 		}
@@ -89,7 +89,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 	}
 	s.closeIndexFiles()
 	s.index.Store(x.written())
-	return next, first, cut, nil
+	return next, first, truncated, nil
 }
 
 // MaxRelativeOffset is the largest distance of an offset from its segment's base offset.

@@ -25,11 +25,11 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	if l.checkpointer == nil {
 		l.checkpointer = noCheckpoints{}
 	}
-	if o.Home == nil {
-		o.Home = standaloneHome(fsys, path.Dir(dir))
+	if o.DataDir == nil {
+		o.DataDir = standaloneDataDir(fsys, path.Dir(dir))
 	}
-	l.home.Store(o.Home)
-	l.cfg.Store(o.Home.sharedConfig(cfg))
+	l.dataDir.Store(o.DataDir)
+	l.cfg.Store(o.DataDir.sharedConfig(cfg))
 	l.epochs.path = dir + "/" + leaderEpochFile
 	l.nowMillis = o.NowMillis
 	l.producers = producerState{tp: tp, maxProducers: defaultMaxProducers, expiryMillis: defaultProducerExpiryMillis}
@@ -41,20 +41,20 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	}
 	l.producers.firstUnstable.Store(-1)
 	l.firstDirty.Store(max(o.FirstDirty, 0))
-	l.firstNamed.Store(-1)
+	l.durableFirstBase.Store(-1)
 	l.startCeiling.Store(noCeiling)
 	l.canceled = o.Canceled
 	err := l.load(id, &o)
 	l.canceled = nil
 	if err != nil {
-		o.Home.files.drop(l)
+		o.DataDir.files.drop(l)
 		if errors.Is(err, vfs.ErrBudget) {
 			err = fmt.Errorf("%w: %w", ErrMemoryBudget, err)
 		}
 		if vfs.NoSpace(err) {
 			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
-		if notABatch(err) {
+		if isInvalidBatch(err) {
 			// Truncating here would drop the durable records that follow. That is left to the operator.
 			err = fmt.Errorf("%w: corruption below the recovery point: %w", ErrCorruptMessage, err)
 		}
@@ -64,8 +64,8 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	return l, nil
 }
 
-// checkNotAbandoned returns ErrClosed once the caller has given up opening the log.
-func (l *Log) checkNotAbandoned() error {
+// checkCanceled returns ErrClosed once the caller has given up opening the log.
+func (l *Log) checkCanceled() error {
 	if l.canceled != nil && l.canceled() {
 		return ErrClosed
 	}
@@ -186,7 +186,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	}
 	recoveryPoint := o.RecoveryPoint
 	if len(v.segments) == 0 {
-		return l.begin(f, o)
+		return l.createFirstSegment(f, o)
 	}
 	clean := o.CleanShutdown
 	if clean {
@@ -196,9 +196,9 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 			clean = false
 		} else {
 			recoveryPoint = v.leo
-			l.firstNamed.Store(v.segments[0].base)
+			l.durableFirstBase.Store(v.segments[0].base)
 			if v.leo == 0 { // an empty log's directory was never synced, see sync
-				l.dirUnsynced, l.dirCreatedChange = true, l.home.Load().changed()
+				l.dirUnsynced, l.dirCreatedChange = true, l.dataDir.Load().changed()
 			}
 		}
 	}
@@ -210,13 +210,13 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		// The previous process may have deleted segments without syncing the directory. Readers are about to see the first
 		// remaining one as the log start, so a crash must not bring the deleted ones back.
 		if base := v.segments[0].base; base > 0 {
-			if err := l.home.Load().sync(l.dirCreatedChange); err != nil {
+			if err := l.dataDir.Load().sync(l.dirCreatedChange); err != nil {
 				return err
 			}
 			if err := l.fs.SyncDir(l.dir); err != nil {
 				return err
 			}
-			l.firstNamed.Store(base)
+			l.durableFirstBase.Store(base)
 		}
 	}
 	for _, s := range v.segments[:len(v.segments)-1] {
@@ -230,7 +230,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 			"start",
 			v.start)
 		l.view.Store(v)
-		if err := l.restart(v.start, o.NowMillis); err != nil {
+		if err := l.restartAt(v.start, o.NowMillis); err != nil {
 			return err
 		}
 		l.durable.Store(v.start)
@@ -244,8 +244,8 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	return l.loadProducers(clean, recoveryPoint, o.NowMillis)
 }
 
-// begin creates the first segment in an empty directory.
-func (l *Log) begin(f dirListing, o *OpenOptions) error {
+// createFirstSegment creates the first segment in an empty directory.
+func (l *Log) createFirstSegment(f dirListing, o *OpenOptions) error {
 	base := max(o.LogStart, 0)
 	s, err := l.createSegment(base, o.NowMillis)
 	if err != nil {
@@ -257,7 +257,7 @@ func (l *Log) begin(f dirListing, o *OpenOptions) error {
 	l.producers.reset(base)
 	l.view.Store(&view{segments: []*segment{s}, start: base, leo: base})
 	l.durable.Store(base)
-	l.dirCreatedChange = l.home.Load().changed()
+	l.dirCreatedChange = l.dataDir.Load().changed()
 	if f.hasEpochs {
 		if err := l.epochs.read(l.fs); err != nil && !errors.Is(err, ErrBadCheckpoint) {
 			return err
@@ -295,9 +295,9 @@ func (l *Log) findEnd(v *view) error {
 			return errors.Join(errIndexCorrupt, err)
 		}
 	}
-	newest := timeEntry{timestamp: noTimestamp, rel: -1}
+	largest := timeEntry{timestamp: noTimestamp, rel: -1}
 	if n := s.maxTime.Load(); n != nil {
-		newest = *n
+		largest = *n
 	}
 	w := newWalker(h.log, int64(e.pos), size)
 	defer w.close()
@@ -305,8 +305,8 @@ func (l *Log) findEnd(v *view) error {
 		if first && w.header.LastOffset() != s.base+int64(e.rel) {
 			return errIndexCorrupt
 		}
-		if t := indexedTime(&w.header); t > newest.timestamp {
-			newest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
+		if t := indexedTime(&w.header); t > largest.timestamp {
+			largest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
 		}
 		v.leo = w.header.NextOffset()
 		s.sinceIndex += int(w.size)
@@ -314,7 +314,7 @@ func (l *Log) findEnd(v *view) error {
 	if w.err != nil {
 		return w.err
 	}
-	s.maxTime.Store(&newest)
+	s.maxTime.Store(&largest)
 	return nil
 }
 
@@ -331,11 +331,11 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 			continue
 		}
 		var next, first int64
-		var cut bool
+		var truncated bool
 		if s.size.Load() == 0 && !slices.Contains(indexed, s.base) {
 			next, first = s.base, s.base // a new segment: nothing to read or repair
 			s.setEmpty()
-		} else if next, first, cut, err = l.recoverSegment(s, recoveryPoint, last); err != nil {
+		} else if next, first, truncated, err = l.recoverSegment(s, recoveryPoint, last); err != nil {
 			return 0, err
 		}
 		if from < 0 {
@@ -350,12 +350,12 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		// always starts a new segment.
 		compacted := !known && l.cfg.Load().Compact && v.segments[i+1].base <= l.firstDirty.Load()
 		gap := next != v.segments[i+1].base && !gaps && !compacted && v.segments[i+1].base-s.base <= MaxRelativeOffset
-		if gap && !cut {
-			if gap, err = l.reachable(next, v.segments[i+1]); err != nil {
+		if gap && !truncated {
+			if gap, err = l.fitsRelativeOffsets(next, v.segments[i+1]); err != nil {
 				return 0, err
 			}
 		}
-		if !cut && !gap {
+		if !truncated && !gap {
 			continue
 		}
 		l.logger.Warn("deleting the segments that follow a truncated or incomplete segment", "partition", l.name, "end",
@@ -375,15 +375,15 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		}
 	}
 	// The previous process may not have synced everything.
-	l.dirUnsynced, l.dirCreatedChange = true, l.home.Load().changed()
+	l.dirUnsynced, l.dirCreatedChange = true, l.dataDir.Load().changed()
 	return from, nil
 }
 
-// reachable reports whether a segment with the base offset could hold the batches of s. If so, s itself would begin at
+// fitsRelativeOffsets reports whether a segment with the base offset could hold the batches of s. If so, s itself would begin at
 // that offset (see prepare), unless records in between were lost.
-func (l *Log) reachable(offset int64, s *segment) (bool, error) {
+func (l *Log) fitsRelativeOffsets(offset int64, s *segment) (bool, error) {
 	end, err := l.endOfFile(s.path(suffixLog), s.base)
-	if err != nil && !notABatch(err) {
+	if err != nil && !isInvalidBatch(err) {
 		return false, err
 	}
 	return end-1-offset <= MaxRelativeOffset, nil
@@ -487,7 +487,7 @@ func (l *Log) walkSegment(v *view, i int, from int64, fn func(w *walker) error) 
 	w := newWalker(h.log, pos, size)
 	defer w.close()
 	for w.next() {
-		if err := l.checkNotAbandoned(); err != nil {
+		if err := l.checkCanceled(); err != nil {
 			return err
 		}
 		if err := fn(&w); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestTieredLog_KeepsTheEpochsOfCopiedRecordsUntilTheyAreForgotten(t *testing.T) {
+func TestTieredLog_KeepsTheEpochsOfCopiedRecordsUntilTheyAreRemoved(t *testing.T) {
 	l := logOfPairs(t, 0, func(cfg *LogConfig) { cfg.Tiering = TieringConfig{Enabled: true} })
 	for epoch := range int32(5) {
 		appendInEpoch(t, l, epoch, produce{size: 100})

@@ -85,10 +85,10 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 	}
 	if maxMillis >= 0 {
 		if err := next(func(i int) (bool, error) {
-			newest, err := l.maxTimestampMillis(v, i)
+			largest, err := l.maxTimestampMillis(v, i)
 			// Kafka deletes one millisecond later, but a test that advances the clock by exactly the retention time expects the
 			// records to be gone.
-			return now-newest >= maxMillis, err
+			return now-largest >= maxMillis, err
 		}); err != nil {
 			return 0, err
 		}
@@ -115,12 +115,12 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 // was created or last changed.
 func (l *Log) maxTimestampMillis(v *view, i int) (int64, error) {
 	s := v.segments[i]
-	newest, err := l.maxTimeEntry(v, i)
+	largest, err := l.maxTimeEntry(v, i)
 	if err != nil {
 		return 0, err
 	}
-	if newest.timestamp >= 0 {
-		return newest.timestamp, nil
+	if largest.timestamp >= 0 {
+		return largest.timestamp, nil
 	}
 	return s.createdMillis, nil
 }
@@ -143,19 +143,19 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 		return *n, nil
 	}
 	// The time index is empty: no batch has a timestamp, or the index was lost.
-	newest := timeEntry{timestamp: noTimestamp, rel: -1}
+	largest := timeEntry{timestamp: noTimestamp, rel: -1}
 	w := newWalker(h.log, 0, v.sizeOf(i))
 	defer w.close()
 	for w.next() {
-		if t := indexedTime(&w.header); t > newest.timestamp {
-			newest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
+		if t := indexedTime(&w.header); t > largest.timestamp {
+			largest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
 		}
 	}
 	if w.err != nil {
 		return timeEntry{}, w.err
 	}
-	s.maxTime.CompareAndSwap(nil, &newest)
-	return newest, nil
+	s.maxTime.CompareAndSwap(nil, &largest)
+	return largest, nil
 }
 
 // dropOldest deletes the n oldest segments; the log must have more. Their files are removed after dueMillis. The files
@@ -179,7 +179,7 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	l.dirUnsynced = true
 	l.mu.Unlock()
 	if dirCreated > 0 {
-		err = l.home.Load().sync(dirCreated)
+		err = l.dataDir.Load().sync(dirCreated)
 	}
 	if err == nil {
 		err = l.fs.SyncDir(l.dir)
@@ -188,7 +188,7 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	if err != nil {
 		return 0, 0, l.failStop("deleting a segment", err)
 	}
-	l.firstNamed.Store(first)
+	l.durableFirstBase.Store(first)
 	if l.closed {
 		return 0, 0, ErrClosed
 	}
@@ -278,7 +278,7 @@ func (l *Log) removeScheduled(now int64) error {
 			}
 		}
 		l.pendingDeletionBytes.Add(-d.bytes)
-		l.home.Load().bytes.Add(-d.bytes)
+		l.dataDir.Load().bytes.Add(-d.bytes)
 	}
 	clear(l.pendingDeletions[len(kept):])
 	l.pendingDeletions = kept

@@ -177,7 +177,7 @@ func TestRetain_LOG_08_LOG_09_LOG_10_LOG_11_LOG_14(t *testing.T) {
 	}
 }
 
-func TestRetain_LOG_13_a_time_in_the_future_keeps_its_segment_and_all_behind_it(t *testing.T) {
+func TestRetain_LOG_13_a_time_in_the_future_keeps_its_segment_and_all_later_ones(t *testing.T) {
 	const day = 24 * 3600_000
 	fsys := testDirFS(t)
 	cfg := testConfig()
@@ -207,7 +207,7 @@ func TestRetain_LOG_13_a_time_in_the_future_keeps_its_segment_and_all_behind_it(
 	}
 }
 
-func TestRetain_LOG_12_files_go_after_the_delay_and_after_their_readers(t *testing.T) {
+func TestRetain_LOG_12_files_are_removed_after_the_delay_and_after_their_readers(t *testing.T) {
 	cfg := testConfig()
 	cfg.SegmentBytes = 400
 	cfg.RetentionBytes = 400

@@ -69,7 +69,7 @@ type segment struct {
 	txns []AbortedTxn
 	// txnsUnsynced means that the transaction index file has entries that aren't synced yet.
 	txnsUnsynced bool
-	ahead        ahead
+	padding      zeroPadding
 }
 
 // noTimestamp represents a missing timestamp, as in Kafka.
@@ -161,7 +161,7 @@ func (s *segment) open(flag int) (*handle, error) {
 	h := &handle{log: f}
 	h.refs.Store(1)
 	s.handle.Store(h)
-	s.log.home.Load().files.add(s, vfs.Descriptor(f))
+	s.log.dataDir.Load().files.add(s, vfs.Descriptor(f))
 	return h, nil
 }
 
@@ -184,7 +184,7 @@ func (s *segment) wasRenamedForDeletion(err error) bool {
 func (s *segment) release() {
 	s.openMu.Lock()
 	defer s.openMu.Unlock()
-	s.log.home.Load().files.remove(s)
+	s.log.dataDir.Load().files.remove(s)
 	if h := s.handle.Swap(nil); h != nil {
 		h.unref()
 	}

@@ -30,7 +30,7 @@ var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 // swapIn replaces the old segments with the cleaned segment s, whose files are open and have the suffix .cleaned. If
 // the log was truncated since Log.rewound had the value rewinds, it does nothing and returns errSegmentsGone. Other
 // errors also leave the log unchanged if they occur before step 2 is complete. Later ones stop the log.
-func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, rewinds int64) error {
+func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncationSeq int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()
@@ -41,7 +41,7 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, rewinds
 	if err == nil {
 		at = indexOfSegments(l.view.Load(), old)
 	}
-	if err == nil && (at < 0 || l.Moving() || l.rewound.Load() != rewinds) {
+	if err == nil && (at < 0 || l.Moving() || l.truncationSeq.Load() != truncationSeq) {
 		err = errSegmentsGone
 	}
 	l.mu.Unlock()
@@ -90,8 +90,8 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	h.ref()
 	defer h.unref()
 	s.swapTxns.Store(&txns)
-	l.home.Load().files.add(s, -1)
-	l.home.Load().bytes.Add(s.size.Load() + s.indexBytesPlusOne.Load() - 1)
+	l.dataDir.Load().files.add(s, -1)
+	l.dataDir.Load().bytes.Add(s.size.Load() + s.indexBytesPlusOne.Load() - 1)
 
 	l.mu.Lock()
 	last := old[len(old)-1]

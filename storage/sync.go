@@ -53,7 +53,7 @@ func (l *Log) sync(all bool) error {
 	l.mu.Unlock()
 
 	if dirCreated > 0 {
-		err = l.home.Load().sync(dirCreated)
+		err = l.dataDir.Load().sync(dirCreated)
 	}
 	if err == nil && dir {
 		err = l.fs.SyncDir(l.dir)
@@ -69,7 +69,7 @@ func (l *Log) sync(all bool) error {
 	if all {
 		v.active().syncAgainMillis.Store(0)
 	}
-	l.firstNamed.Store(v.segments[0].base)
+	l.durableFirstBase.Store(v.segments[0].base)
 	l.durable.Store(max(l.durable.Load(), end))
 	return nil
 }
@@ -175,7 +175,7 @@ func (s *segment) sync() error {
 		return err
 	}
 	s.synced, s.unconfirmedRange, s.dropped = end, [2]int64{}, false
-	s.ahead.syncs.Add(1)
+	s.padding.syncs.Add(1)
 	return nil
 }
 

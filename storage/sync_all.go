@@ -103,7 +103,7 @@ func (p *pendingSync) end(done bool) {
 		for i, s := range p.dirty {
 			s.synced, s.unconfirmedRange = p.sizes[i], [2]int64{}
 		}
-		l.firstNamed.Store(p.view.segments[0].base)
+		l.durableFirstBase.Store(p.view.segments[0].base)
 		l.durable.Store(max(l.durable.Load(), p.view.leo))
 		return
 	}

@@ -77,7 +77,7 @@ func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int
 	if err := l.removeScheduled(now); err != nil {
 		return 0, err
 	}
-	n, roll, err := l.localExcess(now, highWatermark, copied)
+	n, roll, err := l.deletableLocalSegments(now, highWatermark, copied)
 	if err != nil {
 		return 0, err
 	}
@@ -102,12 +102,12 @@ func (l *Log) OutlivedLocal(now, highWatermark, copied int64) bool {
 	if l.writable() != nil {
 		return false
 	}
-	n, roll, err := l.localExcess(now, highWatermark, copied)
+	n, roll, err := l.deletableLocalSegments(now, highWatermark, copied)
 	return err == nil && (n > 0 || roll)
 }
 
-// localExcess returns how many of the oldest segments RetainLocal deletes, and whether it closes the active one.
-func (l *Log) localExcess(now, highWatermark, copied int64) (n int, roll bool, err error) {
+// deletableLocalSegments returns how many of the oldest segments RetainLocal deletes, and whether it closes the active one.
+func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, roll bool, err error) {
 	v, cfg := l.view.Load(), l.cfg.Load().Tiering
 	if !cfg.Enabled { // the settings haven't arrived yet
 		return 0, false, nil
@@ -227,7 +227,7 @@ func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 		return nil, fmt.Errorf("%w: no closed segment of %s ends at offset %d", ErrOffsetOutOfRange, l.name, offset)
 	}
 	l.mu.Lock()
-	rewound, dir, now := l.rewound.Load(), l.dir, l.nowMillis
+	truncationSeq, dir, now := l.truncationSeq.Load(), l.dir, l.nowMillis
 	snapshots := slices.Clone(l.producers.snapshots)
 	p := &producerState{tp: l.tp, maxProducers: l.producers.maxProducers, expiryMillis: l.producers.expiryMillis}
 	l.mu.Unlock()
@@ -250,16 +250,16 @@ func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 		return nil, l.readError(v.segments[last], err)
 	}
 	b := p.encode()
-	l.keepSnapshot(offset, b, rewound)
+	l.keepSnapshot(offset, b, truncationSeq)
 	return b, nil
 }
 
 // keepSnapshot stores a rebuilt producer snapshot, so that the next one needs only one segment's batches. It does
 // nothing if the log was truncated since rewound was loaded.
-func (l *Log) keepSnapshot(offset int64, snapshot []byte, rewound int64) {
+func (l *Log) keepSnapshot(offset int64, snapshot []byte, truncationSeq int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.writable() != nil || l.rewound.Load() != rewound || offset < l.view.Load().segments[0].base {
+	if l.writable() != nil || l.truncationSeq.Load() != truncationSeq || offset < l.view.Load().segments[0].base {
 		return
 	}
 	err := vfs.WriteFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot), snapshot, false)
@@ -287,17 +287,17 @@ func (l *Log) ResetTo(offset int64, state ResumeState) error {
 // need the object store: an idle topic's local log begins with the first record that a follower may have to truncate.
 func (l *Log) restartKeepingState(offset int64) error {
 	if !l.cfg.Load().Tiering.Enabled || offset != l.view.Load().segments[0].base {
-		return l.restartLogged(offset)
+		return l.restartAndCheckpoint(offset)
 	}
 	snapshot, err := readSnapshotFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot))
 	if err != nil || new(producerState).decode(snapshot, offset, 0) != nil {
-		return l.restartLogged(offset)
+		return l.restartAndCheckpoint(offset)
 	}
 	return l.restartWith(offset, ResumeState{Epochs: l.epochsBefore(offset), Producers: snapshot})
 }
 
 func (l *Log) restartWith(offset int64, state ResumeState) error {
-	if err := l.restartLogged(offset); err != nil {
+	if err := l.restartAndCheckpoint(offset); err != nil {
 		return err
 	}
 	if err := l.resume(offset, state); err != nil {

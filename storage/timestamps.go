@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// nothingFound is the result if no record matches.
-var nothingFound = TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
+// timestampNotFound is the result if no record matches.
+var timestampNotFound = TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
 
 // errFound ends a walk early.
 var errFound = errors.New("found")
@@ -27,29 +27,29 @@ func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (Timestam
 	for i := v.floor(v.start); i < len(v.segments); i++ {
 		latest, err := l.maxTimeEntry(v, i)
 		if err != nil {
-			return nothingFound, l.readError(v.segments[i], err)
+			return timestampNotFound, l.readError(v.segments[i], err)
 		}
 		if latest.timestamp < timestampMillis {
 			continue
 		}
-		found, err := l.firstIn(v, i, timestampMillis)
+		found, err := l.firstAtOrAfter(v, i, timestampMillis)
 		if err != nil {
-			return nothingFound, l.readError(v.segments[i], err)
+			return timestampNotFound, l.readError(v.segments[i], err)
 		}
 		if found.Offset >= 0 {
 			if found.Offset >= upTo {
-				return nothingFound, nil
+				return timestampNotFound, nil
 			}
 			return found, nil
 		}
 	}
-	return nothingFound, nil
+	return timestampNotFound, nil
 }
 
-// firstIn returns the first record of segment i, from the log start on, whose timestamp is timestampMillis or later.
-func (l *Log) firstIn(v *view, i int, timestampMillis int64) (TimestampOffset, error) {
+// firstAtOrAfter returns the first record of segment i, from the log start on, whose timestamp is timestampMillis or later.
+func (l *Log) firstAtOrAfter(v *view, i int, timestampMillis int64) (TimestampOffset, error) {
 	s, size := v.segments[i], v.sizeOf(i)
-	found := nothingFound
+	found := timestampNotFound
 	if size == 0 {
 		return found, nil
 	}
@@ -91,7 +91,7 @@ func (l *Log) firstIn(v *view, i int, timestampMillis int64) (TimestampOffset, e
 // firstRecord returns the first record of the walker's batch that matches. Its offset is derived from the record's
 // offset delta, which the client chose if the batch is uncompressed.
 func (l *Log) firstRecord(w *walker, fits func(timestamp, offset int64) bool) (TimestampOffset, error) {
-	found := nothingFound
+	found := timestampNotFound
 	b, err := w.batch()
 	if err != nil {
 		return found, err
@@ -128,36 +128,36 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	for i := range v.segments {
 		latest, err := l.maxTimeEntry(v, i)
 		if err != nil {
-			return nothingFound, l.readError(v.segments[i], err)
+			return timestampNotFound, l.readError(v.segments[i], err)
 		}
 		if latest.timestamp > best.timestamp {
 			best, at = latest, i
 		}
 	}
 	if at < 0 {
-		return nothingFound, nil
+		return timestampNotFound, nil
 	}
-	found, err := l.firstOf(v, at, best)
+	found, err := l.firstWithMaxTimestamp(v, at, best)
 	if err != nil {
-		return nothingFound, l.readError(v.segments[at], err)
+		return timestampNotFound, l.readError(v.segments[at], err)
 	}
 	if found.Offset >= upTo {
-		return nothingFound, nil
+		return timestampNotFound, nil
 	}
 	return found, nil
 }
 
-// firstOf returns the first record of segment i that has the segment's largest timestamp.
-func (l *Log) firstOf(v *view, i int, latest timeEntry) (TimestampOffset, error) {
+// firstWithMaxTimestamp returns the first record of segment i that has the segment's largest timestamp.
+func (l *Log) firstWithMaxTimestamp(v *view, i int, latest timeEntry) (TimestampOffset, error) {
 	s, size := v.segments[i], v.sizeOf(i)
 	h, err := s.acquire()
 	if err != nil {
-		return nothingFound, err
+		return timestampNotFound, err
 	}
 	defer h.unref()
 	pos, err := s.position(h, size, s.base+int64(latest.rel))
 	if err != nil {
-		return nothingFound, err
+		return timestampNotFound, err
 	}
 	w := newWalker(h.log, pos, size)
 	defer w.close()
@@ -170,5 +170,5 @@ func (l *Log) firstOf(v *view, i int, latest timeEntry) (TimestampOffset, error)
 			return found, err
 		}
 	}
-	return nothingFound, w.err
+	return timestampNotFound, w.err
 }

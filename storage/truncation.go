@@ -45,7 +45,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	}
 	l.needsTruncation = false
 	if l.view.Load().leo < v.start { // there was a gap before offset
-		return l.restartLogged(v.start)
+		return l.restartAndCheckpoint(v.start)
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func (l *Log) saveResetOffset(offset int64) error {
 	if offset == 0 && start == 0 {
 		return nil
 	}
-	l.firstNamed.Store(-1) // the files whose names imply the log start are about to be removed
+	l.durableFirstBase.Store(-1) // the files whose names imply the log start are about to be removed
 	if offset < start {
 		l.startCeiling.Store(offset)
 	} else {
@@ -157,8 +157,8 @@ func (l *Log) syncRemovals() error {
 // aborts a compaction under way. The caller holds mu.
 func (l *Log) truncate(v *view, offset int64) error {
 	held.Check(&l.mu)
-	l.rewound.Add(1)
-	defer l.rewound.Add(1)
+	l.truncationSeq.Add(1)
+	defer l.truncationSeq.Add(1)
 	i := v.floor(offset)
 	if v.segments[i].base == offset {
 		i-- // the whole segment is removed
@@ -256,14 +256,14 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 	}
 	// Until the new last stable offset is known, readers keep the old one. Otherwise a follower's consumers could read
 	// open transactions. (After an error the log has stopped, and held stays true.)
-	l.producers.held = true
+	l.producers.rebuilding = true
 	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
 		l.logger.Warn("ignoring an unusable producer snapshot", "partition", l.name, "offset", offset, "cause", err)
 	})
 	if err := l.replayProducers(v, now, func(*segment, AbortedTxn) {}); err != nil {
 		return err
 	}
-	l.producers.held = false
+	l.producers.rebuilding = false
 	l.producers.replicatedTo(l.highWatermark.Load())
 	return nil
 }
@@ -283,10 +283,10 @@ func (l *Log) Reset(offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	return l.restartLogged(offset)
+	return l.restartAndCheckpoint(offset)
 }
 
-func (l *Log) restartLogged(offset int64) error {
+func (l *Log) restartAndCheckpoint(offset int64) error {
 	if err := l.lowerHighWatermark(offset); err != nil {
 		return l.fail("writing the high watermark", err)
 	}
@@ -301,7 +301,7 @@ func (l *Log) restartLogged(offset int64) error {
 	if err := l.lowerFirstDirty(0); err != nil {
 		return l.fail("writing the cleaner checkpoint", err)
 	}
-	if err := l.restart(offset, l.nowMillis); err != nil {
+	if err := l.restartAt(offset, l.nowMillis); err != nil {
 		return l.failStop("resetting the log", err) // partially done, so fatal even if the cause is a lack of space
 	}
 	l.highWatermark.Store(offset)
@@ -309,14 +309,14 @@ func (l *Log) restartLogged(offset int64) error {
 	return nil
 }
 
-// restart removes all segments and begins a new one at offset. It aborts a compaction under way. The caller holds mu.
-func (l *Log) restart(offset, now int64) error {
+// restartAt removes all segments and begins a new one at offset. It aborts a compaction under way. The caller holds mu.
+func (l *Log) restartAt(offset, now int64) error {
 	held.Check(&l.mu)
 	if err := l.createDir(); err != nil {
 		return err
 	}
-	l.rewound.Add(1)
-	defer l.rewound.Add(1)
+	l.truncationSeq.Add(1)
+	defer l.truncationSeq.Add(1)
 	for _, s := range slices.Backward(l.view.Load().segments) { // remove the last one first, so that a crash leaves no gap
 		if err := l.removeFiles(s); err != nil {
 			return err
@@ -332,7 +332,7 @@ func (l *Log) restart(offset, now int64) error {
 	if err != nil {
 		return err
 	}
-	l.firstNamed.Store(-1)
+	l.durableFirstBase.Store(-1)
 	l.view.Store(&view{segments: []*segment{s}, start: offset, leo: offset})
 	l.copy.Load().truncatedTo(0) // see truncate
 	l.producers.reset(offset)

@@ -31,7 +31,7 @@ func marker1(l *Log, epoch int16, raised bool) error {
 	return err
 }
 
-func TestTransactions_TXN_20_nothing_late_opens_one(t *testing.T) {
+func TestTransactions_TXN_20_a_late_record_opens_no_transaction(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		// before fills the log before TxnPoint is called. The marker, with epoch, is appended after that call.
@@ -69,7 +69,7 @@ func TestTransactions_TXN_20_nothing_late_opens_one(t *testing.T) {
 	}
 }
 
-func TestTransactions_TXN_20_who_looked_in_time_may_write(t *testing.T) {
+func TestTransactions_TXN_20_a_timely_verification_allows_the_write(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	seen, ongoing := l.TxnPoint(1, 0, batch.NoSequence)
 	if ongoing {

@@ -20,8 +20,8 @@ var (
 	ErrInvalidBatch = errors.New("invalid batch")
 )
 
-// notABatch reports whether err is one of the errors above.
-func notABatch(err error) bool {
+// isInvalidBatch reports whether err is one of the errors above.
+func isInvalidBatch(err error) bool {
 	return errors.Is(err, ErrTornBatch) || errors.Is(err, ErrZeroedBatch) || errors.Is(err, ErrInvalidBatch)
 }
 
@@ -91,7 +91,7 @@ func (w *walker) next() bool {
 // retry calls next again after it has found no batch, because a running broker may have written one since the walker
 // read the file.
 func (w *walker) retry() bool {
-	if !notABatch(w.err) || w.bufPos == w.pos {
+	if !isInvalidBatch(w.err) || w.bufPos == w.pos {
 		return false
 	}
 	w.err, w.bufLen = nil, 0

@@ -23,8 +23,8 @@ var errConnectionRate = errors.New("the address exceeds its connection_creation_
 // retries with backoff.
 func (s *Server) accept(l Listener) error {
 	const maxBackoff = time.Second
-	pause := time.Duration(0)
-	own := creationRate{} // this listener's connection creation rate
+	backoff := time.Duration(0)
+	listenerRate := creationRate{} // this listener's connection creation rate
 	for s.awaitSlot(l) {
 		nc, err := l.Net.Accept()
 		if err != nil {
@@ -34,17 +34,17 @@ func (s *Server) accept(l Listener) error {
 			if !isTemporary(err) {
 				return err
 			}
-			if pause == 0 {
+			if backoff == 0 {
 				s.log.Warn("failed to accept a connection", "listener", l.Name, "error", err)
 			}
-			pause = min(max(2*pause, 5*time.Millisecond), maxBackoff)
-			if !s.sleep(pause) {
+			backoff = min(max(2*backoff, 5*time.Millisecond), maxBackoff)
+			if !s.sleep(backoff) {
 				return nil
 			}
 			continue
 		}
-		pause = 0
-		if wait := s.recordConnection(l, &own); wait > 0 && !s.sleep(wait) {
+		backoff = 0
+		if wait := s.recordConnection(l, &listenerRate); wait > 0 && !s.sleep(wait) {
 			abort(nc)
 			return nil
 		}
@@ -72,12 +72,12 @@ func (s *Server) isStopping() bool {
 }
 
 // recordConnection records a new connection and returns how long to throttle it. own is the listener's creation rate.
-func (s *Server) recordConnection(l Listener, own *creationRate) time.Duration {
+func (s *Server) recordConnection(l Listener, listenerRate *creationRate) time.Duration {
 	if l.Internal {
 		return 0
 	}
 	limits, now := s.limits.Load(), s.clock()
-	wait := own.record(now, limits.RateWindows, limits.Listeners[l.Name].ConnectionsPerSecond)
+	wait := listenerRate.record(now, limits.RateWindows, limits.Listeners[l.Name].ConnectionsPerSecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return max(wait, s.rate.record(now, limits.RateWindows, limits.ConnectionsPerSecond))
@@ -96,7 +96,7 @@ func (s *Server) awaitSlot(l Listener) bool {
 // hasCapacity reports whether a listener may accept another connection. s.mu must be held.
 func (s *Server) hasCapacity(l Listener) bool {
 	held.Check(&s.mu)
-	return l.Internal || s.limits.Load().hasCapacity(l.Name, s.perName[l.Name], len(s.conns)-s.internal)
+	return l.Internal || s.limits.Load().hasCapacity(l.Name, s.perListener[l.Name], len(s.conns)-s.internal)
 }
 
 func (s *Server) sleep(d time.Duration) bool {
@@ -133,9 +133,9 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 		s.changed.Wait()
 	}
 	limits := s.limits.Load()
-	most, ok := limits.MaxConnectionsPerIPOverrides[c.ip]
+	limit, ok := limits.MaxConnectionsPerIPOverrides[c.ip]
 	if !ok {
-		most = limits.MaxConnectionsPerIP
+		limit = limits.MaxConnectionsPerIP
 	}
 	if s.stopping || s.isolated {
 		cause := errIsolated
@@ -147,10 +147,10 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 		abort(nc)
 		return nil
 	}
-	if !l.Internal && s.perIP[c.ip] >= most {
+	if !l.Internal && s.perIP[c.ip] >= limit {
 		s.mu.Unlock()
 		s.rejected.Add(1) // count it before the client can observe the close
-		c.reportClose(fmt.Errorf("%s already has %d connections (max.connections.per.ip)", c.ip, most))
+		c.reportClose(fmt.Errorf("%s already has %d connections (max.connections.per.ip)", c.ip, limit))
 		_ = nc.Close()
 		return nil
 	}
@@ -158,7 +158,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	c.id = s.nextID
 	s.conns[c] = struct{}{}
 	if len(s.conns) == 1 {
-		wake.Signal(s.inUse)
+		wake.Signal(s.firstConn)
 	}
 	s.count(c, 1)
 	s.goroutines.Add(1)

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-func TestAccept_CONN_18_connections_beyond_the_most_wait(t *testing.T) {
+func TestAccept_CONN_18_connections_beyond_the_limit_wait(t *testing.T) {
 	limits := DefaultLimits()
 	limits.MaxConnections = 2
 	s := start(t, limits, nil)
@@ -25,7 +25,7 @@ func TestAccept_CONN_18_connections_beyond_the_most_wait(t *testing.T) {
 	third.want(id)
 }
 
-func TestAccept_CONN_18_connections_of_an_address_have_a_bound(t *testing.T) {
+func TestAccept_CONN_18_connections_per_address_are_limited(t *testing.T) {
 	limits := DefaultLimits()
 	limits.MaxConnectionsPerIP = 1
 	s := start(t, limits, nil)
@@ -48,7 +48,7 @@ func TestAccept_CONN_18_connections_of_an_address_have_a_bound(t *testing.T) {
 }
 
 // A listener's own limits apply in addition to those that all listeners share.
-func TestAccept_CFGB_18_listeners_have_limits_of_their_own(t *testing.T) {
+func TestAccept_CFGB_18_listeners_have_their_own_limits(t *testing.T) {
 	limits := DefaultLimits()
 	limits.MaxConnections, limits.ConnectionsPerSecond = 10, 10
 	limits.Listeners = map[string]ListenerLimits{"A": {MaxConnections: 2, ConnectionsPerSecond: 2}, "B": {},
@@ -89,7 +89,7 @@ func TestAccept_CFGB_18_listeners_have_limits_of_their_own(t *testing.T) {
 	}
 }
 
-func TestAccept_CONN_18_creation_has_a_rate(t *testing.T) {
+func TestAccept_CONN_18_connection_creation_is_rate_limited(t *testing.T) {
 	now := time.Unix(1000, 0)
 	var r creationRate
 	windows := rate.Windows{}.Normal()
@@ -109,7 +109,7 @@ func TestAccept_CONN_18_creation_has_a_rate(t *testing.T) {
 func TestAccept_QUOTA_01_connections_above_the_rate_are_closed_after_a_delay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		waits := []time.Duration{0, 800 * time.Millisecond, 0}
-		s := startPiped(t, Config{APIs: table(), Handle: answerEmpty, Limits: DefaultLimits(),
+		s := startPiped(t, Config{APIs: table(), Handle: respondEmpty, Limits: DefaultLimits(),
 			Admit: func(netip.Addr) time.Duration {
 				wait := waits[0]
 				waits = waits[1:]

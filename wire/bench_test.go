@@ -28,7 +28,7 @@ func produceFrame(bytes int) []byte {
 	return c.frame(req)
 }
 
-func produceAnswer(r *Request) {
+func produceResponse(r *Request) {
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Topics = append(resp.Topics,
 		kmsg.ProduceResponseTopic{Topic: "kperf",
@@ -133,7 +133,7 @@ func BenchmarkProduce(b *testing.B) {
 			})
 			b.Run(size.name+"/"+inflight.name+"/wire", func(b *testing.B) {
 				b.ReportAllocs()
-				load(b, start(b, DefaultLimits(), produceAnswer).addr, frame, inflight.n)
+				load(b, start(b, DefaultLimits(), produceResponse).addr, frame, inflight.n)
 			})
 		}
 	}
@@ -171,7 +171,7 @@ func BenchmarkIdleConnection(b *testing.B) {
 			clients[i] = s.dial()
 			clients[i].want(clients[i].send(3, apiVersions()))
 		}
-		time.Sleep(2 * idleAfter)
+		time.Sleep(2 * shrinkAfterIdle)
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		b.ReportMetric(float64(after.StackInuse-before.StackInuse)/conns, "stack-B/conn")

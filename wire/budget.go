@@ -10,10 +10,10 @@ import (
 // frame completes or times out before others start, and doesn't queue again for each part. One holder at a time may
 // exceed the budget (the overdraft). Otherwise, partially read frames that all wait for more memory would deadlock.
 type budget struct {
-	mu   sync.Mutex
-	max  int64
-	used int64 // bytes in use, excluding the overdraft
-	over int64 // bytes of the overdraft
+	mu        sync.Mutex
+	max       int64
+	used      int64 // bytes in use, excluding the overdraft
+	overdraft int64 // bytes of the overdraft
 	// fullSince is the time (Server.nanos) at which used exceeded max, or 0 while used is within max.
 	fullSince int64
 	growing   []*budgetWaiter // waiters that already hold memory
@@ -33,8 +33,8 @@ type budgetWaiter struct {
 
 // reservation is the part of a budget that is reserved by one holder, such as a buffer.
 type reservation struct {
-	n    int64
-	over bool // this holder has the overdraft
+	n            int64
+	hasOverdraft bool // this holder has the overdraft
 }
 
 func newBudget(maxBytes int64) *budget { return &budget{max: maxBytes} }
@@ -51,14 +51,14 @@ func (b *budget) tryReserve(s *reservation, n int64) bool {
 
 func (b *budget) grant(s *reservation, n int64, overdraw bool) bool {
 	switch {
-	case s.over:
-		b.over += n
+	case s.hasOverdraft:
+		b.overdraft += n
 	case b.used+n <= b.max:
 		b.used += n
-	case overdraw && b.over == 0:
-		s.over = true
+	case overdraw && b.overdraft == 0:
+		s.hasOverdraft = true
 		b.used -= s.n
-		b.over = s.n + n
+		b.overdraft = s.n + n
 	default:
 		return false
 	}
@@ -71,7 +71,7 @@ func (b *budget) grant(s *reservation, n int64, overdraw bool) bool {
 func (b *budget) reserveOrWait(s *reservation, n, now int64) *budgetWaiter {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.over || len(b.growing) == 0 && (s.n > 0 || len(b.starting) == 0) {
+	if s.hasOverdraft || len(b.growing) == 0 && (s.n > 0 || len(b.starting) == 0) {
 		if b.grant(s, n, true) {
 			return nil
 		}
@@ -90,9 +90,9 @@ func (w *budgetWaiter) cancel() {
 	b := w.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, line := range []*[]*budgetWaiter{&b.growing, &b.starting} {
-		if i := slices.Index(*line, w); i >= 0 {
-			*line = slices.Delete(*line, i, i+1)
+	for _, queue := range []*[]*budgetWaiter{&b.growing, &b.starting} {
+		if i := slices.Index(*queue, w); i >= 0 {
+			*queue = slices.Delete(*queue, i, i+1)
 			w.ready <- false
 			b.grantWaiters()
 			return
@@ -106,8 +106,8 @@ func (b *budget) charge(s *reservation, n, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s.n += n
-	if s.over {
-		b.over += n
+	if s.hasOverdraft {
+		b.overdraft += n
 		return
 	}
 	b.used += n
@@ -123,8 +123,8 @@ func (b *budget) release(s *reservation) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.over {
-		b.over -= s.n
+	if s.hasOverdraft {
+		b.overdraft -= s.n
 	} else {
 		b.used -= s.n
 	}
@@ -141,8 +141,8 @@ func (b *budget) releasePart(s *reservation, n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s.n -= n
-	if s.over {
-		b.over -= n
+	if s.hasOverdraft {
+		b.overdraft -= n
 	} else {
 		b.used -= n
 	}
@@ -154,20 +154,20 @@ func (b *budget) grantWaiters() {
 		b.fullSince = 0
 	}
 	for {
-		line := &b.growing
-		if len(*line) == 0 {
-			line = &b.starting
+		queue := &b.growing
+		if len(*queue) == 0 {
+			queue = &b.starting
 		}
-		if len(*line) == 0 {
+		if len(*queue) == 0 {
 			return
 		}
-		next := (*line)[0]
+		next := (*queue)[0]
 		if !b.grant(next.reservation, next.n, true) {
 			return
 		}
 		next.ready <- true
-		(*line)[0] = nil
-		*line = (*line)[1:]
+		(*queue)[0] = nil
+		*queue = (*queue)[1:]
 	}
 }
 
@@ -185,9 +185,9 @@ func (b *budget) setMax(n int64) {
 func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, line := range [][]*budgetWaiter{b.growing, b.starting} {
-		if len(line) > 0 {
-			nanos, ok = max(nanos, now-line[0].since), true
+	for _, queue := range [][]*budgetWaiter{b.growing, b.starting} {
+		if len(queue) > 0 {
+			nanos, ok = max(nanos, now-queue[0].since), true
 		}
 	}
 	if b.fullSince != 0 {
@@ -200,5 +200,5 @@ func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 func (b *budget) state() (used, maxBytes int64, waiting int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.used + b.over, b.max, b.waiting()
+	return b.used + b.overdraft, b.max, b.waiting()
 }

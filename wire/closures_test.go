@@ -41,7 +41,7 @@ func startLogging(t *testing.T, limits Limits) (*running, *syncLog) {
 				r.Close(errors.New("the handler's reason"))
 				return
 			}
-			answerEmpty(r)
+			respondEmpty(r)
 		},
 	}), log
 }

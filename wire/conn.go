@@ -215,10 +215,10 @@ func (c *Conn) onBytesRead(n int, full bool) bool {
 		c.idle.Store(false)
 	}
 	handled, flushed := false, now
-	pausing := false
+	muted := false
 	for !c.discardInput.Load() {
-		pausing = in.r < in.w && c.muted()
-		if pausing {
+		muted = in.r < in.w && c.muted()
+		if muted {
 			break
 		}
 		frame, err := c.nextFrame()
@@ -259,7 +259,7 @@ func (c *Conn) onBytesRead(n int, full bool) bool {
 	switch {
 	case c.isDead():
 		c.readErr = errConnectionClosed
-	case pausing:
+	case muted:
 		c.readErr = errMuted
 	default:
 		return true
@@ -373,14 +373,14 @@ func (c *Conn) teardown() {
 	c.mu.Lock()
 	head, out, callbacks, cause, sent := c.head, c.out, c.onClose, c.cause, c.sent
 	c.head, c.tail, c.out, c.onClose = nil, nil, nil, nil
-	var gone []func()
+	var disconnectHooks []func()
 	for r := head; r != nil; r = r.state.next {
 		if !r.state.completed && r.state.onDisconnect != nil {
-			gone = append(gone, r.state.onDisconnect)
+			disconnectHooks = append(disconnectHooks, r.state.onDisconnect)
 		}
-		if tap := r.state.interception; tap != nil && !tap.seen {
-			tap.seen = true
-			gone = append(gone, func() { (&Completion{Outcome: Disconnected, Err: cause, r: r}).runHooks(tap) })
+		if ic := r.state.interception; ic != nil && !ic.hooksCalled {
+			ic.hooksCalled = true
+			disconnectHooks = append(disconnectHooks, func() { (&Completion{Outcome: Disconnected, Err: cause, r: r}).runHooks(ic) })
 		}
 		r.state.onDisconnect = nil
 	}
@@ -406,7 +406,7 @@ func (c *Conn) teardown() {
 		out.release(c)
 	}
 	c.dropBuffer()
-	for _, f := range gone {
+	for _, f := range disconnectHooks {
 		c.callRecovering(f)
 	}
 	for _, f := range callbacks {

@@ -316,7 +316,7 @@ func (c *Conn) reserveWorkMemory(a *servedAPI, bytes int64) error {
 	c.mu.Unlock()
 	c.workBudget = &c.srv.work
 	if a.MayBlock {
-		c.workBudget = &c.srv.slowWork
+		c.workBudget = &c.srv.blockingWork
 	}
 	return c.awaitMemory(c.workBudget, &c.workReservation, bytes)
 }

@@ -32,7 +32,7 @@ func TestFrame_CONN_01_a_request_may_come_in_single_bytes(t *testing.T) {
 
 func TestHeader_CONN_02_03_versions_of_headers(t *testing.T) {
 	var got []*Request
-	s := start(t, Limits{}, func(r *Request) { got = append(got, r); answerEmpty(r) })
+	s := start(t, Limits{}, func(r *Request) { got = append(got, r); respondEmpty(r) })
 	c := s.dial()
 	for _, test := range []struct {
 		version    int16
@@ -66,7 +66,7 @@ func TestHeader_CONN_02_03_versions_of_headers(t *testing.T) {
 
 func TestHeader_CONN_04_null_and_empty_client_ids(t *testing.T) {
 	var got []*Request
-	s := start(t, Limits{}, func(r *Request) { got = append(got, r); answerEmpty(r) })
+	s := start(t, Limits{}, func(r *Request) { got = append(got, r); respondEmpty(r) })
 	c := s.dial()
 	empty, long := "", strings.Repeat("x", 32767)
 	for i, id := range []*string{nil, &empty, &long, nil} {
@@ -82,7 +82,7 @@ func TestHeader_CONN_04_null_and_empty_client_ids(t *testing.T) {
 }
 
 func TestFrame_CONN_05_impossible_sizes_close_the_connection(t *testing.T) {
-	s := start(t, Limits{MaxRequestBytes: 1000}, func(r *Request) { t.Error("handled"); answerEmpty(r) })
+	s := start(t, Limits{MaxRequestBytes: 1000}, func(r *Request) { t.Error("handled"); respondEmpty(r) })
 	for name, b := range map[string][]byte{
 		"minus one":  {0xff, 0xff, 0xff, 0xff},
 		"smallest":   {0x80, 0, 0, 0},
@@ -100,7 +100,7 @@ func TestFrame_CONN_05_impossible_sizes_close_the_connection(t *testing.T) {
 }
 
 func TestFrame_TLS_05_other_protocols_are_recognised_whatever_the_limit(t *testing.T) {
-	s := start(t, Limits{MaxRequestBytes: math.MaxInt32}, func(r *Request) { t.Error("handled"); answerEmpty(r) })
+	s := start(t, Limits{MaxRequestBytes: math.MaxInt32}, func(r *Request) { t.Error("handled"); respondEmpty(r) })
 	greeting := func(length uint16) []byte { // of the TLS record; the handshake's is 4 bytes less
 		b := binary.BigEndian.AppendUint16([]byte{22, 3, 1}, length)
 		return append(b, 1, 0, byte((length-4)>>8), byte(length-4), 3, 3)
@@ -130,7 +130,7 @@ func TestFrame_CONN_05_the_largest_frame_passes(t *testing.T) {
 }
 
 func TestGate_CONN_06_unknown_keys_and_versions_close_the_connection(t *testing.T) {
-	s := start(t, Limits{}, func(r *Request) { t.Error("handled"); answerEmpty(r) })
+	s := start(t, Limits{}, func(r *Request) { t.Error("handled"); respondEmpty(r) })
 	for _, at := range [][2]int16{{4, 0}, {93, 0}, {999, 0}, {-1, 0}, {32767, 0}, {0, 2}, {0, 14}, {1, 3}, {1, 19},
 		{3, -1}, {3, 14}} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
@@ -174,12 +174,12 @@ func TestGate_AV_01_ApiVersions_of_unknown_versions_reaches_the_handler(t *testi
 	c.want(c.send(3, apiVersions())) // the connection is still open
 }
 
-func TestBody_CONN_07_what_does_not_parse_closes_the_connection_unhandled(t *testing.T) {
+func TestBody_CONN_07_a_malformed_body_closes_the_connection(t *testing.T) {
 	s := start(t, Limits{}, func(r *Request) {
 		if r.Key != 18 {
 			t.Error("handled")
 		}
-		answerEmpty(r)
+		respondEmpty(r)
 	})
 	for name, b := range map[string][]byte{
 		"truncated topic name":    {0, 3, 0, 4, 0, 0, 0, 2, 0xff, 0xff, 0, 0, 0, 1, 0, 9, 't'},
@@ -200,7 +200,7 @@ func TestBody_CONN_07_what_does_not_parse_closes_the_connection_unhandled(t *tes
 	}
 }
 
-func TestBody_CONN_07_bytes_behind_the_body_are_ignored(t *testing.T) {
+func TestBody_CONN_07_trailing_bytes_are_ignored(t *testing.T) {
 	c := start(t, Limits{}, nil).dial()
 	req := metadata()
 	req.SetVersion(1)
@@ -217,7 +217,7 @@ func TestHeader_CONN_11_unknown_tags_are_skipped(t *testing.T) {
 		if q, ok := r.Body.(*kmsg.FindCoordinatorRequest); ok {
 			key = q.CoordinatorKeys[0]
 		}
-		answerEmpty(r)
+		respondEmpty(r)
 	})
 	c := s.dial()
 	req := kmsg.NewPtrFindCoordinatorRequest()
@@ -233,7 +233,7 @@ func TestHeader_CONN_11_unknown_tags_are_skipped(t *testing.T) {
 
 func TestBody_CONN_12_null_and_empty_are_distinguished(t *testing.T) {
 	var topics []kmsg.MetadataRequestTopic
-	s := start(t, Limits{}, func(r *Request) { topics = r.Body.(*kmsg.MetadataRequest).Topics; answerEmpty(r) })
+	s := start(t, Limits{}, func(r *Request) { topics = r.Body.(*kmsg.MetadataRequest).Topics; respondEmpty(r) })
 	c := s.dial()
 	for _, version := range []int16{1, 8, 9, 12} {
 		req := metadata()

@@ -49,7 +49,7 @@ func TestHostile_declared_sizes_cost_nothing_and_block_no_other_connection(t *te
 }
 
 // Connections whose frames hold memory and never get complete are closed once others wait for that memory.
-func TestHostile_CONN_22_stalled_frames_give_their_memory_to_those_who_wait(t *testing.T) {
+func TestHostile_CONN_22_stalled_frames_release_their_memory_to_waiters(t *testing.T) {
 	limits := DefaultLimits()
 	limits.FrameMemory = 4 << 20
 	stall := func(s *running) {
@@ -87,7 +87,7 @@ func TestHostile_CONN_22_stalled_frames_give_their_memory_to_those_who_wait(t *t
 // The same with a fake clock. Many frames wait in line that will all stand still, more than the memory has room for at
 // a time. Whoever comes last must not wait stalledAfter for each group of them. How many groups there are depends on
 // the order in which they get memory, so the test asks that one ends after each minStallTime.
-func TestHostile_CONN_22_the_line_gets_on_though_all_before_stand_still(t *testing.T) {
+func TestHostile_CONN_22_waiters_progress_although_all_earlier_frames_stall(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		conns, sent int // bytes that each connection sends of its frame
@@ -101,7 +101,7 @@ func TestHostile_CONN_22_the_line_gets_on_though_all_before_stand_still(t *testi
 			synctest.Test(t, func(t *testing.T) {
 				limits := DefaultLimits()
 				limits.FrameMemory = c.memory
-				s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) { answerEmpty(r) }})
+				s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) { respondEmpty(r) }})
 				for range c.conns {
 					stalled := s.dial()
 					go func() {
@@ -132,7 +132,7 @@ func TestHostile_CONN_22_the_line_gets_on_though_all_before_stand_still(t *testi
 	}
 }
 
-func TestBudget_CONN_22_the_longer_one_waits_the_shorter_others_may_stand_still(t *testing.T) {
+func TestBudget_CONN_22_the_stall_limit_shrinks_as_the_wait_grows(t *testing.T) {
 	for waited, want := range map[time.Duration]time.Duration{
 		0: 2 * time.Second, 700 * time.Millisecond: 1300 * time.Millisecond, time.Second: time.Second, time.Hour: time.Second,
 	} {
@@ -142,7 +142,7 @@ func TestBudget_CONN_22_the_longer_one_waits_the_shorter_others_may_stand_still(
 	}
 }
 
-func TestBudget_CONN_22_frames_beyond_it_wait_and_are_not_dropped(t *testing.T) {
+func TestBudget_CONN_22_frames_over_the_budget_wait_and_are_not_dropped(t *testing.T) {
 	limits := DefaultLimits()
 	limits.FrameMemory = 1 << 20
 	s := startTimeless(t, limits)
@@ -169,7 +169,7 @@ func TestBudget_serves_in_order_and_overdraws_for_one(t *testing.T) {
 	if !b.tryReserve(&a, 60) || b.tryReserve(&c, 60) {
 		t.Fatal("try")
 	}
-	if b.reserveOrWait(&c, 60, 1) != nil || !c.over {
+	if b.reserveOrWait(&c, 60, 1) != nil || !c.hasOverdraft {
 		t.Fatal("the overdraft was free")
 	}
 	w := b.reserveOrWait(&d, 60, 5)
@@ -221,7 +221,7 @@ func TestBudget_CONN_22_started_frames_have_priority(t *testing.T) {
 			t.Fatalf("share %d", i)
 		}
 	}
-	if b.reserveOrWait(&shares[1], 25, 2) != nil || !shares[1].over {
+	if b.reserveOrWait(&shares[1], 25, 2) != nil || !shares[1].hasOverdraft {
 		t.Fatal("the overdraft was free")
 	}
 	comes, grows := b.reserveOrWait(&shares[3], 50, 3), b.reserveOrWait(&shares[2], 60, 4)
@@ -245,7 +245,7 @@ func TestTimeout_a_slow_frame_closes_its_connection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
 		limits.FrameTimeout = 100 * time.Millisecond
-		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) { answerEmpty(r) }})
+		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) { respondEmpty(r) }})
 		slow, fine := s.dial(), s.dial()
 		req := metadata()
 		req.SetVersion(1)
@@ -278,7 +278,7 @@ func TestTimeout_CONN_14_idle_connections_are_closed_but_not_parked_ones(t *test
 		r := park.next(t)
 		idle.wantClosed()
 		time.Sleep(10 * limits.IdleTimeout)
-		answerEmpty(r)
+		respondEmpty(r)
 		parked.want(id)
 		parked.wantClosed()
 		time.Sleep(10 * limits.IdleTimeout) // without connections, nothing checks their timeouts
@@ -325,7 +325,7 @@ func TestQueue_parked_requests_of_a_connection_have_a_bound(t *testing.T) {
 		if n := int(arrived.Load()) - responded; n > 10 {
 			t.Fatalf("%d parked", n)
 		}
-		answerEmpty(r)
+		respondEmpty(r)
 		c.want(int32(responded + 1))
 	}
 }
@@ -345,7 +345,7 @@ func TestQueue_requests_held_back_behind_a_slow_peer_continue(t *testing.T) {
 		}
 		c.write(frames)
 		answerNext := func() {
-			answerEmpty(park.next(t))
+			respondEmpty(park.next(t))
 			synctest.Wait()
 		}
 		answerNext() // this answer is being written until the peer reads it
@@ -406,13 +406,13 @@ func TestQueue_ready_responses_behind_a_parked_request_are_bounded(t *testing.T)
 	if n := arrived.Load(); n > 13 {
 		t.Errorf("%d requests were handled", n)
 	}
-	answerEmpty(r)
+	respondEmpty(r)
 	for id := first; id <= first+200; id++ {
 		c.want(id)
 	}
 }
 
-func TestQuiet_connections_continue_after_their_reader_was_renewed(t *testing.T) {
+func TestIdle_connections_continue_in_a_new_reader_goroutine(t *testing.T) {
 	s := start(t, DefaultLimits(), nil)
 	c, partial := s.dial(), s.dial()
 	c.want(c.send(2, apiVersions()))
@@ -447,7 +447,7 @@ func TestIdle_connections_hold_no_buffer(t *testing.T) {
 	}
 }
 
-func TestBudget_CONN_22_parked_requests_are_in_it(t *testing.T) {
+func TestBudget_CONN_22_parked_requests_count_towards_it(t *testing.T) {
 	limits := DefaultLimits()
 	limits.FrameMemory = 1 << 20
 	limits.MaxQueuedBytes = 64 << 20
@@ -475,7 +475,7 @@ func TestBudget_CONN_22_parked_requests_are_in_it(t *testing.T) {
 	}
 	other.want(other.send(2, apiVersions()))
 	for range 1000 {
-		answerEmpty(park.next(t))
+		respondEmpty(park.next(t))
 	}
 	for id := int32(1); id <= 1000; id++ {
 		c.want(id)
@@ -494,7 +494,7 @@ func TestFlush_ready_responses_do_not_wait_for_slow_handlers(t *testing.T) {
 		case r.CorrelationID == 2:
 			time.Sleep(2 * flushAfter)
 		}
-		answerEmpty(r)
+		respondEmpty(r)
 	}).dial()
 	m := metadata()
 	m.SetVersion(1)

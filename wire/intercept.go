@@ -38,8 +38,8 @@ const (
 
 // filteredInterceptor is an interceptor with its API filter.
 type filteredInterceptor struct {
-	call  Interceptor          // nil if no interceptor is set
-	wants func(key int16) bool // nil matches all APIs
+	call    Interceptor          // nil if no interceptor is set
+	matches func(key int16) bool // nil matches all APIs
 }
 
 // SetInterceptor replaces the interceptor at a position; nil removes it. It applies to requests that arrive afterwards.
@@ -48,28 +48,28 @@ func (s *Server) SetInterceptor(at InterceptorPosition, i Interceptor) { s.Inter
 
 // Intercept is SetInterceptor for an interceptor that sees only the APIs for which wants returns true. Other requests
 // cost almost nothing. The result of wants may change at any time.
-func (s *Server) Intercept(at InterceptorPosition, i Interceptor, wants func(key int16) bool) {
+func (s *Server) Intercept(at InterceptorPosition, i Interceptor, matches func(key int16) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var placed [numPositions]filteredInterceptor
+	var installed [numPositions]filteredInterceptor
 	if old := s.interceptors.Load(); old != nil {
-		placed = *old
+		installed = *old
 	}
-	placed[at] = filteredInterceptor{i, wants}
-	if placed[ClientSide].call == nil && placed[HandlerSide].call == nil {
+	installed[at] = filteredInterceptor{i, matches}
+	if installed[ClientSide].call == nil && installed[HandlerSide].call == nil {
 		s.interceptors.Store(nil)
 		return
 	}
-	s.interceptors.Store(&placed)
+	s.interceptors.Store(&installed)
 }
 
 // interceptor returns the function to call in place of the handler for an API, or nil.
 func (c *Conn) interceptor(key int16) Interceptor {
-	placed := c.srv.interceptors.Load()
-	if placed == nil {
+	installed := c.srv.interceptors.Load()
+	if installed == nil {
 		return nil
 	}
-	outer, inner := placed[ClientSide].forKey(key), placed[HandlerSide].forKey(key)
+	outer, inner := installed[ClientSide].forKey(key), installed[HandlerSide].forKey(key)
 	switch {
 	case outer == nil:
 		return inner
@@ -82,7 +82,7 @@ func (c *Conn) interceptor(key int16) Interceptor {
 }
 
 func (p *filteredInterceptor) forKey(key int16) Interceptor {
-	if p.call == nil || p.wants != nil && !p.wants(key) {
+	if p.call == nil || p.matches != nil && !p.matches(key) {
 		return nil
 	}
 	return p.call
@@ -90,10 +90,10 @@ func (p *filteredInterceptor) forKey(key int16) Interceptor {
 
 // interception is the interceptors' state for a response. Conn.mu guards everything except hooks.
 type interception struct {
-	hooks []func(*Completion)
-	seen  bool // the hooks have been called, or are about to be
-	held  bool // the response is ready but held back
-	timer *time.Timer
+	hooks       []func(*Completion)
+	hooksCalled bool // the hooks have been called, or are about to be
+	held        bool // the response is ready but held back
+	timer       *time.Timer
 	// unregister, if set, removes the callback from the context that was passed to ReleaseWhenDone.
 	unregister func() bool
 	released   bool // the response must not be held back, even if interceptors request it
@@ -142,21 +142,21 @@ func (r *Request) hold(ctx context.Context) bool {
 
 // intercept passes a response through the interceptors and sends the result.
 func (r *Request) intercept(a *Completion) {
-	c, tap := r.Conn, r.state.interception
+	c, ic := r.Conn, r.state.interception
 	c.mu.Lock()
-	if tap.seen || r.state.completed {
+	if ic.hooksCalled || r.state.completed {
 		c.mu.Unlock()
 		a.drop()
 		return
 	}
-	tap.seen = true
+	ic.hooksCalled = true
 	r.state.onDisconnect = nil
 	c.mu.Unlock()
-	if !c.callRecovering(func() { a.runHooks(tap) }) {
+	if !c.callRecovering(func() { a.runHooks(ic) }) {
 		a.Close(errPanic)
 	}
 	c.mu.Lock()
-	tap.held = (a.withheld || a.delay > 0) && !tap.released && !c.draining && !c.dead
+	ic.held = (a.withheld || a.delay > 0) && !ic.released && !c.draining && !c.dead
 	c.mu.Unlock()
 	switch {
 	case a.withheld:
@@ -170,32 +170,32 @@ func (r *Request) intercept(a *Completion) {
 		r.respond(a.resp, a.body)
 	}
 	c.mu.Lock()
-	if tap.held && !c.dead {
+	if ic.held && !c.dead {
 		if !a.withheld {
-			tap.timer = time.AfterFunc(a.delay, r.releaseHeld)
+			ic.timer = time.AfterFunc(a.delay, r.releaseHeld)
 		}
 		if a.until != nil {
-			tap.unregister = context.AfterFunc(a.until, r.releaseHeld)
+			ic.unregister = context.AfterFunc(a.until, r.releaseHeld)
 		}
 	}
 	c.mu.Unlock()
 }
 
 // stopWaiting cancels the timer and the context that would release the response. Conn.mu must be held.
-func (tap *interception) stopWaiting() {
-	if tap.timer != nil {
-		tap.timer.Stop()
+func (ic *interception) stopWaiting() {
+	if ic.timer != nil {
+		ic.timer.Stop()
 	}
-	if tap.unregister != nil {
-		tap.unregister()
+	if ic.unregister != nil {
+		ic.unregister()
 	}
 }
 
 // runHooks calls the functions registered with OnCompletion and drops them, because the response may stay queued behind
 // earlier ones.
-func (a *Completion) runHooks(tap *interception) {
-	hooks := tap.hooks
-	tap.hooks = nil
+func (a *Completion) runHooks(ic *interception) {
+	hooks := ic.hooks
+	ic.hooks = nil
 	for _, f := range slices.Backward(hooks) {
 		f(a)
 	}

@@ -32,7 +32,7 @@ func clusterOf(t *testing.T, frame []byte) string {
 }
 
 // answerTopics answers Metadata with the names of the topics that were asked for as the cluster's ID.
-func answerTopics(r *Request) {
+func respondTopics(r *Request) {
 	resp := kmsg.NewPtrMetadataResponse()
 	var names []string
 	for _, t := range r.Body.(*kmsg.MetadataRequest).Topics {
@@ -65,8 +65,8 @@ func adding(word string) Interceptor {
 	}
 }
 
-func TestInterceptors_stand_between_clients_and_the_handler(t *testing.T) {
-	s := start(t, Limits{}, answerTopics)
+func TestInterceptors_run_between_clients_and_the_handler(t *testing.T) {
+	s := start(t, Limits{}, respondTopics)
 	c := s.dial()
 	ask := func() string { return clusterOf(t, c.want(c.send(9, asking("t")))) }
 	for _, step := range []struct {
@@ -89,7 +89,7 @@ func TestInterceptors_stand_between_clients_and_the_handler(t *testing.T) {
 
 func TestInterceptor_responds_itself_or_closes_the_connection(t *testing.T) {
 	var handled atomic.Int32
-	s := start(t, Limits{}, func(r *Request) { handled.Add(1); answerEmpty(r) })
+	s := start(t, Limits{}, func(r *Request) { handled.Add(1); respondEmpty(r) })
 	c := s.dial()
 	s.SetInterceptor(HandlerSide, func(r *Request, _ func(*Request)) {
 		if r.Version == 9 {
@@ -112,7 +112,7 @@ func TestInterceptor_responds_itself_or_closes_the_connection(t *testing.T) {
 
 func TestInterceptor_closes_the_connection_after_the_handler(t *testing.T) {
 	handled := make(chan struct{}, 1)
-	s := start(t, Limits{}, func(r *Request) { handled <- struct{}{}; answerEmpty(r) })
+	s := start(t, Limits{}, func(r *Request) { handled <- struct{}{}; respondEmpty(r) })
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
 		r.OnCompletion(func(a *Completion) { a.Close(nil) })
 		handle(r)
@@ -126,7 +126,7 @@ func TestInterceptor_closes_the_connection_after_the_handler(t *testing.T) {
 func TestInterceptor_that_withholds_a_response_keeps_the_connection_until_shutdown(t *testing.T) {
 	later := make(chan struct{}, 1)
 	s := start(t, Limits{}, func(r *Request) {
-		answerEmpty(r)
+		respondEmpty(r)
 		if r.Key == 10 {
 			later <- struct{}{}
 		}
@@ -225,13 +225,13 @@ func TestServer_releases_pending_responses(t *testing.T) {
 	id := c.send(1, metadata())
 	r := park.next(t)
 	s.ReleaseHeld()
-	answerEmpty(r)
+	respondEmpty(r)
 	c.want(id)
 }
 
 func TestInterceptor_holds_a_request_back(t *testing.T) {
 	var handled atomic.Int32
-	s := start(t, Limits{}, func(r *Request) { handled.Add(1); answerEmpty(r) })
+	s := start(t, Limits{}, func(r *Request) { handled.Add(1); respondEmpty(r) })
 	held, outcomes := make(chan context.CancelFunc, 1), make(chan bool, 1)
 	s.SetInterceptor(HandlerSide, func(r *Request, handle func(*Request)) {
 		ctx, release := context.WithCancel(context.Background())
@@ -318,7 +318,7 @@ func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 	if r := <-responded; r.state.interception.hooks != nil {
 		t.Error("the answer still has the interceptor's function")
 	}
-	answerEmpty(park.next(t))
+	respondEmpty(park.next(t))
 	c.want(first)
 	c.want(second)
 }

@@ -10,7 +10,7 @@ import (
 
 // Only connections to an internal listener come from other brokers. Limits of client connections don't apply to them,
 // and they don't count towards those limits.
-func TestListener_REPL_16_brokers_have_a_listener_of_their_own(t *testing.T) {
+func TestListener_REPL_16_brokers_have_their_own_listener(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients, brokers := testkit.NewPipes(), testkit.NewPipes()
 		limits := DefaultLimits()
@@ -18,7 +18,7 @@ func TestListener_REPL_16_brokers_have_a_listener_of_their_own(t *testing.T) {
 		var internal []bool
 		s := New(Config{APIs: table(), Limits: limits, Handle: func(r *Request) {
 			internal = append(internal, r.Internal())
-			answerEmpty(r)
+			respondEmpty(r)
 		}})
 		ctx, stop := context.WithCancel(context.Background())
 		done := make(chan error, 1)

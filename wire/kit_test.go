@@ -47,7 +47,7 @@ type running struct {
 func start(t testing.TB, limits Limits, handle func(*Request)) *running {
 	t.Helper()
 	if handle == nil {
-		handle = func(r *Request) { answerEmpty(r) }
+		handle = func(r *Request) { respondEmpty(r) }
 	}
 	return startConfig(t, Config{APIs: table(), Handle: handle, Limits: limits})
 }
@@ -60,7 +60,7 @@ func startConfig(t testing.TB, cfg Config) *running {
 // startTimeless runs a server whose clock stands still, so that nothing times out.
 func startTimeless(t testing.TB, limits Limits) *running {
 	t.Helper()
-	s := New(Config{APIs: table(), Handle: func(r *Request) { answerEmpty(r) }, Limits: limits})
+	s := New(Config{APIs: table(), Handle: func(r *Request) { respondEmpty(r) }, Limits: limits})
 	now := time.Now()
 	s.clock = func() time.Time { return now }
 	return startServer(t, s)
@@ -97,7 +97,7 @@ func serve(t testing.TB, server *Server, l Listener) *running {
 	return s
 }
 
-func answerEmpty(r *Request) {
+func respondEmpty(r *Request) {
 	if r.Body == nil {
 		r.Reply(kmsg.NewPtrApiVersionsResponse())
 		return
@@ -218,7 +218,7 @@ func (p *parking) handle(r *Request) {
 		p.parked <- r
 		return
 	}
-	answerEmpty(r)
+	respondEmpty(r)
 }
 
 func (p *parking) next(t testing.TB) *Request {

@@ -128,14 +128,14 @@ func orDefault[T int | int64 | time.Duration](v *T, def T) {
 
 // sweepInterval returns how often connections are checked for timeouts. It depends on the shortest timeout.
 func (l *Limits) sweepInterval() time.Duration {
-	shortest := min(l.FrameTimeout, l.IdleTimeout, l.WriteTimeout, idleAfter)
+	shortest := min(l.FrameTimeout, l.IdleTimeout, l.WriteTimeout, shrinkAfterIdle)
 	return max(shortest/4, 5*time.Millisecond)
 }
 
 const (
-	// idleAfter is how long a connection must be idle before it releases its stack and the unused part of its buffer. It
+	// shrinkAfterIdle is how long a connection must be idle before it releases its stack and the unused part of its buffer. It
 	// is also the longest delay in noticing that a peer closed right after its last bytes (see readable).
-	idleAfter = time.Second
+	shrinkAfterIdle = time.Second
 	// busyReads is the number of reads without an idle period after which a connection counts as busy.
 	busyReads = 8
 	// stalledAfter is how long a frame that holds memory may stall while other connections wait for memory. It is reduced

@@ -15,31 +15,31 @@ import (
 // is short or empty. Clients barely notice, since further requests would wait for the earlier responses anyway. Kafka
 // reads one request at a time.
 type longQueues struct {
-	mu    sync.Mutex
-	total int64
-	of    map[*Conn]int64
+	mu     sync.Mutex
+	total  int64
+	byConn map[*Conn]int64
 }
 
 // set records the memory of a connection's queue, and returns the total.
 func (q *longQueues) set(c *Conn, bytes int64) int64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.total += bytes - q.of[c]
+	q.total += bytes - q.byConn[c]
 	if bytes == 0 {
-		delete(q.of, c)
+		delete(q.byConn, c)
 		return q.total
 	}
-	if q.of == nil {
-		q.of = map[*Conn]int64{}
+	if q.byConn == nil {
+		q.byConn = map[*Conn]int64{}
 	}
-	q.of[c] = bytes
+	q.byConn[c] = bytes
 	return q.total
 }
 
 // refresh measures the queues again, and wakes waiting readers.
 func (q *longQueues) refresh() {
 	q.mu.Lock()
-	conns := slices.Collect(maps.Keys(q.of))
+	conns := slices.Collect(maps.Keys(q.byConn))
 	q.mu.Unlock()
 	for _, c := range conns {
 		c.mu.Lock()

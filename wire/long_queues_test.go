@@ -46,7 +46,7 @@ func TestQueue_CONN_22_long_queues_of_all_connections_have_a_bound(t *testing.T)
 			t.Errorf("%d requests wait, want those of the new client, too: %d", n, conns+5)
 		}
 		for range conns + 5 {
-			answerEmpty(<-park.parked)
+			respondEmpty(<-park.parked)
 		}
 		for _, c := range clients {
 			for id := range int32(requests) {
@@ -75,8 +75,8 @@ func TestQueue_CONN_22_connections_that_have_ended_take_no_memory(t *testing.T) 
 		_ = c.nc.Close()
 		synctest.Wait()
 		s.sweepOnce()
-		if queues.total != 0 || len(queues.of) != 0 {
-			t.Errorf("%d bytes of %d connections are left", queues.total, len(queues.of))
+		if queues.total != 0 || len(queues.byConn) != 0 {
+			t.Errorf("%d bytes of %d connections are left", queues.total, len(queues.byConn))
 		}
 	})
 }
@@ -115,7 +115,7 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 			t.Errorf("%d responses wait, the bound is %d", n, most)
 		}
 		for range conns {
-			answerEmpty(<-park.parked)
+			respondEmpty(<-park.parked)
 		}
 		for _, c := range clients {
 			c.want(1)

@@ -38,10 +38,10 @@ func (r *Request) Charged() { r.state.quota = nil }
 func (r *Request) Charge(q Quota, handle func()) {
 	s := r.Conn.srv
 	r.state.quota = q
-	began := s.nanos()
-	r.state.handling.Store(began)
+	started := s.nanos()
+	r.state.handling.Store(started)
 	handle()
-	r.state.handling.Store(-max(1, s.nanos()-began))
+	r.state.handling.Store(-max(1, s.nanos()-started))
 }
 
 // HandlerTime returns how long the handler has run, for a request that is handled through Charge.
@@ -58,7 +58,7 @@ func (r *Request) HandlerTime() time.Duration {
 func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 	held.Check(&r.Conn.mu)
 	c, wait := r.Conn, r.state.throttle
-	if ask := r.state.quota; ask != nil {
+	if quota := r.state.quota; quota != nil {
 		bytes := int64(0)
 		if b != nil {
 			for _, chunk := range b.Chunks {
@@ -67,7 +67,7 @@ func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 		} else if resp == nil {
 			bytes = NoResponse
 		}
-		wait = max(wait, ask(r, bytes))
+		wait = max(wait, quota(r, bytes))
 	}
 	if wait <= 0 {
 		return

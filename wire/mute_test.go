@@ -15,7 +15,7 @@ import (
 
 // throttling is a server whose clients pause for d after each response.
 func throttling(d time.Duration) Config {
-	return charging(func(*Request, int64) time.Duration { return d }, answerEmpty)
+	return charging(func(*Request, int64) time.Duration { return d }, respondEmpty)
 }
 
 func charging(q Quota, handle func(*Request)) Config {
@@ -121,7 +121,7 @@ func TestMute_QUOTA_03_does_not_delay_a_shutdown(t *testing.T) {
 }
 
 // What a muted connection has sent already may hold memory that others need.
-func TestMute_CONN_22_gives_back_memory_that_others_wait_for(t *testing.T) {
+func TestMute_CONN_22_releases_memory_that_others_wait_for(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := throttling(time.Hour)
 		cfg.Limits.FrameMemory = 2 << 20
@@ -158,7 +158,7 @@ func TestMute_QUOTA_08_the_time_of_handlers_is_measured(t *testing.T) {
 		c := startPipe(t, charging(quota, func(r *Request) {
 			time.Sleep(time.Second)
 			if r.CorrelationID == 1 {
-				answerEmpty(r)
+				respondEmpty(r)
 			} else {
 				parked = r
 			}
@@ -168,7 +168,7 @@ func TestMute_QUOTA_08_the_time_of_handlers_is_measured(t *testing.T) {
 		c.want(1)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		answerEmpty(parked)
+		respondEmpty(parked)
 		c.want(2)
 		synctest.Wait()
 		if took[1] != time.Second || took[2] != 2*time.Second {

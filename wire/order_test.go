@@ -32,7 +32,7 @@ func TestOrder_CONN_08_responses_are_sent_in_request_order(t *testing.T) {
 		parked = append(parked, park.next(t))
 	}
 	for _, i := range []int{3, 1, 2, 0} {
-		answerEmpty(parked[i])
+		respondEmpty(parked[i])
 	}
 	for _, id := range ids {
 		c.want(id)
@@ -62,7 +62,7 @@ func TestOrder_CONN_08_responding_in_any_order_from_any_goroutine(t *testing.T) 
 			i := rng.IntN(len(held))
 			r := held[i]
 			held = append(held[:i], held[i+1:]...)
-			go answerEmpty(r)
+			go respondEmpty(r)
 		}
 	}()
 	for id := int32(1); id <= requests; id++ {
@@ -80,7 +80,7 @@ func TestOrder_CONN_09_requests_that_come_while_one_is_parked_are_handled(t *tes
 		c.send(2, apiVersions())
 	}
 	eventually(t, "all are handled behind the parked one", func() bool { return handled.Load() == 101 })
-	answerEmpty(park.next(t))
+	respondEmpty(park.next(t))
 	for id := first; id <= c.next; id++ {
 		c.want(id)
 	}
@@ -96,7 +96,7 @@ func TestOrder_CONN_10_a_parked_request_holds_up_its_connection_only(t *testing.
 	if n := s.Stats().Parked; n != 1 {
 		t.Errorf("%d parked", n)
 	}
-	answerEmpty(r)
+	respondEmpty(r)
 	c.want(id)
 }
 
@@ -106,7 +106,7 @@ func TestReply_CONN_17_no_reply_sends_no_bytes(t *testing.T) {
 			r.NoReply()
 			return
 		}
-		answerEmpty(r)
+		respondEmpty(r)
 	}).dial()
 	for range 3 {
 		p := kmsg.NewPtrProduceRequest()
@@ -118,8 +118,8 @@ func TestReply_CONN_17_no_reply_sends_no_bytes(t *testing.T) {
 
 func TestReply_only_the_first_response_counts(t *testing.T) {
 	c := start(t, Limits{}, func(r *Request) {
-		answerEmpty(r)
-		answerEmpty(r)
+		respondEmpty(r)
+		respondEmpty(r)
 		r.Close(nil)
 		r.NoReply()
 	}).dial()
@@ -136,7 +136,7 @@ func TestClose_sends_earlier_responses_and_drops_later_requests(t *testing.T) {
 			r.Close(errors.New("enough"))
 		case r.CorrelationID > 3:
 			later.Add(1)
-			answerEmpty(r)
+			respondEmpty(r)
 		default:
 			park.handle(r)
 		}
@@ -146,7 +146,7 @@ func TestClose_sends_earlier_responses_and_drops_later_requests(t *testing.T) {
 	second := c.send(2, apiVersions())
 	c.send(0, kmsg.NewPtrFindCoordinatorRequest())
 	c.send(2, apiVersions())
-	answerEmpty(park.next(t))
+	respondEmpty(park.next(t))
 	c.want(first)
 	c.want(second)
 	c.wantClosed()
@@ -175,7 +175,7 @@ func TestClose_CONN_19_a_disconnect_cancels_parked_requests(t *testing.T) {
 			eventually(t, "the request is withdrawn", func() bool { return gone.count() > 0 && closed.count() > 0 })
 			released := calls{}
 			r.ReplyBody(Body{Release: released.call})
-			answerEmpty(r)
+			respondEmpty(r)
 			eventually(t, "the connection is forgotten", func() bool { return s.Stats().Connections == 0 })
 			var late calls
 			r.Conn.OnClose(late.call)
@@ -250,7 +250,7 @@ func TestReplyBody_runs_of_memory_and_files(t *testing.T) {
 					c := transport(t, func(r *Request) {
 						switch {
 						case r.Key != 3:
-							answerEmpty(r)
+							respondEmpty(r)
 						case later:
 							go r.ReplyBody(body)
 						default:
@@ -303,7 +303,7 @@ func TestShutdown_completes_requests_in_flight(t *testing.T) {
 	result := make(chan error, 1)
 	go func() { result <- s.Shutdown(context.Background()) }()
 	idle.wantClosed()
-	answerEmpty(r)
+	respondEmpty(r)
 	busy.want(first)
 	busy.want(second)
 	busy.wantClosed()
@@ -368,7 +368,7 @@ func TestHandle_a_panic_closes_only_its_connection(t *testing.T) {
 		if r.Key == 3 {
 			panic("no")
 		}
-		answerEmpty(r)
+		respondEmpty(r)
 	})
 	c, other := s.dial(), s.dial()
 	first := c.send(2, apiVersions())
@@ -388,7 +388,7 @@ func TestObserve_sees_each_request_once(t *testing.T) {
 				r.NoReply()
 			case 3:
 				r.SetResult(5)
-				answerEmpty(r)
+				respondEmpty(r)
 			default:
 				r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: make([]byte, 10)}}})
 			}

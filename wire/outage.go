@@ -27,11 +27,11 @@ func (s *Server) SetSuspended(suspended bool) {
 }
 
 // SetIsolated starts or ends a simulated network outage, during which all existing and new connections are reset.
-func (s *Server) SetIsolated(cut bool) {
+func (s *Server) SetIsolated(isolated bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.isolated = cut
-	if cut {
+	s.isolated = isolated
+	if isolated {
 		for c := range s.conns {
 			c.kill(errIsolated)
 		}

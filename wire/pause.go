@@ -18,19 +18,19 @@ import (
 //	p.End()               // Hold returns
 type Pause struct {
 	server *Server
-	over   context.Context
+	ended  context.Context
 	end    context.CancelFunc
 
 	mu   sync.Mutex
 	held map[*Request]struct{}
 }
 
-var errReplaced = errors.New("a request was still pending when the broker was reset")
+var errPendingAtReset = errors.New("a request was still pending when the broker was reset")
 
 // Pause starts a pause. It has no effect until the handler calls Hold.
 func (s *Server) Pause() *Pause {
 	p := &Pause{server: s, held: map[*Request]struct{}{}}
-	p.over, p.end = context.WithCancel(context.Background())
+	p.ended, p.end = context.WithCancel(context.Background())
 	return p
 }
 
@@ -39,7 +39,7 @@ func (p *Pause) Hold(r *Request) bool {
 	p.mu.Lock()
 	p.held[r] = struct{}{}
 	p.mu.Unlock()
-	return r.hold(p.over)
+	return r.hold(p.ended)
 }
 
 // End resumes the held requests.
@@ -66,7 +66,7 @@ func (p *Pause) AwaitResponses(ctx context.Context) {
 		return held
 	}
 	for _, c := range p.await(ctx, completed) {
-		c.kill(errReplaced)
+		c.kill(errPendingAtReset)
 	}
 }
 

@@ -21,7 +21,7 @@ func TestNextPipelined(t *testing.T) {
 		}
 		taken = append(taken, len(all))
 		for _, r := range slices.Backward(all) {
-			answerEmpty(r)
+			respondEmpty(r)
 		}
 	}
 	for _, c := range []struct {

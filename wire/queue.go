@@ -30,7 +30,7 @@ type replyState struct {
 	// reservation is the budget's memory for what the handler retains of the request, and for the waiting response.
 	reservation   reservation
 	retainedBytes int64 // bytes of the request that the handler may retain
-	ready         int64 // bytes of the ready response
+	readyBytes    int64 // bytes of the ready response
 	quota         Quota // nil if no quota applies
 	// interception is the interceptors' state for the response, or nil.
 	interception *interception
@@ -199,13 +199,13 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 func (r *Request) trackResponse(bytes int) {
 	held.Check(&r.Conn.mu)
 	c := r.Conn
-	r.state.ready = int64(bytes)
-	c.queuedBytes += r.state.ready
+	r.state.readyBytes = int64(bytes)
+	c.queuedBytes += r.state.readyBytes
 	if a := c.srv.api(r.Key); a != nil && c.head != r {
-		a.recordResponseSize(r.state.ready)
+		a.recordResponseSize(r.state.readyBytes)
 	}
 	if bytes > freeResponseBytes && c.head != r {
-		c.srv.budget.charge(&r.state.reservation, r.state.ready, c.srv.nanos())
+		c.srv.budget.charge(&r.state.reservation, r.state.readyBytes, c.srv.nanos())
 	}
 }
 
@@ -326,7 +326,7 @@ func (c *Conn) pop() {
 	c.served = c.served || r.Key != apiVersionsKey && !r.state.noResponse && !r.state.closes
 	c.queued--
 	c.retainedBytes -= r.state.retainedBytes
-	c.queuedBytes -= r.state.retainedBytes + r.state.ready
+	c.queuedBytes -= r.state.retainedBytes + r.state.readyBytes
 	c.srv.budget.release(&r.state.reservation)
 	if c.readerBlocked.Load() || c.watchers > 0 {
 		c.changed.Broadcast()

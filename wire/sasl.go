@@ -58,21 +58,21 @@ type saslSession struct {
 type saslState uint8
 
 const (
-	greeting   saslState = iota // the client may send ApiVersions, and must select a mechanism
-	exchanging                  // the client must send the next token
-	inSession                   // requests are handled until the session expires
+	awaitingHandshake saslState = iota // the client may send ApiVersions, and must select a mechanism
+	awaitingToken                      // the client must send the next token
+	authenticated                      // requests are handled until the session expires
 )
 
 // requireAuthentication makes the client authenticate first. It is called before the reader starts.
 func (c *Conn) requireAuthentication(s *sasl.Server) {
 	limit := time.AfterFunc(authenticationTimeout, func() { c.kill(errAuthenticationTimeout) })
-	withdraw := c.OnClose(func() { limit.Stop() })
-	c.in.sasl = &saslSession{conn: c, sasl: s, stopTimeout: func() { limit.Stop(); withdraw() }}
+	unregister := c.OnClose(func() { limit.Stop() })
+	c.in.sasl = &saslSession{conn: c, sasl: s, stopTimeout: func() { limit.Stop(); unregister() }}
 }
 
 // tooLong reports whether a frame is larger than an unauthenticated client may send.
 func (l *saslSession) tooLong(bytes int) bool {
-	return l.state != inSession && bytes > l.sasl.MaxFrameBytes
+	return l.state != authenticated && bytes > l.sasl.MaxFrameBytes
 }
 
 func (l *saslSession) frameTooLarge(bytes int) error {
@@ -82,7 +82,7 @@ func (l *saslSession) frameTooLarge(bytes int) error {
 
 // handle handles a frame. An error closes the connection immediately.
 func (l *saslSession) handle(frame []byte, now time.Time) error {
-	if l.state == inSession {
+	if l.state == authenticated {
 		return l.request(frame, now)
 	}
 	if err := l.step(frame, now); err != nil {
@@ -112,13 +112,13 @@ func (l *saslSession) step(frame []byte, now time.Time) error {
 	switch {
 	case len(frame) > l.sasl.MaxFrameBytes:
 		return l.frameTooLarge(len(frame))
-	case l.state == exchanging && l.exchange == nil:
+	case l.state == awaitingToken && l.exchange == nil:
 		return errMechanismChanged
-	case l.state == exchanging && l.rawTokens:
+	case l.state == awaitingToken && l.rawTokens:
 		return l.rawToken(frame, now)
-	case l.state == exchanging && key == saslAuthenticateKey:
+	case l.state == awaitingToken && key == saslAuthenticateKey:
 		return c.handleRequest(frame, now, l.authenticate)
-	case l.state == exchanging:
+	case l.state == awaitingToken:
 		return c.handleRequest(frame, now, func(r *Request) {
 			l.fail(r, errorResponse(r.Body, kerr.IllegalSaslState), fmt.Errorf("%w (%s)", errUnauthenticated, apiName(key)))
 		})
@@ -157,7 +157,7 @@ func (l *saslSession) handshake(r *Request) {
 		return
 	}
 	before := l.conn.Session()
-	l.state, l.rawTokens, l.mechanism, l.exchange = exchanging, r.Version == 0, m.Name(), nil
+	l.state, l.rawTokens, l.mechanism, l.exchange = awaitingToken, r.Version == 0, m.Name(), nil
 	if before.Mechanism == "" || before.Mechanism == l.mechanism {
 		l.exchange = m.Begin()
 	}
@@ -169,8 +169,8 @@ func (l *saslSession) authenticate(r *Request) {
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
 	challenge, lifetime, err := l.token(r.Body.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes, r.Received)
 	if err != nil {
-		told := sasl.ClientText(err, l.mechanism, l.conn.Session().Mechanism != "")
-		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, &told
+		message := sasl.ClientText(err, l.mechanism, l.conn.Session().Mechanism != "")
+		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, &message
 		l.fail(r, resp, l.authenticationFailed(err))
 		return
 	}
@@ -222,7 +222,7 @@ func (l *saslSession) token(token []byte, now time.Time) (challenge []byte, life
 	}
 	c.session.Store(&session)
 	l.sasl.Succeeded.Add(1)
-	l.state, l.exchange = inSession, nil
+	l.state, l.exchange = authenticated, nil
 	l.stopTimeout()
 	if !limited {
 		c.in.sasl = nil

@@ -41,7 +41,7 @@ func (byName) Next(token []byte, now time.Time) ([]byte, *sasl.Login, error) {
 const failureDelay = 100 * time.Millisecond
 
 // loginTest is a server whose clients have to log in, and one client.
-type loginTest struct {
+type saslTest struct {
 	*client
 	logins *sasl.Server
 	dial   func() *client
@@ -50,10 +50,10 @@ type loginTest struct {
 }
 
 // withLogin runs a test with a server whose clients log in with the mechanisms NAME or OTHER.
-func withLogin(t *testing.T, name string, f func(t *testing.T, s *loginTest)) {
+func withSASL(t *testing.T, name string, f func(t *testing.T, s *saslTest)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &loginTest{handled: make(chan string, 100), logins: &sasl.Server{
+			s := &saslTest{handled: make(chan string, 100), logins: &sasl.Server{
 				Mechanisms: []sasl.Mechanism{byName("NAME"), byName("OTHER")}, MaxFrameBytes: 1000, FailureDelay: failureDelay,
 				MaxSession: map[string]time.Duration{},
 			}}
@@ -65,7 +65,7 @@ func withLogin(t *testing.T, name string, f func(t *testing.T, s *loginTest)) {
 					r.Reply(errorResponse(r.Body, kerr.IllegalSaslState))
 					return
 				}
-				answerEmpty(r)
+				respondEmpty(r)
 			}})
 			l := testkit.NewPipes()
 			serve(t, server, Listener{Name: "CLIENTS", Net: l, SASL: s.logins})
@@ -112,7 +112,7 @@ func (c *client) login(name string) *kmsg.SASLAuthenticateResponse {
 }
 
 // wantHandled checks which request reached the handler last, and whose it was.
-func (s *loginTest) wantHandled(want string) {
+func (s *saslTest) wantHandled(want string) {
 	s.t.Helper()
 	select {
 	case got := <-s.handled:
@@ -125,7 +125,7 @@ func (s *loginTest) wantHandled(want string) {
 }
 
 // wantRefused checks that the connection ends after the delay of failed logins, and without a response.
-func (s *loginTest) wantRefused() {
+func (s *saslTest) wantRefused() {
 	s.t.Helper()
 	began := time.Now()
 	s.wantClosed()
@@ -138,13 +138,13 @@ func (s *loginTest) wantRefused() {
 }
 
 func TestSASL_before_authentication(t *testing.T) {
-	withLogin(t, "SASL_01 versions may be asked for, once", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_01 versions may be asked for, once", func(t *testing.T, s *saslTest) {
 		s.want(s.send(2, apiVersions()))
 		s.wantHandled("ApiVersions User:ANONYMOUS")
 		s.send(2, apiVersions())
 		s.wantRefused()
 	})
-	withLogin(t, "SASL_01 and again where the version is unknown", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_01 and again where the version is unknown", func(t *testing.T, s *saslTest) {
 		req := apiVersions()
 		req.SetVersion(3)
 		unknown := s.frame(req)
@@ -154,18 +154,18 @@ func TestSASL_before_authentication(t *testing.T) {
 		s.want(s.send(2, apiVersions()))
 		s.login("alice")
 	})
-	withLogin(t, "SASL_01 anything else ends the connection", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_01 anything else ends the connection", func(t *testing.T, s *saslTest) {
 		s.send(1, metadata())
 		s.wantRefused()
 		if len(s.handled) > 0 {
 			t.Error("the handler saw it")
 		}
 	})
-	withLogin(t, "SASL_01 a token without a handshake, too", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_01 a token without a handshake, too", func(t *testing.T, s *saslTest) {
 		s.send(2, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("alice")})
 		s.wantRefused()
 	})
-	withLogin(t, "SASL_03 an unknown mechanism gets the names of the known ones", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_03 an unknown mechanism gets the names of the known ones", func(t *testing.T, s *saslTest) {
 		began := time.Now()
 		r := s.handshake(1, "GSSAPI")
 		if r.ErrorCode != kerr.UnsupportedSaslMechanism.Code || strings.Join(r.SupportedMechanisms, " ") != "NAME OTHER" {
@@ -176,11 +176,11 @@ func TestSASL_before_authentication(t *testing.T) {
 		}
 		s.wantClosed()
 	})
-	withLogin(t, "SASL_14 a large frame ends it when its length is known", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_14 a large frame ends it when its length is known", func(t *testing.T, s *saslTest) {
 		s.write(binary.BigEndian.AppendUint32(nil, 1001))
 		s.wantClosed()
 	})
-	withLogin(t, "a client that takes its time is shut out", func(t *testing.T, s *loginTest) {
+	withSASL(t, "a client that takes its time is shut out", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
 		began := time.Now()
 		s.wantClosed()
@@ -188,7 +188,7 @@ func TestSASL_before_authentication(t *testing.T) {
 			t.Errorf("closed after %v", took)
 		}
 	})
-	withLogin(t, "after it nobody is in a hurry", func(t *testing.T, s *loginTest) {
+	withSASL(t, "after it nobody is in a hurry", func(t *testing.T, s *saslTest) {
 		s.login("alice")
 		time.Sleep(2 * authenticationTimeout)
 		s.want(s.send(1, metadata()))
@@ -197,7 +197,7 @@ func TestSASL_before_authentication(t *testing.T) {
 }
 
 func TestSASL_SASL_02_tokens(t *testing.T) {
-	withLogin(t, "in requests", func(t *testing.T, s *loginTest) {
+	withSASL(t, "in requests", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
 		if r := s.token("more"); string(r.SASLAuthBytes) != "who?" {
 			t.Errorf("%+v", r)
@@ -211,10 +211,10 @@ func TestSASL_SASL_02_tokens(t *testing.T) {
 			t.Errorf("%d logins counted", n)
 		}
 	})
-	bare := func(s *loginTest, token string) {
+	bare := func(s *saslTest, token string) {
 		s.write(append(binary.BigEndian.AppendUint32(nil, uint32(len(token))), token...))
 	}
-	withLogin(t, "bare", func(t *testing.T, s *loginTest) {
+	withSASL(t, "bare", func(t *testing.T, s *saslTest) {
 		s.handshake(0, "NAME")
 		for token, want := range map[string]string{"more": "who?"} {
 			bare(s, token)
@@ -230,12 +230,12 @@ func TestSASL_SASL_02_tokens(t *testing.T) {
 		s.want(s.send(1, metadata()))
 		s.wantHandled("Metadata User:alice")
 	})
-	withLogin(t, "bare and wrong", func(t *testing.T, s *loginTest) {
+	withSASL(t, "bare and wrong", func(t *testing.T, s *saslTest) {
 		s.handshake(0, "NAME")
 		bare(s, "nobody")
 		s.wantRefused()
 	})
-	withLogin(t, "SASL_04 a failure is told late, then the connection ends", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_04 a failure is told late, then the connection ends", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
 		began := time.Now()
 		r := s.token("nobody")
@@ -247,7 +247,7 @@ func TestSASL_SASL_02_tokens(t *testing.T) {
 		}
 		s.wantClosed()
 	})
-	withLogin(t, "another request is refused in its own form", func(t *testing.T, s *loginTest) {
+	withSASL(t, "another request is refused in its own form", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
 		req := metadata()
 		name := "t"
@@ -261,7 +261,7 @@ func TestSASL_SASL_02_tokens(t *testing.T) {
 }
 
 func TestSASL_reauthentication(t *testing.T) {
-	withLogin(t, "SASL_13 without an end the handler refuses it", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_13 without an end the handler refuses it", func(t *testing.T, s *saslTest) {
 		s.login("alice")
 		if r := s.handshake(1, "NAME"); r.ErrorCode != kerr.IllegalSaslState.Code {
 			t.Errorf("%+v", r)
@@ -269,7 +269,7 @@ func TestSASL_reauthentication(t *testing.T) {
 		s.wantHandled("SASLHandshake User:alice")
 		s.want(s.send(1, metadata()))
 	})
-	withLogin(t, "SASL_11 the earlier end counts", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_11 the earlier end counts", func(t *testing.T, s *saslTest) {
 		s.logins.MaxSession["NAME"] = time.Minute
 		for name, want := range map[string]int64{"alice": 60_000, "alice/2m": 60_000, "alice/30s": 30_000, "alice/-1s": 0} {
 			if r := s.dial().login(name); r.SessionLifetimeMillis != want {
@@ -277,7 +277,7 @@ func TestSASL_reauthentication(t *testing.T) {
 			}
 		}
 	})
-	withLogin(t, "SASL_11 then requests end the connection", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_11 then requests end the connection", func(t *testing.T, s *saslTest) {
 		s.login("alice/1m")
 		time.Sleep(time.Minute)
 		s.want(s.send(1, metadata()))
@@ -288,7 +288,7 @@ func TestSASL_reauthentication(t *testing.T) {
 			t.Errorf("%d counted", n)
 		}
 	})
-	withLogin(t, "SASL_12 and a new login doesn't", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_12 and a new login doesn't", func(t *testing.T, s *saslTest) {
 		s.login("alice/1m")
 		time.Sleep(time.Hour / 10)
 		s.login("alice/1m")
@@ -301,7 +301,7 @@ func TestSASL_reauthentication(t *testing.T) {
 		time.Sleep(time.Second)
 		s.login("alice/1m")
 	})
-	withLogin(t, "SASL_12 as somebody else it fails", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_12 as somebody else it fails", func(t *testing.T, s *saslTest) {
 		s.login("alice/1m")
 		s.handshake(1, "NAME")
 		r := s.token("bob")
@@ -311,7 +311,7 @@ func TestSASL_reauthentication(t *testing.T) {
 		}
 		s.wantClosed()
 	})
-	withLogin(t, "SASL_12 by another mechanism it fails at the token", func(t *testing.T, s *loginTest) {
+	withSASL(t, "SASL_12 by another mechanism it fails at the token", func(t *testing.T, s *saslTest) {
 		s.login("alice/1m")
 		if r := s.handshake(1, "OTHER"); r.ErrorCode != 0 {
 			t.Errorf("%+v", r)

@@ -74,44 +74,44 @@ type Config struct {
 
 // Server serves the Kafka protocol on any number of listeners.
 type Server struct {
-	apis     []*servedAPI // indexed by API key; nil if not supported
-	handler  func(*Request)
-	observe  func(Observation)
-	admit    func(netip.Addr) time.Duration
-	log      *slog.Logger
-	limits   atomic.Pointer[Limits]
-	budget   *budget
-	work     budget // memory for decoding and handling large requests
-	slowWork budget // the same, for handlers that may block (API.MayBlock)
-	buffers  buffers
-	closures closureHistory
-	hint     func(key, version int16) string
-	batches  sync.Pool
-	clock    func() time.Time
-	start    time.Time
-	flexible func(key, version int16) bool
+	apis         []*servedAPI // indexed by API key; nil if not supported
+	handler      func(*Request)
+	observe      func(Observation)
+	admit        func(netip.Addr) time.Duration
+	log          *slog.Logger
+	limits       atomic.Pointer[Limits]
+	budget       *budget
+	work         budget // memory for decoding and handling large requests
+	blockingWork budget // the same, for handlers that may block (API.MayBlock)
+	buffers      buffers
+	closures     closureHistory
+	hint         func(key, version int16) string
+	batches      sync.Pool
+	clock        func() time.Time
+	start        time.Time
+	flexible     func(key, version int16) bool
 	// interceptors is nil if there are none. It is replaced with mu held.
 	interceptors atomic.Pointer[[numPositions]filteredInterceptor]
 	ctx          context.Context // for the logger
 
-	mu        sync.Mutex
-	changed   sync.Cond // uses mu; signals a closed connection, new limits, or shutdown
-	conns     map[*Conn]struct{}
-	perIP     map[netip.Addr]int
-	perName   map[string]int // open connections by listener
-	internal  int            // open connections from other brokers
-	rate      creationRate   // broker-wide connection creation rate
-	listeners []net.Listener
-	nextID    uint64
-	stopping  bool
-	served    bool
-	isolated  bool // all connections are reset (SetIsolated)
+	mu          sync.Mutex
+	changed     sync.Cond // uses mu; signals a closed connection, new limits, or shutdown
+	conns       map[*Conn]struct{}
+	perIP       map[netip.Addr]int
+	perListener map[string]int // open connections by listener
+	internal    int            // open connections from other brokers
+	rate        creationRate   // broker-wide connection creation rate
+	listeners   []net.Listener
+	nextID      uint64
+	stopping    bool
+	served      bool
+	isolated    bool // all connections are reset (SetIsolated)
 
 	suspended          atomic.Bool
 	accepted, rejected atomic.Uint64
 	delayedRejections  atomic.Int32  // connections that are waiting to be closed (rejectAfter)
 	stop               chan struct{} // closed when stopping is set
-	inUse              chan struct{} // signals the first connection after an idle period; capacity 1
+	firstConn          chan struct{} // signals the first connection after an idle period; capacity 1
 	goroutines         sync.WaitGroup
 }
 
@@ -124,9 +124,9 @@ func New(cfg Config) *Server {
 	s := &Server{
 		handler: cfg.Handle, observe: cfg.Observe, admit: cfg.Admit, hint: cfg.VersionHint, log: cfg.Logger,
 		batches: newBatchPool(), clock: cfg.Now,
-		conns: map[*Conn]struct{}{}, perIP: map[netip.Addr]int{}, perName: map[string]int{}, stop: make(chan struct{}),
-		inUse: make(chan struct{}, 1),
-		ctx:   context.Background(),
+		conns: map[*Conn]struct{}{}, perIP: map[netip.Addr]int{}, perListener: map[string]int{}, stop: make(chan struct{}),
+		firstConn: make(chan struct{}, 1),
+		ctx:       context.Background(),
 	}
 	if s.clock == nil {
 		s.clock = time.Now
@@ -150,7 +150,7 @@ func New(cfg Config) *Server {
 	limits := cfg.Limits.normalized()
 	s.limits.Store(limits)
 	s.budget = newBudget(limits.FrameMemory)
-	s.work.max, s.slowWork.max = limits.workMemory(), limits.workMemory()
+	s.work.max, s.blockingWork.max = limits.workMemory(), limits.workMemory()
 	return s
 }
 
@@ -160,7 +160,7 @@ func (s *Server) SetLimits(l Limits) {
 	s.limits.Store(limits)
 	s.budget.setMax(limits.FrameMemory)
 	s.work.setMax(limits.workMemory())
-	s.slowWork.setMax(limits.workMemory())
+	s.blockingWork.setMax(limits.workMemory())
 	s.mu.Lock()
 	s.changed.Broadcast()
 	s.mu.Unlock()
@@ -198,7 +198,7 @@ func (s *Server) Stats() Stats {
 func (s *Server) ConnectionsOf(listener string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.perName[listener]
+	return s.perListener[listener]
 }
 
 // Serve accepts and serves connections until Shutdown is called, or until ctx is done, which closes all connections
@@ -342,7 +342,7 @@ func (s *Server) remove(c *Conn) {
 // count adds n, which is 1 or -1, to the connection counts that include c. s.mu must be held.
 func (s *Server) count(c *Conn, n int) {
 	held.Check(&s.mu)
-	s.perName[c.listener] += n
+	s.perListener[c.listener] += n
 	if c.internal {
 		s.internal += n
 		return

@@ -33,7 +33,7 @@ func (c *client) trickle(b []byte, each int, pause time.Duration) {
 
 func TestTimeout_CONN_22_a_frame_over_a_slow_link_may_take_as_long_as_it_needs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := startPiped(t, Config{APIs: table(), Limits: DefaultLimits(), Handle: func(r *Request) { answerEmpty(r) }})
+		s := startPiped(t, Config{APIs: table(), Limits: DefaultLimits(), Handle: func(r *Request) { respondEmpty(r) }})
 		slow := s.dial()
 		req := produceOf(800 << 10)
 		req.SetVersion(7)
@@ -52,7 +52,7 @@ func TestTimeout_CONN_22_a_slow_handler_does_not_make_frames_slow(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		s := startPiped(t, Config{APIs: table(), Limits: DefaultLimits(), Handle: func(r *Request) {
 			time.Sleep(2 * time.Minute)
-			answerEmpty(r)
+			respondEmpty(r)
 		}})
 		c := s.dial()
 		first, second := c.frame(metadata()), c.frame(metadata())
@@ -77,11 +77,11 @@ func TestTimeout_CONN_22_a_slow_handler_does_not_make_frames_slow(t *testing.T) 
 }
 
 // Frames that make progress but never end may keep their memory only until another one needs it.
-func TestHostile_CONN_22_frames_that_trickle_give_their_memory_to_those_who_wait(t *testing.T) {
+func TestHostile_CONN_22_trickling_frames_release_their_memory_to_waiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
 		limits.FrameMemory = 2 << 20
-		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) { answerEmpty(r) }})
+		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) { respondEmpty(r) }})
 		for range 8 {
 			c := s.dial()
 			c.write(append(binary.BigEndian.AppendUint32(nil, 50<<20), make([]byte, 70<<10)...))

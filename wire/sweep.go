@@ -26,7 +26,7 @@ func (s *Server) sweep(done <-chan struct{}) {
 		}
 		ticker.Stop()
 		select {
-		case <-s.inUse:
+		case <-s.firstConn:
 			ticker.Reset(every)
 		case <-done:
 			return
@@ -39,7 +39,7 @@ func (s *Server) sweepOnce() bool {
 	limits := s.limits.Load()
 	now := s.nanos()
 	allowed := stallLimits{math.MaxInt64, math.MaxInt64} // memory may be held indefinitely while nothing waits for it
-	if waited, pressed := s.budget.longestWait(now); pressed {
+	if waited, contended := s.budget.longestWait(now); contended {
 		allowed = stallLimitsAfter(time.Duration(waited), limits)
 	}
 	s.mu.Lock()
@@ -53,13 +53,13 @@ func (s *Server) sweepOnce() bool {
 }
 
 // stallLimits are how long a frame or response that holds memory may stall, and how long it may take in total.
-type stallLimits struct{ stall, whole time.Duration }
+type stallLimits struct{ stall, total time.Duration }
 
 // stallLimitsAfter returns the limits that apply when a connection has waited this long for memory.
 func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 	p := stallLimits{stallLimitFor(waited), math.MaxInt64}
 	if waited >= minStallTime { // a short wait is no reason to disconnect a slow peer
-		p.whole = limits.FrameTimeout
+		p.total = limits.FrameTimeout
 	}
 	return p
 }
@@ -73,22 +73,22 @@ func stallLimitFor(waited time.Duration) time.Duration {
 
 // sweep closes a connection that has timed out, and wakes the reader of one that has become idle.
 func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
-	silent := time.Duration(now - c.lastRead.Load())
+	idleFor := time.Duration(now - c.lastRead.Load())
 	if since := c.writeSince.Load(); since != 0 {
-		still := time.Duration(now - since)
-		if still > limits.WriteTimeout || c.responseBytesHeld.Load() > 0 &&
-			(still > allowed.stall || time.Duration(now-c.responseSince.Load()) > allowed.whole) {
+		blockedFor := time.Duration(now - since)
+		if blockedFor > limits.WriteTimeout || c.responseBytesHeld.Load() > 0 &&
+			(blockedFor > allowed.stall || time.Duration(now-c.responseSince.Load()) > allowed.total) {
 			c.kill(errSlowPeer)
 			return
 		}
 	}
 	if since := c.frameSince.Load(); since != 0 {
-		if time.Duration(now-c.frameProgressAt.Load()) > limits.FrameTimeout || time.Duration(now-since) > allowed.whole &&
+		if time.Duration(now-c.frameProgressAt.Load()) > limits.FrameTimeout || time.Duration(now-since) > allowed.total &&
 			c.holdsReservation.Load() {
 			c.kill(errSlowFrame)
 			return
 		}
-		if silent > allowed.stall && c.holdsReservation.Load() && (c.readerBlocked.Load() || !c.hasUnreadInput()) {
+		if idleFor > allowed.stall && c.holdsReservation.Load() && (c.readerBlocked.Load() || !c.hasUnreadInput()) {
 			c.kill(errStalledFrame)
 			return
 		}
@@ -101,11 +101,11 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		}
 		return
 	}
-	if silent > limits.IdleTimeout && time.Duration(now-c.mutedUntil.Load()) > limits.IdleTimeout && c.isIdle() {
+	if idleFor > limits.IdleTimeout && time.Duration(now-c.mutedUntil.Load()) > limits.IdleTimeout && c.isIdle() {
 		c.kill(errIdle)
 		return
 	}
-	if silent > idleAfter && !c.idle.Load() {
+	if idleFor > shrinkAfterIdle && !c.idle.Load() {
 		c.idle.Store(true)
 		c.wakeReader()
 	}

@@ -113,17 +113,17 @@ func (s *secureConn) handshake() (*tls.Conn, error) {
 		s.awaitAlert(err)
 		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
-	who := *s.conn.Session()
-	who.TLS = true
+	identity := *s.conn.Session()
+	identity.TLS = true
 	if certificates := session.ConnectionState().PeerCertificates; len(certificates) > 0 {
-		who.Certificate = true
+		identity.Certificate = true
 		if s.tls.Principal != nil {
-			if who.Principal, err = s.tls.Principal(certificates[0]); err != nil {
+			if identity.Principal, err = s.tls.Principal(certificates[0]); err != nil {
 				return nil, err
 			}
 		}
 	}
-	s.conn.session.Store(&who)
+	s.conn.session.Store(&identity)
 	s.session.Store(session)
 	return session, nil
 }

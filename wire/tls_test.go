@@ -34,7 +34,7 @@ type encrypted struct {
 func startTLS(t testing.TB, handle func(*Request), change func(*tls.Config, *TLS)) *encrypted {
 	t.Helper()
 	if handle == nil {
-		handle = answerEmpty
+		handle = respondEmpty
 	}
 	certificate, trusted := certified("broker")
 	cfg := &tls.Config{Certificates: []tls.Certificate{certificate}, DynamicRecordSizingDisabled: true}
@@ -65,7 +65,7 @@ func TestTLS_TLS_04_clients_are_served_and_anonymous_without_a_certificate(t *te
 	seen := make(chan *auth.Session, 1)
 	s := startTLS(t, func(r *Request) {
 		seen <- r.Conn.Session()
-		answerEmpty(r)
+		respondEmpty(r)
 	}, nil)
 	c := s.dialTLS()
 	c.want(c.send(4, apiVersions()))
@@ -79,7 +79,7 @@ func TestTLS_TLS_02_a_certificate_sets_the_principal(t *testing.T) {
 	own, authority := certified("alice")
 	s := startTLS(t, func(r *Request) {
 		seen <- r.Conn.Session()
-		answerEmpty(r)
+		respondEmpty(r)
 	}, func(cfg *tls.Config, how *TLS) {
 		cfg.ClientAuth, cfg.ClientCAs = tls.RequireAndVerifyClientCert, authority
 		how.Principal = func(c *x509.Certificate) (auth.Principal, error) { return auth.User(c.Subject.CommonName), nil }
@@ -157,7 +157,7 @@ func BenchmarkTLS_fetch(b *testing.B) {
 	}
 }
 
-func TestTLS_a_connection_that_was_quiet_continues(t *testing.T) {
+func TestTLS_an_idle_connection_continues(t *testing.T) {
 	s := startTLS(t, nil, nil)
 	c := s.dialTLS()
 	for range 2 {

@@ -39,7 +39,7 @@ func TestWork_CONN_22_few_large_requests_are_worked_on_at_a_time(t *testing.T) {
 				working.Add(1)
 				<-goOn
 			}
-			answerEmpty(r)
+			respondEmpty(r)
 		}})
 		const large = 10 // requests of 6 MB each
 		clients := make([]*client, large)
@@ -57,14 +57,14 @@ func TestWork_CONN_22_few_large_requests_are_worked_on_at_a_time(t *testing.T) {
 		for _, c := range clients {
 			c.want(1)
 		}
-		if s.work.used != 0 || s.work.over != 0 {
-			t.Errorf("%d and %d bytes are left in use", s.work.used, s.work.over)
+		if s.work.used != 0 || s.work.overdraft != 0 {
+			t.Errorf("%d and %d bytes are left in use", s.work.used, s.work.overdraft)
 		}
 	})
 }
 
 func TestWork_CONN_22_a_request_that_needs_too_much_memory_is_rejected(t *testing.T) {
-	c := startConfig(t, Config{APIs: rowsOf(1 << 10), Limits: DefaultLimits(), Handle: answerEmpty}).dial()
+	c := startConfig(t, Config{APIs: rowsOf(1 << 10), Limits: DefaultLimits(), Handle: respondEmpty}).dial()
 	c.want(c.send(1, wideMetadata(60_000)))
 	c.send(1, wideMetadata(70_000))
 	c.wantClosed()
@@ -89,7 +89,7 @@ func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testin
 				}
 				r.Reply(resp)
 			default:
-				answerEmpty(r)
+				respondEmpty(r)
 			}
 		}})
 		for range 2 {

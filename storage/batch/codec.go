@@ -172,14 +172,14 @@ func compress(dst, src []byte, codec Codec, level int) ([]byte, error) {
 // sink collects up to max bytes that are written to it (-1: no limit). If there are more, it sets over and discards the
 // rest, without an error.
 type sink struct {
-	b    []byte
-	max  int
-	over bool
+	b          []byte
+	max        int
+	overflowed bool
 }
 
 func (s *sink) Write(p []byte) (int, error) {
-	if s.over || s.max >= 0 && len(s.b)+len(p) > s.max {
-		s.over = true
+	if s.overflowed || s.max >= 0 && len(s.b)+len(p) > s.max {
+		s.overflowed = true
 		return len(p), nil
 	}
 	s.b = append(s.b, p...)

@@ -42,7 +42,7 @@ func newDecompressor(codec Codec, src []byte, limit int) (decompressor, error) {
 		r.src.Reset(src)
 		if err := r.z.Reset(&r.src); err != nil {
 			r.release()
-			return nil, unopened(codec, err)
+			return nil, openError(codec, err)
 		}
 		return r, nil
 	case Snappy:
@@ -70,8 +70,8 @@ func corrupt(codec Codec, err error) error {
 	return fmt.Errorf("%w: %v: %w", ErrCorrupt, codec, err)
 }
 
-// unopened returns the error for a stream that can't be opened. Here io.EOF is an error too: the stream is too short.
-func unopened(codec Codec, err error) error {
+// openError returns the error for a stream that can't be opened. Here io.EOF is an error too: the stream is too short.
+func openError(codec Codec, err error) error {
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
@@ -230,7 +230,7 @@ func newZstdReader() *zstdReader {
 func openZstd(src []byte, limit int) (decompressor, error) {
 	var h zstd.Header
 	if err := h.Decode(src); err != nil {
-		return nil, unopened(Zstd, err)
+		return nil, openError(Zstd, err)
 	}
 	window := h.WindowSize
 	if h.SingleSegment {
@@ -249,7 +249,7 @@ func openZstd(src []byte, limit int) (decompressor, error) {
 	r.src.r.Reset(src)
 	if err := r.z.Reset(&r.src); err != nil {
 		r.release()
-		return nil, unopened(Zstd, err)
+		return nil, openError(Zstd, err)
 	}
 	return r, nil
 }

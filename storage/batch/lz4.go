@@ -123,11 +123,11 @@ func (r *lz4Reader) nextBlock() error {
 		r.out = block
 		return nil
 	}
-	room := min(r.maxBlock, lz4MaxRatio*size+lz4Slack)
-	if cap(r.buf) < room {
-		r.buf = make([]byte, room)
+	capacity := min(r.maxBlock, lz4MaxRatio*size+lz4Slack)
+	if cap(r.buf) < capacity {
+		r.buf = make([]byte, capacity)
 	}
-	n, err := lz4.UncompressBlock(block, r.buf[:room])
+	n, err := lz4.UncompressBlock(block, r.buf[:capacity])
 	if err != nil {
 		return err
 	}

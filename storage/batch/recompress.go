@@ -24,7 +24,7 @@ func recompress(b []byte, target Codec, c *checker) (Validated, error) {
 		w.w = comp
 		w.close = comp.Close
 	}
-	err := c.stream(b[HeaderSize:], &w)
+	err := c.checkStream(b[HeaderSize:], &w)
 	if err == nil {
 		err = c.result()
 	}
@@ -34,7 +34,7 @@ func recompress(b []byte, target Codec, c *checker) (Validated, error) {
 	if err != nil {
 		return Validated{}, asError(err)
 	}
-	if out.over {
+	if out.overflowed {
 		return Validated{}, rejectBatch(ErrTooLarge,
 			"the record batch in the append to %s exceeds the maximum configured size of %d after recompression with the "+
 				"topic's codec (%v)",

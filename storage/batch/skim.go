@@ -7,8 +7,8 @@ const (
 	skimHead = 8
 	// skimLeft is the minimum number of remaining bytes that skimRecord needs.
 	skimLeft = skimHead + 1
-	// farTime bounds timestamps so that their sums and differences can't overflow an int64.
-	farTime = 1 << 61
+	// maxSkimTimestamp bounds timestamps so that their sums and differences can't overflow an int64.
+	maxSkimTimestamp = 1 << 61
 )
 
 // skim returns the fast path for validating the records of an uncompressed batch, and covers nearly all batches. It
@@ -16,11 +16,11 @@ const (
 // must check the records again and report the error.
 func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 	r, base := &c.rules, c.h.BaseTimestamp
-	if c.h.NumRecords <= 0 || c.h.Attributes&attrLogAppendTime != 0 || base < 0 || base > farTime || r.NowMillis < 0 ||
-		r.NowMillis > farTime {
+	if c.h.NumRecords <= 0 || c.h.Attributes&attrLogAppendTime != 0 || base < 0 || base > maxSkimTimestamp || r.NowMillis < 0 ||
+		r.NowMillis > maxSkimTimestamp {
 		return 0, false
 	}
-	lowest, highest := int64(farTime), int64(-farTime) // timestamp deltas
+	lowest, highest := int64(maxSkimTimestamp), int64(-maxSkimTimestamp) // timestamp deltas
 	allKeyed := true
 	pos, size, tries := 0, 0, maxLayoutMisses
 	for i := int32(0); i < c.h.NumRecords; i++ {
@@ -49,7 +49,7 @@ func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 		}
 		size, pos = next-pos, next
 	}
-	if pos != len(b) || r.CompactedTopic && !allKeyed || lowest < -farTime || highest > farTime {
+	if pos != len(b) || r.CompactedTopic && !allKeyed || lowest < -maxSkimTimestamp || highest > maxSkimTimestamp {
 		return 0, false
 	}
 	if r.TimestampType == CreateTime &&

@@ -177,7 +177,7 @@ func BenchmarkRecords(b *testing.B) {
 			b.Run(fmt.Sprintf("%d headers/%d records", headers, n), func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
-					if err := c.plain(batch[HeaderSize:]); err != nil {
+					if err := c.checkUncompressed(batch[HeaderSize:]); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -133,9 +133,9 @@ func Validate(sent Batch, r Rules) (Validated, error) {
 	case source != target:
 		return recompress(b, target, &c)
 	case source == None:
-		err = c.plain(b[HeaderSize:])
+		err = c.checkUncompressed(b[HeaderSize:])
 	default:
-		err = c.compressed(b[HeaderSize:])
+		err = c.checkCompressed(b[HeaderSize:])
 	}
 	if err == nil {
 		err = c.result()
@@ -235,14 +235,14 @@ type checker struct {
 	wrongOffset   int32 // index of the first record whose offset delta isn't its index
 	offsetsDiffer bool
 
-	rejected  int // number of rejected records; errs describes the first of them
-	errs      []RecordError
-	timestamp bool // whether a record was rejected for its timestamp
+	rejected         int // number of rejected records; errs describes the first of them
+	errs             []RecordError
+	invalidTimestamp bool // whether a record was rejected for its timestamp
 }
 
-// plain checks the records of an uncompressed batch. Like Kafka it ignores their offset deltas, which are stored as
+// checkUncompressed checks the records of an uncompressed batch. Like Kafka it ignores their offset deltas, which are stored as
 // sent.
-func (c *checker) plain(records []byte) error {
+func (c *checker) checkUncompressed(records []byte) error {
 	if latest, ok := c.skim(records); ok {
 		c.maxTimestamp = latest
 		return nil
@@ -258,7 +258,7 @@ func (c *checker) checkEach(records []byte) error {
 		if err := scan(records, pos, &s); err != nil {
 			return err
 		}
-		c.record(&s, "DefaultRecord")
+		c.checkRecord(&s, "DefaultRecord")
 		pos = s.end
 	}
 	if pos != len(records) {
@@ -267,16 +267,16 @@ func (c *checker) checkEach(records []byte) error {
 	return nil
 }
 
-// compressed checks the records of a compressed batch. The batch isn't rewritten, so its offset deltas must be in
+// checkCompressed checks the records of a compressed batch. The batch isn't rewritten, so its offset deltas must be in
 // order.
-func (c *checker) compressed(payload []byte) error {
+func (c *checker) checkCompressed(payload []byte) error {
 	if c.h.NumRecords == 0 {
 		if len(payload) > 0 {
 			return errRecordsRemain
 		}
 		return nil
 	}
-	if err := c.stream(payload, nil); err != nil {
+	if err := c.checkStream(payload, nil); err != nil {
 		return err
 	}
 	if c.offsetsDiffer && c.rejected == 0 {
@@ -286,8 +286,8 @@ func (c *checker) compressed(payload []byte) error {
 	return nil
 }
 
-// stream checks the records in payload, and writes the accepted ones to out unless it is nil.
-func (c *checker) stream(payload []byte, out *rewriter) error {
+// checkStream checks the records in payload, and writes the accepted ones to out unless it is nil.
+func (c *checker) checkStream(payload []byte, out *rewriter) error {
 	maxDecompressed := c.rules.MaxDecompressedBytes
 	if maxDecompressed <= 0 {
 		maxDecompressed = DefaultMaxDecompressedBytes
@@ -328,7 +328,7 @@ func (c *checker) stream(payload []byte, out *rewriter) error {
 		if s.offsetDelta != c.index && !c.offsetsDiffer {
 			c.offsetsDiffer, c.wrongOffset = true, c.index
 		}
-		c.record(&s, kind)
+		c.checkRecord(&s, kind)
 	}
 	return st.atEnd()
 }
@@ -352,9 +352,9 @@ func (c *checker) timestampOf(s *span) int64 {
 	return c.h.BaseTimestamp + s.timestampDelta
 }
 
-// record checks a record's key and timestamp. kind is the record's class name in Kafka's error messages, which depends
+// checkRecord checks a record's key and timestamp. kind is the record's class name in Kafka's error messages, which depends
 // on the iterator that Kafka uses.
-func (c *checker) record(s *span, kind string) {
+func (c *checker) checkRecord(s *span, kind string) {
 	ts := c.timestampOf(s)
 	index := c.index
 	c.index++
@@ -365,7 +365,7 @@ func (c *checker) record(s *span, kind string) {
 	if c.rules.TimestampType == CreateTime && ts != NoTimestamp {
 		// These differences may overflow, as they do in Kafka.
 		if age := c.rules.NowMillis - ts; age > c.rules.TimestampBeforeMaxMillis || -age > c.rules.TimestampAfterMaxMillis {
-			c.timestamp = true
+			c.invalidTimestamp = true
 			c.rejectRecord(index, fmt.Sprintf(
 				"Timestamp %d of message with offset %d is out of range. The timestamp should be within [%d, %d]",
 				ts, c.h.BaseOffset+int64(s.offsetDelta), c.rules.NowMillis-c.rules.TimestampBeforeMaxMillis,
@@ -373,19 +373,19 @@ func (c *checker) record(s *span, kind string) {
 			return
 		}
 	} else if c.h.TimestampType() == LogAppendTime {
-		c.timestamp = true
+		c.invalidTimestamp = true
 		c.rejectRecord(index, fmt.Sprintf(
 			"Invalid timestamp type in message %s(offset=%d, timestamp=%d, key=%d bytes, value=%d bytes). "+
 				"Producer should not set timestamp type to LogAppendTime.", kind, c.h.BaseOffset+int64(s.offsetDelta), ts,
-			sizeIn(kind, s.keyStart, s.keyEnd), sizeIn(kind, s.valueStart, s.valueEnd)))
+			printedSize(kind, s.keyStart, s.keyEnd), printedSize(kind, s.valueStart, s.valueEnd)))
 		return
 	}
 	c.maxTimestamp = max(c.maxTimestamp, ts)
 }
 
-// sizeIn returns a field's length as Kafka prints it. A null field prints as 0 for a fully deserialized record, and as
+// printedSize returns a field's length as Kafka prints it. A null field prints as 0 for a fully deserialized record, and as
 // -1 for a partial one.
-func sizeIn(kind string, start, end int) int {
+func printedSize(kind string, start, end int) int {
 	if start < 0 {
 		if kind == "DefaultRecord" {
 			return 0
@@ -407,7 +407,7 @@ func (c *checker) result() error {
 	switch {
 	case c.rejected == 0:
 		return nil
-	case c.timestamp:
+	case c.invalidTimestamp:
 		return &Error{
 			Err:          ErrInvalidTimestamp,
 			Message:      "One or more records have been rejected due to invalid timestamp",

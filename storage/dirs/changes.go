@@ -94,7 +94,7 @@ func metadataElsewhere(all []contents) error {
 func metadataMissing(all []contents) error {
 	own := all[0]
 	// A power loss during the very first run may leave partitions and an empty log, if nothing was synced.
-	firstRun := len(all) == 1 && own.log.dirExists && !own.log.state && !own.stopped && own.starts == 0
+	firstRun := len(all) == 1 && own.log.dirExists && !own.log.state && !own.cleanShutdown && own.starts == 0
 	used := slices.IndexFunc(all, contents.used)
 	if own.log.entries || used < 0 || firstRun {
 		return nil

@@ -32,14 +32,14 @@ func (m *Manager) Checkpoint() error {
 // writeCheckpoints writes all checkpoint files that have changed.
 func (m *Manager) writeCheckpoints() error {
 	return m.eachDir(func(d *dataDir) error {
-		return m.writeInOrder(d, m.current(d), recoveryPoints, logStarts, highWatermarks, firstDirty)
+		return m.writeInOrder(d, m.currentCheckpoints(d), recoveryPoints, logStarts, highWatermarks, firstDirty)
 	})
 }
 
 // CheckpointHighWatermarks writes the high watermarks that have changed. After a restart, a log can be read up to this
 // offset before any other replica has made contact.
 func (m *Manager) CheckpointHighWatermarks() error {
-	return m.eachDir(func(d *dataDir) error { return m.writeInOrder(d, m.current(d), highWatermarks) })
+	return m.eachDir(func(d *dataDir) error { return m.writeInOrder(d, m.currentCheckpoints(d), highWatermarks) })
 }
 
 // eachDir calls write for each directory that isn't offline, with checkpointMu held.
@@ -61,8 +61,8 @@ func (m *Manager) eachDir(write func(d *dataDir) error) error {
 	return errors.Join(errs...)
 }
 
-// current returns what a directory's checkpoint files must contain now.
-func (m *Manager) current(d *dataDir) (now checkpoints) {
+// currentCheckpoints returns what a directory's checkpoint files must contain now.
+func (m *Manager) currentCheckpoints(d *dataDir) (now checkpoints) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for c, saved := range d.saved {
@@ -156,7 +156,7 @@ func (ml *managedLog) SaveLogStart(offset int64) error {
 func (ml *managedLog) SaveFirstDirty() error {
 	d := ml.lockDir()
 	defer ml.m.checkpointMu.Unlock()
-	return ml.m.writeInOrder(d, ml.m.current(d), firstDirty)
+	return ml.m.writeInOrder(d, ml.m.currentCheckpoints(d), firstDirty)
 }
 
 func (ml *managedLog) LowerRecoveryPoint(offset int64) error { return ml.lower(recoveryPoints, offset) }
@@ -168,7 +168,7 @@ func (ml *managedLog) LowerHighWatermark(offset int64) error { return ml.lower(h
 func (ml *managedLog) lower(c checkpoint, offset int64) error {
 	d := ml.lockDir()
 	defer ml.m.checkpointMu.Unlock()
-	if was, ok := d.saved[c][ml.tp]; !ok || was <= offset {
+	if saved, ok := d.saved[c][ml.tp]; !ok || saved <= offset {
 		return nil
 	}
 	return ml.m.put(d, c, ml.tp, offset)
@@ -179,9 +179,9 @@ func (ml *managedLog) lower(c checkpoint, offset int64) error {
 func (m *Manager) lowerToEnd(ml *managedLog, l *storage.Log) error {
 	for _, c := range []checkpoint{recoveryPoints, highWatermarks} {
 		m.mu.Lock()
-		said := ml.dir.saved[c][ml.tp]
+		checkpointed := ml.dir.saved[c][ml.tp]
 		m.mu.Unlock()
-		if said <= l.LogEndOffset() {
+		if checkpointed <= l.LogEndOffset() {
 			continue
 		}
 		if err := ml.lower(c, l.LogEndOffset()); err != nil && !vfs.OutOfSpace(err) {

@@ -88,15 +88,15 @@ func readPartitionDir(fsys vfs.FS, dir, dirPath string, limit *int64, files []St
 // WriteContents writes the result of ReadContents into empty data directories, and marks them as cleanly closed.
 // Partitions are spread evenly. The files become durable when the directories are next opened and synced.
 func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
-	places := map[string]string{} // by partition directory
+	dirOf := map[string]string{} // by partition directory
 	for _, dir := range dirs {
 		if err := vfs.MakeDurableDir(fsys, dir); err != nil {
 			return err
 		}
 	}
 	for _, f := range files {
-		dirPath, _, inFolder := strings.Cut(f.Name, "/")
-		if !inFolder {
+		dirPath, _, inPartitionDir := strings.Cut(f.Name, "/")
+		if !inPartitionDir {
 			for _, dir := range dirs { // entries for partitions in other directories are harmless
 				if err := vfs.WriteFile(fsys, dir+"/"+f.Name, f.Bytes, true); err != nil {
 					return err
@@ -107,10 +107,10 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 		if _, ok := storage.ParsePartitionDir(dirPath); !ok {
 			return fmt.Errorf("%q is not a partition directory", dirPath)
 		}
-		dir, known := places[dirPath]
+		dir, known := dirOf[dirPath]
 		if !known {
-			dir = dirs[len(places)%len(dirs)]
-			places[dirPath] = dir
+			dir = dirs[len(dirOf)%len(dirs)]
+			dirOf[dirPath] = dir
 			if err := fsys.MkdirAll(dir + "/" + dirPath); err != nil {
 				return err
 			}
@@ -119,7 +119,7 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 			return err
 		}
 	}
-	for dirPath, dir := range places {
+	for dirPath, dir := range dirOf {
 		if err := fsys.SyncDir(dir + "/" + dirPath); err != nil {
 			return err
 		}

@@ -35,8 +35,8 @@ type dataDir struct {
 	// backgroundDone is closed when the latest runInBackground task has finished. It is nil if there was none. The
 	// Manager's mu guards it.
 	backgroundDone chan struct{}
-	// home is the state that the logs in the directory share.
-	home *storage.Home
+	// shared is the state that the logs in the directory share.
+	shared *storage.DataDir
 }
 
 // DirState is the current state of a data directory.
@@ -67,7 +67,7 @@ func (m *Manager) Dirs() []DirState {
 func (m *Manager) openDir(p string) (*dataDir, error) {
 	fsys := m.cfg.FS
 	d := &dataDir{path: p, stored: map[storage.TopicPartition]storage.TopicID{}}
-	d.home = storage.NewHome(fsys, p, m.files, &m.usage.bytes, func(cause error) { m.failDir(d, cause) })
+	d.shared = storage.NewDataDir(fsys, p, m.files, &m.usage.bytes, func(cause error) { m.failDir(d, cause) })
 	parents, err := vfs.MakeDir(fsys, p)
 	if err != nil {
 		return d, err

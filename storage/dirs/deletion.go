@@ -29,12 +29,12 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 	m.cancelMove(tp)
 	m.mu.Lock()
 	ml := m.logs[tp]
-	up := m.opened
+	ready := m.opened
 	if ml != nil {
-		up = ml.up
+		ready = ml.ready
 	}
 	m.mu.Unlock()
-	<-up
+	<-ready
 	m.mu.Lock()
 	if m.logs[tp] != ml {
 		m.mu.Unlock()

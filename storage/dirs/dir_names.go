@@ -25,9 +25,9 @@ func renameDir(fsys vfs.FS, from, to string) error {
 	if lerr != nil {
 		return err
 	}
-	noPlace := fsys.MkdirAll(to)
-	if noPlace != nil && !vfs.OutOfSpace(noPlace) {
-		return noPlace
+	mkdirErr := fsys.MkdirAll(to)
+	if mkdirErr != nil && !vfs.OutOfSpace(mkdirErr) {
+		return mkdirErr
 	}
 	names := make([]string, 0, len(entries))
 	for _, e := range entries {
@@ -35,10 +35,10 @@ func renameDir(fsys vfs.FS, from, to string) error {
 	}
 	slices.SortFunc(names, func(a, b string) int { return strings.Compare(removalOrder(b), removalOrder(a)) })
 	for _, name := range names {
-		if noPlace == nil {
+		if mkdirErr == nil {
 			err = fsys.Rename(from+"/"+name, to+"/"+name)
 		}
-		if noPlace != nil || vfs.OutOfSpace(err) { // no space for the new name: remove the file now, which frees some
+		if mkdirErr != nil || vfs.OutOfSpace(err) { // no space for the new name: remove the file now, which frees some
 			err = fsys.Remove(from + "/" + name)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

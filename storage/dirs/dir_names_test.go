@@ -125,7 +125,7 @@ func TestDirectories_a_crash_while_one_is_renamed_leaves_the_beginning_of_the_lo
 }
 
 // If a file system can't sync directories, the start succeeds and logs a warning that says what that means.
-func TestManager_a_file_system_that_rejects_to_sync_directories(t *testing.T) {
+func TestManager_a_file_system_that_cannot_sync_directories(t *testing.T) {
 	for _, code := range []error{syscall.EINVAL, syscall.ENOTSUP} {
 		fsys := vfs.NewMem(vfs.MemOptions{Fault: vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSyncDir },
 			code)})

@@ -10,13 +10,13 @@ import (
 // otherDirsWith lists the other data directories that have the partition. The caller holds mu.
 func (m *Manager) otherDirsWith(tp storage.TopicPartition, d *dataDir) []*dataDir {
 	held.Check(&m.mu)
-	var also []*dataDir
+	var others []*dataDir
 	for _, c := range m.dirs {
 		if _, ok := c.stored[tp]; ok && c != d && c.err == nil {
-			also = append(also, c)
+			others = append(others, c)
 		}
 	}
-	return also
+	return others
 }
 
 // resolveDuplicate chooses between two directories of the same partition. A crash at the end of a move leaves two with

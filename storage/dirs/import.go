@@ -45,26 +45,26 @@ func (m *Manager) Import(list []ImportedLog) error {
 		byDir[d] = append(byDir[d], n)
 	}
 	m.mu.Unlock()
-	for d, newcomers := range byDir {
-		if err := m.importInto(d, newcomers); err != nil {
+	for d, logs := range byDir {
+		if err := m.importInto(d, logs); err != nil {
 			return fmt.Errorf("%w: %s: %w", storage.ErrStorage, d.path, err)
 		}
 	}
 	return nil
 }
 
-func (m *Manager) importInto(d *dataDir, newcomers []ImportedLog) error {
+func (m *Manager) importInto(d *dataDir, logs []ImportedLog) error {
 	m.checkpointMu.Lock()
 	defer m.checkpointMu.Unlock()
 	next := d.saved.clone()
-	for _, n := range newcomers {
+	for _, n := range logs {
 		next[recoveryPoints][n.TP] = n.RecoveryPoint
 		setUnlessZero(next[logStarts], n.TP, n.LogStart)
 	}
 	if err := m.writeInOrder(d, next, logStarts, recoveryPoints); err != nil {
 		return err
 	}
-	for _, n := range newcomers {
+	for _, n := range logs {
 		if err := m.cfg.FS.Rename(n.Path, d.path+"/"+n.TP.String()); err != nil {
 			return err
 		}

@@ -56,8 +56,8 @@ type metadataLog struct {
 func (m metadataLog) exists() bool { return m.entries || m.state }
 
 func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
-	folder := path.Join(dir, metadataDirName)
-	files, err := fsys.ReadDir(folder)
+	logDir := path.Join(dir, metadataDirName)
+	files, err := fsys.ReadDir(logDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return m, nil
 	}
@@ -65,7 +65,7 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 	for _, f := range files {
 		switch name := f.Name(); {
 		case name == "quorum-state":
-			state, _ := vfs.ReadFile(fsys, path.Join(folder, name), maxSmallFile) // opening the log reports errors
+			state, _ := vfs.ReadFile(fsys, path.Join(logDir, name), maxSmallFile) // opening the log reports errors
 			m.state, m.writtenByKafka = true, bytes.Contains(state, []byte(`"data_version"`))
 		case path.Ext(name) == ".checkpoint" && name != formattedCheckpoint:
 			m.entries = true
@@ -91,8 +91,8 @@ type contents struct {
 	partitions int
 	// starts is the number in StartsFile, or 0 if there is none.
 	starts int64
-	// stopped means that the last broker to use it shut down cleanly.
-	stopped bool
+	// cleanShutdown means that the last broker to use it shut down cleanly.
+	cleanShutdown bool
 	// ofCluster means that it has been the metadata directory of a node in a cluster.
 	ofCluster bool
 }
@@ -110,7 +110,7 @@ func readContents(fsys vfs.FS, dir string) contents {
 		if partition && e.IsDir() && e.Name() != metadataDirName && (own || c.starts > 0) {
 			c.partitions++
 		}
-		c.stopped = c.stopped || e.Name() == cleanShutdownFile
+		c.cleanShutdown = c.cleanShutdown || e.Name() == cleanShutdownFile
 		c.ofCluster = c.ofCluster || e.Name() == FormationFile || e.Name() == UnsyncedFile
 	}
 	return c

@@ -86,8 +86,8 @@ type Manager struct {
 	preferred map[storage.TopicPartition]*dataDir
 	// cordoned directories get no new partitions.
 	cordoned map[*dataDir]bool
-	// sparesEmpty is set by SpareEmptyDirs.
-	sparesEmpty bool
+	// avoidEmpty is set by SpareEmptyDirs.
+	avoidEmpty bool
 	// dirFailed is called when a directory fails.
 	dirFailed func(path string, cause error)
 	// moved is signaled when moves begin or end.
@@ -257,7 +257,7 @@ func (m *Manager) openLogs(d *dataDir) []*storage.Log {
 // cleanly gets the clean-shutdown file. Close returns the first error of each kind, including those of logs that had
 // failed earlier.
 func (m *Manager) Close() error {
-	logs, first := m.end()
+	logs, first := m.stopOpening()
 	if !first {
 		return nil
 	}
@@ -285,7 +285,7 @@ func (m *Manager) Close() error {
 // Abandon closes all logs and unlocks the directories without writing anything, as if the process was killed. The next
 // startup finds everything that was appended, and recovers the logs.
 func (m *Manager) Abandon() {
-	logs, first := m.end()
+	logs, first := m.stopOpening()
 	if !first {
 		return
 	}
@@ -295,9 +295,9 @@ func (m *Manager) Abandon() {
 	m.unlock()
 }
 
-// end prevents the Manager from opening further logs, and returns the open ones. first is false if it was called
+// stopOpening prevents the Manager from opening further logs, and returns the open ones. first is false if it was called
 // before.
-func (m *Manager) end() (logs []*storage.Log, first bool) {
+func (m *Manager) stopOpening() (logs []*storage.Log, first bool) {
 	m.mu.Lock()
 	if m.closed {
 		m.mu.Unlock()
@@ -308,12 +308,12 @@ func (m *Manager) end() (logs []*storage.Log, first bool) {
 	pending := map[*managedLog]chan struct{}{}
 	for _, ml := range m.logs {
 		if ml.log == nil {
-			pending[ml] = ml.up
+			pending[ml] = ml.ready
 		}
 	}
 	m.mu.Unlock()
-	for ml, up := range pending {
-		<-up
+	for ml, ready := range pending {
+		<-ready
 		if ml.log != nil {
 			logs = append(logs, ml.log)
 		}

@@ -146,7 +146,7 @@ func TestManager_a_partition_recreated_after_a_stray_rename_starts_empty(t *test
 	}
 }
 
-func TestManager_delete_and_create_again_starts_afresh(t *testing.T) {
+func TestManager_a_deleted_and_recreated_partition_is_empty(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		t.Run(fmt.Sprintf("crash=%v", crash), func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
@@ -460,7 +460,7 @@ func BenchmarkManager(b *testing.B) {
 }
 
 // Opening a log may be given up at any moment of its recovery. The next attempt finds the same log.
-func TestManager_an_opening_that_is_given_up(t *testing.T) {
+func TestManager_canceled_open(t *testing.T) {
 	fsys, cfg, tp := vfs.NewMem(vfs.MemOptions{TrackSync: true}), testConfig(), storage.TopicPartition{Topic: "a"}
 	cfg.SegmentBytes = 500
 	m := openTestManager(t, managerConfig(fsys))

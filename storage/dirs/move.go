@@ -28,8 +28,8 @@ type Move struct {
 	// swapped is closed when the swap of the partition directories has succeeded or failed.
 	swapped chan struct{}
 
-	// step is held while a step runs. It guards futurePath and the work on copy.
-	step       sync.Mutex
+	// stepMu is held while a step runs. It guards futurePath and the work on copy.
+	stepMu     sync.Mutex
 	futurePath string // path of the future log's directory
 }
 
@@ -62,8 +62,8 @@ func (mv *Move) Completed() bool {
 // the bytes copied, whether the move has ended, and whether there is nothing to do right now. After an error the next
 // step tries again, unless ended is true: the log is corrupt or a directory has failed.
 func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error) {
-	mv.step.Lock()
-	defer mv.step.Unlock()
+	mv.stepMu.Lock()
+	defer mv.stepMu.Unlock()
 	if mv.ended() {
 		mv.abandon()
 		return 0, true, false, nil
@@ -96,7 +96,7 @@ func (mv *Move) failed(err error) bool {
 	if !errors.Is(err, storage.ErrCorruptMessage) && !mv.ended() {
 		return false
 	}
-	mv.m.drop(mv)
+	mv.m.dropMove(mv)
 	mv.abandon()
 	return true
 }

@@ -78,15 +78,15 @@ func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
 	if err != nil {
 		return err
 	}
-	m.begin(ml, d, name, false)
+	m.beginMove(ml, d, name, false)
 	return nil
 }
 
-// begin registers a new Move. The caller holds mu.
-func (m *Manager) begin(ml *managedLog, to *dataDir, folder string, resumed bool) {
+// beginMove registers a new Move. The caller holds mu.
+func (m *Manager) beginMove(ml *managedLog, to *dataDir, futureDirName string, resumed bool) {
 	held.Check(&m.mu)
 	to.logs++
-	m.moves[ml.tp] = &Move{m: m, ml: ml, from: ml.dir, to: to, futurePath: to.path + "/" + folder,
+	m.moves[ml.tp] = &Move{m: m, ml: ml, from: ml.dir, to: to, futurePath: to.path + "/" + futureDirName,
 		copy: storage.NewCopy(ml.log, resumed)}
 	wake.Signal(m.moved)
 }
@@ -101,14 +101,14 @@ func (m *Manager) cancelMove(tp storage.TopicPartition) {
 		return
 	}
 	mv.cancel()
-	if mv.step.TryLock() { // no running step will clean up
-		defer mv.step.Unlock()
+	if mv.stepMu.TryLock() { // no running step will clean up
+		defer mv.stepMu.Unlock()
 		mv.abandon()
 	}
 }
 
-// drop cancels a move from within its own step.
-func (m *Manager) drop(mv *Move) {
+// dropMove cancels a move from within its own step.
+func (m *Manager) dropMove(mv *Move) {
 	m.mu.Lock()
 	if m.moves[mv.ml.tp] == mv {
 		delete(m.moves, mv.ml.tp)
@@ -130,9 +130,9 @@ func (m *Manager) Moves() []*Move {
 // closeMoves closes the future logs. The next startup resumes the moves.
 func (m *Manager) closeMoves() {
 	for _, mv := range m.Moves() {
-		mv.step.Lock()
+		mv.stepMu.Lock()
 		mv.copy.Discard()
-		mv.step.Unlock()
+		mv.stepMu.Unlock()
 	}
 }
 
@@ -205,8 +205,8 @@ func (m *Manager) RenameOrphanedFutures(known func(tp storage.TopicPartition, id
 	}
 }
 
-// resume continues a move that was unfinished when the broker started. The caller holds mu.
-func (m *Manager) resume(ml *managedLog) {
+// resumeMove continues a move that was unfinished when the broker started. The caller holds mu.
+func (m *Manager) resumeMove(ml *managedLog) {
 	held.Check(&m.mu)
 	tp := ml.tp
 	for _, d := range m.dirs {
@@ -216,7 +216,7 @@ func (m *Manager) resume(ml *managedLog) {
 		}
 		delete(d.futures, tp)
 		if ml.dir != d && ml.dir.err == nil {
-			m.begin(ml, d, f.name, true)
+			m.beginMove(ml, d, f.name, true)
 		}
 	}
 }

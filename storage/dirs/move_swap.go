@@ -18,7 +18,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	old := deletedDir{in: mv.from, path: mv.from.path + "/" + uniqueDirName(l.Partition(), deleteSuffix),
 		bytes: l.DiskBytes(), dueMillis: m.cfg.NowMillis() + l.Config().FileDeleteDelayMillis}
 	// The log must leave the old directory before it is renamed, because readers open files by path.
-	if err := s.SwitchTo(name, func(o storage.Offsets) error { return mv.take(name, o) }); err != nil {
+	if err := s.SwitchTo(name, func(o storage.Offsets) error { return mv.promote(name, o) }); err != nil {
 		mv.end(moveCopying)
 		return false, err
 	}
@@ -64,9 +64,9 @@ func (mv *Move) end(s moveState) {
 	close(mv.swapped)
 }
 
-// take writes the partition's offsets to the new data directory's checkpoints, then renames the future directory to the
+// promote writes the partition's offsets to the new data directory's checkpoints, then renames the future directory to the
 // partition's name.
-func (mv *Move) take(name string, o storage.Offsets) error {
+func (mv *Move) promote(name string, o storage.Offsets) error {
 	m, l, d := mv.m, mv.ml.log, mv.to
 	m.checkpointMu.Lock()
 	defer m.checkpointMu.Unlock()

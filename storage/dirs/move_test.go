@@ -129,7 +129,7 @@ func TestMove_ADM_01_rejections(t *testing.T) {
 }
 
 // leaveFolder leaves a directory of testTP in dir, with the mark of a complete copy or without.
-func leaveFolder(t *testing.T, fsys vfs.FS, dir string, batches int, marked bool) {
+func leaveDir(t *testing.T, fsys vfs.FS, dir string, batches int, marked bool) {
 	t.Helper()
 	m := openTestManager(t, managerConfig(fsys, dir))
 	l := openIn(t, m, testConfig())
@@ -159,8 +159,8 @@ func TestMove_two_directories_of_a_partition(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
-			leaveFolder(t, fsys, "/a", c.a, c.markedA)
-			leaveFolder(t, fsys, "/b", c.b, c.markedB)
+			leaveDir(t, fsys, "/a", c.a, c.markedA)
+			leaveDir(t, fsys, "/b", c.b, c.markedB)
 			m := openTwoDirs(t, fsys)
 			l := openIn(t, m, testConfig())
 			if path.Dir(l.Dir()) != c.want || l.LogEndOffset() != int64(max(c.a, c.b)) {
@@ -200,8 +200,8 @@ func TestMove_LOG_16_of_two_directories_only_the_one_on_a_failed_disk_takes_its_
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{})
-			leaveFolder(t, fsys, "/a", c.a, false)
-			leaveFolder(t, fsys, "/b", c.b, c.markedB)
+			leaveDir(t, fsys, "/a", c.a, false)
+			leaveDir(t, fsys, "/b", c.b, c.markedB)
 			m := openTwoDirs(t, fsys)
 			var offline []string
 			m.OnDirFailure(func(dir string, _ error) { offline = append(offline, dir) })

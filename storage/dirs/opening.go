@@ -13,10 +13,10 @@ type managedLog struct {
 	tp  storage.TopicPartition
 	dir *dataDir
 	log *storage.Log // nil while it is being opened
-	// up is closed once the log is open or opening it has failed. It is then replaced by the Manager's shared closed
+	// ready is closed once the log is open or opening it has failed. It is then replaced by the Manager's shared closed
 	// channel. Guarded by the Manager's mu.
-	up  chan struct{}
-	err error
+	ready chan struct{}
+	err   error
 	// canceled is Opening.Canceled while the log is being opened.
 	canceled func() bool
 }
@@ -53,9 +53,9 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 			return nil, storage.ErrClosed
 		}
 		if ml := m.logs[tp]; ml != nil {
-			up := ml.up
+			ready := ml.ready
 			m.mu.Unlock()
-			<-up
+			<-ready
 			if ml.err != nil {
 				return nil, ml.err
 			}
@@ -70,18 +70,18 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 			m.mu.Unlock()
 			return nil, err
 		}
-		_, had := d.stored[tp]
-		ml := &managedLog{m: m, tp: tp, dir: d, up: make(chan struct{}), canceled: how.Canceled}
+		_, exists := d.stored[tp]
+		ml := &managedLog{m: m, tp: tp, dir: d, ready: make(chan struct{}), canceled: how.Canceled}
 		m.logs[tp] = ml
-		if !had {
+		if !exists {
 			d.logs++
 		}
-		also := m.otherDirsWith(tp, d)
+		duplicates := m.otherDirsWith(tp, d)
 		m.mu.Unlock()
-		log, where, err := m.openIn(ml, d, id, cfg, had, also)
+		log, failedIn, err := m.openIn(ml, d, id, cfg, exists, duplicates)
 		if storage.DiskFailed(err) {
-			m.failDir(where, err)
-			if !had {
+			m.failDir(failedIn, err)
+			if !exists {
 				continue // retry in another directory
 			}
 			err = fmt.Errorf("%w: %w", storage.ErrStorage, err)
@@ -93,25 +93,25 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 // openIn opens the log in d and stores it in ml. had means that d has the partition's directory already. The also
 // argument lists the other data directories that have the same partition. On error, where is the directory in which it
 // occurred.
-func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg storage.LogConfig, had bool,
-	also []*dataDir) (_ *storage.Log, where *dataDir, err error) {
-	tp, where := ml.tp, d
+func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg storage.LogConfig, exists bool,
+	duplicates []*dataDir) (_ *storage.Log, failedIn *dataDir, err error) {
+	tp, failedIn := ml.tp, d
 	var log openedLog
 	m.awaitBackground(d)
-	if !had {
+	if !exists {
 		// Checkpoints may still have offsets of a deleted partition with the same name.
 		err = m.removeFromCheckpoints(d, tp)
 	}
 	if err == nil {
-		log, err = m.openLog(ml, d, id, cfg, had)
+		log, err = m.openLog(ml, d, id, cfg, exists)
 	}
-	for _, other := range also {
+	for _, other := range duplicates {
 		if err == nil {
-			log, where, err = m.resolveDuplicate(ml, log, other, id, cfg)
+			log, failedIn, err = m.resolveDuplicate(ml, log, other, id, cfg)
 		}
 	}
 	if err == nil {
-		if err = m.unmark(log); err == nil && !had {
+		if err = m.unmark(log); err == nil && !exists {
 			err = m.offline(d) // if d failed in the meantime, create the new partition in another directory
 		}
 		if err == nil {
@@ -126,22 +126,22 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 	ml.log, ml.err = log.Log, err
 	if err != nil {
 		delete(m.logs, tp)
-		if !had {
+		if !exists {
 			d.logs--
 		}
 	} else {
-		if !had {
+		if !exists {
 			d.stored[tp] = id
 		}
 		delete(m.preferred, tp)
 		if d := ml.dir; d.err != nil { // the directory failed in the meantime
 			log.Stop(d.err)
 		}
-		m.resume(ml)
+		m.resumeMove(ml)
 	}
-	close(ml.up)
-	ml.up, ml.canceled = m.opened, nil
-	return log.Log, where, err
+	close(ml.ready)
+	ml.ready, ml.canceled = m.opened, nil
+	return log.Log, failedIn, err
 }
 
 // openedLog is the log in one directory of a partition that is being opened.
@@ -153,12 +153,12 @@ type openedLog struct {
 
 // openLog opens the partition's directory in d.
 func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg storage.LogConfig,
-	had bool) (l openedLog, err error) {
+	exists bool) (l openedLog, err error) {
 	tp := ml.tp
 	m.mu.Lock()
 	o := m.openOptions(d)
 	o.StoredID = d.stored[tp]
-	if had {
+	if exists {
 		o.CleanShutdown, o.RecoveryPoint = d.clean, -1
 		o.LogStart, o.FirstDirty = d.saved[logStarts][tp], d.saved[firstDirty][tp]
 		if point, ok := d.saved[recoveryPoints][tp]; ok {
@@ -166,7 +166,7 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 		}
 	}
 	m.mu.Unlock()
-	o.LazyDir = !had && m.cfg.LazyDirs && len(m.dirs) == 1
+	o.LazyDir = !exists && m.cfg.LazyDirs && len(m.dirs) == 1
 	o.Checkpointer, o.Canceled, o.OnMoveMark = ml, ml.canceled, func() { l.marked = true }
 	l.Log, err = storage.OpenLog(m.cfg.FS, d.path+"/"+tp.String(), tp, id, cfg, o)
 	return l, err
@@ -179,6 +179,6 @@ func (m *Manager) openOptions(d *dataDir) storage.OpenOptions {
 		ProducerExpiryMillis: m.cfg.ProducerExpiryMillis,
 		MaxProducers:         m.cfg.MaxProducers,
 		Logger:               m.cfg.Logger,
-		Home:                 d.home,
+		DataDir:              d.shared,
 	}
 }

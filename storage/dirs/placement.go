@@ -38,7 +38,7 @@ func (m *Manager) Cordon(dirs []string) {
 func (m *Manager) SpareEmptyDirs(spare bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.sparesEmpty = spare
+	m.avoidEmpty = spare
 }
 
 // Holds reports whether any directory is known to have the partition.
@@ -115,7 +115,7 @@ func (m *Manager) isBetterDir(a, b *dataDir) bool {
 	if m.cordoned[a] != m.cordoned[b] {
 		return m.cordoned[b]
 	}
-	if m.sparesEmpty && (a.inUse() != b.inUse()) {
+	if m.avoidEmpty && (a.inUse() != b.inUse()) {
 		return a.inUse()
 	}
 	return a.logs < b.logs

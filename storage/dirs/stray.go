@@ -33,7 +33,7 @@ func (m *Manager) RenameToStray(tp storage.TopicPartition, dir string) error {
 	}
 	for _, d := range m.dirs {
 		if _, ok := d.stored[tp]; ok && d.path == dir {
-			return m.rename(tp, d)
+			return m.renameStray(tp, d)
 		}
 	}
 	return nil
@@ -43,17 +43,17 @@ func (m *Manager) RenameToStray(tp storage.TopicPartition, dir string) error {
 func (m *Manager) renameDuplicateToStray(tp storage.TopicPartition, d *dataDir) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.rename(tp, d)
+	return m.renameStray(tp, d)
 }
 
-// rename renames a partition's directory and logs both names, so that an operator can find it. The caller holds mu.
-func (m *Manager) rename(tp storage.TopicPartition, d *dataDir) error {
+// renameStray renames a partition's directory and logs both names, so that an operator can find it. The caller holds mu.
+func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
-	was, is := d.path+"/"+tp.String(), d.path+"/"+uniqueDirName(tp, straySuffix)
-	if err := m.cfg.FS.Rename(was, is); err != nil {
+	from, to := d.path+"/"+tp.String(), d.path+"/"+uniqueDirName(tp, straySuffix)
+	if err := m.cfg.FS.Rename(from, to); err != nil {
 		return fmt.Errorf("%w: renaming %v to -stray: %w", storage.ErrStorage, tp, err)
 	}
-	m.cfg.Logger.Warn("renamed a stray partition directory", "from", was, "to", is)
+	m.cfg.Logger.Warn("renamed a stray partition directory", "from", from, "to", to)
 	// The partition's offsets are removed from the checkpoint files at the next write, at the latest before a partition
 	// with the same name is created.
 	delete(d.stored, tp)

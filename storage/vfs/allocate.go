@@ -16,7 +16,7 @@ func (f *memFile) allocate(n int64) error {
 		err = errReadOnly
 	}
 	if err != nil {
-		return failed("write", f.name, err)
+		return pathError("write", f.name, err)
 	}
 	f.node.write.Lock()
 	defer f.node.write.Unlock()
@@ -24,7 +24,7 @@ func (f *memFile) allocate(n int64) error {
 		err = f.node.content.reserve(0, n, &f.fs.budget)
 	}
 	if err != nil {
-		return failed("write", f.name, err)
+		return pathError("write", f.name, err)
 	}
 	f.node.content.size.Store(max(n, f.node.content.size.Load()))
 	f.node.modified.Store(f.fs.opts.Now().UnixNano())

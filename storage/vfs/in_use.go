@@ -11,13 +11,13 @@ var errInUse = errors.New("a file in the directory is open")
 // the rename isn't permitted.
 func InUse(err error) bool { return errors.Is(err, errInUse) || inUse(err) }
 
-// held reports whether the node, or a file below it, is open. The file system's mutex is held.
-func (n *memNode) held() bool {
+// isOpen reports whether the node, or a file below it, is open. The file system's mutex is held.
+func (n *memNode) isOpen() bool {
 	if n.content != nil {
 		return n.handles > 0
 	}
 	for _, c := range n.children {
-		if c.held() {
+		if c.isOpen() {
 			return true
 		}
 	}

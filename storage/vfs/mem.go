@@ -43,11 +43,11 @@ type MemOptions struct {
 // contents are durable as of its last Sync, its name as of the last SyncDir of its directory; POSIX guarantees no more.
 // Renames are atomic.
 type Mem struct {
-	opts   MemOptions
-	budget memBudget
-	fault  atomic.Pointer[Fault]
-	ops    atomic.Int64
-	dead   atomic.Bool
+	opts    MemOptions
+	budget  memBudget
+	fault   atomic.Pointer[Fault]
+	ops     atomic.Int64
+	crashed atomic.Bool
 
 	mu    sync.RWMutex // guards the tree and the fields below
 	root  *memNode
@@ -124,7 +124,7 @@ func (m *Mem) newFile() *memNode {
 // clean returns the absolute form of a name. Relative names begin at the root too.
 func clean(name string) string { return path.Clean("/" + name) }
 
-func failed(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }
+func pathError(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }
 
 // find returns the node with a clean name. The mutex is held.
 func (m *Mem) find(name string) (*memNode, error) {
@@ -195,15 +195,15 @@ func (m *Mem) reclaim(n *memNode) {
 	m.budget.release(memFileCost)
 	if n.content != nil {
 		n.write.Lock()
-		m.budget.release(n.content.held())
+		m.budget.release(n.content.allocated())
 		n.write.Unlock()
 	}
 }
 
 // Open opens a file. Directories can't be opened.
 func (m *Mem) Open(name string, flag int) (File, error) {
-	if m.dead.Load() {
-		return nil, failed("open", name, ErrCrashed)
+	if m.crashed.Load() {
+		return nil, pathError("open", name, ErrCrashed)
 	}
 	key := clean(name)
 	m.mu.Lock()
@@ -211,16 +211,16 @@ func (m *Mem) Open(name string, flag int) (File, error) {
 	n, err := m.find(key)
 	switch {
 	case err == nil && n.children != nil:
-		return nil, failed("open", name, errIsDir)
+		return nil, pathError("open", name, errIsDir)
 	case err == nil && flag&(os.O_CREATE|os.O_EXCL) == os.O_CREATE|os.O_EXCL:
-		return nil, failed("open", name, fs.ErrExist)
+		return nil, pathError("open", name, fs.ErrExist)
 	case err == nil:
 	case errors.Is(err, fs.ErrNotExist) && flag&os.O_CREATE != 0:
 		if n, err = m.create(key); err != nil {
-			return nil, failed("open", name, err)
+			return nil, pathError("open", name, err)
 		}
 	default:
-		return nil, failed("open", name, err)
+		return nil, pathError("open", name, err)
 	}
 	f := &memFile{fs: m, node: n, name: name, readOnly: flag&(os.O_RDWR|os.O_WRONLY) == 0}
 	if flag&os.O_TRUNC != 0 && n.content.size.Load() > 0 {
@@ -254,13 +254,13 @@ func (m *Mem) Remove(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.remove(clean(name)); err != nil {
-		return failed("remove", name, err)
+		return pathError("remove", name, err)
 	}
 	return nil
 }
 
 func (m *Mem) remove(key string) error {
-	if m.dead.Load() {
+	if m.crashed.Load() {
 		return ErrCrashed
 	}
 	dir, base, err := m.parent(key)
@@ -286,8 +286,8 @@ func (m *Mem) remove(key string) error {
 func (m *Mem) RemoveAll(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.dead.Load() {
-		return failed("removeall", name, ErrCrashed)
+	if m.crashed.Load() {
+		return pathError("removeall", name, ErrCrashed)
 	}
 	key := clean(name)
 	n, err := m.find(key)
@@ -298,7 +298,7 @@ func (m *Mem) RemoveAll(name string) error {
 		err = m.removeAll(key, n)
 	}
 	if err != nil {
-		return failed("removeall", name, err)
+		return pathError("removeall", name, err)
 	}
 	return nil
 }
@@ -326,7 +326,7 @@ func (m *Mem) Rename(from, to string) error {
 }
 
 func (m *Mem) rename(from, to string) error {
-	if m.dead.Load() {
+	if m.crashed.Load() {
 		return ErrCrashed
 	}
 	fromDir, fromBase, err := m.parent(from)
@@ -351,7 +351,7 @@ func (m *Mem) rename(from, to string) error {
 	switch {
 	case old != nil && (old.children != nil || n.children != nil):
 		return fs.ErrExist
-	case n.children != nil && n.held():
+	case n.children != nil && n.isOpen():
 		return errInUse
 	}
 	if err := m.before(Op{Kind: OpRename, Name: from, To: to}); err != nil {
@@ -368,8 +368,8 @@ func (m *Mem) rename(from, to string) error {
 func (m *Mem) MkdirAll(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.dead.Load() {
-		return failed("mkdir", name, ErrCrashed)
+	if m.crashed.Load() {
+		return pathError("mkdir", name, ErrCrashed)
 	}
 	n, at := m.root, ""
 	for rest := clean(name)[1:]; rest != ""; {
@@ -379,17 +379,17 @@ func (m *Mem) MkdirAll(name string) error {
 		next, ok := n.children[part]
 		if !ok {
 			if err := m.before(Op{Kind: OpMkdir, Name: at}); err != nil {
-				return failed("mkdir", name, err)
+				return pathError("mkdir", name, err)
 			}
 			if err := m.budget.take(memFileCost); err != nil {
-				return failed("mkdir", name, err)
+				return pathError("mkdir", name, err)
 			}
 			next = m.newDir()
 			next.linked = true
 			m.change(memEntry{n, part, next})
 		}
 		if next.children == nil {
-			return failed("mkdir", name, errNotDir)
+			return pathError("mkdir", name, errNotDir)
 		}
 		n = next
 	}
@@ -400,12 +400,12 @@ func (m *Mem) MkdirAll(name string) error {
 func (m *Mem) ReadDir(name string) ([]fs.DirEntry, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	n, err := m.look(name)
+	n, err := m.lookup(name)
 	if err == nil && n.children == nil {
 		err = errNotDir
 	}
 	if err != nil {
-		return nil, failed("readdir", name, err)
+		return nil, pathError("readdir", name, err)
 	}
 	out := make([]fs.DirEntry, 0, len(n.children))
 	for _, base := range slices.Sorted(maps.Keys(n.children)) {
@@ -414,8 +414,8 @@ func (m *Mem) ReadDir(name string) ([]fs.DirEntry, error) {
 	return out, nil
 }
 
-func (m *Mem) look(name string) (*memNode, error) {
-	if m.dead.Load() {
+func (m *Mem) lookup(name string) (*memNode, error) {
+	if m.crashed.Load() {
 		return nil, ErrCrashed
 	}
 	return m.find(clean(name))
@@ -425,9 +425,9 @@ func (m *Mem) look(name string) (*memNode, error) {
 func (m *Mem) Stat(name string) (fs.FileInfo, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	n, err := m.look(name)
+	n, err := m.lookup(name)
 	if err != nil {
-		return nil, failed("stat", name, err)
+		return nil, pathError("stat", name, err)
 	}
 	return info(path.Base(clean(name)), n), nil
 }
@@ -438,7 +438,7 @@ func (m *Mem) SyncDir(name string) error { return ignoreUnsupportedDirSync(m.try
 func (m *Mem) trySyncDir(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n, err := m.look(name)
+	n, err := m.lookup(name)
 	if err == nil && n.children == nil {
 		err = errNotDir
 	}
@@ -449,7 +449,7 @@ func (m *Mem) trySyncDir(name string) error {
 		return syncFailed(name, err)
 	}
 	if m.opts.TrackSync {
-		m.settle(n)
+		m.persistDir(n)
 	}
 	return nil
 }
@@ -465,7 +465,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 	defer m.mu.Unlock()
 	if m.locks[key] {
 		f.(*memFile).closeLocked()
-		return nil, failed("lock", name, ErrLocked)
+		return nil, pathError("lock", name, ErrLocked)
 	}
 	m.locks[key] = true
 	return &memLock{m: m, key: key, file: f.(*memFile)}, nil
@@ -496,7 +496,7 @@ func (l *memLock) syncAll() bool {
 	l.m.mu.Lock()
 	defer l.m.mu.Unlock()
 	for _, entries := range l.m.meta {
-		entries.settle()
+		entries.persist()
 	}
 	l.m.meta = nil
 	l.m.root.syncFiles()

@@ -198,11 +198,11 @@ func (c *memContent) truncate(size int64, budget *memBudget) {
 		return
 	}
 	keep, start, length := blockAt(size)
-	var cut *memBlock
+	var partial *memBlock
 	if keep < len(*t) && size > start {
 		if blk := (*t)[keep].Load(); blk != nil {
-			cut = &memBlock{make([]byte, length)}
-			copy(cut.b[:size-start], blk.b)
+			partial = &memBlock{make([]byte, length)}
+			copy(partial.b[:size-start], blk.b)
 		}
 	}
 	c.size.Store(size)
@@ -210,8 +210,8 @@ func (c *memContent) truncate(size int64, budget *memBudget) {
 	for i, at := keep, start; i < len(*t); i++ {
 		_, start, length := blockAt(at)
 		if (*t)[i].Load() != nil {
-			if i == keep && cut != nil {
-				(*t)[i].Store(cut)
+			if i == keep && partial != nil {
+				(*t)[i].Store(partial)
 			} else {
 				(*t)[i].Store(nil)
 				freed += length
@@ -222,8 +222,8 @@ func (c *memContent) truncate(size int64, budget *memBudget) {
 	budget.release(freed)
 }
 
-// held returns the total size of the file's blocks.
-func (c *memContent) held() int64 {
+// allocated returns the total size of the file's blocks.
+func (c *memContent) allocated() int64 {
 	t := c.table.Load()
 	if t == nil {
 		return 0

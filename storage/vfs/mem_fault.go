@@ -149,7 +149,7 @@ func (m *Mem) beforeRead(name string, off, n int64) error {
 }
 
 func (m *Mem) checkFault(op Op) error {
-	if m.dead.Load() {
+	if m.crashed.Load() {
 		return ErrCrashed
 	}
 	f := m.fault.Load()
@@ -158,7 +158,7 @@ func (m *Mem) checkFault(op Op) error {
 	}
 	err := (*f)(op)
 	if errors.Is(err, ErrCrashed) {
-		m.dead.Store(true)
+		m.crashed.Store(true)
 	}
 	return err
 }
@@ -193,7 +193,7 @@ func (m *Mem) Crash(opts CrashOptions) *Mem {
 	if !m.opts.TrackSync {
 		panic("vfs: Crash without TrackSync")
 	}
-	m.dead.Store(true)
+	m.crashed.Store(true)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	rng := rand.New(rand.NewPCG(opts.Seed, 0))
@@ -207,20 +207,20 @@ func (m *Mem) Crash(opts CrashOptions) *Mem {
 		kept = len(m.meta)
 	}
 	for _, entries := range m.meta[:kept] {
-		entries.settle()
+		entries.persist()
 	}
 	m.meta = nil
 
 	out := NewMem(MemOptions{Budget: m.opts.Budget, TrackSync: true, Now: m.opts.Now})
-	for name, child := range m.root.durableFirst() {
+	for name, child := range m.root.durableEntries() {
 		c := out.recover(child, opts, rng)
 		out.root.children[name], out.root.durableChildren[name] = c, c
 	}
 	return out
 }
 
-// durableFirst iterates over a directory's durable entries in lexical order.
-func (n *memNode) durableFirst() func(yield func(string, *memNode) bool) {
+// durableEntries iterates over a directory's durable entries in lexical order.
+func (n *memNode) durableEntries() func(yield func(string, *memNode) bool) {
 	return func(yield func(string, *memNode) bool) {
 		for _, name := range slices.Sorted(maps.Keys(n.durableChildren)) {
 			if !yield(name, n.durableChildren[name]) {
@@ -236,7 +236,7 @@ func (m *Mem) recover(old *memNode, opts CrashOptions, rng *rand.Rand) *memNode 
 	if old.content == nil {
 		n := m.newDir()
 		n.linked = true
-		for name, child := range old.durableFirst() {
+		for name, child := range old.durableEntries() {
 			c := m.recover(child, opts, rng)
 			n.children[name], n.durableChildren[name] = c, c
 		}
@@ -252,7 +252,7 @@ func (m *Mem) recover(old *memNode, opts CrashOptions, rng *rand.Rand) *memNode 
 	}
 	n.durable = n.content.clone()
 	n.modified.Store(old.modified.Load())
-	m.budget.used.Add(n.content.held())
+	m.budget.used.Add(n.content.allocated())
 	return n
 }
 
@@ -292,7 +292,7 @@ func (w memWrite) apply(c *memContent) {
 
 // settle makes the changes of a directory durable, and the changes of other directories that they depend on. The mutex
 // is held.
-func (m *Mem) settle(dir *memNode) {
+func (m *Mem) persistDir(dir *memNode) {
 	held.Check(&m.mu)
 	touched := map[*memNode]bool{dir: true}
 	settled := make([]bool, len(m.meta))
@@ -307,7 +307,7 @@ func (m *Mem) settle(dir *memNode) {
 	rest := m.meta[:0]
 	for i, entries := range m.meta {
 		if settled[i] {
-			entries.settle()
+			entries.persist()
 		} else {
 			rest = append(rest, entries)
 		}
@@ -316,7 +316,7 @@ func (m *Mem) settle(dir *memNode) {
 	m.meta = rest
 }
 
-func (entries memMeta) settle() {
+func (entries memMeta) persist() {
 	for _, e := range entries {
 		if e.node != nil {
 			e.dir.durableChildren[e.name] = e.node
@@ -354,7 +354,7 @@ func (m *Mem) Clone() *Mem {
 			out.budget.used.Add(memFileCost)
 		}
 		if n.content != nil {
-			out.budget.used.Add(n.content.held())
+			out.budget.used.Add(n.content.allocated())
 		}
 	}
 	return out

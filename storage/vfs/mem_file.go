@@ -22,7 +22,7 @@ func (f *memFile) check() error {
 	if f.closed.Load() {
 		return fs.ErrClosed
 	}
-	if f.fs.dead.Load() {
+	if f.fs.crashed.Load() {
 		return ErrCrashed
 	}
 	return nil
@@ -32,7 +32,7 @@ func (f *memFile) Name() string { return f.name }
 
 func (f *memFile) Size() (int64, error) {
 	if err := f.check(); err != nil {
-		return 0, failed("size", f.name, err)
+		return 0, pathError("size", f.name, err)
 	}
 	return f.node.content.size.Load(), nil
 }
@@ -46,7 +46,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		err = f.fs.beforeRead(f.name, off, int64(len(p)))
 	}
 	if err != nil {
-		return 0, failed("read", f.name, err)
+		return 0, pathError("read", f.name, err)
 	}
 	return f.node.content.readAt(p, off)
 }
@@ -60,7 +60,7 @@ func (f *memFile) Chunks(dst []Chunk, off, n int64) ([]Chunk, error) {
 		err = f.fs.beforeRead(f.name, off, n)
 	}
 	if err != nil {
-		return dst, failed("chunks", f.name, err)
+		return dst, pathError("chunks", f.name, err)
 	}
 	return f.node.content.chunks(dst, off, n), nil
 }
@@ -75,7 +75,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		err = fs.ErrInvalid
 	}
 	if err != nil {
-		return 0, failed("write", f.name, err)
+		return 0, pathError("write", f.name, err)
 	}
 	n := f.node
 	n.write.Lock()
@@ -87,10 +87,10 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 				done = 0
 			}
 		}
-		return done, failed("write", f.name, err)
+		return done, pathError("write", f.name, err)
 	}
 	if err := f.put(p, off); err != nil {
-		return 0, failed("write", f.name, err)
+		return 0, pathError("write", f.name, err)
 	}
 	return len(p), nil
 }
@@ -128,7 +128,7 @@ func (f *memFile) Truncate(size int64) error {
 		err = f.fs.before(Op{Kind: OpTruncate, Name: f.name, Off: size})
 	}
 	if err != nil {
-		return failed("truncate", f.name, err)
+		return pathError("truncate", f.name, err)
 	}
 	n.content.truncate(size, &f.fs.budget)
 	if n.durable != nil {
@@ -142,7 +142,7 @@ func (f *memFile) Truncate(size int64) error {
 // even if a later Sync succeeds. Real kernels behave the same way.
 func (f *memFile) Sync() error {
 	if err := f.check(); err != nil {
-		return failed("sync", f.name, err)
+		return pathError("sync", f.name, err)
 	}
 	n := f.node
 	n.write.Lock()
@@ -166,7 +166,7 @@ func (f *memFile) Close() error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	if f.closed.Load() {
-		return failed("close", f.name, fs.ErrClosed)
+		return pathError("close", f.name, fs.ErrClosed)
 	}
 	f.closeLocked()
 	return nil

@@ -131,7 +131,7 @@ func TestMem_chunks_are_not_copies_and_keep_what_they_show(t *testing.T) {
 	}
 }
 
-func TestMem_readers_beside_an_appending_writer(t *testing.T) {
+func TestMem_readers_concurrent_with_an_appending_writer(t *testing.T) {
 	m := NewMem(MemOptions{})
 	f := create(t, m, "/f")
 	const total = 5 << 20

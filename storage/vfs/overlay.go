@@ -36,7 +36,7 @@ type Overlay struct {
 
 // overlayNode is a file or directory as the overlay shows it.
 type overlayNode struct {
-	gone, dir bool
+	removed, dir bool
 	// from is the path of the backing file in the base, or "" if there is none. Its first baseBytes bytes are visible
 	// wherever there is no page.
 	from      string
@@ -81,13 +81,13 @@ func overlayErr(op, name string, err error) error { return &fs.PathError{Op: op,
 func (o *Overlay) node(key string) (*overlayNode, error) {
 	held.Check(&o.mu)
 	if n := o.nodes[key]; n != nil {
-		if n.gone {
+		if n.removed {
 			return nil, nil
 		}
 		return n, nil
 	}
 	for dir := path.Dir(key); ; dir = path.Dir(dir) {
-		if n := o.nodes[dir]; n != nil && n.gone {
+		if n := o.nodes[dir]; n != nil && n.removed {
 			return nil, nil // it was in a directory that was removed
 		}
 		if dir == path.Dir(dir) {
@@ -169,7 +169,7 @@ func (o *Overlay) Remove(name string) error {
 		}
 	}
 	o.drop(n)
-	o.nodes[key] = &overlayNode{gone: true}
+	o.nodes[key] = &overlayNode{removed: true}
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (o *Overlay) RemoveAll(name string) error {
 			delete(o.nodes, at)
 		}
 	}
-	o.nodes[key] = &overlayNode{gone: true}
+	o.nodes[key] = &overlayNode{removed: true}
 	return nil
 }
 
@@ -208,7 +208,7 @@ func (o *Overlay) Rename(from, to string) error {
 	if old := o.nodes[toKey]; old != nil {
 		o.drop(old)
 	}
-	o.nodes[fromKey] = &overlayNode{gone: true}
+	o.nodes[fromKey] = &overlayNode{removed: true}
 	o.nodes[toKey] = n
 	if same, err := o.sameAsBase(toKey, n); err == nil && same {
 		// A file that was rewritten with the same contents needs no memory.
@@ -228,12 +228,12 @@ func (o *Overlay) sameAsBase(key string, n *overlayNode) (bool, error) {
 	if n.from == key && n.baseBytes == n.size && len(n.pages) == 0 {
 		return true, nil
 	}
-	end, err := o.common(key, n)
+	end, err := o.commonPrefixLen(key, n)
 	return end == n.size, err
 }
 
-// common returns the length of the common prefix of the node and the base's file at that path. The caller holds mu.
-func (o *Overlay) common(key string, n *overlayNode) (int64, error) {
+// commonPrefixLen returns the length of the common prefix of the node and the base's file at that path. The caller holds mu.
+func (o *Overlay) commonPrefixLen(key string, n *overlayNode) (int64, error) {
 	held.Check(&o.mu)
 	base, err := o.base.Open(key, os.O_RDONLY)
 	if err != nil {
@@ -353,7 +353,7 @@ func (o *Overlay) readDir(key string) ([]fs.DirEntry, error) {
 	}
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return o.nodes[path.Join(key, e.Name())] != nil })
 	for at, n := range o.nodes {
-		if !n.gone && at != key && path.Dir(at) == key {
+		if !n.removed && at != key && path.Dir(at) == key {
 			entries = append(entries, overlayInfo{name: path.Base(at), node: *n})
 		}
 	}
@@ -401,7 +401,7 @@ func (o *Overlay) Changes() ([]Change, error) {
 		if err == nil && !info.IsDir() {
 			c.Was = info.Size()
 		}
-		if !n.gone {
+		if !n.removed {
 			c.Is = n.size
 		}
 		switch {
@@ -412,7 +412,7 @@ func (o *Overlay) Changes() ([]Change, error) {
 		case c.Is < 0:
 			c.Kind = Removed
 		default:
-			end, err := o.common(key, n)
+			end, err := o.commonPrefixLen(key, n)
 			if err != nil {
 				return nil, err
 			}
@@ -544,8 +544,8 @@ func (f *overlayFile) Truncate(size int64) error {
 
 // Chunks returns copies, because pages may change.
 func (f *overlayFile) Chunks(dst []Chunk, off, n int64) ([]Chunk, error) {
-	const most = 1 << 30
-	if size, _ := f.Size(); off < 0 || n < 0 || n > most || off+n > size {
+	const maxChunkBytes = 1 << 30
+	if size, _ := f.Size(); off < 0 || n < 0 || n > maxChunkBytes || off+n > size {
 		return dst, fmt.Errorf("chunks of %s: %w", f.name, fs.ErrInvalid)
 	}
 	b := make([]byte, n)

@@ -229,7 +229,7 @@ func poisons(rng *rand.Rand, req kmsg.Request, version int16) map[string][]byte 
 	return p
 }
 
-func TestCheck_CONN_13_poisons_cost_at_most_eight_times_their_size(t *testing.T) {
+func TestCheck_CONN_13_hostile_bodies_cost_at_most_eight_times_their_size(t *testing.T) {
 	if testing.Short() {
 		t.Skip("half a minute")
 	}

@@ -23,10 +23,10 @@ func (h Hold) Release() {
 	}
 }
 
-// longestChain is the maximum number of consecutive holds in one operation, each taken before the previous one is
+// maxHoldChain is the maximum number of consecutive holds in one operation, each taken before the previous one is
 // released. The longest chain is a transaction timeout: the timer, the PrepareAbort record, the write barrier, the
 // markers, the markers' coordinator shard, and the CompleteAbort record.
-const longestChain = 8
+const maxHoldChain = 8
 
 // holds counts the work that an advance waits for. Clients keep starting new work, so the count may never reach zero.
 // Work is therefore counted in waves: an advance starts a new wave and waits for the earlier ones, longestChain times.
@@ -65,7 +65,7 @@ func (h *holds) release(wave uint64) {
 
 // settle waits until the work in progress, and all work that it causes, has completed.
 func (h *holds) settle(ctx context.Context) error {
-	for range longestChain {
+	for range maxHoldChain {
 		h.mu.Lock()
 		last := h.wave
 		h.wave++

@@ -13,7 +13,7 @@ import (
 // Printable makes text from an untrusted source safe to show in one line of a page or terminal. It escapes control
 // characters, which could be terminal commands, and invalid UTF-8, as Go does. Other text stays unchanged.
 func Printable(s string) string {
-	if strings.IndexFunc(s, isNotPrintableASCII) < 0 || utf8.ValidString(s) && strings.IndexFunc(s, hidden) < 0 {
+	if strings.IndexFunc(s, isNotPrintableASCII) < 0 || utf8.ValidString(s) && strings.IndexFunc(s, isHidden) < 0 {
 		return s
 	}
 	var b strings.Builder
@@ -22,7 +22,7 @@ func Printable(s string) string {
 		switch {
 		case r == utf8.RuneError && n == 1:
 			fmt.Fprintf(&b, `\x%02x`, s[i])
-		case hidden(r):
+		case isHidden(r):
 			quoted := strconv.QuoteRuneToASCII(r)
 			b.WriteString(quoted[1 : len(quoted)-1])
 		default:
@@ -36,9 +36,9 @@ func Printable(s string) string {
 // isNotPrintableASCII reports whether r is outside the printable ASCII range.
 func isNotPrintableASCII(r rune) bool { return r < ' ' || r > '~' }
 
-// hidden reports whether a character is invisible, or changes how others are displayed. Zero-width joiners are allowed,
+// isHidden reports whether a character is invisible, or changes how others are displayed. Zero-width joiners are allowed,
 // because words and emoji contain them.
-func hidden(r rune) bool {
+func isHidden(r rune) bool {
 	const nonJoiner, joiner = '\u200c', '\u200d'
 	return !unicode.IsGraphic(r) && r != nonJoiner && r != joiner
 }
@@ -46,7 +46,7 @@ func hidden(r rune) bool {
 // PrintableJSON replaces the characters that Printable escapes by JSON escapes. JSON encoders do that only for some
 // control characters.
 func PrintableJSON(document []byte) []byte {
-	needsEscape := func(r rune) bool { return r != '\n' && hidden(r) } // newlines are the only white space between values
+	needsEscape := func(r rune) bool { return r != '\n' && isHidden(r) } // newlines are the only white space between values
 	if bytes.IndexFunc(document, needsEscape) < 0 {
 		return document
 	}

@@ -20,7 +20,7 @@ import (
 // usual makes the directory of a stopped Kafka with two topics and three partitions of __consumer_offsets.
 func usual(t *testing.T, fsys vfs.FS, clean bool) {
 	t.Helper()
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	k.partition("orders", 0, 25)
 	k.partition("orders", 1, 3)
 	k.partition("logs", 0, 12)
@@ -48,7 +48,7 @@ func tombstoneOf(group, topic string, partition byte) []byte {
 	return batch.NewBuilder().Append(testNow, offsetKeyOf(group, topic, partition), nil).Build()
 }
 
-func TestRun_takes_records_ids_epochs_and_groups(t *testing.T) {
+func TestRun_imports_records_ids_epochs_and_groups(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		fsys := vfs.NewMem(vfs.MemOptions{})
 		usual(t, fsys, clean)
@@ -110,9 +110,9 @@ func TestRun_a_dry_run_changes_nothing(t *testing.T) {
 	}
 }
 
-func TestRun_refuses_before_anything_is_changed(t *testing.T) {
+func TestRun_fails_before_anything_is_changed(t *testing.T) {
 	second := func(t *testing.T, fsys vfs.FS, topic string, id string) {
-		k := newTheirs(t, fsys, "/second", 2)
+		k := newKafkaDir(t, fsys, "/second", 2)
 		k.partition(topic, 0, 1)
 		if id != "" {
 			put(t, fsys, "/second/"+topic+"-0/partition.metadata", []byte("version: 0\ntopic_id: "+id+"\n"))
@@ -144,7 +144,7 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 			}
 		}, nil, "'orders' already exists, with another id"},
 		{"a name that collides", func(t *testing.T, fsys vfs.FS) {
-			k := newTheirs(t, fsys, "/third", 1)
+			k := newKafkaDir(t, fsys, "/third", 1)
 			k.partition("a.b", 0, 1)
 			k.stop(true)
 			second(t, fsys, "a_b", "")
@@ -213,7 +213,7 @@ func TestRun_refuses_before_anything_is_changed(t *testing.T) {
 	}
 }
 
-func TestRun_partitions_that_none_has_begin_empty_where_that_is_wanted(t *testing.T) {
+func TestRun_missing_partitions_start_empty_on_request(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	usual(t, fsys, true)
 	testkit.Check(t, fsys.RemoveAll("/kafka/orders-0"))
@@ -224,13 +224,13 @@ func TestRun_partitions_that_none_has_begin_empty_where_that_is_wanted(t *testin
 	wantPartition(t, fsys, "/ours", "orders", 1, 3)
 }
 
-func TestRun_of_two_replicas_the_leaders_is_taken_and_settings_come_from_the_metadata(t *testing.T) {
+func TestRun_imports_the_leaders_replica_and_the_configs_in_the_metadata(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	realMetadata(t, fsys, "/kafka", func(string) bool { return true })
 	m, err := readMetadata(fsys, "/kafka")
 	testkit.Check(t, err)
 	for i, dir := range []string{"/kafka", "/second"} {
-		k := newTheirs(t, fsys, dir, i+1)
+		k := newKafkaDir(t, fsys, dir, i+1)
 		k.partition("orders", 0, 5-i)
 		for _, topic := range m.topics {
 			if topic.name == "orders" {
@@ -261,9 +261,9 @@ func TestRun_of_two_replicas_the_leaders_is_taken_and_settings_come_from_the_met
 	}
 }
 
-func TestRun_an_open_transaction_is_told(t *testing.T) {
+func TestRun_an_open_transaction_is_reported(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	k.partition("tx", 0, 2, batch.NewBuilder().SetProducer(9, 0, 0).SetTransactional().Append(testNow, nil,
 		[]byte("open")).Build())
 	k.stop(true)
@@ -283,7 +283,7 @@ func TestRun_an_open_transaction_is_told(t *testing.T) {
 func TestRun_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
-		k := newTheirs(t, base, "/kafka", 1)
+		k := newKafkaDir(t, base, "/kafka", 1)
 		k.partition("orders", 0, 9)
 		k.partition("orders", 1, 2)
 		k.partition("__consumer_offsets", 0, 0, commitOf("billing", "orders", 0, 7))
@@ -334,7 +334,7 @@ func wantAdopted(t *testing.T, fsys vfs.FS, source map[string]string) {
 // longer.
 func TestRun_offsets_of_topics_that_come_later_are_kept(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	k.partition("orders", 0, 3)
 	k.partition("payments", 0, 3)
 	k.partition("__consumer_offsets", 0, 0, commitOf("billing", "orders", 0, 1), commitOf("billing", "payments", 0, 2),

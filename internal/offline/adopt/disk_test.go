@@ -51,9 +51,9 @@ func (s stopAt) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestRun_what_an_interrupted_run_has_copied_needs_no_room_again(t *testing.T) {
+func TestRun_files_copied_by_an_interrupted_run_need_no_extra_space(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	for n := range int32(8) {
 		k.partition("orders", n, 2)
 	}
@@ -76,7 +76,7 @@ func TestRun_what_an_interrupted_run_has_copied_needs_no_room_again(t *testing.T
 // never synced.
 func TestRun_after_a_full_disk_anywhere_a_second_run_completes_it(t *testing.T) {
 	base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
-	k := newTheirs(t, base, "/kafka", 1)
+	k := newKafkaDir(t, base, "/kafka", 1)
 	k.partition("orders", 0, 9)
 	k.partition("orders", 1, 2)
 	k.partition("__consumer_offsets", 0, 0, commitOf("billing", "orders", 0, 7))
@@ -109,9 +109,9 @@ func TestRun_after_a_full_disk_anywhere_a_second_run_completes_it(t *testing.T) 
 	}
 }
 
-func TestRun_a_new_metadata_directory_survives_a_power_cut(t *testing.T) {
+func TestRun_a_new_metadata_directory_survives_a_power_failure(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	k.partition("orders", 0, 3)
 	k.stop(true)
 	if _, out, err := adoptAll(t, fsys, func(o *Options) { o.MetadataDir = "/disk/metadata" }); err != nil {

@@ -45,16 +45,16 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 	if !slices.Contains(paths, o.MetadataDir) {
 		paths = append(paths, o.MetadataDir)
 	}
-	begun, err := Unfinished(o.FS, paths)
+	started, err := Unfinished(o.FS, paths)
 	if err != nil {
 		return false, err
 	}
-	if !begun {
-		theirs, err := cluster.FindKafkaDirs(o.FS, o.DataDirs, o.MetadataDir, o.NodeID)
-		if err != nil || len(theirs) == 0 {
+	if !started {
+		kafkaDirs, err := cluster.FindKafkaDirs(o.FS, o.DataDirs, o.MetadataDir, o.NodeID)
+		if err != nil || len(kafkaDirs) == 0 {
 			return false, err
 		}
-		if err := checkInPlace(ctx, o, paths, theirs); err != nil {
+		if err := checkInPlace(ctx, o, paths, kafkaDirs); err != nil {
 			return false, err
 		}
 	}
@@ -89,8 +89,8 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 func Unfinished(fsys vfs.FS, paths []string) (bool, error) {
 	for _, dir := range paths {
 		for _, name := range []string{movingDir, adoptingDir} {
-			if there, err := exists(fsys, dir+"/"+name); err != nil || there {
-				return there, err
+			if found, err := exists(fsys, dir+"/"+name); err != nil || found {
+				return found, err
 			}
 		}
 	}
@@ -98,13 +98,13 @@ func Unfinished(fsys vfs.FS, paths []string) (bool, error) {
 }
 
 // checkInPlace checks whether everything can be adopted. It changes nothing.
-func checkInPlace(ctx context.Context, o Options, paths []string, theirs []cluster.KafkaDir) error {
+func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cluster.KafkaDir) error {
 	o.From, o.DryRun, o.Link, o.DataDirs = nil, true, true, slices.Clone(o.DataDirs)
-	for _, k := range theirs {
+	for _, k := range kafkaDirs {
 		o.From = append(o.From, k.Dir)
 	}
 	for _, dir := range paths {
-		if there, err := exists(o.FS, dir+"/"+KeptDir); err != nil || there {
+		if found, err := exists(o.FS, dir+"/"+KeptDir); err != nil || found {
 			return errors.Join(err, fmt.Errorf(
 				"data-dir: %s/%s already exists from an earlier run. Rename or remove it", dir, KeptDir))
 		}
@@ -141,7 +141,7 @@ func plannedDir(dir string) string { return dir + "/" + adoptingDir + "/planned"
 // moveKafkaFiles moves dir's files into its subdirectory kafka-data.adopting, unless that is already done.
 func moveKafkaFiles(o Options, dir string) error {
 	for _, name := range []string{adoptingDir, KeptDir} {
-		if there, err := exists(o.FS, dir+"/"+name); err != nil || there {
+		if found, err := exists(o.FS, dir+"/"+name); err != nil || found {
 			return err
 		}
 	}
@@ -177,7 +177,7 @@ func moveKafkaFiles(o Options, dir string) error {
 }
 
 func renameIfExists(fsys vfs.FS, dir, from, to string) error {
-	if there, err := exists(fsys, dir+"/"+from); err != nil || !there {
+	if found, err := exists(fsys, dir+"/"+from); err != nil || !found {
 		return err
 	}
 	if err := fsys.Rename(dir+"/"+from, dir+"/"+to); err != nil {
@@ -190,11 +190,11 @@ func renameIfExists(fsys vfs.FS, dir, from, to string) error {
 func keptDirs(fsys vfs.FS, paths []string) (kept []string, err error) {
 	for _, dir := range paths {
 		for _, name := range []string{adoptingDir, KeptDir} {
-			there, err := exists(fsys, dir+"/"+name)
+			found, err := exists(fsys, dir+"/"+name)
 			if err != nil {
 				return nil, err
 			}
-			if there {
+			if found {
 				kept = append(kept, dir+"/"+name)
 			}
 		}

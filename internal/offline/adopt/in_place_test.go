@@ -16,7 +16,7 @@ import (
 // twoDisks makes a stopped Kafka with two data directories.
 func twoDisks(t *testing.T, fsys vfs.FS) {
 	t.Helper()
-	a, b := newTheirs(t, fsys, "/a", 1), newTheirs(t, fsys, "/b", 1)
+	a, b := newKafkaDir(t, fsys, "/a", 1), newKafkaDir(t, fsys, "/b", 1)
 	a.partition("orders", 0, 9)
 	a.partition("__consumer_offsets", 0, 0, commitOf("billing", "orders", 0, 7))
 	b.partition("orders", 1, 2)
@@ -80,7 +80,7 @@ func TestInPlace_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) 
 	}
 }
 
-func TestInPlace_refuses_before_anything_is_changed(t *testing.T) {
+func TestInPlace_fails_before_anything_is_changed(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		before func(t *testing.T, fsys vfs.FS)
@@ -112,7 +112,7 @@ func TestInPlace_refuses_before_anything_is_changed(t *testing.T) {
 // Each partition stays on its disk, so the others' room is no help.
 func TestInPlace_a_full_disk_is_found_before_anything_is_changed(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
-	a, b := newTheirs(t, fsys, "/a", 1), newTheirs(t, fsys, "/b", 1)
+	a, b := newKafkaDir(t, fsys, "/a", 1), newKafkaDir(t, fsys, "/b", 1)
 	for n := range int32(8) {
 		a.partition("orders", n, 2)
 	}

@@ -46,7 +46,7 @@ type theirs struct {
 	starts   map[storage.TopicPartition]int64
 }
 
-func newTheirs(t *testing.T, fsys vfs.FS, dir string, node int) *theirs {
+func newKafkaDir(t *testing.T, fsys vfs.FS, dir string, node int) *theirs {
 	t.Helper()
 	k := &theirs{t: t, fs: fsys, dir: dir, recovery: map[storage.TopicPartition]int64{},
 		starts: map[storage.TopicPartition]int64{}}

@@ -41,7 +41,7 @@ func readBy(group string, topics ...string) []byte {
 // reading the second one in Kafka.
 func TestRun_share_groups_continue_with_topics_that_come_later(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	k.partition("orders", 0, 3)
 	k.partition("payments", 0, 3)
 	k.partition("__consumer_offsets", 0, 0, recordBatch(groupKeyOf(shareGroup, "old"), "group"),

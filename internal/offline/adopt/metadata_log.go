@@ -43,8 +43,8 @@ type kafkaPartition struct {
 	eligible []int32
 }
 
-// complete reports whether a node's replica has all committed records.
-func (p *kafkaPartition) complete(node int32) bool {
+// hasCommittedRecords reports whether a node's replica has all committed records.
+func (p *kafkaPartition) hasCommittedRecords(node int32) bool {
 	return slices.Contains(p.isr, node) || slices.Contains(p.eligible, node) || slices.Equal(p.replicas, []int32{node})
 }
 
@@ -54,8 +54,8 @@ const checkpointSuffix = ".checkpoint"
 // nil if the directory has no metadata log. Like Kafka, it ignores an incomplete batch at the end, which a crash leaves
 // behind.
 func readMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
-	folder := dir + "/" + quorum.MetadataTopic + "-0"
-	entries, err := fsys.ReadDir(folder)
+	logDir := dir + "/" + quorum.MetadataTopic + "-0"
+	entries, err := fsys.ReadDir(logDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -77,7 +77,7 @@ func readMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
 		return nil, nil
 	}
 	for _, name := range slices.Backward(snapshots) {
-		m, err := readMetadataFrom(fsys, folder, name, logs)
+		m, err := readMetadataFrom(fsys, logDir, name, logs)
 		if err == nil {
 			return m, nil
 		}
@@ -85,49 +85,49 @@ func readMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
 			return nil, err
 		}
 	}
-	return readMetadataFrom(fsys, folder, "", logs)
+	return readMetadataFrom(fsys, logDir, "", logs)
 }
 
 // readMetadataFrom reads a snapshot, if there is one, and the log entries after it.
-func readMetadataFrom(fsys vfs.FS, folder, snapshot string, logs []string) (*kafkaMetadata, error) {
+func readMetadataFrom(fsys vfs.FS, logDir, snapshot string, logs []string) (*kafkaMetadata, error) {
 	m := &kafkaMetadata{topics: map[storage.TopicID]*kafkaTopic{},
 		configs: map[metadata.ConfigResource]map[string]string{}, kafkaSecurity: newKafkaSecurity()}
 	next := int64(0)
 	if snapshot != "" {
 		var err error
 		if next, err = strconv.ParseInt(snapshot[:offsetDigits], 10, 64); err != nil {
-			return nil, fmt.Errorf("%s/%s: %w", folder, snapshot, err)
+			return nil, fmt.Errorf("%s/%s: %w", logDir, snapshot, err)
 		}
 		r := metadataReplay{m: m}
-		err = eachBatch(fsys, folder+"/"+snapshot, func(h batch.Header, b []byte) error { return r.batch(h, b, 0) })
+		err = eachBatch(fsys, logDir+"/"+snapshot, func(h batch.Header, b []byte) error { return r.batch(h, b, 0) })
 		if err != nil {
 			return nil, err
 		}
 		epoch, err := strconv.ParseInt(strings.TrimSuffix(snapshot[offsetDigits+1:], checkpointSuffix), 10, 32)
 		if err != nil {
-			return nil, fmt.Errorf("%s/%s: %w", folder, snapshot, err)
+			return nil, fmt.Errorf("%s/%s: %w", logDir, snapshot, err)
 		}
 		m.epoch = int32(epoch)
 		if !r.footer {
 			return nil, fmt.Errorf("%w: metadata snapshot %s/%s has no SnapshotFooterRecord",
-				errIncompleteBatch, folder, snapshot)
+				errIncompleteBatch, logDir, snapshot)
 		}
 	}
 	r := metadataReplay{m: m}
 	for i, name := range logs {
 		base, err := strconv.ParseInt(name[:offsetDigits], 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("%s/%s: %w", folder, name, err)
+			return nil, fmt.Errorf("%s/%s: %w", logDir, name, err)
 		}
 		if base > next {
-			return nil, fmt.Errorf("%s: metadata records %d to %d are missing", folder, next, base-1)
+			return nil, fmt.Errorf("%s: metadata records %d to %d are missing", logDir, next, base-1)
 		}
 		if i+1 < len(logs) {
 			if after, err := strconv.ParseInt(logs[i+1][:offsetDigits], 10, 64); err == nil && after <= next {
 				continue
 			}
 		}
-		err = eachBatch(fsys, folder+"/"+name, func(h batch.Header, b []byte) error {
+		err = eachBatch(fsys, logDir+"/"+name, func(h batch.Header, b []byte) error {
 			if h.LastOffset() < next {
 				return nil
 			}

@@ -45,7 +45,7 @@ func TestMetadata_of_a_real_Kafka_is_the_same_from_every_snapshot_and_from_none(
 				t.Errorf("%q: %s has %d partitions, want %d", newest, topic.name, len(topic.partitions), want)
 			}
 			for n, p := range topic.partitions {
-				if p.leaderEpoch != 1 || p.leader != -1 || !slices.Equal(p.replicas, []int32{1}) || !p.complete(1) {
+				if p.leaderEpoch != 1 || p.leader != -1 || !slices.Equal(p.replicas, []int32{1}) || !p.hasCommittedRecords(1) {
 					t.Errorf("%q: %s-%d is %+v", newest, topic.name, n, p)
 				}
 				if len(p.isr) != 0 || !slices.Equal(p.eligible, []int32{1}) {
@@ -73,7 +73,7 @@ func TestMetadata_of_a_real_Kafka_is_the_same_from_every_snapshot_and_from_none(
 	}
 }
 
-func TestMetadata_a_torn_end_is_left_out_and_a_missing_beginning_is_an_error(t *testing.T) {
+func TestMetadata_a_torn_end_is_ignored_and_a_missing_beginning_is_an_error(t *testing.T) {
 	const log = "00000000000000000000.log"
 	whole, err := os.ReadFile("testdata/metadata/" + log)
 	testkit.Check(t, err)

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestRun_begins_no_second_metadata_log_beside_a_broker_s_own(t *testing.T) {
+func TestRun_does_not_create_a_second_metadata_log(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	k.partition("orders", 0, 3)
 	k.stop(true)
 	into := func(dirs ...string) error {

@@ -27,8 +27,8 @@ const (
 
 // sourceFile is a file to adopt, and its new name.
 type sourceFile struct {
-	name, as string
-	size     int64
+	name, targetName string
+	size             int64
 	// base is the offset in the file's name; -1 if it has none.
 	base int64
 }
@@ -67,7 +67,7 @@ func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
 		}
 		name := e.Name()
 		if name == leaderEpochFile || name == partitionMetadataFile {
-			f.files = append(f.files, sourceFile{name: name, as: name, size: info.Size(), base: -1})
+			f.files = append(f.files, sourceFile{name: name, targetName: name, size: info.Size(), base: -1})
 			continue
 		}
 		base, suffix, ok := storage.SplitFileName(name)
@@ -76,11 +76,11 @@ func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
 		}
 		switch suffix {
 		case suffixLog, ".index", ".timeindex", ".txnindex", ".snapshot":
-			f.files = append(f.files, sourceFile{name: name, as: name, size: info.Size(), base: base})
+			f.files = append(f.files, sourceFile{name: name, targetName: name, size: info.Size(), base: base})
 		case suffixLog + suffixSwap:
-			swapped[base] = sourceFile{name: name, as: strings.TrimSuffix(name, suffixSwap), size: info.Size(), base: base}
+			swapped[base] = sourceFile{name: name, targetName: strings.TrimSuffix(name, suffixSwap), size: info.Size(), base: base}
 		case ".txnindex" + suffixSwap:
-			swapped[^base] = sourceFile{name: name, as: strings.TrimSuffix(name, suffixSwap), size: info.Size(), base: base}
+			swapped[^base] = sourceFile{name: name, targetName: strings.TrimSuffix(name, suffixSwap), size: info.Size(), base: base}
 		default:
 			if strings.HasSuffix(suffix, suffixCleaned) {
 				firstCleaned = min(firstCleaned, base)
@@ -98,10 +98,10 @@ func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
 			return f, err
 		}
 	}
-	slices.SortFunc(f.files, func(a, b sourceFile) int { return strings.Compare(a.as, b.as) })
+	slices.SortFunc(f.files, func(a, b sourceFile) int { return strings.Compare(a.targetName, b.targetName) })
 	for _, s := range f.files {
 		f.bytes += s.size
-		if strings.HasSuffix(s.as, suffixLog) {
+		if strings.HasSuffix(s.targetName, suffixLog) {
 			f.bases = append(f.bases, s.base)
 		}
 	}
@@ -125,7 +125,7 @@ func (f *partitionFiles) swapIn(fsys vfs.FS, dir string, log, txns sourceFile) e
 		return err
 	}
 	f.files = slices.DeleteFunc(f.files, func(s sourceFile) bool {
-		return s.base >= log.base && s.base < end && !strings.HasSuffix(s.as, ".snapshot")
+		return s.base >= log.base && s.base < end && !strings.HasSuffix(s.targetName, ".snapshot")
 	})
 	f.files = append(f.files, log)
 	if txns.name != "" {

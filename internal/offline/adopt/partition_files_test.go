@@ -27,7 +27,7 @@ func logOf(base int64, values ...string) []byte {
 	return b
 }
 
-func TestFolder_a_compaction_that_a_crash_interrupted_is_completed_or_dropped(t *testing.T) {
+func TestPartitionFiles_a_compaction_that_a_crash_interrupted_is_completed_or_dropped(t *testing.T) {
 	const dir = "/kafka/orders-0/"
 	name := func(base int64, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }
 	for _, c := range []struct {
@@ -61,7 +61,7 @@ func TestFolder_a_compaction_that_a_crash_interrupted_is_completed_or_dropped(t 
 		}
 		var got []string
 		for _, s := range f.files {
-			if strings.HasSuffix(s.as, suffixLog) {
+			if strings.HasSuffix(s.targetName, suffixLog) {
 				got = append(got, fmt.Sprintf("%d:%s", s.base, s.name))
 			}
 		}
@@ -72,9 +72,9 @@ func TestFolder_a_compaction_that_a_crash_interrupted_is_completed_or_dropped(t 
 }
 
 // Kafka also compacts segments that it hasn't synced. If it is killed then, the gaps remain.
-func TestRun_segments_behind_the_recovery_point_may_have_gaps(t *testing.T) {
+func TestRun_segments_after_the_recovery_point_may_have_gaps(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	tp := storage.TopicPartition{Topic: "orders"}
 	put(t, fsys, "/kafka/orders-0/partition.metadata",
 		fmt.Appendf(nil, "version: 0\ntopic_id: %s\n", storage.FormatID(topicID("orders"))))
@@ -90,10 +90,10 @@ func TestRun_segments_behind_the_recovery_point_may_have_gaps(t *testing.T) {
 	}
 }
 
-// TestRun_a_torn_end_is_cut_in_the_copy_alone also checks that only data after the recovery point are cut off.
-func TestRun_a_torn_end_is_cut_in_the_copy_alone(t *testing.T) {
+// TestRun_a_torn_end_is_truncated_only_in_the_copy also checks that only data after the recovery point are cut off.
+func TestRun_a_torn_end_is_truncated_only_in_the_copy(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	k.partition("orders", 0, 20)
 	tp := storage.TopicPartition{Topic: "orders"}
 	k.recovery[tp] = 18
@@ -139,11 +139,11 @@ func TestRun_a_torn_end_is_cut_in_the_copy_alone(t *testing.T) {
 	wantPartition(t, fsys, "/other", "orders", 0, 0)
 }
 
-// TestRun_linked_segments_stay_Kafkas_whatever_is_done_to_ours checks that closed segments are linked and the last one
+// TestRun_linked_source_segments_are_never_modified checks that closed segments are linked and the last one
 // is copied. Neither appends nor a truncation within a linked segment may change Kafka's files.
-func TestRun_linked_segments_stay_Kafkas_whatever_is_done_to_ours(t *testing.T) {
+func TestRun_linked_source_segments_are_never_modified(t *testing.T) {
 	fsys, root := vfs.OS(), filepath.ToSlash(t.TempDir())
-	k := newTheirs(t, fsys, root+"/kafka", 1)
+	k := newKafkaDir(t, fsys, root+"/kafka", 1)
 	k.partition("orders", 0, 25)
 	for name, offsets := range map[string]int64{"recovery-point-offset-checkpoint": 25} {
 		put(t, fsys, root+"/kafka/"+name, fmt.Appendf(nil, "0\n1\norders 0 %d\n", offsets))

@@ -87,8 +87,8 @@ func (r *run) makePlan() error {
 	return r.preserveRetention()
 }
 
-// wanted reports whether to adopt a topic.
-func (r *run) wanted(name string) bool {
+// selectsTopic reports whether to adopt a topic.
+func (r *run) selectsTopic(name string) bool {
 	switch {
 	case name == quorum.MetadataTopic:
 		return false
@@ -113,7 +113,7 @@ func (r *run) chooseTopics() error {
 	for _, s := range r.sources {
 		for _, p := range s.Partitions {
 			name := p.TP.Topic
-			if !r.wanted(name) {
+			if !r.selectsTopic(name) {
 				continue
 			}
 			known := byName[name]
@@ -219,7 +219,7 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 	}
 	for _, better := range []func(*source) bool{
 		func(s *source) bool { return s.NodeID == known.leader },
-		func(s *source) bool { return known.complete(s.NodeID) },
+		func(s *source) bool { return known.hasCommittedRecords(s.NodeID) },
 	} {
 		if len(has) < 2 || known == nil {
 			break
@@ -237,7 +237,7 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 			"Pass only one of them", p.tp, has[0].dir, has[1].dir)
 	}
 	p.from = has[0]
-	if known != nil && p.from.NodeID >= 0 && !known.complete(p.from.NodeID) {
+	if known != nil && p.from.NodeID >= 0 && !known.hasCommittedRecords(p.from.NodeID) {
 		r.note("%v: the source directory belongs to node %d, which was not in the ISR %v, so records may be missing", p.tp,
 			p.from.NodeID, known.isr)
 	}
@@ -251,7 +251,7 @@ func (r *run) readPartition(p *partition) (err error) {
 	}
 	p.sourceFiles.remove(func(f sourceFile) bool { return !p.adoptsFile(f) })
 	for _, f := range p.sourceFiles.files {
-		if strings.HasSuffix(f.as, suffixLog) {
+		if strings.HasSuffix(f.targetName, suffixLog) {
 			if err := checkMagic(r.o.FS, p.sourceDir()+"/"+f.name, p.tp); err != nil {
 				return err
 			}
@@ -267,7 +267,7 @@ func (r *run) checkConflicts() error {
 	if r.image, err = quorum.ReadImage(r.o.FS, r.o.MetadataDir, r.o.NodeID); err != nil {
 		return fmt.Errorf("data-dir: %w", err)
 	}
-	r.fresh = r.image.NumTopics() == 0
+	r.targetEmpty = r.image.NumTopics() == 0
 	var errs []error
 	for _, t := range r.topics {
 		if _, err := (metadata.AdoptTopics{Topics: []metadata.AdoptedTopic{t.adopted()}}).Decide(r.image,
@@ -302,7 +302,7 @@ func (r *run) checkConflicts() error {
 				p.dir = is.Dir
 				continue
 			}
-			if r.stagedFrom(is.Dir, p.tp) == "" {
+			if r.stagedFingerprint(is.Dir, p.tp) == "" {
 				errs = append(errs, fmt.Errorf(
 					"%s/%v exists but is not in the metadata. Start the broker once, so that it renames the directory with the "+
 						"suffix -stray", is.Dir, p.tp))

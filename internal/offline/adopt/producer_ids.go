@@ -31,15 +31,15 @@ func (r *run) findProducerIDs(ctx context.Context) error {
 	}
 	var largest atomic.Int64
 	largest.Store(-1)
-	saw := func(id int64) {
-		for is := largest.Load(); id > is && !largest.CompareAndSwap(is, id); is = largest.Load() {
+	visit := func(id int64) {
+		for current := largest.Load(); id > current && !largest.CompareAndSwap(current, id); current = largest.Load() {
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(stagingWorkers)
 	for _, s := range r.sources {
 		for _, p := range s.Partitions {
-			g.Go(func() error { return r.producerIDsOf(ctx, s.dir+"/"+partitionName(p.TP), p.TP.Topic, saw) })
+			g.Go(func() error { return r.producerIDsOf(ctx, s.dir+"/"+partitionName(p.TP), p.TP.Topic, visit) })
 		}
 	}
 	if err := g.Wait(); err != nil {
@@ -51,7 +51,7 @@ func (r *run) findProducerIDs(ctx context.Context) error {
 
 // producerIDsOf calls saw with the producer IDs in a partition's directory. It skips corrupt files, which are detected
 // later.
-func (r *run) producerIDsOf(ctx context.Context, dir, topic string, saw func(int64)) error {
+func (r *run) producerIDsOf(ctx context.Context, dir, topic string, visit func(int64)) error {
 	entries, err := r.o.FS.ReadDir(dir)
 	if err != nil {
 		return err
@@ -65,13 +65,13 @@ func (r *run) producerIDsOf(ctx context.Context, dir, topic string, saw func(int
 		switch {
 		case !ok:
 		case suffix == ".snapshot":
-			err = eachSnapshotEntry(r.o.FS, name, func(e storage.ProducerSnapshotEntry) { saw(e.ProducerID) })
+			err = eachSnapshotEntry(r.o.FS, name, func(e storage.ProducerSnapshotEntry) { visit(e.ProducerID) })
 		case suffix != suffixLog && suffix != suffixLog+suffixSwap:
 		case topic == metadata.TransactionStateTopic:
-			err = eachTransactionalID(r.o.FS, name, saw)
+			err = eachTransactionalID(r.o.FS, name, visit)
 		default:
 			err = walkBatches(r.o.FS, name, func(_ vfs.File, at *storage.Batches) error {
-				saw(at.Header().ProducerID)
+				visit(at.Header().ProducerID)
 				return nil
 			})
 		}
@@ -98,11 +98,11 @@ func eachSnapshotEntry(fsys vfs.FS, name string, fn func(storage.ProducerSnapsho
 
 // eachTransactionalID calls saw with the producer IDs in a .log file of __transaction_state. These IDs are in use as
 // long as their transactional IDs, even if no record has them.
-func eachTransactionalID(fsys vfs.FS, name string, saw func(int64)) error {
+func eachTransactionalID(fsys vfs.FS, name string, visit func(int64)) error {
 	return eachBatch(fsys, name, func(_ batch.Header, b []byte) error {
 		return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {
 			if v, err := schema.ReadTxnMetadata(record.Value); err == nil {
-				saw(max(v.ProducerID, v.PreviousProducerID, v.NextProducerID))
+				visit(max(v.ProducerID, v.PreviousProducerID, v.NextProducerID))
 			}
 			return nil
 		})

@@ -13,7 +13,7 @@ import (
 
 // A producer may continue with its id after the takeover, even if it has written nothing to the topics that are taken
 // over.
-func TestRun_producer_ids_go_on_above_all_that_Kafka_gave(t *testing.T) {
+func TestRun_producer_ids_continue_above_Kafkas(t *testing.T) {
 	key, value := kmsg.NewTxnMetadataKey(), kmsg.NewTxnMetadataValue()
 	key.TransactionalID, value.ProducerID = "bill-1", 4000
 	transactional := batch.NewBuilder().Append(testNow, key.AppendTo(nil), value.AppendTo(nil)).Build()
@@ -35,7 +35,7 @@ func TestRun_producer_ids_go_on_above_all_that_Kafka_gave(t *testing.T) {
 		}, 7000},
 	} {
 		fsys := vfs.NewMem(vfs.MemOptions{})
-		k := newTheirs(t, fsys, "/kafka", 1)
+		k := newKafkaDir(t, fsys, "/kafka", 1)
 		k.partition("orders", 0, 3)
 		c.fill(k)
 		k.stop(true)

@@ -48,7 +48,7 @@ func (r *run) printPlan() {
 			state)
 	}
 	_ = w.Flush() // write errors are ignored, as in printf
-	r.printUnknownSettings()
+	r.printUnknownConfigs()
 	for _, n := range r.notes {
 		r.printf("note: %s\n", n)
 	}

@@ -81,9 +81,9 @@ func (r *run) hadOlderSegment(p *partition, age time.Duration) (bool, error) {
 	if err != nil {
 		return false, nil // the time when Kafka was stopped isn't known
 	}
-	newest, err := lastTimestamp(r.o.FS,
+	maxTimestamp, err := lastTimestamp(r.o.FS,
 		p.sourceDir()+"/"+storage.SegmentFileName(p.sourceFiles.bases[0], storage.FileTimeIndex))
-	return newest > 0 && time.UnixMilli(newest).Add(age).Before(stopped.ModTime()), err
+	return maxTimestamp > 0 && time.UnixMilli(maxTimestamp).Add(age).Before(stopped.ModTime()), err
 }
 
 // lastTimestamp returns the timestamp in the last entry of a .timeindex. For a closed segment, that is the largest

@@ -85,8 +85,8 @@ type run struct {
 	notes []string
 	// image is kbroker's metadata before the run.
 	image *metadata.Image
-	// fresh reports that image has no topics.
-	fresh bool
+	// targetEmpty reports that image has no topics.
+	targetEmpty bool
 	// logs is the number of partitions in each of DataDirs.
 	logs []int
 
@@ -134,16 +134,16 @@ func Run(ctx context.Context, o Options) (Summary, error) {
 
 // checkTargetDirs checks that no broker uses kbroker's directories, and that they aren't Kafka's. It changes nothing.
 func (r *run) checkTargetDirs() error {
-	theirs, err := cluster.FindKafkaDirs(r.o.FS, r.o.DataDirs, path.Clean(r.o.MetadataDir), r.o.NodeID)
+	kafkaDirs, err := cluster.FindKafkaDirs(r.o.FS, r.o.DataDirs, path.Clean(r.o.MetadataDir), r.o.NodeID)
 	if err != nil {
 		return fmt.Errorf("data-dir: %w", err)
 	}
-	for _, k := range theirs {
-		begun, err := exists(r.o.FS, k.Dir+"/"+stagingDir) // if so, an earlier run may have moved its partitions there
+	for _, k := range kafkaDirs {
+		started, err := exists(r.o.FS, k.Dir+"/"+stagingDir) // if so, an earlier run may have moved its partitions there
 		if err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}
-		if !begun {
+		if !started {
 			return fmt.Errorf("data-dir: %s is a Kafka directory. Use a new directory or an existing kbroker data directory",
 				k.Dir)
 		}
@@ -152,11 +152,11 @@ func (r *run) checkTargetDirs() error {
 		return fmt.Errorf("data-dir: %w", err)
 	}
 	for _, dir := range append(slices.Clone(r.o.DataDirs), r.o.MetadataDir) {
-		there, err := exists(r.o.FS, dir+"/.lock")
+		found, err := exists(r.o.FS, dir+"/.lock")
 		if err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}
-		if !there {
+		if !found {
 			continue
 		}
 		lock, err := r.o.FS.Lock(dir + "/.lock")
@@ -173,7 +173,7 @@ func (r *run) checkTargetDirs() error {
 // checkDirectoriesMatch rejects the directories that a start would reject, unless an earlier run was interrupted.
 func (r *run) checkDirectoriesMatch() error {
 	for _, dir := range r.o.DataDirs {
-		if begun, err := exists(r.o.FS, dir+"/"+stagingDir); err != nil || begun {
+		if started, err := exists(r.o.FS, dir+"/"+stagingDir); err != nil || started {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (r *run) checkDirectoriesMatch() error {
 // applyPlan executes the plan.
 func (r *run) applyPlan(ctx context.Context) (err error) {
 	clusterID := r.o.ClusterID
-	if clusterID == "" && r.image.ClusterID == "" && r.fresh && !r.hasClusterID() {
+	if clusterID == "" && r.image.ClusterID == "" && r.targetEmpty && !r.hasClusterID() {
 		clusterID = r.clusterID
 	}
 	r.manager, err = dirs.OpenManager(ctx, dirs.ManagerConfig{
@@ -276,7 +276,7 @@ func (r *run) register(ctx context.Context) error {
 }
 
 func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
-	if r.fresh {
+	if r.targetEmpty {
 		if err := errors.Join(r.adoptClusterConfigs(ctx, node), r.adoptSecurity(ctx, node)); err != nil {
 			return err
 		}

@@ -123,7 +123,7 @@ func (r *run) noteSecurity() {
 	s := &r.metadata.kafkaSecurity
 	if n := len(s.acls) + len(s.quotas) + len(s.scrams); n > 0 {
 		what := "imported"
-		if !r.fresh {
+		if !r.targetEmpty {
 			what = "not imported, because the data directory already has topics"
 		}
 		r.printf("note: %s: %d ACLs, quotas of %d entities, %d SCRAM credentials\n", what, len(s.acls), len(s.quotas),
@@ -198,10 +198,10 @@ func (r *run) applyEntries(ctx context.Context, node *cluster.Node, op metadata.
 	if err != nil {
 		return fmt.Errorf("importing %s and the following entries: %w", name(0), err)
 	}
-	refusals, _ := result.([]*metadata.APIError)
-	for i, refusal := range refusals {
-		if refusal != nil {
-			r.printf("note: %s is not imported: %s\n", name(i), refusal.Error())
+	rejections, _ := result.([]*metadata.APIError)
+	for i, rejection := range rejections {
+		if rejection != nil {
+			r.printf("note: %s is not imported: %s\n", name(i), rejection.Error())
 		}
 	}
 	return nil

@@ -13,9 +13,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// TestRun_takes_ACLs_users_and_quotas takes over the directory of a Kafka 4.4.0 in which some of each were made, and
+// TestRun_imports_ACLs_users_and_quotas takes over the directory of a Kafka 4.4.0 in which some of each were made, and
 // others made and removed again.
-func TestRun_takes_ACLs_users_and_quotas(t *testing.T) {
+func TestRun_imports_ACLs_users_and_quotas(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	source := os.DirFS("testdata/secured")
 	err := fs.WalkDir(source, ".", func(name string, d fs.DirEntry, err error) error {

@@ -37,8 +37,8 @@ const (
 
 func (p *partition) staged() string { return p.dir + "/" + stagingDir + "/" + partitionName(p.tp) }
 
-// stagedFrom returns the source fingerprint of a staged partition, or "" if no run has staged it.
-func (r *run) stagedFrom(dir string, tp storage.TopicPartition) string {
+// stagedFingerprint returns the source fingerprint of a staged partition, or "" if no run has staged it.
+func (r *run) stagedFingerprint(dir string, tp storage.TopicPartition) string {
 	b, err := vfs.ReadFile(r.o.FS, dir+"/"+stagingDir+"/"+partitionName(tp)+sourceSuffix, maxSourceFile)
 	if err != nil {
 		return ""
@@ -59,7 +59,7 @@ func (r *run) assignDirs() error {
 			// A directory that contains Kafka's files, or where an earlier run has started to build the partition,
 			// comes first.
 			for _, dir := range r.o.DataDirs {
-				if strings.HasPrefix(p.from.dir, dir+"/") || dir == plannedDir(p.from.dir) || r.stagedFrom(dir, p.tp) != "" {
+				if strings.HasPrefix(p.from.dir, dir+"/") || dir == plannedDir(p.from.dir) || r.stagedFingerprint(dir, p.tp) != "" {
 					p.dir = dir
 				}
 			}
@@ -96,7 +96,7 @@ func (r *run) assignDirs() error {
 // existingParent returns dir or, if it doesn't exist, the nearest directory above it that does.
 func existingParent(fsys vfs.FS, dir string) string {
 	for {
-		if there, err := exists(fsys, dir); err != nil || there {
+		if found, err := exists(fsys, dir); err != nil || found {
 			return dir
 		}
 		i := strings.LastIndexByte(dir, '/')
@@ -112,8 +112,8 @@ func existingParent(fsys vfs.FS, dir string) string {
 
 // copiedBytes returns how much of a file an interrupted run has copied. These bytes are used again, or removed first.
 func (r *run) copiedBytes(p *partition, f sourceFile) int64 {
-	for _, folder := range []string{p.staged(), p.staged() + partialSuffix} {
-		if info, err := r.o.FS.Stat(folder + "/" + f.as); err == nil {
+	for _, dir := range []string{p.staged(), p.staged() + partialSuffix} {
+		if info, err := r.o.FS.Stat(dir + "/" + f.targetName); err == nil {
 			return min(info.Size(), f.size)
 		}
 	}
@@ -122,7 +122,7 @@ func (r *run) copiedBytes(p *partition, f sourceFile) int64 {
 
 // isLinked reports whether a file is hard linked. That is the case for segments that can't change any more.
 func (r *run) isLinked(p *partition, f sourceFile) bool {
-	if !r.o.Link || !strings.HasSuffix(f.as, suffixLog) {
+	if !r.o.Link || !strings.HasSuffix(f.targetName, suffixLog) {
 		return false
 	}
 	return p.sourceFiles.closedBelow(f.base, p.from.recoveryPoint(p.tp))
@@ -131,7 +131,7 @@ func (r *run) isLinked(p *partition, f sourceFile) bool {
 // adoptsFile reports whether a file is adopted at all. Indexes of segments that must be recovered aren't: they are
 // rebuilt, and after a crash Kafka's are 10 MB of zeros.
 func (p *partition) adoptsFile(f sourceFile) bool {
-	if p.from.Clean || !strings.HasSuffix(f.as, ".index") && !strings.HasSuffix(f.as, ".timeindex") {
+	if p.from.Clean || !strings.HasSuffix(f.targetName, ".index") && !strings.HasSuffix(f.targetName, ".timeindex") {
 		return true
 	}
 	return p.sourceFiles.closedBelow(f.base, p.from.recoveryPoint(p.tp))
@@ -220,22 +220,22 @@ func (p *partition) targetDir() string {
 // stage builds a partition's directory, unless an earlier run has done so, and reads the state of its log.
 func (r *run) stage(ctx context.Context, p *partition) error {
 	fsys := r.o.FS
-	made := r.stagedFrom(p.dir, p.tp) == p.sourceFiles.fingerprint
-	if p.inPlace && !made {
+	staged := r.stagedFingerprint(p.dir, p.tp) == p.sourceFiles.fingerprint
+	if p.inPlace && !staged {
 		// The source has changed since an earlier run moved the partition to its place.
 		if err := r.manager.Delete(p.tp); err != nil {
 			return err
 		}
 		p.inPlace = false
 	}
-	if made {
-		there, err := exists(fsys, p.targetDir())
+	if staged {
+		found, err := exists(fsys, p.targetDir())
 		if err != nil {
 			return err
 		}
-		if there {
+		if found {
 			r.o.Meter.Add(p.sourceFiles.bytes)
-			return r.open(p, p.targetDir(),
+			return r.openLog(p, p.targetDir(),
 				storage.OpenOptions{CleanShutdown: true, RecoveryPoint: -1, LogStart: p.from.LogStarts[p.tp], Gaps: true})
 		}
 	}
@@ -260,7 +260,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	if err := fsys.SyncDir(partial); err != nil {
 		return err
 	}
-	err := r.open(p, partial, storage.OpenOptions{
+	err := r.openLog(p, partial, storage.OpenOptions{
 		CleanShutdown: p.from.Clean, RecoveryPoint: p.from.recoveryPoint(p.tp), LogStart: p.from.LogStarts[p.tp], Gaps: true,
 	})
 	if err != nil {
@@ -285,8 +285,8 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	return fsys.SyncDir(p.dir + "/" + stagingDir)
 }
 
-// open opens a partition's log, which recovers it if necessary. It records the log's state and closes it.
-func (r *run) open(p *partition, dir string, o storage.OpenOptions) error {
+// openLog opens a partition's log, which recovers it if necessary. It records the log's state and closes it.
+func (r *run) openLog(p *partition, dir string, o storage.OpenOptions) error {
 	o.NowMillis, o.Logger = r.o.Now().UnixMilli(), r.o.Logger
 	cfg := storage.DefaultLogConfig()
 	cfg.Compact = true // see OpenOptions.Gaps
@@ -307,7 +307,7 @@ func (r *run) open(p *partition, dir string, o storage.OpenOptions) error {
 func (r *run) copyOrLink(p *partition, f sourceFile, to string) error {
 	from := p.sourceDir() + "/" + f.name
 	if r.isLinked(p, f) {
-		err := vfs.Link(r.o.FS, from, to+"/"+f.as)
+		err := vfs.Link(r.o.FS, from, to+"/"+f.targetName)
 		if err == nil {
 			return nil
 		}
@@ -315,7 +315,7 @@ func (r *run) copyOrLink(p *partition, f sourceFile, to string) error {
 			return fmt.Errorf("creating a hard link (use --copy across file systems): %w", err)
 		}
 	}
-	return copyFile(r.o.FS, from, to+"/"+f.as)
+	return copyFile(r.o.FS, from, to+"/"+f.targetName)
 }
 
 // copyFile copies a file and syncs it. The caller must sync the directory.

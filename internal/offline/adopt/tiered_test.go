@@ -25,7 +25,7 @@ func TestRun_does_not_silently_leave_tiered_records_behind(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{})
-			k := newTheirs(t, fsys, "/kafka", 1)
+			k := newKafkaDir(t, fsys, "/kafka", 1)
 			k.partition("orders", 0, 13)
 			if c.remoteMetadata {
 				k.partition(remoteMetadataTopic, 0, 1)

@@ -95,16 +95,16 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 	if err != nil {
 		return err
 	}
-	folder := parseDirName(dir)
+	parsed := parseDirName(dir)
 	ends := segmentEnds(entries)
-	var folders []string
+	var subdirs []string
 	for _, e := range orderFiles(entries) {
 		if err := d.ctx.Err(); err != nil {
 			return err
 		}
 		if e.IsDir() {
 			if f := parseDirName(e.Name()); f.isPartition {
-				folders = append(folders, e.Name())
+				subdirs = append(subdirs, e.Name())
 			}
 			continue
 		}
@@ -115,7 +115,7 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 		if known && d.skips(name, ends) {
 			continue
 		}
-		switch err := d.file(path.Join(dir, e.Name()), folder, false); {
+		switch err := d.file(path.Join(dir, e.Name()), parsed, false); {
 		case errors.Is(err, fs.ErrNotExist): // deleted in the meantime
 		case errors.Is(err, errFile):
 			d.unread = append(d.unread, err)
@@ -123,10 +123,10 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 			return err
 		}
 	}
-	if depth+1 >= maxDepth || folder.isPartition {
+	if depth+1 >= maxDepth || parsed.isPartition {
 		return nil
 	}
-	for _, name := range folders {
+	for _, name := range subdirs {
 		if err := d.dumpDir(path.Join(dir, name), depth+1); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -236,7 +236,7 @@ func (d *dumper) file(name string, in directory, named bool) error {
 	case n.Kind == storage.FileSnapshot:
 		err = fd.snapshot()
 	default:
-		err = fd.small()
+		err = fd.dumpSmallFile()
 	}
 	if errors.Is(err, errPastEnd) {
 		return nil

@@ -130,8 +130,8 @@ func (d *fileDump) snapshot() error {
 	return nil
 }
 
-// small dumps files that are small enough to be read into memory.
-func (d *fileDump) small() error {
+// dumpSmallFile dumps files that are small enough to be read into memory.
+func (d *fileDump) dumpSmallFile() error {
 	b, err := readSmall(d.fs, d.path, maxSmallFile)
 	if err != nil {
 		return d.bad(-1, err.Error())

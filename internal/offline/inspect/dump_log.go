@@ -43,8 +43,8 @@ func (d *fileDump) badBatch(b *scanned) error {
 		return err
 	}
 	it := newItem("BAD").add("file", jsonOnly{d.path}, 0).add("pos", b.pos, 0).add("reason", b.bad.Error(), 0)
-	it.add("skipped", b.resume-b.pos, 0).add("resumed", b.resume, 0).add("found_by", b.how, 0)
-	if err := d.out.print(it); err != nil || !b.whole {
+	it.add("skipped", b.resume-b.pos, 0).add("resumed", b.resume, 0).add("found_by", b.foundBy, 0)
+	if err := d.out.print(it); err != nil || !b.hasHeader {
 		return err
 	}
 	return d.batch(b)

@@ -55,20 +55,20 @@ func (f *Finding) item() *item {
 
 // Report is the result of a verification.
 type Report struct {
-	Damage, Mend, Note int64
-	Partitions         int64
-	Segments           int64
-	Batches, Records   int64
-	Bytes              int64
-	Running            bool // a broker was using the directory
-	Clean              bool // the last broker had closed the directory cleanly
+	Corrupt, Repairable, Note int64
+	Partitions                int64
+	Segments                  int64
+	Batches, Records          int64
+	Bytes                     int64
+	Running                   bool // a broker was using the directory
+	Clean                     bool // the last broker had closed the directory cleanly
 	// RemoteSegments were checked in tiered storage, and RemoteBytes are those of the intact ones. RemoteUnchecked
 	// counts the segments there that weren't checked.
 	RemoteSegments, RemoteBytes, RemoteUnchecked int64
 }
 
 // Wrong reports whether there is a finding that is more serious than a note.
-func (r *Report) Wrong() bool { return r.Damage > 0 || r.Mend > 0 }
+func (r *Report) Wrong() bool { return r.Corrupt > 0 || r.Repairable > 0 }
 
 // WriteFindings returns a function for VerifyOptions.Found that writes findings as text or as JSON lines.
 func WriteFindings(w io.Writer, json bool) func(Finding) error {
@@ -81,7 +81,7 @@ func (r *Report) Write(w io.Writer, json bool) error {
 	p := &printer{w: w, json: json}
 	it := newItem("checked").add("partitions", r.Partitions, 0).add("segments", r.Segments, 0).add("batches", r.Batches,
 		0).
-		add("records", r.Records, 0).add("bytes", r.Bytes, 0).add("damage", r.Damage, 0).add("mend", r.Mend, 0).add("note",
+		add("records", r.Records, 0).add("bytes", r.Bytes, 0).add("damage", r.Corrupt, 0).add("mend", r.Repairable, 0).add("note",
 		r.Note, 0)
 	if r.RemoteSegments > 0 {
 		it.add("remote_segments", r.RemoteSegments, 0).add("remote_bytes", r.RemoteBytes, 0)

@@ -195,34 +195,34 @@ func (m millis) String() string {
 
 // addBytes appends a record's bytes: as text if they are UTF-8, and otherwise in base64, with a suffix on the name. nil
 // is shown as null. If b exceeds the size limit, only its beginning and its length are shown.
-func (it *item) addBytes(name string, b []byte, most int) *item {
+func (it *item) addBytes(name string, b []byte, limit int) *item {
 	if b == nil {
 		return it.add(name, nil, 0)
 	}
-	v, suffix := showBytes(b, most)
+	v, suffix := showBytes(b, limit)
 	it.add(name+suffix, v, 0)
-	if len(b) > most {
+	if len(b) > limit {
 		it.add(name+"_bytes", len(b), 0)
 	}
 	return it
 }
 
-func showBytes(b []byte, most int) (v any, suffix string) {
-	cut := b[:min(len(b), max(most, 0))]
-	if len(cut) < len(b) { // don't truncate within a character
-		for n := 1; n < utf8.UTFMax && n < len(cut); n++ {
-			if utf8.RuneStart(cut[len(cut)-n]) {
-				if !utf8.FullRune(cut[len(cut)-n:]) {
-					cut = cut[:len(cut)-n]
+func showBytes(b []byte, limit int) (v any, suffix string) {
+	shown := b[:min(len(b), max(limit, 0))]
+	if len(shown) < len(b) { // don't truncate within a character
+		for n := 1; n < utf8.UTFMax && n < len(shown); n++ {
+			if utf8.RuneStart(shown[len(shown)-n]) {
+				if !utf8.FullRune(shown[len(shown)-n:]) {
+					shown = shown[:len(shown)-n]
 				}
 				break
 			}
 		}
 	}
-	if utf8.Valid(cut) {
-		return quoted(cut), ""
+	if utf8.Valid(shown) {
+		return quoted(shown), ""
 	}
-	return base64.StdEncoding.EncodeToString(cut), "_base64"
+	return base64.StdEncoding.EncodeToString(shown), "_base64"
 }
 
 // sizeText returns a size in readable form.

@@ -28,8 +28,8 @@ const (
 	maxSmallFile = 64 << 20
 	// maxResyncBytes limits how far past a corrupt batch the search for the next valid one goes.
 	maxResyncBytes = 1 << 30
-	// maxFindingsOfAKind is how many findings of one kind are reported for each file. Further ones are only counted.
-	maxFindingsOfAKind = 20
+	// maxFindingsPerCode is how many findings of one kind are reported for each file. Further ones are only counted.
+	maxFindingsPerCode = 20
 	// maxOpenTxns limits how many open transactions are tracked in a log.
 	maxOpenTxns = 1 << 20
 	// maxSimulatedBytes limits how many bytes the simulated startup may write in memory for each partition.

@@ -221,7 +221,7 @@ func applyMetadata(fsys vfs.FS, file string, img *metadata.Image, limits Limits)
 	}
 	err = walk.Err()
 	if errors.Is(err, storage.ErrZeroedBatch) {
-		if ahead, _ := storage.EndsWithZerosAhead(f, walk.Position(), size); ahead {
+		if ahead, _ := storage.EndsWithZeroPadding(f, walk.Position(), size); ahead {
 			err = nil
 		}
 	}

@@ -18,9 +18,9 @@ type logScan struct {
 	// base is the segment's base offset; -1 if unknown. next is the smallest valid offset for the next batch.
 	base, next int64
 	size       int64
-	// left is the remaining byte budget for searches after corrupt batches. It keeps the work linear in the size of the
+	// searchBudget is the remaining byte budget for searches after corrupt batches. It keeps the work linear in the size of the
 	// file.
-	left int64
+	searchBudget int64
 	// closed is set if the segment is known not to be the active one, which a broker may have preallocated with zeros.
 	closed bool
 }
@@ -29,22 +29,22 @@ type logScan struct {
 type scanned struct {
 	pos    int64
 	header batch.Header
-	// whole is set if the header and size are plausible, so that there is something to show. badCRC is set if the checksum
+	// hasHeader is set if the header and size are plausible, so that there is something to show. badCRC is set if the checksum
 	// is wrong.
-	whole, badCRC bool
+	hasHeader, badCRC bool
 	// bad is the reason why recovery would truncate the log here; nil for a good batch.
 	bad error
 	// resume is the position of the next batch after a bad one, or the end of the file if there is none.
 	resume int64
-	// how describes how that position was found.
-	how string
+	// foundBy describes how that position was found.
+	foundBy string
 }
 
 func (s *scanned) size() int64 { return int64(s.header.Size()) }
 
 // newLogScan scans the first size bytes of a file.
 func newLogScan(f vfs.File, base, size int64) *logScan {
-	return &logScan{file: f, base: base, next: max(base, 0), size: size, left: 2*size + resyncChunk}
+	return &logScan{file: f, base: base, next: max(base, 0), size: size, searchBudget: 2*size + resyncChunk}
 }
 
 // resyncChunk is how many bytes are searched at a time.
@@ -70,7 +70,7 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 		if err := ctx.Err(); err != nil {
 			return 0, err
 		}
-		b := &scanned{pos: walk.Position(), header: walk.Header(), whole: true}
+		b := &scanned{pos: walk.Position(), header: walk.Header(), hasHeader: true}
 		h := &b.header
 		ok, err := walk.ValidCRC()
 		if err != nil {
@@ -96,12 +96,12 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 		after := b.pos + b.size()
 		if !b.badCRC {
 			// The batch is intact except for its offset, so the following batches are checked against this offset.
-			b.resume, b.how = after, "the following batch"
+			b.resume, b.foundBy = after, "the following batch"
 			if s.base < 0 || h.LastOffset()-s.base <= storage.MaxRelativeOffset {
 				s.next = h.NextOffset()
 			}
 		} else {
-			s.left -= b.size()
+			s.searchBudget -= b.size()
 			if err := s.findNext(ctx, b, after); err != nil {
 				return 0, err
 			}
@@ -117,7 +117,7 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 		return 0, err
 	}
 	if !s.closed && errors.Is(err, storage.ErrZeroedBatch) {
-		if ahead, err := storage.EndsWithZerosAhead(s.file, walk.Position(), s.size); ahead || err != nil {
+		if isPadding, err := storage.EndsWithZeroPadding(s.file, walk.Position(), s.size); isPadding || err != nil {
 			return s.size, err
 		}
 	}
@@ -132,7 +132,7 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 // claims to end; -1 if unknown.
 func (s *logScan) findNext(ctx context.Context, b *scanned, declared int64) error {
 	if declared == s.size {
-		b.resume, b.how = s.size, "the end of the file"
+		b.resume, b.foundBy = s.size, "the end of the file"
 		return nil
 	}
 	if declared >= 0 {
@@ -141,12 +141,12 @@ func (s *logScan) findNext(ctx context.Context, b *scanned, declared int64) erro
 			return err
 		}
 		if ok {
-			b.resume, b.how = declared, "the following batch"
+			b.resume, b.foundBy = declared, "the following batch"
 			return nil
 		}
 	}
 	at, how, err := s.search(ctx, b.pos+1)
-	b.resume, b.how = at, how
+	b.resume, b.foundBy = at, how
 	return err
 }
 
@@ -158,7 +158,7 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 		if err := ctx.Err(); err != nil {
 			return 0, "", err
 		}
-		if s.left <= 0 {
+		if s.searchBudget <= 0 {
 			return s.size, "no valid batch: too much corruption to search further", nil
 		}
 		if from-pos > maxResyncBytes {
@@ -172,7 +172,7 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 			}
 			return 0, "", err
 		}
-		s.left -= int64(len(b))
+		s.searchBudget -= int64(len(b))
 		starts := len(b) - batch.HeaderSize + 1
 		for i := 0; i < starts; i++ {
 			skip := bytes.IndexByte(b[i+magicAt:starts+magicAt], batch.Magic)
@@ -190,7 +190,7 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 			if ok {
 				return from + int64(i), "searching", nil
 			}
-			if s.left <= 0 {
+			if s.searchBudget <= 0 {
 				break
 			}
 		}
@@ -216,17 +216,17 @@ func (s *logScan) goodAt(pos int64) (bool, error) {
 		return false, nil
 	}
 	h := walk.Header()
-	s.left -= int64(h.Size())
-	if s.left < 0 {
+	s.searchBudget -= int64(h.Size())
+	if s.searchBudget < 0 {
 		return false, nil
 	}
 	return walk.ValidCRC()
 }
 
 // readBatch reads a whole batch, if it isn't larger than the limit.
-func readBatch(f vfs.File, b *scanned, most int) ([]byte, error) {
-	if b.size() > int64(most) {
-		return nil, fmt.Errorf("a batch of %s exceeds the read limit of %s", sizeText(b.size()), sizeText(int64(most)))
+func readBatch(f vfs.File, b *scanned, limit int) ([]byte, error) {
+	if b.size() > int64(limit) {
+		return nil, fmt.Errorf("a batch of %s exceeds the read limit of %s", sizeText(b.size()), sizeText(int64(limit)))
 	}
 	buf := make([]byte, b.size())
 	if n, err := f.ReadAt(buf, b.pos); n < len(buf) {

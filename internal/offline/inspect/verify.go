@@ -54,8 +54,8 @@ func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Repo
 	if err != nil {
 		return v.report, err
 	}
-	if folder := parseDirName(dir); folder.isPartition && isPartition(entries) {
-		err = v.onePartition(folder)
+	if parsed := parseDirName(dir); parsed.isPartition && isPartition(entries) {
+		err = v.onePartition(parsed)
 	} else {
 		err = v.dataDir(dir, entries)
 	}
@@ -96,10 +96,10 @@ type dirState struct {
 func (v *verifier) found(f Finding) error {
 	key := f.File + "\x00" + f.Code
 	switch v.counts[key]++; {
-	case v.counts[key] == maxFindingsOfAKind+1:
+	case v.counts[key] == maxFindingsPerCode+1:
 		f.Message = "further findings of this kind are only counted"
 		f.Position, f.Offset = -1, -1
-	case v.counts[key] > maxFindingsOfAKind:
+	case v.counts[key] > maxFindingsPerCode:
 		v.count(f.Severity)
 		return nil
 	}
@@ -113,9 +113,9 @@ func (v *verifier) found(f Finding) error {
 func (v *verifier) count(s Severity) {
 	switch s {
 	case Corruption:
-		v.report.Damage++
+		v.report.Corrupt++
 	case Repairable:
-		v.report.Mend++
+		v.report.Repairable++
 	case Note:
 		v.report.Note++
 	}
@@ -187,7 +187,7 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 			return err
 		}
 	}
-	return v.missing(dir, seen)
+	return v.checkMissingDirs(dir, seen)
 }
 
 // brokerFiles matches the files that layers above the storage keep in a data directory.
@@ -206,8 +206,8 @@ func (v *verifier) dirFile(p, name string) error {
 	return v.foundIn(p, Note, "foreign-file", "unexpected file in a data directory")
 }
 
-// missing reports partitions that are in the metadata or the checkpoints but have no directory.
-func (v *verifier) missing(dir string, seen map[storage.TopicPartition]bool) error {
+// checkMissingDirs reports partitions that are in the metadata or the checkpoints but have no directory.
+func (v *verifier) checkMissingDirs(dir string, seen map[storage.TopicPartition]bool) error {
 	if v.report.Running {
 		return nil // partitions are being created and deleted
 	}
@@ -240,14 +240,14 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 	for _, e := range entries {
 		present[e.Name()] = true
 	}
-	tell := func(name string, s Severity, code, format string, args ...any) error {
+	report := func(name string, s Severity, code, format string, args ...any) error {
 		return found(Finding{Severity: s, Code: code, File: path.Join(dir, name), Position: -1, Offset: -1,
 			Message: fmt.Sprintf(format, args...)})
 	}
 	var err error
 	if present[string(dirs.FileLock)] {
 		if d.running, err = vfs.Locked(v.fs, path.Join(dir, string(dirs.FileLock))); err != nil {
-			if err := tell(string(dirs.FileLock), Note, "lock", "can't determine whether a broker is running: %v",
+			if err := report(string(dirs.FileLock), Note, "lock", "can't determine whether a broker is running: %v",
 				err); err != nil {
 				return err
 			}
@@ -256,7 +256,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 	d.clean = present[string(dirs.FileCleanShutdown)]
 	v.report.Running, v.report.Clean = d.running, d.clean
 	if d.running {
-		if err := tell(string(dirs.FileLock), Note, "running",
+		if err := report(string(dirs.FileLock), Note, "running",
 			"a broker is using the directory; data that it is writing isn't checked"); err != nil {
 			return err
 		}
@@ -267,7 +267,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 			d.meta, err = dirs.ParseIdentity(b)
 		}
 		if err != nil {
-			if err := tell(string(dirs.FileMeta), Corruption, "meta", "%v; startup rejects the directory", err); err != nil {
+			if err := report(string(dirs.FileMeta), Corruption, "meta", "%v; startup rejects the directory", err); err != nil {
 				return err
 			}
 		}
@@ -291,7 +291,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 			*c.to, err = dirs.ParseOffsetCheckpoint(b)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			if err := tell(c.name, Repairable, "checkpoint", "%v; it is re-created, and %s", err, c.missing); err != nil {
+			if err := report(c.name, Repairable, "checkpoint", "%v; it is re-created, and %s", err, c.missing); err != nil {
 				return err
 			}
 		}
@@ -302,13 +302,13 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 		case err == nil && img.Index > 0:
 			d.image = img
 		case err != nil && !d.running:
-			if err := tell(metadata, Corruption, "metadata", "the metadata is unreadable after entry %d: %v", imageIndex(img),
+			if err := report(metadata, Corruption, "metadata", "the metadata is unreadable after entry %d: %v", imageIndex(img),
 				err); err != nil {
 				return err
 			}
 		}
 		if d.image != nil && d.meta.ClusterID != "" && d.image.ClusterID != "" && d.image.ClusterID != d.meta.ClusterID {
-			if err := tell(string(dirs.FileMeta), Corruption, "cluster-id",
+			if err := report(string(dirs.FileMeta), Corruption, "cluster-id",
 				"the directory belongs to cluster %s, but the metadata belongs to cluster %s; startup rejects the directory",
 				d.meta.ClusterID, d.image.ClusterID); err != nil {
 				return err

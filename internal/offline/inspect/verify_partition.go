@@ -61,7 +61,7 @@ func (v *verifier) partition(f directory) error {
 		return p.reportFile("", Corruption, "folder", -1, -1, "can't be read: %v", err)
 	}
 	for _, step := range []func() error{
-		func() error { return p.list(entries) }, p.identity, p.readEpochs, p.readSegments, p.checkEnds, p.checkSnapshots,
+		func() error { return p.list(entries) }, p.checkTopicID, p.readEpochs, p.readSegments, p.checkEnds, p.checkSnapshots,
 		p.simulateStartup, p.checkRemote,
 	} {
 		if err := v.ctx.Err(); err != nil {
@@ -176,8 +176,8 @@ func (p *partition) checkMetadataCheckpoint(name string) error {
 	return nil
 }
 
-// identity compares partition.metadata with the cluster's metadata.
-func (p *partition) identity() error {
+// checkTopicID compares partition.metadata with the cluster's metadata.
+func (p *partition) checkTopicID() error {
 	const name = string(storage.FilePartitionMetadata)
 	var id storage.TopicID
 	if p.files[name] {
@@ -239,7 +239,7 @@ func (p *partition) readEpochs() error {
 func (p *partition) readSegments() error {
 	for i, base := range p.segments {
 		if i > 0 && base != p.next {
-			if err := p.gap(base); err != nil {
+			if err := p.reportGap(base); err != nil {
 				return err
 			}
 		}
@@ -251,8 +251,8 @@ func (p *partition) readSegments() error {
 	return nil
 }
 
-// gap reports a gap between two segments. simulateStartup reports what startup does about it.
-func (p *partition) gap(base int64) error {
+// reportGap reports a gap between two segments. simulateStartup reports what startup does about it.
+func (p *partition) reportGap(base int64) error {
 	name := storage.SegmentFileName(base, storage.FileLog)
 	switch {
 	case base < p.next:
@@ -337,9 +337,9 @@ func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, s
 	}
 	how := ""
 	if b.resume < size {
-		how = fmt.Sprintf("; the next valid batch is at position %d (%s)", b.resume, b.how)
+		how = fmt.Sprintf("; the next valid batch is at position %d (%s)", b.resume, b.foundBy)
 	} else if b.resume > b.pos {
-		how = fmt.Sprintf("; the search found %s", b.how)
+		how = fmt.Sprintf("; the search found %s", b.foundBy)
 	}
 	return p.reportFile(name, Corruption, code, b.pos, p.next, "%v%s", b.bad, how)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestVerify_finds_nothing_in_what_a_clean_stop_left(t *testing.T) {
+func TestVerify_finds_nothing_after_a_clean_shutdown(t *testing.T) {
 	r, found := verify(t, dataDir(t), "/data")
 	if len(found) > 0 || r.Wrong() {
 		t.Errorf("%s", lines(found))
@@ -54,13 +54,13 @@ func TestVerify_changes_nothing(t *testing.T) {
 		t.Errorf("%v", op)
 		return errors.New("read only")
 	})
-	if r, _ := verify(t, fsys, "/data"); r.Damage == 0 {
+	if r, _ := verify(t, fsys, "/data"); r.Corrupt == 0 {
 		t.Error("the damage wasn't found")
 	}
 	dump(t, fsys, "/data", DumpOptions{Records: true, Indexes: true})
 }
 
-func TestVerify_tells_each_kind_of_damage_with_its_severity(t *testing.T) {
+func TestVerify_reports_each_kind_of_corruption_with_its_severity(t *testing.T) {
 	const dir = "/data/orders-0/"
 	last := func(t *testing.T, fsys vfs.FS, suffix string) string {
 		entries, err := fsys.ReadDir("/data/orders-0")
@@ -188,7 +188,7 @@ func TestVerify_tells_each_kind_of_damage_with_its_severity(t *testing.T) {
 			if r.Wrong() != (tt.severity != Note) {
 				t.Errorf("%+v\n%s", r, lines(found))
 			}
-			if tt.severity == Repairable && r.Damage > 0 {
+			if tt.severity == Repairable && r.Corrupt > 0 {
 				t.Errorf("damage is told, too\n%s", lines(found))
 			}
 		})
@@ -204,7 +204,7 @@ func opened(t testing.TB, fsys vfs.FS, recoveryPoint int64, clean bool) (lost bo
 	return lost || err != nil, found.LogEndOffset
 }
 
-func TestVerify_says_damage_exactly_where_a_start_after_a_crash_would_cut_or_fail(t *testing.T) {
+func TestVerify_reports_corruption_exactly_where_recovery_would_truncate_or_fail(t *testing.T) {
 	built := dataDir(t)
 	afterCrash(t, built)
 	testkit.Check(t, built.Remove("/data/recovery-point-offset-checkpoint"))
@@ -233,7 +233,7 @@ func TestVerify_says_damage_exactly_where_a_start_after_a_crash_would_cut_or_fai
 	}
 }
 
-func TestVerify_beside_a_running_broker_the_tail_isnt_judged(t *testing.T) {
+func TestVerify_with_a_running_broker_tolerates_an_incomplete_tail(t *testing.T) {
 	fsys := dataDir(t)
 	afterCrash(t, fsys)
 	lock, err := fsys.Lock("/data/.lock")
@@ -249,12 +249,12 @@ func TestVerify_beside_a_running_broker_the_tail_isnt_judged(t *testing.T) {
 	b = slurp(t, fsys, files[0])
 	b[80] ^= 1
 	spit(t, fsys, files[0], b)
-	if r, found := verify(t, fsys, "/data"); r.Damage != 1 {
+	if r, found := verify(t, fsys, "/data"); r.Corrupt != 1 {
 		t.Errorf("what is damaged for good isn't told: %s", lines(found))
 	}
 }
 
-func TestVerify_beside_a_running_broker_on_real_files(t *testing.T) {
+func TestVerify_with_a_running_broker_on_real_files(t *testing.T) {
 	dir := t.TempDir()
 	m, err := dirs.OpenManager(context.Background(),
 		dirs.ManagerConfig{FS: vfs.OS(), Dirs: []string{dir}, NodeID: 1})
@@ -277,7 +277,7 @@ func TestVerify_beside_a_running_broker_on_real_files(t *testing.T) {
 	}
 }
 
-func TestVerify_ends_with_what_its_caller_says(t *testing.T) {
+func TestVerify_returns_the_callbacks_error(t *testing.T) {
 	fsys := dataDir(t)
 	b := slurp(t, fsys, logs(t, fsys)[0])
 	b[80] ^= 1
@@ -294,7 +294,7 @@ func TestVerify_ends_with_what_its_caller_says(t *testing.T) {
 	}
 }
 
-func TestVerify_finds_nothing_wrong_with_zeros_that_a_broker_has_written_ahead(t *testing.T) {
+func TestVerify_accepts_zero_padding(t *testing.T) {
 	fsys := dataDir(t)
 	files := logs(t, fsys)
 	name := files[len(files)-1]

@@ -44,12 +44,12 @@ func (s *TopicSettings) Read(text string) error {
 		line = strings.TrimSpace(line)
 		if m := configsOf().FindStringSubmatch(line); m != nil {
 			of = m[1]
-			s.describe(of, settingsList(m[2]))
+			s.describe(of, parseConfigList(m[2]))
 			continue
 		}
 		if m := topicLine().FindStringSubmatch(line); m != nil {
 			of = ""
-			s.describe(m[1], settingsList(m[3]))
+			s.describe(m[1], parseConfigList(m[3]))
 			if n, err := strconv.ParseInt(m[2], 10, 32); err == nil {
 				if s.Partitions == nil {
 					s.Partitions = map[string]int32{}
@@ -61,7 +61,7 @@ func (s *TopicSettings) Read(text string) error {
 		switch {
 		case line == "" || line[0] == '#' || replicaLine().MatchString(line):
 		case of != "" && indented && strings.Contains(line, "="):
-			if key, value, set := describedSetting(line); set {
+			if key, value, set := parseDescribedConfig(line); set {
 				s.describe(of, map[string]string{key: value})
 			}
 		default:
@@ -103,8 +103,8 @@ func (s *TopicSettings) describe(topic string, settings map[string]string) {
 	}
 }
 
-// settingsList parses KEY=VALUE,KEY=VALUE. Values may contain commas: a part without = belongs to the value before it.
-func settingsList(list string) map[string]string {
+// parseConfigList parses KEY=VALUE,KEY=VALUE. Values may contain commas: a part without = belongs to the value before it.
+func parseConfigList(list string) map[string]string {
 	settings := map[string]string{}
 	last := ""
 	for _, part := range strings.Split(list, ",") {
@@ -120,9 +120,9 @@ func settingsList(list string) map[string]string {
 	return settings
 }
 
-// describedSetting parses KEY=VALUE sensitive=false synonyms={SOURCE:KEY=VALUE, ...}. set is false if the value is
+// parseDescribedConfig parses KEY=VALUE sensitive=false synonyms={SOURCE:KEY=VALUE, ...}. set is false if the value is
 // Kafka's default.
-func describedSetting(line string) (key, value string, set bool) {
+func parseDescribedConfig(line string) (key, value string, set bool) {
 	key, value, _ = strings.Cut(line, "=")
 	if i := strings.LastIndex(value, " sensitive="); i >= 0 {
 		_, source, _ := strings.Cut(value[i:], "synonyms={")

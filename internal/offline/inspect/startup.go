@@ -19,9 +19,9 @@ import (
 // simulateStartup opens the log as a broker would at startup, and reports what that changed. All changes stay in
 // memory.
 func (p *partition) simulateStartup() error {
-	over := vfs.NewOverlay(p.fs, maxSimulatedBytes, p.o.Now)
+	overlay := vfs.NewOverlay(p.fs, maxSimulatedBytes, p.o.Now)
 	warnings := &warnings{}
-	var cuts []storage.Truncation
+	var truncations []storage.Truncation
 	cfg := storage.DefaultLogConfig()
 	cfg.Compact = p.compacted
 	if img := p.dataDirState().image; img != nil {
@@ -31,21 +31,21 @@ func (p *partition) simulateStartup() error {
 	o := storage.OpenOptions{
 		NowMillis: p.o.Now.UnixMilli(), CleanShutdown: !p.crashed(), RecoveryPoint: p.recoveryPoint, LogStart: p.logStart,
 		FirstDirty: p.dataDirState().cleaned[p.tp],
-		Logger:     slog.New(warnings), OnTruncation: func(c storage.Truncation) { cuts = append(cuts, c) },
+		Logger:     slog.New(warnings), OnTruncation: func(c storage.Truncation) { truncations = append(truncations, c) },
 	}
 	if p.tp.Topic == quorum.MetadataTopic && !p.report.Running && p.fitsInMemory() {
 		// TryOpen reports all other errors too.
-		if err := quorum.FindCorruption(over, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataCorrupt) {
+		if err := quorum.FindCorruption(overlay, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataCorrupt) {
 			return p.reportFile("", Corruption, "start-fails", -1, -1, "startup would fail: %v", err)
 		}
 	}
-	_, err := storage.TryOpen(over, p.dir, p.tp, storage.TopicID{}, cfg, o)
+	_, err := storage.TryOpen(overlay, p.dir, p.tp, storage.TopicID{}, cfg, o)
 	if errors.Is(err, vfs.ErrBudget) {
 		return p.reportFile("", Note, "start-unknown", -1, -1,
 			"startup wasn't simulated: it would write more than %s", sizeText(maxSimulatedBytes))
 	}
-	for _, c := range cuts {
-		if c.Ahead {
+	for _, c := range truncations {
+		if c.Padding {
 			continue
 		}
 		if err := p.reportTruncation(c); err != nil {
@@ -67,7 +67,7 @@ func (p *partition) simulateStartup() error {
 			return err
 		}
 	}
-	return p.changes(over, cuts)
+	return p.reportChanges(overlay, truncations)
 }
 
 // maxSearchedFile is the size of the largest metadata log file that is read into memory. Its segments are 8 MiB.
@@ -97,9 +97,9 @@ func (p *partition) reportTruncation(c storage.Truncation) error {
 		"startup would truncate %d bytes (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
 }
 
-// changes reports the files that startup would change, except for truncations.
-func (p *partition) changes(over *vfs.Overlay, cuts []storage.Truncation) error {
-	changes, err := over.Changes()
+// reportChanges reports the files that startup would change, except for truncations.
+func (p *partition) reportChanges(overlay *vfs.Overlay, truncations []storage.Truncation) error {
+	changes, err := overlay.Changes()
 	if err != nil {
 		return p.reportFile("", Note, "start-unknown", -1, -1, "can't determine what startup would change: %v", err)
 	}
@@ -112,7 +112,7 @@ func (p *partition) changes(over *vfs.Overlay, cuts []storage.Truncation) error 
 		case name.Kind == storage.FileSnapshot && p.tp.Topic == quorum.MetadataTopic:
 			continue // the metadata log has no producers
 		case name.Kind == storage.FileLog && c.Kind != vfs.Created:
-			if len(cuts) == 0 {
+			if len(truncations) == 0 {
 				removed = append(removed, path.Base(c.Path))
 			}
 		case c.Kind == vfs.Removed:
@@ -147,15 +147,15 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 		return nil
 	}
 	text := r.Message
-	isCut := false
+	isTruncation := false
 	r.Attrs(func(a slog.Attr) bool {
 		if a.Key != "partition" {
 			text += fmt.Sprintf(" %s=%v", a.Key, a.Value)
 		}
-		isCut = isCut || a.Key == "bytes" || a.Key == "segments" // already reported by reportTruncation
+		isTruncation = isTruncation || a.Key == "bytes" || a.Key == "segments" // already reported by reportTruncation
 		return true
 	})
-	if !isCut {
+	if !isTruncation {
 		w.list = append(w.list, text)
 	}
 	return nil

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Home is the state that the logs in one data directory share.
-type Home struct {
+// DataDir is the state that the logs in one data directory share.
+type DataDir struct {
 	fs    vfs.FS
 	dir   string
 	files *FileCache
@@ -27,18 +27,18 @@ type Home struct {
 	err    error // error of the first failed sync; a retry could succeed without having written anything
 }
 
-// NewHome returns the Home of the logs in dir. Several Homes may share the same file cache and byte counter.
-func NewHome(fsys vfs.FS, dir string, files *FileCache, bytes *atomic.Int64, failed func(cause error)) *Home {
-	return &Home{fs: fsys, dir: dir, files: files, bytes: bytes, failed: failed}
+// NewDataDir returns the Home of the logs in dir. Several Homes may share the same file cache and byte counter.
+func NewDataDir(fsys vfs.FS, dir string, files *FileCache, bytes *atomic.Int64, failed func(cause error)) *DataDir {
+	return &DataDir{fs: fsys, dir: dir, files: files, bytes: bytes, failed: failed}
 }
 
-// standaloneHome returns a Home for a single log.
-func standaloneHome(fsys vfs.FS, dir string) *Home {
-	return NewHome(fsys, dir, NewFileCache(maxOpenSegments, maxOpenSegments), new(atomic.Int64), func(error) {})
+// standaloneDataDir returns a Home for a single log.
+func standaloneDataDir(fsys vfs.FS, dir string) *DataDir {
+	return NewDataDir(fsys, dir, NewFileCache(maxOpenSegments, maxOpenSegments), new(atomic.Int64), func(error) {})
 }
 
 // sharedConfig returns a copy of cfg. Logs that are opened consecutively with an equal config share the same copy.
-func (h *Home) sharedConfig(cfg LogConfig) *LogConfig {
+func (h *DataDir) sharedConfig(cfg LogConfig) *LogConfig {
 	if last := h.lastConfig.Load(); last != nil && *last == cfg {
 		return last
 	}
@@ -48,10 +48,10 @@ func (h *Home) sharedConfig(cfg LogConfig) *LogConfig {
 }
 
 // changed is called after a directory was created. It returns the change's number, to be passed to sync.
-func (h *Home) changed() int64 { return h.changes.Add(1) }
+func (h *DataDir) changed() int64 { return h.changes.Add(1) }
 
 // sync makes the change with that number durable, unless it already is. One sync covers all earlier changes.
-func (h *Home) sync(change int64) error {
+func (h *DataDir) sync(change int64) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.synced >= change || h.err != nil {

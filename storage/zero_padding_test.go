@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func aheadConfig() LogConfig {
+func paddingConfig() LogConfig {
 	cfg := testConfig()
 	cfg.SegmentBytes = 1 << 20
 	return cfg
@@ -40,7 +40,7 @@ func syncEach(l *Log, n int, synced func(h batch.Header)) error {
 }
 
 // zerosBehind returns by how many bytes the active segment's file is longer than its batches.
-func zerosBehind(t *testing.T, l *Log) int64 {
+func paddingBytes(t *testing.T, l *Log) int64 {
 	t.Helper()
 	s := l.view.Load().active()
 	info, err := l.fs.Stat(s.path(suffixLog))
@@ -48,21 +48,21 @@ func zerosBehind(t *testing.T, l *Log) int64 {
 	return info.Size() - s.size.Load()
 }
 
-func TestAhead_only_logs_that_are_synced_often_have_zeros_behind_their_end(t *testing.T) {
-	l := openTest(t, testDirFS(t), aheadConfig(), OpenOptions{})
+func TestZeroPadding_only_frequently_synced_logs_are_padded(t *testing.T) {
+	l := openTest(t, testDirFS(t), paddingConfig(), OpenOptions{})
 	ignore := func(batch.Header) {}
-	for range 3 * oftenSyncs {
+	for range 3 * frequentSyncCount {
 		mustAppend(t, l, produce{})
 	}
-	testkit.Check(t, syncEach(l, oftenSyncs/2, ignore))
-	if n := zerosBehind(t, l); n != 0 {
+	testkit.Check(t, syncEach(l, frequentSyncCount/2, ignore))
+	if n := paddingBytes(t, l); n != 0 {
 		t.Fatal(n, "zeros in a log that is seldom synced")
 	}
-	testkit.Check(t, syncEach(l, 2*oftenSyncs, ignore))
-	if n := zerosBehind(t, l); n <= 0 || n > maxZerosAhead {
+	testkit.Check(t, syncEach(l, 2*frequentSyncCount, ignore))
+	if n := paddingBytes(t, l); n <= 0 || n > maxZeroPadding {
 		t.Fatal(n, "zeros in a log that is often synced")
 	}
-	if l.DiskBytes() >= aheadStep {
+	if l.DiskBytes() >= paddingStep {
 		t.Error("zeros count as data")
 	}
 	if _, err := l.RollActive(testNow, 0); err != nil {
@@ -72,17 +72,17 @@ func TestAhead_only_logs_that_are_synced_often_have_zeros_behind_their_end(t *te
 	if info, err := l.fs.Stat(first.path(suffixLog)); err != nil || info.Size() != first.size.Load() {
 		t.Fatal("a closed segment has zeros:", info.Size(), first.size.Load(), err)
 	}
-	testkit.Check(t, syncEach(l, 2*oftenSyncs, ignore))
+	testkit.Check(t, syncEach(l, 2*frequentSyncCount, ignore))
 	want := state(t, l)
 
 	var said strings.Builder
 	logger := slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	crashed := openTest(t, l.fs.(*vfs.Mem).Clone(), aheadConfig(), OpenOptions{RecoveryPoint: 3, Logger: logger})
-	if got := state(t, crashed); got != want || zerosBehind(t, crashed) != 0 || said.Len() > 0 {
-		t.Fatal("after a crash:", diffLines(got, want), zerosBehind(t, crashed), said.String())
+	crashed := openTest(t, l.fs.(*vfs.Mem).Clone(), paddingConfig(), OpenOptions{RecoveryPoint: 3, Logger: logger})
+	if got := state(t, crashed); got != want || paddingBytes(t, crashed) != 0 || said.Len() > 0 {
+		t.Fatal("after a crash:", diffLines(got, want), paddingBytes(t, crashed), said.String())
 	}
 	testkit.Check(t, l.Close(testNow))
-	if n := zerosBehind(t, l); n != 0 {
+	if n := paddingBytes(t, l); n != 0 {
 		t.Fatal(n, "zeros after a clean stop")
 	}
 	l = reopenClean(t, l)
@@ -91,26 +91,26 @@ func TestAhead_only_logs_that_are_synced_often_have_zeros_behind_their_end(t *te
 	}
 }
 
-func TestAhead_without_space_for_zeros_records_are_written(t *testing.T) {
+func TestZeroPadding_records_are_written_without_space_for_padding(t *testing.T) {
 	fsys := testDirFS(t).(*vfs.Mem)
-	l := openTest(t, fsys, aheadConfig(), OpenOptions{})
+	l := openTest(t, fsys, paddingConfig(), OpenOptions{})
 	rejected := 0
 	fsys.SetFault(func(op vfs.Op) error {
-		if op.Kind == vfs.OpWrite && op.Len >= aheadStep/2 {
+		if op.Kind == vfs.OpWrite && op.Len >= paddingStep/2 {
 			rejected++
 			return &vfs.PartialWrite{N: 5000, Err: vfs.ErrBudget}
 		}
 		return nil
 	})
-	if err := syncEach(l, 3*oftenSyncs, func(batch.Header) {}); err != nil || rejected != 1 || zerosBehind(t, l) != 0 {
-		t.Fatal(err, rejected, zerosBehind(t, l))
+	if err := syncEach(l, 3*frequentSyncCount, func(batch.Header) {}); err != nil || rejected != 1 || paddingBytes(t, l) != 0 {
+		t.Fatal(err, rejected, paddingBytes(t, l))
 	}
 }
 
-func TestAhead_a_roll_without_space_to_sync_is_repeated(t *testing.T) {
+func TestZeroPadding_a_roll_without_space_to_sync_is_retried(t *testing.T) {
 	fsys := testDirFS(t).(*vfs.Mem)
-	l := openTest(t, fsys, aheadConfig(), OpenOptions{})
-	testkit.Check(t, syncEach(l, oftenSyncs+6, func(batch.Header) {}))
+	l := openTest(t, fsys, paddingConfig(), OpenOptions{})
+	testkit.Check(t, syncEach(l, frequentSyncCount+6, func(batch.Header) {}))
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSync }, syscall.ENOSPC))
 	if _, err := l.RollActive(testNow, 0); !errors.Is(err, ErrNoSpace) || l.Err() != nil {
 		t.Fatalf("%v; stopped: %v", err, l.Err())
@@ -129,13 +129,13 @@ func TestAhead_a_roll_without_space_to_sync_is_repeated(t *testing.T) {
 	}
 }
 
-func TestAhead_who_reads_beside_the_broker_finds_batches_that_come_meanwhile(t *testing.T) {
-	l := openTest(t, testDirFS(t), aheadConfig(), OpenOptions{})
+func TestZeroPadding_an_external_reader_finds_concurrently_appended_batches(t *testing.T) {
+	l := openTest(t, testDirFS(t), paddingConfig(), OpenOptions{})
 	write := func(n int) {
 		t.Helper()
 		testkit.Check(t, syncEach(l, n, func(batch.Header) {}))
 	}
-	write(oftenSyncs + 6)
+	write(frequentSyncCount + 6)
 	f, err := l.fs.Open(l.view.Load().active().path(suffixLog), os.O_RDONLY)
 	testkit.Check(t, err)
 	defer f.Close()
@@ -143,7 +143,7 @@ func TestAhead_who_reads_beside_the_broker_finds_batches_that_come_meanwhile(t *
 	testkit.Check(t, err)
 	b := NewBatches(f, 0, size)
 	defer b.Close()
-	for range oftenSyncs + 6 {
+	for range frequentSyncCount + 6 {
 		if !b.Next() {
 			t.Fatal(b.Err())
 		}
@@ -156,7 +156,7 @@ func TestAhead_who_reads_beside_the_broker_finds_batches_that_come_meanwhile(t *
 		t.Error("behind the last batch:", b.Err())
 	}
 	for range 2 {
-		if ahead, err := EndsWithZerosAhead(f, b.Position(), size); !ahead || err != nil {
+		if ahead, err := EndsWithZeroPadding(f, b.Position(), size); !ahead || err != nil {
 			t.Error("the log's end is taken for damage:", err)
 		}
 		write(2)
@@ -164,18 +164,18 @@ func TestAhead_who_reads_beside_the_broker_finds_batches_that_come_meanwhile(t *
 }
 
 // After a crash at any operation of a log with zeros, everything that was synced is there, and nothing else.
-func TestCrash_with_zeros_ahead(t *testing.T) {
+func TestCrash_with_zero_padding(t *testing.T) {
 	script := func(fsys *vfs.Mem, h *history) error {
 		m, err := openCrashManager(fsys)
 		if err != nil {
 			return err
 		}
-		l, err := m.Open(testTP, testID, aheadConfig())
+		l, err := m.Open(testTP, testID, paddingConfig())
 		if err != nil {
 			return err
 		}
 		synced := func(b batch.Header) { h.sent, h.durable = append(h.sent, b), len(h.sent)+1 }
-		if err := syncEach(l, oftenSyncs+6, synced); err != nil {
+		if err := syncEach(l, frequentSyncCount+6, synced); err != nil {
 			return err
 		}
 		if err := m.Checkpoint(); err != nil {
@@ -184,7 +184,7 @@ func TestCrash_with_zeros_ahead(t *testing.T) {
 		if _, err := l.RollActive(testNow, 0); err != nil {
 			return err
 		}
-		if err := syncEach(l, oftenSyncs+6, synced); err != nil {
+		if err := syncEach(l, frequentSyncCount+6, synced); err != nil {
 			return err
 		}
 		return m.Close()
@@ -195,7 +195,7 @@ func TestCrash_with_zeros_ahead(t *testing.T) {
 		var h history
 		err := script(fsys, &h)
 		return func(t *testing.T, left *vfs.Mem) {
-			m, l := openCrashLog(t, left, aheadConfig())
+			m, l := openCrashLog(t, left, paddingConfig())
 			got := readAll(t, l, 400)
 			n := min(len(got), len(h.sent)) // the last batch may be there without its sync
 			if n < h.durable || len(got) > n+1 || fmt.Sprint(got[:n]) != fmt.Sprint(h.sent[:n]) {

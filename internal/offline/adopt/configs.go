@@ -8,16 +8,16 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// keepAll are the settings for topics whose own settings aren't known. They prevent all deletion and compaction.
-var keepAll = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+// retainAllConfigs are the settings for topics whose own settings aren't known. They prevent all deletion and compaction.
+var retainAllConfigs = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 
 // chooseConfigs sets a topic's settings. They come from the output of Kafka's tools, or else from Kafka's metadata.
 // Settings that were given directly override both.
 func (r *run) chooseConfigs(t *topic) error {
 	t.configs = map[string]string{}
-	theirs, known := r.o.TopicSettings.Described[t.name]
+	kafkaConfigs, known := r.o.TopicSettings.Described[t.name]
 	if !known && r.metadata != nil {
-		theirs, known = r.metadata.configs[metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.name}], true
+		kafkaConfigs, known = r.metadata.configs[metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.name}], true
 	}
 	internal, isInternal := metadata.InternalTopic(t.name, r.o.Static, &metadata.Image{})
 	switch {
@@ -30,14 +30,14 @@ func (r *run) chooseConfigs(t *topic) error {
 		}
 	case !known:
 		t.configsUnknown = true
-		for key, value := range keepAll {
+		for key, value := range retainAllConfigs {
 			t.configs[key] = value
 		}
 	}
-	t.tiered = strings.EqualFold(strings.TrimSpace(theirs["remote.storage.enable"]), "true")
-	for key, value := range theirs {
-		if why := unsupportedConfig(key, value); why != "" {
-			r.note("%s: %s=%s is not imported: %s", t.name, key, value, why)
+	t.tiered = strings.EqualFold(strings.TrimSpace(kafkaConfigs["remote.storage.enable"]), "true")
+	for key, value := range kafkaConfigs {
+		if reason := unsupportedConfig(key, value); reason != "" {
+			r.note("%s: %s=%s is not imported: %s", t.name, key, value, reason)
 			continue
 		}
 		t.configs[key] = value
@@ -70,8 +70,8 @@ func unsupportedConfig(key, value string) string {
 	return ""
 }
 
-// printUnknownSettings prints which topics have unknown settings, and how to set them.
-func (r *run) printUnknownSettings() {
+// printUnknownConfigs prints which topics have unknown settings, and how to set them.
+func (r *run) printUnknownConfigs() {
 	var names []string
 	for _, t := range r.topics {
 		if t.configsUnknown && !t.registered {

@@ -34,7 +34,7 @@ func (l *Log) createDir() error {
 	if err != nil {
 		return l.fail("creating the partition directory", err)
 	}
-	l.dirCreatedChange, l.dirUnsynced = l.home.Load().changed(), true
+	l.dirCreatedChange, l.dirUnsynced = l.dataDir.Load().changed(), true
 	l.dirMissing.Store(false)
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 func TestRun_without_Kafkas_metadata_nothing_is_deleted(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{Now: func() time.Time { return time.UnixMilli(testNow) }})
 	usual(t, fsys, true)
-	k := newTheirs(t, fsys, "/kafka", 1)
+	k := newKafkaDir(t, fsys, "/kafka", 1)
 	k.partition("changelog", 0, 1)
 	k.partition("plain", 0, 1)
 	k.stop(true)
@@ -52,9 +52,9 @@ func TestRun_without_Kafkas_metadata_nothing_is_deleted(t *testing.T) {
 	}
 }
 
-// TestRun_a_partition_in_a_directory_that_was_forgotten checks that a missing partition is noticed if the number of
+// TestRun_a_partition_in_a_directory_that_was_omitted checks that a missing partition is noticed if the number of
 // partitions is known.
-func TestRun_a_partition_in_a_directory_that_was_forgotten(t *testing.T) {
+func TestRun_a_partition_in_a_directory_that_was_omitted(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	usual(t, fsys, true)
 	_, _, err := adoptAll(t, fsys,
@@ -123,7 +123,7 @@ func TestRun_records_that_Kafka_still_had_are_kept(t *testing.T) {
 	root := filepath.ToSlash(t.TempDir())
 	const day = 24 * time.Hour
 	stopped := time.UnixMilli(testNow).Add(6 * day)
-	k := newTheirs(t, vfs.OS(), root+"/kafka", 1)
+	k := newKafkaDir(t, vfs.OS(), root+"/kafka", 1)
 	ancient := func() []byte {
 		return batch.NewBuilder().Append(stopped.Add(-30*day).UnixMilli(), nil, []byte("v")).Build()
 	}
