@@ -19,24 +19,24 @@ var (
 	ErrOutOfOrderSequence   = errors.New("out of order sequence number")
 	ErrInvalidProducerEpoch = errors.New("invalid producer epoch")
 	ErrInvalidTxnState      = errors.New("invalid transaction state")
-	// ErrStaleVerification means that a transaction marker of the producer was appended after the transaction's
-	// coordinator verified the record. The verification must be repeated.
+	// ErrStaleVerification means that a transaction marker for the producer was appended after the transaction coordinator
+	// verified the partition. The caller must repeat the verification.
 	ErrStaleVerification = errors.New("the producer's transaction ended concurrently")
 	ErrTooManyProducers  = errors.New("too many producers with an open transaction")
-	// ErrCoordinatorFenced is the error for a marker from a transaction coordinator that has been replaced by a newer one.
+	// ErrCoordinatorFenced means that a marker came from a transaction coordinator that a newer one has replaced.
 	ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
 	// errUnexpectedOffset is the error for a follower append whose offsets don't increase, or that starts before the log
 	// end offset.
 	errUnexpectedOffset = errors.New("unexpected append offset")
 	// ErrInconsistentTopicID means that the directory belongs to another topic with the same name.
 	ErrInconsistentTopicID = errors.New("inconsistent topic ID")
-	// ErrStorage means that an I/O operation failed, other than for lack of space. A failed write or sync usually stops
-	// the log permanently; then Log.Err returns an error, too. The cause is wrapped.
+	// ErrStorage means that an I/O operation failed for a reason other than lack of space. It wraps the cause. A failed
+	// write or sync usually takes the log offline permanently; Log.Err then also returns an error.
 	ErrStorage = errors.New("storage failure")
-	// ErrMemoryBudget means that the in-memory file system's budget is exhausted. It doesn't stop the log.
+	// ErrMemoryBudget means that the in-memory file system's budget is exhausted. The log stays online.
 	ErrMemoryBudget = errors.New("memory budget exceeded")
-	// ErrNoSpace means that the disk is full, or that a quota or the node's disk budget is used up. It doesn't stop
-	// the log.
+	// ErrNoSpace means that the disk is full, or that a disk quota or the node's disk budget is exhausted. The log stays
+	// online.
 	ErrNoSpace = errors.New("no space left on the disk")
 	ErrClosed  = errors.New("log closed")
 )
@@ -62,8 +62,9 @@ type LeaderAppend struct {
 	NowMillis   int64
 	LeaderEpoch int32
 	Origin      Origin
-	// Verified is the producer's state in this log (Log.TxnPoint) when its transaction was found open here, or before the
-	// coordinator verified it. If it is nil, no check is needed.
+	// Verified is the result of Log.TxnPoint from before the transaction was verified, like Kafka's VerificationGuard. A
+	// batch that would open a transaction is rejected if a marker has been written for the producer since then. If it is
+	// nil, the check is skipped.
 	Verified *TxnPoint
 	// BumpedEpoch applies to markers. It requires the marker's producer epoch to be higher than that of the transaction's
 	// records (transaction.version 2).
@@ -75,11 +76,11 @@ type LeaderAppend struct {
 // AppendInfo is the result of an append.
 type AppendInfo struct {
 	FirstOffset, LastOffset int64
-	// LogAppendTimeMillis is -1 if the topic uses CreateTime, except for a duplicate: then it is the timestamp of the
+	// LogAppendTimeMillis is -1 if the topic uses CreateTime. For a duplicate batch it is always the timestamp of the
 	// stored batch, as in Kafka.
 	LogAppendTimeMillis int64
 	LogStartOffset      int64
-	// Duplicate is true if the batch is one of the producer's last five. Nothing was appended then.
+	// Duplicate is true if the batch was not appended because it repeats one of the producer's last five batches.
 	Duplicate bool
 	// Bytes is the number of bytes that were appended.
 	Bytes int
@@ -104,14 +105,14 @@ type AppendError struct {
 	Err            error
 	Message        string
 	RecordErrors   []RecordError
-	LogStartOffset int64 // -1 where Kafka returns none (PROD-16, see Log.appendError)
+	LogStartOffset int64 // -1 in the cases where Kafka returns -1 (PROD-16, see Log.appendError)
 }
 
 func (e *AppendError) Error() string { return e.Err.Error() + ": " + e.Message }
 func (e *AppendError) Unwrap() error { return e.Err }
 
-// Records is the result of a read: whole batches, as stored. Release must be called exactly once, when the bytes have
-// been sent or aren't needed.
+// Records is the result of a read: whole batches, as stored. The caller must call Release exactly once, after the bytes
+// have been sent or are no longer needed.
 type Records struct {
 	Chunks []vfs.Chunk
 	Bytes  int64

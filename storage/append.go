@@ -10,8 +10,9 @@ import (
 )
 
 // AppendAsLeader validates a batch, sets its offsets and leader epoch in place, and writes it. It doesn't retain the
-// batch's bytes. A rejected batch doesn't change the log; the error is then an *AppendError. ErrClosed is permanent,
-// and so is ErrStorage if Err returns an error, too. After ErrMemoryBudget and ErrNoSpace, later appends may succeed.
+// batch's bytes. If the batch is rejected, the log is unchanged and the error is an *AppendError. ErrClosed is
+// permanent. ErrStorage is permanent if Log.Err also returns an error. After ErrMemoryBudget or ErrNoSpace, later
+// appends may succeed.
 func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 	var done [1]Appended
 	l.AppendBatches([]LeaderAppend{r}, done[:])
@@ -23,7 +24,7 @@ func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 // written with one system call.
 func (l *Log) AppendBatches(rs []LeaderAppend, done []Appended) {
 	cfg := l.cfg.Load()
-	var few [MaxBatchesPerAppend]validatedBatch // on the stack
+	var few [MaxBatchesPerAppend]validatedBatch // avoids a heap allocation
 	batches := few[:len(rs)]
 	for i := range rs {
 		done[i] = Appended{Err: l.validateBatch(&rs[i], cfg, &batches[i])}
@@ -53,15 +54,15 @@ func (l *Log) AppendBatches(rs []LeaderAppend, done []Appended) {
 	}
 }
 
-// flushDue reports whether flush.messages requires a sync (Kafka's UnifiedLog.unflushedMessages). If it is 1, that
-// includes a duplicate batch that isn't durable yet.
+// flushDue reports whether flush.messages requires a sync (Kafka's UnifiedLog.unflushedMessages). With
+// flush.messages=1, a duplicate of a batch that isn't durable yet also requires a sync.
 func (l *Log) flushDue(cfg *LogConfig) bool {
 	return l.LogEndOffset()-l.DurableEndOffset() >= cfg.FlushMessages
 }
 
-// RecordRejectedBatch records that a client's batch was rejected with a retriable error. If the log has no state for
-// the producer yet, it would accept any sequence number as the first one. After this call, it rejects the producer's
-// later batches until the missing one arrives.
+// RecordRejectedBatch records that a client's batch was rejected with a retriable error. A log that has no state for a
+// producer normally accepts any sequence number. After this call, it rejects batches with higher sequence numbers until
+// the producer has retried the rejected one.
 func (l *Log) RecordRejectedBatch(h *batch.Header) {
 	l.mu.Lock()
 	l.recordRejectedBatch(OriginClient, h)
@@ -75,8 +76,8 @@ func (l *Log) recordRejectedBatch(origin Origin, h *batch.Header) {
 	}
 }
 
-// prepareAppend does everything that can fail before a batch is written: it rolls the segment if that is due, and reserves
-// memory for index entries.
+// prepareAppend performs all steps that can fail before a batch is written: it rolls the segment if necessary, and
+// flushes in-memory index entries to make room for new ones.
 func (l *Log) prepareAppend(cfg *LogConfig, now, timestamp, firstOffset, lastOffset int64, size int) error {
 	l.nowMillis = max(l.nowMillis, now)
 	if err := l.repairBeforeAppend(); err != nil {
@@ -110,8 +111,8 @@ func (l *Log) prepareAppend(cfg *LogConfig, now, timestamp, firstOffset, lastOff
 	return nil
 }
 
-// write appends parts to the active segment. If that fails, the bytes that were written are truncated. If that fails
-// too, the truncation is retried before the next append, or, if the log has stopped, at the next startup.
+// write appends parts to the active segment. If the write fails, the partially written bytes are truncated. If the
+// truncation also fails, it is retried before the next append, or at the next startup if the log is offline.
 func (l *Log) write(parts [][]byte) error {
 	v := l.view.Load()
 	s := v.active()
@@ -137,8 +138,8 @@ func (l *Log) write(parts [][]byte) error {
 	return err
 }
 
-// applyBatch adds a batch, which was written at position pos of the active segment, to the indexes, the producer state
-// and the leader epochs. It can't fail.
+// applyBatch updates the indexes, the producer state and the leader epochs for a batch that was written at position pos
+// of the active segment. It can't fail.
 func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, interval int) {
 	s := l.view.Load().active()
 	s.indexBatch(h.LastOffset(), indexedTime(h), pos, h.Size(), interval)
@@ -157,8 +158,8 @@ func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, inter
 	}
 }
 
-// publish makes newly written batches visible to readers. v is the view without them, leo the new log end offset, and
-// written their size in bytes.
+// publish makes newly written batches visible to readers. v is the view from before the write, leo is the new log end
+// offset, and written is the size of the batches in bytes.
 func (l *Log) publish(v *view, leo int64, written int) {
 	next := l.views.take()
 	*next = view{segments: v.segments, start: v.start, leo: leo, size: v.size + int64(written), closed: v.closed}
@@ -202,10 +203,10 @@ func (l *Log) appendError(err error) *AppendError {
 	return e
 }
 
-// AppendAsFollower appends whole batches with the offsets and leader epochs that they already have. Followers use it
-// for what their leader sent, and other callers use it for logs whose offsets are assigned elsewhere. The first offset
-// must not be below the log's end; gaps are allowed. An incomplete batch at the end of records is ignored, as in Kafka.
-// The slice isn't retained.
+// AppendAsFollower appends whole batches and keeps their offsets and leader epochs. Followers use it for batches
+// fetched from the leader, and other callers for logs whose offsets are assigned elsewhere. The first offset must not
+// be below the log end offset; gaps are allowed. An incomplete batch at the end of records is ignored, as in Kafka. The
+// slice isn't retained.
 func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 	cfg := l.cfg.Load()
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1}

@@ -18,7 +18,7 @@ type validatedBatch struct {
 	marker *marker
 }
 
-// validateBatch validates a batch.
+// validateBatch validates the batch in r and stores the result in out.
 func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch) error {
 	valid, err := batch.Validate(r.Batch, batch.Rules{
 		Partition:                l.name,
@@ -56,9 +56,9 @@ func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch
 	return nil
 }
 
-// continues reports whether b can skip the producer state check because it directly follows a, which has passed it.
-// That is the case if neither has a producer ID, or if both have the same producer and state, and consecutive sequence
-// numbers.
+// continues reports whether b can skip the producer state check because it directly follows a, which has passed that
+// check. This is the case if neither batch has a producer ID, or if both have the same producer ID, epoch and
+// transactional flag, and consecutive sequence numbers.
 func (b *validatedBatch) continues(a *validatedBatch) bool {
 	if b.ProducerID != a.ProducerID || b.ProducerEpoch != a.ProducerEpoch || b.IsControl() || a.IsControl() ||
 		b.IsTransactional() != a.IsTransactional() {
@@ -67,8 +67,8 @@ func (b *validatedBatch) continues(a *validatedBatch) bool {
 	return !b.HasProducerID() || isNextSequence(a.LastSequence(), b.BaseSequence)
 }
 
-// appendRun appends the first batch in one write with all following batches that are consecutive and fit into the
-// segment. It returns the number of batches whose results it has set. The caller holds mu.
+// appendRun appends the first batch and, in the same write, all following batches that continue it and fit into the
+// segment. It returns the number of results that it has stored in done. The caller holds mu.
 func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatch, done []Appended) int {
 	held.Check(&l.mu)
 	info, err := l.prepareLeaderAppend(r, cfg, &batches[0])
@@ -78,7 +78,7 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 	}
 	v := l.view.Load()
 	run := batches[:l.runLength(v, cfg, r.NowMillis, batches, done)]
-	var few [MaxBatchesPerAppend][]byte // on the stack
+	var few [MaxBatchesPerAppend][]byte // avoids a heap allocation
 	parts := few[:0]
 	next, size := v.leo, 0
 	for i := range run {
@@ -108,8 +108,8 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 	return len(run)
 }
 
-// prepareLeaderAppend checks whether a batch may be appended, and performs all other steps that can fail before the write. For a
-// duplicate, it returns the final result.
+// prepareLeaderAppend checks whether a batch may be appended, and performs all other steps that can fail before the
+// write. For a duplicate batch, it returns the final result.
 func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedBatch) (AppendInfo, error) {
 	if err := l.writable(); err != nil {
 		return AppendInfo{}, err
@@ -140,7 +140,7 @@ func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedB
 	return info, nil
 }
 
-// runLength returns how many of the batches one write appends. v is the view before it.
+// runLength returns how many of the batches can be appended in one write. v is the current view.
 func (l *Log) runLength(v *view, cfg *LogConfig, now int64, batches []validatedBatch, done []Appended) int {
 	if v.size == 0 { // the first batch's timestamp determines when the segment is rolled
 		return 1

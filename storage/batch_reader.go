@@ -19,10 +19,10 @@ type batchReader struct {
 	batch  []byte
 	header batch.Header
 	err    error
-	// throttle is called with the number of bytes before each read. An error from it stops the reader.
+	// throttle is called with the number of bytes before each read. If it returns an error, the reader stops.
 	throttle func(bytes int) error
 
-	buf    []byte // grows if a batch is larger, until the next call of start
+	buf    []byte // grows for a large batch; start shrinks it again
 	size   int    // normal size of buf
 	data   []byte // buffered bytes of the file, starting at pos
 	readAt int64  // position of the next read

@@ -1,18 +1,19 @@
 package storage
 
-// Offsets are the values that a log can't derive from its own files. Its owner keeps them for the next OpenLog.
+// Offsets are the values that a log can't derive from its own files. The log's owner stores them in checkpoint files
+// and passes them to the next OpenLog.
 type Offsets struct {
 	RecoveryPoint, HighWatermark int64
 	// LogStart is 0 if the log start offset can be derived from the segment file names on disk.
 	LogStart int64
-	// FirstDirty is the offset up to which the log is clean, or 0 if that is unknown or nothing is clean.
+	// FirstDirty is the offset up to which the log is compacted, or 0 if that is unknown or nothing is compacted.
 	FirstDirty int64
 }
 
-// Checkpointer persists a log's Offsets. Most changes can wait until it collects them with OffsetsToSave. For the
-// others, the log calls the Checkpointer, possibly with its locks held, and continues once the change is durable.
+// Checkpointer persists a log's Offsets. It collects most changes periodically with OffsetsToSave. For changes that
+// must be durable immediately, the log calls these methods, possibly with its locks held, and waits for them to return.
 type Checkpointer interface {
-	// SaveLogStart is called before readers see a new log start. Reset and TruncateTo may lower it.
+	// SaveLogStart is called before readers see a new log start offset. Reset and TruncateTo may pass a lower offset.
 	SaveLogStart(offset int64) error
 	// SaveFirstDirty saves the value of FirstDirtyOffset, after a compaction and before a truncation.
 	SaveFirstDirty() error
@@ -30,11 +31,11 @@ func (noCheckpoints) SaveFirstDirty() error          { return nil }
 func (noCheckpoints) LowerRecoveryPoint(int64) error { return nil }
 func (noCheckpoints) LowerHighWatermark(int64) error { return nil }
 
-// OffsetsToSave returns what a checkpoint must contain now. Its log start may not be visible to readers yet. It takes
-// no lock.
+// OffsetsToSave returns the offsets to write to the checkpoint files. The log start offset may be one that readers
+// don't see yet. It takes no lock.
 func (l *Log) OffsetsToSave() Offsets {
 	o := Offsets{RecoveryPoint: l.DurableEndOffset(), HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset()}
-	ceiling := l.startCeiling.Load() // load it before the view, which has the new log start by the time that this is reset
+	ceiling := l.startCeiling.Load() // load before the view: it is reset only after the view has the new log start offset
 	start := max(l.view.Load().start, l.startFloor.Load())
 	if ceiling != noCeiling {
 		start = min(start, ceiling)

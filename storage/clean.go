@@ -9,36 +9,36 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// ErrCleaningAborted means that a cleaning ended early because the log was truncated, moved, deleted or closed, or
-// because retention deleted segments that were being cleaned. The log is intact.
+// ErrCleaningAborted means that a compaction ended early because the log was truncated, moved, deleted or closed, or
+// because retention deleted segments that were being compacted. The log is intact.
 var ErrCleaningAborted = errors.New("cleaning aborted")
 
 // CleanRequest has the parameters of Clean.
 type CleanRequest struct {
 	NowMillis int64
-	// Keys is the offset map for the cleaning. Nothing else may use it during the call.
+	// Keys is the offset map to use. The caller must not use it during the call.
 	Keys *OffsetMap
-	// BufferBytes is the size of the read buffer, and also that of the write buffer; 0 means the default.
+	// BufferBytes is the size of each of the read and write buffers; 0 means the default.
 	BufferBytes int
-	// Throttle throttles the cleaning. If set, it is called before bytes are read or written. It may block, and an error
-	// from it aborts the cleaning. For a long wait, it returns more = true after a short time. Clean then checks that the
-	// log is still open, and calls it again with 0 bytes.
+	// Throttle, if set, is called before bytes are read or written. It may block, and an error from it aborts the
+	// compaction. Instead of blocking for long, it should return more = true. Clean then checks that the log is still
+	// open, and calls Throttle again with 0 bytes.
 	Throttle func(bytes int) (more bool, err error)
 }
 
-// CleanResult holds the statistics of a cleaning. Clean also returns it with an error.
+// CleanResult holds the statistics of a compaction. It is valid even if Clean returns an error.
 type CleanResult struct {
-	// FirstDirty is the offset at which the cleaning began; CleanedTo is the offset up to which the log is clean now.
+	// FirstDirty is the offset at which the compaction started. CleanedTo is the offset up to which the log is now clean.
 	FirstDirty, CleanedTo int64
-	// MapBytesRead is how much was read to find each key's latest offset, BytesRead how much was read to copy the
-	// remaining records, and BytesWritten how much was written.
+	// MapBytesRead is the number of bytes read to build the offset map, BytesRead the number read to copy the retained
+	// records, and BytesWritten the number written.
 	MapBytesRead, BytesRead, BytesWritten int64
 	RecordsRead, RecordsKept              int64
-	// SegmentsRead is how many segments were cleaned, and SegmentsKept how many segments resulted.
+	// SegmentsRead is the number of input segments, and SegmentsKept the number of output segments.
 	SegmentsRead, SegmentsKept int
 	// Keys is the number of keys in the map.
 	Keys int
-	// MapFull is true if not all keys fit into the map. The next cleaning continues at CleanedTo.
+	// MapFull is true if not all keys fit into the offset map. The next compaction continues at CleanedTo.
 	MapFull bool
 }
 
@@ -47,13 +47,13 @@ const (
 	minCleanBuffer     = 4 << 10
 )
 
-// Clean compacts the log: up to CleanResult.CleanedTo, only the latest record of each key is left (COMPACT-01; Kafka's
-// Cleaner.doClean). First it puts the keys of the dirty part into the map. Then it rewrites all segments below the last
-// offset in the map, merging small ones, and replaces the old segments. Appends and reads continue concurrently. Only
-// one cleaning runs per log at a time.
+// Clean compacts the log: up to CleanResult.CleanedTo, only the latest record of each key is retained (COMPACT-01;
+// Kafka's Cleaner.doClean). It first builds the offset map from the dirty section. It then rewrites all segments below
+// the last offset in the map, merges small ones, and swaps in the new segments. Appends and reads continue
+// concurrently. At most one compaction runs per log.
 //
-// ErrCorruptMessage means that a batch is corrupt, so another attempt would fail, too. After ErrStorage and other
-// errors from reading or writing, the log still works unless Err returns an error.
+// ErrCorruptMessage means that a batch is corrupt, so a retry would also fail. After ErrStorage or another I/O error,
+// the log is still usable unless Log.Err returns an error.
 func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
@@ -83,8 +83,8 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	return c.result, err
 }
 
-// CompactionReach returns the offset below which a compaction, including a running or interrupted one, may have used
-// records to remove earlier ones. It is raised before the log changes.
+// CompactionReach returns an upper bound for compaction: only records below this offset can have caused earlier records
+// to be removed, even by a compaction that is running or was interrupted. It is raised before any record is removed.
 func (l *Log) CompactionReach() int64 {
 	return min(l.compactionReach.Load(), l.lastStable(l.view.Load()))
 }
@@ -102,7 +102,8 @@ type cleaning struct {
 	result        CleanResult
 }
 
-// beforeIO is called before each read and write. It returns an error if the cleaning must be aborted.
+// beforeIO is called before each read and write. It applies the throttle, and returns an error if the compaction must
+// be aborted.
 func (c *cleaning) beforeIO(bytes int) error {
 	l := c.log
 	for {
@@ -153,9 +154,9 @@ func (c *cleaning) run() error {
 	if from >= to {
 		return nil
 	}
-	// A record may only be removed once the later record that replaces it, or the marker in the active segment that
-	// aborts it, is durable. Everything that made the records below `to` stable is already in the log, so this sync
-	// covers it.
+	// A record may only be removed once the record that replaces it, or the marker that aborts it, is durable. Such a
+	// marker can be in the active segment. All markers for the records to be compacted are already in the log, so this
+	// sync covers them.
 	if err := l.Sync(); err != nil {
 		return err
 	}
@@ -196,7 +197,7 @@ func (c *cleaning) run() error {
 }
 
 // setCleanedOffset stores the offset up to which the log is clean. It fails if the log was truncated during the
-// cleaning.
+// compaction.
 func (l *Log) setCleanedOffset(offset, truncationSeq int64) error {
 	l.mu.Lock()
 	if l.truncationSeq.Load() != truncationSeq {
@@ -208,8 +209,8 @@ func (l *Log) setCleanedOffset(offset, truncationSeq int64) error {
 	return l.checkpointer.SaveFirstDirty()
 }
 
-// buildMap puts the keys of the records between the offsets from and to into the map. It returns the offset to, or the
-// offset of the first record that didn't fit into the map.
+// buildMap adds the keys of the records in the offset range [from, to) to the offset map. It returns the offset of the
+// first record that didn't fit into the map, or the end of the range if all did.
 func (c *cleaning) buildMap(v *view, from, to int64) (reached int64, err error) {
 	c.filter.keys.Reset(from)
 	var txns cleanedTxns
@@ -333,9 +334,10 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 		if l.Err() == nil {
 			w.discard(cleaned)
 		}
-		if errors.Is(err, errSegmentsGone) && old[len(old)-1].deleted.Load() && l.truncationSeq.Load() == c.truncationSeq && !l.Moving() {
-			// Retention has deleted the whole group, and the transactions in it. If it had deleted only some of its segments,
-			// the rest wouldn't be clean, and the cleaning would have to restart.
+		if errors.Is(err, errSegmentsGone) && old[len(old)-1].deleted.Load() &&
+			l.truncationSeq.Load() == c.truncationSeq && !l.Moving() {
+			// Retention has deleted the whole group, including its transactions, so skip it. This isn't possible if only some of
+			// the segments were deleted, because the others would remain dirty.
 			c.filter.txns = cleanedTxns{}
 			return nil
 		}
@@ -346,16 +348,16 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	return nil
 }
 
-// dropProducerSnapshotsUpTo removes the producer snapshots up to a marker that is about to be removed. In a snapshot
-// from before the marker the transaction is still open; a recovery that began with it would wait for the marker
-// forever.
+// dropProducerSnapshotsUpTo removes the producer snapshots up to the offset of a marker that is about to be removed. In
+// those snapshots the transaction is still open, so it would hang forever if recovery loaded one of them.
 func (l *Log) dropProducerSnapshotsUpTo(marker int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.dropSnapshotsBelow(l.fs, l.dir, marker+1)
 }
 
-// cleanInto writes the new segment and makes it durable. It returns nil if nothing changes.
+// cleanInto writes the new segment and makes it durable. It returns nil if the new segment would be identical to the
+// old one.
 func (c *cleaning) cleanInto(w *cleanedWriter, v *view, first int, old []*segment) (*segment, error) {
 	left, lastFull := int64(0), 0 // lastFull is the index of the last non-empty segment
 	for i, s := range old {
@@ -413,8 +415,8 @@ func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, last
 		switch {
 		case len(b) == 0:
 			continue
-		// The batch is unchanged, or is kept as it is because adding a delete horizon enlarges the records and might make the
-		// new segment too large.
+		// Either the batch is unchanged, or the original must be kept: adding a delete horizon enlarges the records, and
+		// could push the new segment over the maximum file size.
 		case &b[0] == &r.batch[0], w.end+int64(len(b))+size-end+left > math.MaxInt32:
 			if i == 0 {
 				err = w.addUnchanged(r.batch, &r.header, r.pos)
@@ -434,7 +436,7 @@ func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, last
 	return r.err
 }
 
-// lastBatches returns the last batch of each active producer. A cleaning retains these batches (COMPACT-08).
+// lastBatches returns the last batch of each active producer. Compaction retains these batches (COMPACT-08).
 func (l *Log) lastBatches() map[int64]lastBatch {
 	l.mu.Lock()
 	defer l.mu.Unlock()

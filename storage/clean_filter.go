@@ -6,18 +6,18 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// recordFilter decides which records of each batch a cleaning retains (Kafka's Cleaner.cleanInto and
-// MemoryRecords.filterTo). It must see the batches in log order.
+// recordFilter decides which records of each batch compaction retains (Kafka's Cleaner.cleanInto and
+// MemoryRecords.filterTo). Batches must be passed to it in log order.
 type recordFilter struct {
 	cfg  *LogConfig
 	now  int64
 	keys *OffsetMap
-	// from and to (exclusive) are the offset range whose keys are in the map. Records at or after to are retained unless
-	// they were aborted.
+	// [from, to) is the offset range whose keys are in the offset map. Records beyond that range are retained unless they
+	// were aborted.
 	from, to int64
 	txns     cleanedTxns
-	// lastBatches has the last batch of each active producer, by producer ID. That batch is retained even if all its records
-	// are removed.
+	// lastBatches has the last batch of each active producer, by producer ID. That batch is retained even if all its
+	// records are removed.
 	lastBatches map[int64]lastBatch
 
 	records  []byte // the current batch's records, decompressed
@@ -31,8 +31,8 @@ type recordFilter struct {
 	lastMarkerDropped int64
 }
 
-// lastBatch identifies the last batch of an active producer by its last offset. That is -1 if the log has only markers
-// for the producer's current epoch. All control batches of that epoch are then retained.
+// lastBatch identifies the last batch of an active producer by its last offset. The offset is -1 if the log has only
+// markers for the producer's current epoch; all control batches of that epoch are then retained.
 type lastBatch struct {
 	offset int64
 	epoch  int16
@@ -40,7 +40,7 @@ type lastBatch struct {
 
 type keptRecord struct {
 	batch.KeyedRecord
-	delta int32 // the correct offset delta, see deltaOf
+	delta int32 // the correct offset delta, see offsetDeltaOf
 }
 
 // apply filters a batch. It returns b itself if nothing changes, nil if nothing is left, or else a new batch that is
@@ -48,7 +48,7 @@ type keptRecord struct {
 // ErrCorruptMessage if the batch is corrupt.
 func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, error) {
 	if !(h.BaseOffset >= f.from && h.LastOffset() < f.to) && !batch.ValidCRC(b) {
-		// other batches were checked when the map was built
+		// Batches within [from, to) were verified when the offset map was built.
 		return nil, fmt.Errorf("%w: wrong checksum", ErrCorruptMessage)
 	}
 	f.recordsRead += int64(h.NumRecords)
@@ -90,7 +90,7 @@ func (f *recordFilter) isLast(h *batch.Header) bool {
 	return h.IsControl() && h.ProducerEpoch == l.epoch
 }
 
-// emptyBatch returns a batch without its records, or nil if the empty batch isn't needed.
+// emptyBatch returns the batch without its records, or nil if keep is false.
 func (f *recordFilter) emptyBatch(b []byte, h *batch.Header, keep bool) ([]byte, error) {
 	switch {
 	case !keep:
@@ -139,7 +139,7 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 	if pos != len(records) {
 		return nil, fmt.Errorf("%w: %d bytes after the last record", ErrCorruptMessage, len(records)-pos)
 	}
-	// All look-ups are made in this one loop, so that the processor can wait for several cache misses in parallel.
+	// Do all lookups in one loop, so that the CPU can overlap their cache misses.
 	all := f.kept
 	f.kept = f.kept[:0]
 	for i := range all {
@@ -189,12 +189,12 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 	return out, err
 }
 
-// maxDeleteHorizon is a time in milliseconds in the distant future. It keeps delete horizons from overflowing.
+// maxDeleteHorizon caps delete horizons, in milliseconds, so that they can't overflow.
 const maxDeleteHorizon = 1 << 61
 
-// offsetDeltaOf returns a record's correct offset delta. The stored one may be wrong, because leaders accept uncompressed
-// batches with the producer's offset deltas. If a batch still has all its records (whole), a record's index is its
-// delta.
+// offsetDeltaOf returns a record's correct offset delta. The stored delta may be wrong, because leaders store
+// uncompressed batches with the deltas that the producer sent. If the batch still has all its records (whole), the
+// correct delta is the record's index.
 func offsetDeltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
 	if whole {
 		return index
@@ -202,8 +202,8 @@ func offsetDeltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
 	return min(max(stored, 0), lastDelta)
 }
 
-// encodeRetained encodes the retained records. If inPlace is set, they are unchanged, and adjacent ones are copied in one step.
-// Otherwise shift is added to their timestamp deltas.
+// encodeRetained encodes the retained records. If inPlace is set, they are copied unchanged, adjacent ones in a single
+// copy. Otherwise shift is added to their timestamp deltas.
 func (f *recordFilter) encodeRetained(records []byte, inPlace bool, shift int64) []byte {
 	f.retained = f.retained[:0]
 	for i := 0; i < len(f.kept); {

@@ -2,15 +2,15 @@ package storage
 
 import "math"
 
-// CleanState describes how far a log is cleaned, and what could be cleaned now (Kafka's LogToClean).
+// CleanState describes the clean and cleanable sections of a log (Kafka's LogToClean).
 type CleanState struct {
-	// FirstDirty is the offset up to which the log is clean. A cleaning would cover the offsets up to FirstUncleanable,
+	// FirstDirty is the offset up to which the log is clean. A compaction would cover the offsets up to FirstUncleanable,
 	// which is never below FirstDirty.
 	FirstDirty, FirstUncleanable int64
-	// CleanBytes is the size of the clean segments, CleanableBytes that of the segments that a cleaning would add to
-	// them.
+	// CleanBytes is the size of the clean segments. CleanableBytes is the size of the dirty segments that can be compacted
+	// now.
 	CleanBytes, CleanableBytes int64
-	// OverdueMillis is by how much the oldest dirty record has exceeded max.compaction.lag.ms, or 0 if it hasn't.
+	// OverdueMillis is the time by which the oldest dirty record has exceeded max.compaction.lag.ms, or 0.
 	OverdueMillis int64
 }
 
@@ -30,9 +30,9 @@ func (s CleanState) Due(cfg *LogConfig) bool {
 // FirstDirtyOffset returns the offset up to which the log is clean, or 0 if that is unknown or nothing is clean.
 func (l *Log) FirstDirtyOffset() int64 { return l.firstDirty.Load() }
 
-// CleanState returns the current state. The uncleanable part consists of the active segment, records at or above the
-// last stable offset, and records younger than min.compaction.lag.ms (COMPACT-02, COMPACT-03; Kafka's
-// LogCleanerManager.cleanableOffsets). It reads a few bytes at most.
+// CleanState returns the log's compaction state. The uncleanable section consists of the active segment, records at or
+// above the last stable offset, and records younger than min.compaction.lag.ms (COMPACT-02, COMPACT-03; Kafka's
+// LogCleanerManager.cleanableOffsets). It reads at most a few bytes from disk.
 func (l *Log) CleanState(now int64) (CleanState, error) {
 	var s CleanState
 	err := l.withView(func(v *view) (err error) {

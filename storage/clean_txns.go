@@ -7,9 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// cleanedTxns tracks transactions while a log is read from beginning to end, like Kafka's CleanedTransactionMetadata.
-// It determines which records were aborted, and which markers belong to transactions that have no batches left; both
-// can be removed.
+// cleanedTxns tracks transactions during a sequential scan of a log, like Kafka's CleanedTransactionMetadata. It
+// identifies what compaction can remove: aborted records, and the markers of transactions that have no batches left.
 type cleanedTxns struct {
 	// pending are the aborted transactions that begin after the current batch, sorted by first offset.
 	pending []AbortedTxn
@@ -17,8 +16,8 @@ type cleanedTxns struct {
 	aborted map[int64]*abortedTxnState
 	// committed are the IDs of producers with a batch of a committed transaction whose marker hasn't been read yet.
 	committed map[int64]struct{}
-	// kept are the aborted transactions that still have at least one batch before their marker. They have to stay in the
-	// transaction index of the segment with the marker, for readers that still read those batches.
+	// kept are the aborted transactions that still have at least one batch. They must stay in the transaction index of the
+	// segment that holds their marker, so that consumers can filter out those batches.
 	kept []AbortedTxn
 }
 
@@ -28,7 +27,7 @@ type abortedTxnState struct {
 	seen bool
 }
 
-// add adds aborted transactions to pending. Some of them may be in it already.
+// add adds aborted transactions to pending, and drops duplicates.
 func (c *cleanedTxns) add(txns []AbortedTxn) {
 	if len(txns) == 0 {
 		return
@@ -55,7 +54,7 @@ func (c *cleanedTxns) advanceTo(offset int64) {
 	c.pending = c.pending[n:]
 }
 
-// onDataBatch must be called for each batch of records. It reports whether they were aborted.
+// onDataBatch must be called for each data batch. It reports whether the batch belongs to an aborted transaction.
 func (c *cleanedTxns) onDataBatch(h *batch.Header) bool {
 	c.advanceTo(h.LastOffset())
 	if !h.IsTransactional() {
@@ -72,8 +71,8 @@ func (c *cleanedTxns) onDataBatch(h *batch.Header) bool {
 	return false
 }
 
-// onControlBatch must be called for each control batch. It reports whether the batch is no longer needed: it has no records,
-// or it is the marker of a transaction that has no batches left.
+// onControlBatch must be called for each control batch. It reports whether the batch is no longer needed: it has no
+// records, or it is the marker of a transaction that has no batches left.
 func (c *cleanedTxns) onControlBatch(h *batch.Header, b []byte) bool {
 	c.advanceTo(h.LastOffset())
 	if h.NumRecords == 0 {

@@ -7,9 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// cleanedWriter writes the .cleaned files of the segment that replaces a group of segments. As long as the output is
-// the same as the beginning of the first segment, it writes nothing, so a segment in which nothing changes isn't
-// rewritten.
+// cleanedWriter writes the .cleaned files of the segment that replaces a group of segments. It defers writing while the
+// output is identical to the start of the first input segment, so an unchanged segment is never rewritten.
 type cleanedWriter struct {
 	log      *Log
 	dir      string // the log's directory
@@ -21,7 +20,7 @@ type cleanedWriter struct {
 	file    vfs.File // nil until something has to be written
 	index   indexBuilder
 	end     int64 // size of the new segment so far, in bytes
-	written int64 // how much of that is in the file; the rest is in pending
+	written int64 // bytes already written to file; the rest is in pending
 	pending []byte
 }
 
@@ -30,7 +29,7 @@ func (w *cleanedWriter) path(suffix string) string {
 	return w.dir + "/" + offsetFile(w.base, suffix) + suffixCleaned
 }
 
-// addUnchanged adds a batch that is unchanged and is at position pos of the first segment.
+// addUnchanged adds an unchanged batch, which is at position pos of the first input segment.
 func (w *cleanedWriter) addUnchanged(b []byte, h *batch.Header, pos int64) error {
 	if w.file == nil && pos == w.end {
 		w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), len(b))
@@ -59,7 +58,7 @@ func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
 	return nil
 }
 
-// createFile creates the .log file, unless it exists, and copies to it what was added unchanged from the first segment.
+// createFile creates the .log file if it doesn't exist yet, and copies the deferred unchanged batches into it.
 func (w *cleanedWriter) createFile() error {
 	if w.file != nil {
 		return nil
@@ -105,10 +104,10 @@ func (w *cleanedWriter) write(b []byte) error {
 	return nil
 }
 
-// finish makes the segment and its indexes durable. withTxns is true if an old segment had a transaction index; then
-// the new one gets one, too.
+// finish makes the segment and its indexes durable. withTxns is true if an input segment had a transaction index, in
+// which case the new segment also gets one.
 func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, error) {
-	if err := w.createFile(); err != nil { // the file must exist, even if nothing is left of the group
+	if err := w.createFile(); err != nil { // the file must exist, even if no batch was retained
 		return nil, err
 	}
 	if err := w.flush(); err != nil {
@@ -148,7 +147,7 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 		case suffixTimes:
 			h.times = f
 		default:
-			_ = f.Close() // it was synced
+			_ = f.Close() // already synced, so no data can be lost
 		}
 		if err != nil {
 			return nil, err
@@ -173,17 +172,17 @@ func (w *cleanedWriter) discard(s *segment) {
 		}
 	}
 	if w.file != nil {
-		_ = w.file.Close() // it has no readers
+		_ = w.file.Close() // the file is being discarded
 	}
 	for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns} {
 		for _, end := range []string{suffixCleaned, suffixSwap} {
-			_ = w.log.fs.Remove(w.dir + "/" + offsetFile(w.base, suffix) + end) // the next startup removes the rest
+			_ = w.log.fs.Remove(w.dir + "/" + offsetFile(w.base, suffix) + end) // startup removes any leftovers
 		}
 	}
 }
 
-// indexedTime returns a batch's timestamp for the time index. A batch without records has none, because a lookup by
-// time would find no record in it.
+// indexedTime returns the timestamp under which a batch is entered in the time index. It returns noTimestamp for an
+// empty batch, because a lookup by time would find no record in it.
 func indexedTime(h *batch.Header) int64 {
 	if h.NumRecords == 0 {
 		return noTimestamp

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// LogConfig has the topic settings that a log needs. It can be replaced at any time (LOG-15).
+// LogConfig has the topic configs that apply to a log. It can be replaced at any time (LOG-15).
 type LogConfig struct {
 	SegmentBytes        int   // segment.bytes
 	SegmentMillis       int64 // segment.ms
@@ -18,7 +18,7 @@ type LogConfig struct {
 	Delete, Compact     bool  // cleanup.policy
 	MaxMessageBytes     int   // max.message.bytes
 
-	// These settings are used for compaction.
+	// Compaction configs.
 	MinCleanableRatio      float64 // min.cleanable.dirty.ratio
 	DeleteRetentionMillis  int64   // delete.retention.ms
 	MinCompactionLagMillis int64   // min.compaction.lag.ms
@@ -44,16 +44,16 @@ type LogConfig struct {
 	Tiering TieringConfig
 }
 
-// TieringConfig has the settings of a topic with tiered storage. It is zero for other topics.
+// TieringConfig has the configs of a topic with tiered storage. It is zero for other topics.
 type TieringConfig struct {
-	// Enabled is remote.storage.enable. The log then keeps the leader epochs below its start.
+	// Enabled is remote.storage.enable. If it is set, the log keeps the leader epochs below its local log start offset.
 	Enabled bool
 	// CopyDisabled is remote.log.copy.disable.
 	CopyDisabled bool
 	// LocalRetentionMillis and LocalRetentionBytes are the effective local.retention.ms and .bytes; -1 means no limit.
 	LocalRetentionMillis, LocalRetentionBytes int64
-	// CopyLagMillis and CopyLagBytes are the effective remote.copy.lag.ms and .bytes: a segment is copied once it is that
-	// old, or that many bytes follow it. -1 means that this condition is never met.
+	// CopyLagMillis and CopyLagBytes are the effective remote.copy.lag.ms and remote.copy.lag.bytes. A segment is copied
+	// once it reaches that age, or once that many bytes have been appended after it. -1 disables the condition.
 	CopyLagMillis, CopyLagBytes int64
 }
 

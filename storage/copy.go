@@ -11,22 +11,22 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// ErrStaleCopy means that the directory of an earlier copy can't be used. A new copy must be started in another
-// directory.
+// ErrStaleCopy means that the future log from before a restart can't be reused. The caller must start a new copy in
+// another directory.
 var ErrStaleCopy = errors.New("the existing future replica can't be reused")
 
-// Copy copies a log, its source, into another data directory (KIP-113, Kafka's ReplicaAlterLogDirsThread). The copy is
-// called the future log. It receives the source's batches, segment by segment, while clients continue to write to the
-// source. Once it has caught up, the source switches to the new directory (Finish). The *Log stays the same, so the
-// switch is transparent to its users.
+// Copy copies a log (the source) into another data directory (KIP-113, Kafka's ReplicaAlterLogDirsThread). The
+// destination is called the future log. It receives the source's batches, segment by segment, while clients continue to
+// write to the source. Once it has caught up, Finish switches the source to the new directory. The *Log stays the same,
+// so the switch is transparent to its users.
 //
-// Progress and Cancel may be called at any time, the other methods by one goroutine at a time.
+// Progress and Cancel are safe for concurrent use. The other methods must be called by one goroutine at a time.
 type Copy struct {
 	source *Log
 	// future is nil while the future log isn't open.
 	future atomic.Pointer[Log]
-	// truncation is the lowest offset that the source was truncated to since the future log last applied a truncation, or
-	// MaxInt64.
+	// truncation is the lowest offset to which the source has been truncated and the future log has not, or MaxInt64 if no
+	// truncation is pending.
 	truncation atomic.Int64
 	// resumed means that the directory may already hold a future log.
 	resumed bool
@@ -46,10 +46,10 @@ func NewCopy(source *Log, resumed bool) *Copy {
 // that could remove a tombstone from the source before it is copied, while the copy already has the deleted value.
 func (l *Log) Moving() bool { return l.copy.Load() != nil }
 
-// Cancel notifies the source that it isn't moving any more. It takes no lock.
+// Cancel marks the source as no longer moving. It takes no lock.
 func (c *Copy) Cancel() { c.source.copy.CompareAndSwap(c, nil) }
 
-// Discard closes the future log without writing. Its directory stays.
+// Discard closes the future log without flushing it. Its directory isn't removed.
 func (c *Copy) Discard() {
 	c.buf = nil
 	if f := c.future.Swap(nil); f != nil {
@@ -77,15 +77,16 @@ func (c *Copy) truncatedTo(offset int64) {
 	}
 }
 
-// Open opens or creates the future log in a directory, unless it is already open. For a resumed copy, it keeps the
-// prefix that still matches the source. It sets the offsets in o itself.
+// Open opens or creates the future log in dir, unless it is already open. For a resumed copy, it keeps the prefix that
+// still matches the source. It overrides o.RecoveryPoint and o.LogStart.
 func (c *Copy) Open(dir string, o OpenOptions) error {
 	if c.future.Load() != nil {
 		return nil
 	}
 	l := c.source
 	cfg := l.Config()
-	// The future log starts segments only where the source does, and deletes only what is below the source's log start.
+	// The future log rolls segments only where the source does, and deletes only records below the source's log start
+	// offset.
 	cfg.SegmentBytes, cfg.SegmentMillis = math.MaxInt32, math.MaxInt64
 	cfg.Delete, cfg.FileDeleteDelayMillis = false, 0
 	cfg.FlushMessages = math.MaxInt64
@@ -119,8 +120,8 @@ func (c *Copy) Open(dir string, o OpenOptions) error {
 	return nil
 }
 
-// Advance copies up to about maxBytes into the open future log. near means that it has caught up and is nearly all
-// durable, so that Finish would hold the source's locks only for a moment.
+// Advance copies up to about maxBytes into the open future log. near is true if the future log has caught up and is
+// almost completely durable, so that Finish would hold the source's locks only briefly.
 func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error) {
 	if copied, err = c.catchUp(now, maxBytes); err != nil || copied >= maxBytes {
 		return copied, false, err
@@ -132,9 +133,9 @@ func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error)
 	return copied + more, err == nil && more < maxBytes, err
 }
 
-// matchingEndOffset returns the offset up to which a future log from before a restart equals the source. The source may
-// since have been truncated, have lost records in a crash, or have been compacted, and new records may have been
-// appended.
+// matchingEndOffset returns the offset up to which a future log from before a restart matches the source. In the
+// meantime, the source may have been truncated or compacted, or may have lost records in a crash, and different records
+// may have been appended.
 func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 	l := c.source
 	v, fv := l.view.Load(), f.view.Load()
@@ -158,8 +159,8 @@ func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 	return end, err
 }
 
-// headers returns a log's batch headers from the batch that contains offset from on. It stops at the first one that
-// can't be read; the copy then encounters the same error and reports it.
+// headers iterates over a log's batch headers, starting with the batch that contains the offset from. It stops silently
+// at the first unreadable header; the error is reported later, when that batch is copied.
 func headers(l *Log, v *view, from int64) iter.Seq[batch.Header] {
 	return func(yield func(batch.Header) bool) {
 		_ = l.walk(v, from, func(w *walker) error {
@@ -171,7 +172,8 @@ func headers(l *Log, v *view, from int64) iter.Seq[batch.Header] {
 	}
 }
 
-// copyProducerSnapshot copies the source's producer snapshot at the future log's first offset into an empty future log.
+// copyProducerSnapshot initializes an empty future log with the source's producer snapshot at the future log's first
+// offset.
 func (c *Copy) copyProducerSnapshot(f *Log) error {
 	base := f.LogEndOffset()
 	if f.Size() > 0 || base == 0 {
@@ -182,12 +184,12 @@ func (c *Copy) copyProducerSnapshot(f *Log) error {
 	defer l.mu.Unlock()
 	b, err := vfs.ReadFile(l.fs, l.dir+"/"+offsetFile(base, suffixSnapshot), maxSnapshotFile)
 	if err != nil {
-		return nil //nolint:nilerr // most logs have none there
+		return nil //nolint:nilerr // most logs have no snapshot at that offset
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.producers.decode(b, base, f.nowMillis); err != nil {
-		return nil //nolint:nilerr // a cache: the source keeps what it knows
+		return nil //nolint:nilerr // the snapshot is optional; the source has the producer state
 	}
 	if err := vfs.WriteFile(f.fs, f.dir+"/"+offsetFile(base, suffixSnapshot), b, true); err != nil {
 		return f.fail("writing a producer snapshot", err)
@@ -208,8 +210,8 @@ func (c *Copy) catchUp(now, limit int64) (copied int64, err error) {
 	return copied, nil
 }
 
-// copyBatches copies a run of batches from one segment. It returns 0 if the future log has caught up. futureErr
-// distinguishes errors of the future log from errors of the source.
+// copyBatches copies consecutive batches from one segment. It returns 0 if the future log has caught up. Errors of the
+// future log are kept in futureErr, so that withView doesn't treat them as errors of the source.
 func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 	f, l := c.future.Load(), c.source
 	if at := c.truncation.Swap(math.MaxInt64); at < f.LogEndOffset() {
@@ -255,8 +257,8 @@ func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 	return n, errors.Join(err, futureErr)
 }
 
-// matchLogStart deletes the future log's segments below base, the first offset of the segment with the source's log
-// start.
+// matchLogStart deletes the future log's segments below base, which is the base offset of the segment that holds the
+// source's log start offset.
 func (c *Copy) matchLogStart(now, base int64) error {
 	f := c.future.Load()
 	switch fv := f.view.Load(); {
@@ -272,8 +274,8 @@ func (c *Copy) matchLogStart(now, base int64) error {
 	return nil
 }
 
-// readSegment reads about limit bytes of batches, from the one that contains offset next, or else the first after it.
-// It returns nothing if s has no such batch.
+// readSegment reads about limit bytes of batches, starting with the first batch that ends at or after the offset next.
+// It returns nil if s has no such batch.
 func (c *Copy) readSegment(s *segment, size, next, limit int64) ([]byte, error) {
 	if size == 0 {
 		return nil, nil

@@ -7,15 +7,15 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// maxSwapBytes is how many bytes may remain to be copied while the source is locked and appends are blocked.
+// maxSwapBytes is the maximum number of bytes to copy while the source is locked and appends are blocked.
 const maxSwapBytes = 1 << 20
 
-// Finish takes all locks of the source and copies the rest. If the future log has then caught up, it calls swap and
-// returns its error. busy means that the source is being compacted.
+// Finish takes all locks of the source and copies the remaining batches. If the future log has then caught up, Finish
+// calls swap and returns its error. busy is true if nothing was done because the source is being compacted.
 func (c *Copy) Finish(now int64, swap func(Swap) error) (busy bool, err error) {
 	l := c.source
 	if !l.cleanMu.TryLock() {
-		return true, nil // a compaction that began before the copy
+		return true, nil // a compaction that started before the move is still running
 	}
 	defer l.cleanMu.Unlock()
 	l.startMu.Lock()
@@ -34,15 +34,15 @@ func (c *Copy) Finish(now int64, swap func(Swap) error) (busy bool, err error) {
 	return false, swap(Swap{c, now})
 }
 
-// Swap is a Copy that has all records of its source, while the source is locked. It is valid during Finish.
+// Swap is a Copy that has caught up and whose source is locked. It is only valid during the call to Finish.
 type Swap struct {
 	copy      *Copy
 	nowMillis int64
 }
 
-// SwitchTo makes the future log's directory durable, including all of the source's state and the file FileMoveMark.
-// It then calls rename, which must durably save the offsets and rename the directory to name. From then on the source
-// uses the new directory. After an error, the source is unchanged.
+// SwitchTo writes the source's remaining state and FileMoveMark to the future log's directory, and makes the directory
+// durable. It then calls rename, which must durably save the offsets and rename the directory to name. From then on the
+// source uses the new directory. After an error, the source is unchanged.
 func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 	c := s.copy
 	if err := c.complete(s.nowMillis); err != nil {
@@ -64,8 +64,8 @@ func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 	return nil
 }
 
-// Unmark removes FileMoveMark after SwitchTo, once no crash can bring the old directory back. An error is treated
-// like any other write error of the log.
+// Unmark removes FileMoveMark. It must be called after SwitchTo, once the removal of the old directory is durable. A
+// failure is handled like any other write error of the log.
 func (s Swap) Unmark() {
 	l := s.copy.source
 	if err := l.fs.Remove(l.dir + "/" + moveMark); err != nil {
@@ -113,7 +113,7 @@ func (c *Copy) complete(now int64) error {
 }
 
 // copyTxnIndexes copies the source's transaction index entries into the future log's segments. The future log can't
-// derive all of them: some transactions began before its first segment.
+// derive all entries from its batches, because some transactions started before its first segment.
 func (c *Copy) copyTxnIndexes(v *view) error {
 	l, f := c.source, c.future.Load()
 	f.mu.Lock()

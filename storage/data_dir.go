@@ -14,7 +14,7 @@ type DataDir struct {
 	files *FileCache
 	// bytes tracks the total size of the logs' files.
 	bytes *atomic.Int64
-	// failed is called with errors for which DiskFailed is true, while any lock of a log may be held.
+	// failed is called with errors for which DiskFailed is true. The caller may hold any of a log's locks.
 	failed func(cause error)
 	// lastConfig is the latest configuration that a log was opened with.
 	lastConfig atomic.Pointer[LogConfig]
@@ -27,12 +27,13 @@ type DataDir struct {
 	err    error // error of the first failed sync; a retry could succeed without having written anything
 }
 
-// NewDataDir returns the Home of the logs in dir. Several Homes may share the same file cache and byte counter.
+// NewDataDir returns the shared state for the logs in dir. Several data directories may share the same file cache and
+// byte counter.
 func NewDataDir(fsys vfs.FS, dir string, files *FileCache, bytes *atomic.Int64, failed func(cause error)) *DataDir {
 	return &DataDir{fs: fsys, dir: dir, files: files, bytes: bytes, failed: failed}
 }
 
-// standaloneDataDir returns a Home for a single log.
+// standaloneDataDir returns a DataDir for a single log.
 func standaloneDataDir(fsys vfs.FS, dir string) *DataDir {
 	return NewDataDir(fsys, dir, NewFileCache(maxOpenSegments, maxOpenSegments), new(atomic.Int64), func(error) {})
 }
@@ -47,10 +48,11 @@ func (h *DataDir) sharedConfig(cfg LogConfig) *LogConfig {
 	return &c
 }
 
-// changed is called after a directory was created. It returns the change's number, to be passed to sync.
+// changed must be called after a subdirectory was created. It returns a sequence number to pass to sync.
 func (h *DataDir) changed() int64 { return h.changes.Add(1) }
 
-// sync makes the change with that number durable, unless it already is. One sync covers all earlier changes.
+// sync makes the change with the given sequence number durable, unless it already is. One sync covers all earlier
+// changes.
 func (h *DataDir) sync(change int64) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -2,7 +2,7 @@ package storage
 
 import "os"
 
-// DiskBytes returns the size of the log's files: batches, indexes, and deleted files that aren't removed yet.
+// DiskBytes returns the total size of the log's files, including indexes and deleted segments that are still on disk.
 func (l *Log) DiskBytes() int64 {
 	v := l.view.Load()
 	n := v.closed + v.size + l.pendingDeletionBytes.Load()

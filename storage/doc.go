@@ -1,6 +1,6 @@
-// Package storage implements Log, the segmented log of one partition. Package dirs, above it, owns the data directories
-// and opens the logs in them. A log accesses its data directory only through a Home, which it shares with the other
-// logs there, and a Checkpointer, which persists its Offsets.
+// Package storage implements Log, the segmented log of one partition. Package dirs owns the data directories and opens
+// the logs in them. A log accesses its data directory only through a DataDir, which it shares with the other logs
+// there, and a Checkpointer, which persists its Offsets.
 //
 // # Files
 //
@@ -22,7 +22,7 @@
 //	            Kafka writes one entry for each producer, its last batch. kbroker writes up to five, one for each batch
 //	            that is cached to detect duplicates, oldest first: Kafka reads the last entry, kbroker reads all
 //	.deleted    appended to one of the names above: no longer part of the log, removed after file.delete.delay.ms
-//	.cleaned    appended to one of the first four: output of an unfinished compaction, removed at the next start
+//	.cleaned    appended to one of the first four: output of an unfinished compaction, removed at the next startup
 //	.swap       appended to one of the first four: output of a compaction that is replacing the old segments. It is valid
 //	            once the .log has this suffix
 //
@@ -30,15 +30,15 @@
 //
 // # Ownership and locks
 //
-// The .log files are the source of truth. Everything else is derived from them, and rebuilt where it is missing, short
-// or wrong. There are two exceptions: a log start that DeleteRecords moved is only in its checkpoint, and a missing
-// .txnindex looks the same as a segment without aborted transactions.
+// The .log files are the source of truth. All other files are derived from them, and are rebuilt if they are missing,
+// truncated or invalid. There are two exceptions: a log start offset that DeleteRecords advanced is stored only in its
+// checkpoint, and a missing .txnindex can't be distinguished from a segment without aborted transactions.
 //
-// A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu orders appends and all
-// other changes to the log. The mutex syncMu, which is taken before mu, orders syncs and truncations. A Sync holds only
-// syncMu during its fsync, so appends continue. A truncation holds both: the truncation has to be durable before
-// anything is appended. Readers load an immutable view and take no lock; they only wait for a truncation that removes
-// what they read.
+// A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu serializes appends and all
+// other changes to the log. The mutex syncMu, which is taken before mu, serializes syncs and truncations. A Sync holds
+// only syncMu during its fsync, so appends continue. A truncation holds both, because it must be durable before
+// anything is appended. Readers load an immutable view and take no lock; they only wait for a concurrent truncation of
+// the data that they read.
 //
 // Open files are reference-counted: if a segment is deleted while it is being read, its last reader closes the files.
 // Files are opened on demand, and their number is bounded across all logs, so an idle partition costs a few kilobytes
@@ -48,78 +48,77 @@
 //
 // Everything that can fail happens before the batch is written: validating it, rolling the segment, reserving memory
 // for index entries. A single write follows, and no later step can fail. The active segment's latest index entries are
-// kept in memory, a few hundred at most, and written together.
+// kept in memory, a few hundred at most, and are written in bulk.
 //
-// The first failed write or sync stops the log permanently (ErrStorage): the data may or may not be on disk, and only
-// the next start, which reads it again, can tell. A lack of space is different. An exhausted memory budget
-// (ErrMemoryBudget), a full disk or an exceeded quota (ErrNoSpace) doesn't stop the log and leaves nothing of the batch
-// behind. The bytes of a partial write are truncated, durably, before the next append; until that succeeds, appends
-// fail.
+// The first failed write or sync takes the log offline until the next startup (ErrStorage), because only log recovery
+// can determine whether the data reached the disk. A lack of space is different. An exhausted memory budget
+// (ErrMemoryBudget), a full disk or an exceeded quota (ErrNoSpace) leaves the log online and unchanged. The bytes of a
+// partial write are truncated, durably, before the next append; until that succeeds, appends fail.
 //
 // Some file systems, such as NFS, report a lack of space only when a file is synced. They may then have discarded the
-// unwritten data, so nothing is appended until all of it has been read, checked, written again and synced. Any other
+// unwritten data, so the log rejects appends until that data has been reread, verified, rewritten and synced. Any other
 // failed sync is fatal, and so is a truncation that failed halfway.
 //
-// After an append, the file system has to store the file's new size, too: a sync then costs a second write, and often a
-// commit of the journal. So a log that is synced after each small append writes zeros past its end, some 64 KiB at a
-// time, and the next few hundred syncs write only records (see ahead). The zeros are truncated, durably, before the
-// next segment begins and when the log is closed. So only the last segment can have trailing zeros, and only after a
-// crash; recovery truncates them without a warning.
+// Syncing a file that has grown also writes its new size, which costs a second write and often a journal commit. A log
+// that is synced after each small append therefore pads its active segment with zeros, about 64 KiB at a time, so that
+// the next few hundred syncs write only records (see zeroPadding). The padding is durably truncated when the segment is
+// rolled or the log is closed. At startup, only the last segment can have padding, and only after a crash; recovery
+// truncates it without a warning.
 //
-// # The log start
+// # The log start offset
 //
-// Only TruncateTo and Reset move the log start back. A crash never does, because a new log start is durable before any
-// reader sees it:
+// Only TruncateTo and Reset lower the log start offset. A crash never does, because a new log start offset is durable
+// before any reader sees it:
 //
 //   - Retention renames the segments' files to .deleted, oldest first, and syncs the directory. Only then do the
 //     segments leave the log's view. In between, readers find the files under either name.
 //   - DeleteRecords writes log-start-offset-checkpoint first. The offset stays in that file until the names of the
-//     segments in the directory durably imply the same log start.
+//     segments in the directory durably imply the same offset.
 //
-// The first leader epoch moves up with the log start, except in a tiered log: its start is only the local one, and it
-// keeps the epochs of remote records (tiering.go). The mutex startMu orders all changes of the log start, and is taken
-// before syncMu and mu.
+// The leader epochs are trimmed to the log start offset. The exception is a tiered log, whose log start offset is the
+// local one: it keeps the epochs of its remote records (tiering.go). The mutex startMu serializes all changes of the
+// log start offset, and is taken before syncMu and mu.
 //
 // # Startup
 //
-// After a clean stop, a log reads its directory listing, the leader epochs, the last producer snapshot, and in the
+// After a clean shutdown, a log reads its directory listing, the leader epochs, the last producer snapshot, and in the
 // active segment the last index entry and the few batch headers after it.
 //
 // After a crash, it reads all batches after the recovery point and verifies their checksums, starting at the last
-// indexed batch before that point. The log ends at the first bad batch; a warning reports whether that one is torn (the
-// file ends within it), zeroed or invalid. Segments after a bad batch or after a gap are removed, so what is left is a
-// prefix of the log. Snapshots, index entries and aborted transactions from after the recovery point aren't trusted but
-// rebuilt. If the log doesn't begin at offset 0, its directory is synced: readers will see a log start that follows
-// from the segments missing there, so these must not come back.
+// indexed batch before that point. The log is truncated at the first bad batch; a warning reports whether that batch is
+// torn (the file ends within it), zeroed or invalid. Segments after a bad batch or after a gap are removed, so a prefix
+// of the log remains. Snapshots, index entries and aborted transactions from after the recovery point are rebuilt. If
+// the log doesn't start at offset 0, its directory is synced. Readers will see the first remaining segment as the log
+// start offset, so deleted segments must not reappear after another crash.
 //
 // The segment that holds the recovery point may be truncated below that point if its last durable batches are corrupt,
 // as Kafka does. Earlier segments are never truncated, because everything after them would be lost, too: a startup or a
 // read that finds corruption in them fails with ErrCorruptMessage.
 //
-// The bytes that were read after a crash are written again, in place, before the next sync of their file. A sync of the
-// previous process may have failed, and operating systems then treat data as written that never reached the disk.
+// The bytes that recovery has read are rewritten in place before the next sync of their file. A sync by the previous
+// process may have failed, in which case the kernel considers pages clean that never reached the disk.
 //
 // A sync makes leader epochs and transaction indexes durable before it advances the recovery point, so they are
-// complete up to that point. A leader epoch without records needn't be durable, because the next leader assigns it, or
-// a larger one, again. A log without a durable batch has no durable directory either, and is created again if a crash
-// removed it. A standalone broker with one data directory creates the directory only when the first batch is written.
-// In a cluster a directory also shows that the replica hasn't lost its data, so it is created immediately. Shutdown has
-// nothing to do for partitions without writes.
+// complete up to that point. A leader epoch without records needn't be durable, because after a crash the leader
+// assigns the same or a higher epoch again. The directory of a log isn't synced until its first batch is, and is
+// re-created if it is lost in a crash. A standalone broker with one data directory creates the directory only when the
+// first batch is written. In a cluster it is created immediately, because there a missing directory means that the
+// replica has lost its data. Shutdown has nothing to do for partitions without writes.
 //
 // # Moving
 //
 // A Copy copies a log into another directory while appends and reads continue, then switches the log to that directory
-// while holding all its locks; the Log object stays the same. The locks, in the order in which they are taken: cleanMu
-// (no compaction), startMu, syncMu, mu, then those of the Checkpointer. An empty file move-complete marks a directory
-// as a complete copy.
+// while holding all its locks; the Log object stays the same. The locks, in the order in which they are taken: cleanMu,
+// startMu, syncMu, mu, then those of the Checkpointer. An empty file move-complete marks a directory as a complete
+// copy.
 //
 // # Compacting
 //
-// Clean works on closed segments whose records are all stable, below the high watermark and durable. The rest of the
-// log isn't touched, and appends and reads continue. Clean first reads the dirty part, from FirstDirtyOffset on, and
-// puts the latest offset of each key into an OffsetMap of bounded memory. If the map is full, this cleaning ends at
-// that offset and the next one continues there. Then Clean reads all segments below that offset and retains the
-// following, by Kafka's rules (see recordFilter):
+// Clean works on closed segments that are durable and entirely below the last stable offset. The rest of the log isn't
+// touched, and appends and reads continue. Clean first reads the dirty section, from FirstDirtyOffset on, and puts the
+// latest offset of each key into an OffsetMap of bounded memory. If the map is full, this compaction ends at that
+// offset and the next one continues there. Then Clean reads all segments below that offset and retains the following,
+// by Kafka's rules (see recordFilter):
 //
 //   - the latest record of each key
 //   - tombstones, and markers of transactions without records, until the delete horizon stamped into their batch
@@ -131,14 +130,14 @@
 // isn't rewritten.
 //
 // The comment at the top of segment_swap.go explains how a new segment replaces the old ones so that a crash leaves
-// either the new one or the old ones. The last batch of a new segment is that of the old ones, emptied if necessary. So
-// segments follow one another without a gap, and recovery can treat a gap as data loss.
+// either the new one or the old ones. The new segment always ends with the last batch of the old ones, without its
+// records if necessary. There are therefore no gaps between segments, and recovery can treat a gap as data loss.
 //
 // cleaner-offset-checkpoint holds the offset up to which each log is clean. That offset is lowered, durably, before a
-// truncation. Truncating, moving or closing the log aborts a cleaning before its next read or write. Segments that
-// retention deletes in the meantime are skipped if possible; if not, the cleaning is aborted.
+// truncation. Truncating, moving or closing the log aborts a compaction before its next read or write. Segments that
+// retention deletes in the meantime are skipped if possible; if not, the compaction is aborted.
 //
 // # Not supported
 //
-// Magic 0 and 1.
+// Message formats v0 and v1 (magic 0 and 1).
 package storage

@@ -1,8 +1,7 @@
 package storage
 
-// ClosedSegment returns the largest timestamp of the i-th oldest segment, counting from 0, and its size in bytes,
-// indexes included. ok is false if there is no such segment, if it is the active one, or if it isn't entirely below the
-// high watermark.
+// ClosedSegment returns the largest timestamp and the size in bytes, including indexes, of segment i, where 0 is the
+// oldest. ok is false if the segment doesn't exist, is the active segment, or isn't entirely below the high watermark.
 func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int64, ok bool, err error) {
 	v := l.view.Load()
 	if i >= len(v.segments)-1 || v.endOf(i) > highWatermark {
@@ -37,7 +36,7 @@ func (l *Log) DropOldest(now, highWatermark int64, n int) (segments int, bytes i
 }
 
 // RollActive rolls the active segment if it has at least minBytes, so that it can be deleted later. It reports whether
-// it did.
+// the segment was rolled.
 func (l *Log) RollActive(now, minBytes int64) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

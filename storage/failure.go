@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Err returns the first I/O error, or nil if there is none. After such an error the log can only be read. A lack of
-// space doesn't count.
+// Err returns the I/O error that took the log offline, or nil. An offline log can still be read, but not written. A
+// lack of space doesn't take a log offline.
 func (l *Log) Err() error {
 	if p := l.failure.Load(); p != nil {
 		return *p
@@ -19,8 +19,8 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// DiskFailed reports whether an error means that the disk has failed. That excludes a lack of space, memory or file
-// descriptors, a file that another program has open, corrupt data that was read without an error, and a closed log.
+// DiskFailed reports whether err indicates a disk failure. The following don't: a lack of space, memory or file
+// descriptors, a file that another program has open, corrupt data that was read without an I/O error, and a closed log.
 func DiskFailed(err error) bool {
 	return err != nil && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
 		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) &&
@@ -29,8 +29,8 @@ func DiskFailed(err error) bool {
 		!errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE)
 }
 
-// fail returns the error to report for a failed operation, and stops the log. If there was no space, the log continues;
-// the operation must then have changed nothing.
+// fail takes the log offline after a failed operation, and returns the error to report. If the cause was a lack of
+// space, the log stays online; the failed operation must then have left it unchanged.
 func (l *Log) fail(op string, err error) error {
 	switch {
 	case errors.Is(err, ErrNoSpace):
@@ -43,10 +43,10 @@ func (l *Log) fail(op string, err error) error {
 	return l.failStop(op, err)
 }
 
-// Stop makes the log fail with err, because its data directory has failed. It takes no lock and calls no callback.
+// Stop takes the log offline with err, because its data directory has failed. It takes no lock and calls no callback.
 func (l *Log) Stop(err error) { l.failure.CompareAndSwap(nil, &err) }
 
-// failStop stops the log, and returns the error to report.
+// failStop takes the log offline whatever the cause, and returns the error to report.
 func (l *Log) failStop(op string, err error) error {
 	wrapped := fmt.Errorf("%w: %v: %s: %w", ErrStorage, l.tp, op, err)
 	if l.failure.CompareAndSwap(nil, &wrapped) {
@@ -59,7 +59,7 @@ func (l *Log) failStop(op string, err error) error {
 	return wrapped
 }
 
-// writable returns an error if the log is closed or has stopped. The caller holds mu.
+// writable returns an error if the log is closed or offline. The caller holds mu.
 func (l *Log) writable() error {
 	held.Check(&l.mu)
 	if l.closed {
@@ -68,10 +68,10 @@ func (l *Log) writable() error {
 	return l.Err()
 }
 
-// repairBeforeAppend must be called before each append. It creates the directory of a new log, retries a sync that ran
-// out of space, and truncates the bytes that a failed append left after the log end. While that fails, nothing is
-// appended, and each append retries it. It doesn't run concurrently with a sync, because the operating system would
-// report a lack of space to only one of them. The caller holds mu.
+// repairBeforeAppend must be called before each append, which may proceed only if it succeeds. It creates the directory
+// of a new log, retries a sync that ran out of space, and truncates the bytes that a failed append left after the log
+// end. It doesn't run concurrently with a sync, because the operating system would report a lack of space to only one
+// of the two. The caller holds mu.
 func (l *Log) repairBeforeAppend() error {
 	held.Check(&l.mu)
 	if err := l.createDir(); err != nil {
@@ -93,8 +93,8 @@ func (l *Log) repairBeforeAppend() error {
 	return l.truncateFailedAppend()
 }
 
-// truncateFailedAppend durably truncates what a failed append left after the log's end: otherwise a crash could leave
-// it after the next batch. The caller holds syncMu and mu.
+// truncateFailedAppend durably truncates the bytes that a failed append left after the log end. Otherwise they could
+// reappear after the next batch following a crash. The caller holds syncMu and mu.
 func (l *Log) truncateFailedAppend() error {
 	if !l.needsTruncation {
 		return nil

@@ -2,26 +2,26 @@ package storage
 
 import "sync"
 
-// FileCache limits how many segments keep their files open while they are unused. Segments with unsynced bytes, such as
-// active ones that were written to, keep their files open longer. Closing them is safe: a sync opens the file again,
-// and the system then still reports writes that failed in the meantime. The cache uses the clock (second chance)
-// eviction algorithm.
+// FileCache limits the number of idle segments that keep their files open, using the clock (second chance) eviction
+// algorithm. Segments with unsynced bytes are evicted last. Closing their files is still safe: a later sync reopens the
+// file, and the operating system then reports any write that failed in the meantime.
 type FileCache struct {
-	// At softLimit open segments, the cache closes those without unsynced bytes. At hardLimit, it closes any unused ones.
+	// At softLimit open segments, the cache evicts segments without unsynced bytes. At hardLimit, it evicts any idle
+	// segment.
 	softLimit, hardLimit int
 	mu                   sync.Mutex
 	open                 []*segment
 	hand                 int
-	// skipEvictions is the number of opens to skip before the next eviction search, because the last search found no file without
+	// skipEvictions is the number of opens that skip the eviction search, because the last search found only files with
 	// unsynced bytes.
 	skipEvictions int
 }
 
 const (
-	// maxOpenSegments is how many segments a log that was opened without a Home keeps open.
+	// maxOpenSegments is the limit of open segments for a log that was opened without a DataDir.
 	maxOpenSegments = 64
 	noSlot          = -1
-	// maxEvictionSteps limits the search for a file to close: thousands may have unsynced bytes.
+	// maxEvictionSteps bounds the search for a file to close, because thousands of files may have unsynced bytes.
 	maxEvictionSteps = 256
 	// evictionBackoff is the number of opens that skip the eviction search after a search found nothing to close.
 	evictionBackoff = 64
@@ -29,16 +29,16 @@ const (
 	releaseBatchSize = 256
 )
 
-// NewFileCache returns a cache that closes synced files once limit files are open, and also unsynced ones once most
-// files are open.
+// NewFileCache returns a cache that closes synced files once softLimit files are open, and unsynced files too once
+// hardLimit files are open.
 func NewFileCache(softLimit, hardLimit int) *FileCache {
 	return &FileCache{softLimit: softLimit, hardLimit: max(softLimit, hardLimit)}
 }
 
 // add registers a segment that was just opened, and closes others if too many are open. If all are in use, the limit is
-// exceeded. descriptor is the new file's descriptor number. Since a new file gets the lowest free number, the process
-// has at least that many files and connections open. If it is at or above hardLimit, add closes two files for each new
-// one, to leave descriptors for the rest of the process.
+// exceeded. descriptor is the new file's descriptor number. Because the operating system assigns the lowest free
+// number, the process has at least that many files and connections open. If descriptor is at least hardLimit, add
+// closes two files for each new one, to free descriptors for the rest of the process.
 func (c *FileCache) add(s *segment, descriptor int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

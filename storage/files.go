@@ -19,8 +19,8 @@ func syncFile(fsys vfs.FS, path string) error {
 	return err
 }
 
-// truncateDurably shortens a file, durably. Otherwise a crash after the next write could leave truncated bytes after
-// the new ones.
+// truncateDurably truncates a file and syncs it. Without the sync, the truncated bytes could reappear after the next
+// write following a crash.
 func truncateDurably(f vfs.File, size int64) error {
 	if err := f.Truncate(size); err != nil {
 		return err

@@ -17,10 +17,11 @@ import (
 
 // This file exports what tools need to read the files of a log without opening it.
 
-// FileKind is the kind of a file in a partition's directory. Package dirs adds those of a data directory.
+// FileKind is the type of a file in a partition directory. Package dirs defines the types of the files in a data
+// directory.
 type FileKind string
 
-// The kinds of files. The kinds of a segment's files equal their file name extensions.
+// File types. For a segment's files, the value is the file name extension.
 const (
 	FileLog               FileKind = "log"
 	FileIndex             FileKind = "index"
@@ -29,7 +30,7 @@ const (
 	FileSnapshot          FileKind = "snapshot"
 	FileLeaderEpochs      FileKind = leaderEpochFile
 	FilePartitionMetadata FileKind = partitionMetadataFile
-	// FileMoveMark is an empty file. It marks the complete copy of a partition that moves to another data directory.
+	// FileMoveMark is an empty file that marks a future replica as complete.
 	FileMoveMark FileKind = moveMark
 )
 
@@ -38,13 +39,13 @@ type FileName struct {
 	Kind FileKind
 	// Base is the offset at the beginning of the name, or -1 if the name has none.
 	Base int64
-	// Leftover is the extension of a file that isn't in use: .deleted, .cleaned, .swap or .tmp. It is empty for other
-	// files.
+	// Leftover is the extension that marks a temporary or deleted file: .deleted, .cleaned, .swap or .tmp. It is empty for
+	// other files.
 	Leftover string
 }
 
-// ParseFileName parses a file's name. It returns false if the name isn't that of a log file, but sets Leftover even
-// then.
+// ParseFileName parses the name of a file in a partition directory. It returns false for an unknown name, but still
+// sets Leftover.
 func ParseFileName(name string) (FileName, bool) {
 	n := FileName{Base: -1}
 	for _, suffix := range []string{suffixDeleted, suffixCleaned, suffixSwap, suffixTemp} {
@@ -76,10 +77,10 @@ func SegmentFileName(base int64, kind FileKind) string { return offsetFile(base,
 
 // Batches iterates over the batch headers of a .log file:
 //
-//	for b.Next() { b.Position(), b.Header() }
-//	b.Err() // nil at the end, else why there is no whole batch at b.Position()
+// \tfor b.Next() { b.Position(), b.Header() }
+// \tb.Err() // nil at the end; otherwise there is no complete batch at b.Position()
 //
-// Its memory is bounded, even if the file is corrupt.
+// Its memory use is bounded, even if the file is corrupt.
 type Batches struct {
 	w   walker
 	buf []byte
@@ -154,8 +155,8 @@ func DecodeTxnIndexEntry(b []byte) (t AbortedTxn, version int16) {
 	}, int16(be.Uint16(b))
 }
 
-// ProducerSnapshotEntry is one entry of a producer snapshot. A producer has one for each of its cached batches, oldest
-// first. The fields that describe the producer and not the batch are only valid in its last entry.
+// ProducerSnapshotEntry is one entry of a producer snapshot. A producer has one entry for each of its cached batches,
+// oldest first. The per-producer fields are only valid in its last entry.
 type ProducerSnapshotEntry struct {
 	ProducerID       int64
 	ProducerEpoch    int16
@@ -184,7 +185,7 @@ func decodeSnapshotEntry(b []byte) ProducerSnapshotEntry {
 // snapshotBlock is how many snapshot entries are read at a time.
 const snapshotBlock = 1024
 
-// checkSnapshot verifies a snapshot's header, size and checksum. It reads the file in blocks, so its memory doesn't
+// checkSnapshot verifies a snapshot's header, size and checksum. It reads the file in blocks, so its memory use doesn't
 // depend on the file's size.
 func checkSnapshot(f vfs.File) (entries int64, err error) {
 	size, err := f.Size()
@@ -223,7 +224,7 @@ func checkSnapshot(f vfs.File) (entries int64, err error) {
 	return n, nil
 }
 
-// ReadProducerSnapshot verifies a snapshot and then calls fn for each entry, in order. Its memory is bounded.
+// ReadProducerSnapshot verifies a snapshot and then calls fn for each entry, in order. Its memory use is bounded.
 func ReadProducerSnapshot(f vfs.File, fn func(e ProducerSnapshotEntry) error) error {
 	n, err := checkSnapshot(f)
 	if err != nil {
@@ -260,11 +261,11 @@ func readSnapshotFile(fsys vfs.FS, path string) ([]byte, error) {
 	return b, vfs.ReadFull(f, b, 0)
 }
 
-// ErrBadCheckpoint means that one of the small text files of a log or a data directory can't be parsed.
+// ErrBadCheckpoint means that a checkpoint file or another small text file in a data directory can't be parsed.
 var ErrBadCheckpoint = errors.New("malformed checkpoint file")
 
-// CheckpointLines returns the entries of a checkpoint file. Its first line is the version, 0, the second the number
-// of entries; then each entry has a line.
+// CheckpointLines returns the entries of a checkpoint file. The file's first line is the version (0), and the second is
+// the number of entries. One line per entry follows.
 func CheckpointLines(b []byte, limit int) ([][]byte, error) {
 	if len(b) == 0 || b[len(b)-1] != '\n' {
 		return nil, fmt.Errorf("%w: missing final newline", ErrBadCheckpoint)
@@ -280,8 +281,8 @@ func CheckpointLines(b []byte, limit int) ([][]byte, error) {
 	return lines[2:], nil
 }
 
-// EpochStart is one line of a leader epoch checkpoint: the records from StartOffset on, up to the next line's, have
-// that epoch.
+// EpochStart is one entry of a leader epoch checkpoint. The epoch covers the offsets from StartOffset up to the next
+// entry's StartOffset.
 type EpochStart struct {
 	Epoch       int32
 	StartOffset int64
@@ -309,19 +310,18 @@ func ParseLeaderEpochs(b []byte) ([]EpochStart, error) {
 	return entries, nil
 }
 
-// Truncation describes what recovery removed at the end of a log: either the end of one segment, or all segments after
-// it.
+// Truncation describes one removal during log recovery: either the tail of a segment, or all segments after a segment.
 type Truncation struct {
-	// Segment is the base offset of the last segment that is left, Position the length of its .log file in bytes, and
-	// Offset the log end offset after the truncation.
+	// Segment is the base offset of the last remaining segment, Position is the size of its .log file in bytes, and Offset
+	// is the log end offset after the truncation.
 	Segment, Position, Offset int64
 	// Bytes is the number of bytes that were truncated from that segment. Segments is the number of later segments that
 	// were removed.
 	Bytes    int64
 	Segments int
-	// Cause is why the end of the segment was truncated; nil if later segments were removed.
+	// Cause is the reason for truncating the segment. It is nil if whole segments were removed.
 	Cause error
-	// Padding means that only the preallocated zeros after the log end were truncated.
+	// Padding is true if only the zero padding after the log end was truncated.
 	Padding bool
 }
 
@@ -331,8 +331,8 @@ type Opened struct {
 	Segments                     int
 }
 
-// TryOpen opens a log as OpenLog does, recovery included, and closes it without writing anything more. With a
-// vfs.Overlay as file system it shows what startup would do, without changing any file.
+// TryOpen opens and recovers a log like OpenLog, and then closes it without further writes. On a vfs.Overlay, it
+// simulates startup without changing any file.
 func TryOpen(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (Opened, error) {
 	if _, err := fsys.Stat(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Opened{}, err

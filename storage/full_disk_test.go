@@ -42,7 +42,7 @@ func fullAt(n int64, lasts int64, part int, code error) vfs.Fault {
 	}
 }
 
-// untilRoom calls do until it doesn't fail for lack of room. It returns the last call's error, and the number of
+// untilSpace calls do until it doesn't fail for lack of room. It returns the last call's error, and the number of
 // calls that found no room.
 func untilSpace(do func() error) (err error, rejected int) {
 	for rejected = 0; ; rejected++ {

@@ -22,7 +22,7 @@ type damage struct {
 	at uint16
 }
 
-// parseDamage decodes up to eight changes of four bytes each.
+// parseCorruption decodes up to eight changes of four bytes each.
 func parseCorruption(b []byte) []damage {
 	var list []damage
 	for ; len(b) >= 4 && len(list) < 8; b = b[4:] {
@@ -137,7 +137,7 @@ func goodPrefix(t testing.TB, fsys vfs.FS, dir string) []batch.Header {
 	return kept
 }
 
-// checkDamagedFolder damages a copy of a directory, opens the log, and compares its batches with goodPrefix. Then
+// checkCorruptDir damages a copy of a directory, opens the log, and compares its batches with goodPrefix. Then
 // appending to the log, closing it and opening it again must succeed.
 func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoint int64, clean bool) {
 	const dir = "/data/t-0"

@@ -16,20 +16,21 @@ const (
 	offsetEntrySize = 8
 	timeEntrySize   = 12
 
-	// maxIndexTail is how many entries of an index the active segment keeps in memory before they are written.
+	// maxIndexTail is the number of index entries that the active segment buffers in memory before writing them.
 	maxIndexTail = 128
-	// indexBlock is about how many bytes of an index file a search reads at a time.
+	// indexBlock is the approximate number of bytes that an index search reads at a time.
 	indexBlock = 4096
 )
 
 // errIndexCorrupt means that an index doesn't match its .log file. The index is then rebuilt from the .log.
 var errIndexCorrupt = errors.New("index doesn't match the log")
 
-// offsetEntry means that the batch whose last offset is base+rel begins at position pos of the .log file.
+// offsetEntry is an offset index entry: the batch whose last offset is base+rel starts at position pos of the .log
+// file.
 type offsetEntry struct{ rel, pos int32 }
 
-// timeEntry means that timestamp is the largest one up to the batch whose last offset is base+rel, and that this batch
-// has it.
+// timeEntry is a time index entry: timestamp is the largest timestamp so far, and it is in the batch whose last offset
+// is base+rel.
 type timeEntry struct {
 	timestamp int64
 	rel       int32
@@ -57,9 +58,9 @@ func (x *segmentIndex) written() *segmentIndex {
 var indexBlocks = sync.Pool{
 	New: func() any { return new([indexBlock / offsetEntrySize / 3 * 3 * offsetEntrySize]byte) }}
 
-// searchFile finds the last of n entries in a file for which ok returns true, by binary search: ok must be true for
-// the first entries up to some point, and false from there on. Each entry has size bytes. It returns the entry's
-// index, or -1 if ok is true for none, and copies the entry to out.
+// searchFile binary-searches a file of n entries of size bytes each for the last entry for which ok returns true. ok
+// must be true for a prefix of the entries, and false for the rest. searchFile copies the entry to out and returns its
+// index, or -1 if there is no such entry.
 func searchFile(f vfs.File, n, size int, out []byte, ok func(entry []byte) bool) (int, error) {
 	lo, hi := 0, n // ok is true for all entries below lo, and false from hi on
 	perBlock := indexBlock / size / 2
@@ -117,8 +118,8 @@ func appendTimeEntries(dst []byte, entries []timeEntry) []byte {
 	return dst
 }
 
-// floorOffset returns the last offset entry for which ok returns true. ok must be true for the first entries up to
-// some point, and false from there on.
+// floorOffset returns the last offset index entry for which ok returns true. ok must be true for a prefix of the
+// entries, and false for the rest.
 func (s *segment) floorOffset(h *handle, x *segmentIndex, ok func(offsetEntry) bool) (offsetEntry, bool, error) {
 	if len(x.offTail) > 0 && ok(x.offTail[0]) {
 		i := sort.Search(len(x.offTail), func(i int) bool { return !ok(x.offTail[i]) })
@@ -206,12 +207,12 @@ func readIndexFile(fsys vfs.FS, path string, limit int) ([]byte, error) {
 	return b, err
 }
 
-// indexSlack is by how many bytes an index file may exceed segment.index.bytes, because the setting may have been
-// lowered since the file was written.
+// indexSlack is the number of bytes by which an index file may exceed segment.index.bytes, because that config may have
+// been lowered since the file was written.
 const indexSlack = 64 << 20
 
-// loadIndex loads the index of a segment that is closed or was left by a clean shutdown. It checks the files without
-// reading them completely, and rebuilds them from the .log if they don't match it.
+// loadIndex loads the index of a closed segment, or of the active segment after a clean shutdown. It sanity-checks the
+// index files, and rebuilds them from the .log file if they don't match it.
 func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	if x := s.index.Load(); x != nil {
 		return x, nil
@@ -228,7 +229,7 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.closeIndexFiles() // appends don't read them, and they aren't read before the index is loaded
+	s.closeIndexFiles() // appends don't need them, and no reader can be using them yet
 	s.index.Store(x)
 	return x, nil
 }
@@ -310,7 +311,7 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	return x.written(), nil
 }
 
-// writeIndexes replaces both index files. The new ones have the entries in x's tails.
+// writeIndexes replaces both index files with x's in-memory entries.
 func (s *segment) writeIndexes(x *segmentIndex) error {
 	if err := vfs.WriteFile(s.log.fs, s.path(suffixIndex), appendOffsetEntries(nil, x.offTail), false); err != nil {
 		return err
@@ -342,7 +343,7 @@ func (b *indexBuilder) add(lastOffset, maxTimestamp int64, pos int32, size int) 
 	b.sinceIndex += size
 }
 
-// addTime adds the largest timestamp to the time index, unless its last entry has that already.
+// addTime adds the largest timestamp to the time index, unless it is already the last entry.
 func (b *indexBuilder) addTime() {
 	if b.maxTime.timestamp == noTimestamp {
 		return
@@ -417,7 +418,7 @@ func (s *segment) flushIndexes(seal bool) error {
 }
 
 // appendToFile writes b at off, which must be the end of the file. It creates the file if necessary. After a failed
-// write it tries to truncate what was written; if that fails, too, the next attempt overwrites it.
+// write, it tries to truncate the partial write. If that also fails, the next attempt overwrites those bytes.
 func appendToFile(fsys vfs.FS, path string, off int64, b []byte) error {
 	f, err := fsys.Open(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {

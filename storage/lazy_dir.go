@@ -17,8 +17,8 @@ func (l *Log) startWithoutDir(now int64) {
 	l.view.Store(&view{segments: []*segment{s}})
 }
 
-// createDir creates the directory of a log that started without one, and the files in it. If that fails, the next call
-// starts over. The caller holds mu.
+// createDir creates the directory and files of a log that was opened without them. If it fails, the next call retries
+// all steps. The caller holds mu.
 func (l *Log) createDir() error {
 	held.Check(&l.mu)
 	if !l.dirMissing.Load() {

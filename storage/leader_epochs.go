@@ -9,25 +9,25 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// epochEntry means that the records from start on, up to the next entry's start, have that leader epoch.
+// epochEntry is a leader epoch and its start offset. The epoch ends at the next entry's start offset.
 type epochEntry struct {
 	epoch int32
 	start int64
 }
 
-// leaderEpochs is the history of a log's leader epochs (KIP-101). Both epochs and offsets increase. Changes are made
-// with the log's mu held and replace the slice; readers load it without a lock. The file is made durable before the
-// recovery point passes an epoch's first record, so any epoch that a crash removes from it is found in the batches that
-// recovery reads.
+// leaderEpochs is a log's leader epoch cache (KIP-101). Both epochs and offsets increase from entry to entry. Writers
+// hold the log's mu and replace the slice; readers load it without a lock. The checkpoint file is synced before the
+// recovery point passes an epoch's first record, so recovery finds any epoch that a crash removed from the file in the
+// batches that it reads.
 type leaderEpochs struct {
 	entries atomic.Pointer[[]epochEntry]
 	path    string
-	// unsaved is true if the entries aren't in the file yet, unsynced if the file has changed since it was last
-	// synced.
+	// unsaved is true if the entries haven't been written to the file. unsynced is true if the file has changed since it
+	// was last synced.
 	unsaved, unsynced bool
-	// idle is true if the only unsaved or unsynced entry is an epoch without records, at the log's end. Every new leader
-	// adds such an entry. It needn't be durable, because the next leader adds it, or a larger one, again. So a log without
-	// writes needs no sync.
+	// idle is true if the only unsaved or unsynced entry is an epoch without records at the log end. Every new leader adds
+	// such an entry. It doesn't have to be durable, because after a crash the leader assigns the same or a higher epoch
+	// again. A log that receives no writes therefore needs no sync.
 	idle bool
 	// stored has the entries that are in the file, or nil if there is no file.
 	stored []epochEntry
@@ -45,8 +45,8 @@ func (c *leaderEpochs) set(entries []epochEntry) {
 	c.unsaved, c.idle = true, false
 }
 
-// moved sets the path of the file after the log has moved to another directory. The new file has all entries,
-// durably.
+// moved sets the file's path after the log has moved to another directory. The file at the new path must already be
+// complete and durable.
 func (c *leaderEpochs) moved(path string) {
 	c.path, c.stored = path, c.load()
 	if c.stored == nil {
@@ -58,7 +58,7 @@ func (c *leaderEpochs) moved(path string) {
 // needsSync reports whether the file has to be made durable before the recovery point may advance.
 func (c *leaderEpochs) needsSync() bool { return (c.unsaved || c.unsynced) && !c.idle }
 
-// assignIdle is like assign, for an epoch without records, which begins at the log's end.
+// assignIdle is like assign, for an epoch without records, which begins at the log end offset.
 func (c *leaderEpochs) assignIdle(epoch int32, end int64) {
 	before, idle, unsynced := c.load(), c.idle, c.unsynced
 	clean := !c.unsaved && !c.unsynced
@@ -98,8 +98,8 @@ func (c *leaderEpochs) read(fsys vfs.FS) error {
 	return nil
 }
 
-// truncateLoaded is like truncateEnd, for entries that were just read from the file. If it drops only an epoch without
-// records at the log's end, the file needn't be written: the next leader adds that epoch, or a larger one, again.
+// truncateLoaded is like truncateEnd, for entries that were just read from the file. If it removes only an epoch
+// without records at the log end, the file doesn't have to be rewritten (see idle).
 func (c *leaderEpochs) truncateLoaded(end int64) {
 	n := len(c.load())
 	c.truncateEnd(end)
@@ -134,7 +134,7 @@ func (c *leaderEpochs) sync(fsys vfs.FS) error {
 		return err
 	}
 	if err := syncFile(fsys, c.path); err != nil {
-		c.unsaved, c.stored = true, nil // the system may have dropped the contents: write them again
+		c.unsaved, c.stored = true, nil // the kernel may have discarded the data, so rewrite the file
 		return vfs.PlainNoSpace(err)
 	}
 	c.unsynced = false
@@ -160,7 +160,7 @@ func (c *leaderEpochs) assign(epoch int32, start int64) bool {
 	return true
 }
 
-// needsAssign reports whether assign has to be called for a batch at the log's end. It allocates nothing.
+// needsAssign reports whether assign has to be called for a batch at the log end offset. It allocates nothing.
 func (c *leaderEpochs) needsAssign(epoch int32) bool {
 	entries := c.load()
 	return len(entries) == 0 || entries[len(entries)-1].epoch != epoch
@@ -178,8 +178,8 @@ func (c *leaderEpochs) truncateEnd(end int64) {
 	}
 }
 
-// truncateIdle removes the epochs without records, which begin at the log's end. The file needn't be written: the next
-// leader adds these epochs, or larger ones, again, and startup ignores them.
+// truncateIdle removes the epochs without records at the log end. The file doesn't have to be rewritten, because
+// startup ignores such epochs (see also idle).
 func (c *leaderEpochs) truncateIdle(end int64) {
 	n := len(c.load())
 	idle := c.idle || !c.unsaved && !c.unsynced
@@ -189,8 +189,8 @@ func (c *leaderEpochs) truncateIdle(end int64) {
 	}
 }
 
-// truncateStart removes the epochs that end before the log start, and moves the start of the first remaining one up
-// to it.
+// truncateStart removes the epochs that end before the log start offset, and advances the start of the first remaining
+// epoch to that offset.
 func (c *leaderEpochs) truncateStart(start int64) {
 	entries := c.load()
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].start > start })

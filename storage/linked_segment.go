@@ -9,9 +9,8 @@ import (
 // copyBuffer is how many bytes are copied at a time.
 const copyBuffer = 1 << 20
 
-// truncateLogFile truncates a segment's .log file to size, durably. If the file has other hard links, because its
-// partition was adopted by linking, truncateLogFile doesn't change it: the segment continues with a copy of the
-// remaining part.
+// truncateLogFile durably truncates a segment's .log file to size. If the file has other hard links, as after kbroker
+// adopt --link, it must not be modified. The file is then replaced by a copy of its first size bytes.
 func (s *segment) truncateLogFile(h *handle, size int64) error {
 	fsys, name := s.log.fs, s.path(suffixLog)
 	shared, err := vfs.HasOtherNames(fsys, name)

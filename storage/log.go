@@ -31,7 +31,7 @@ type Log struct {
 	// dataDir is the data directory that holds dir. It changes with dir.
 	dataDir      atomic.Pointer[DataDir]
 	checkpointer Checkpointer
-	// onTruncation is called for everything that recovery truncates. It may be nil.
+	// onTruncation is called for each truncation during recovery. It may be nil.
 	onTruncation func(Truncation)
 
 	// cfg is replaced as a whole by SetConfig.
@@ -40,9 +40,9 @@ type Log struct {
 	epochs leaderEpochs
 	// durable is the recovery point: everything below this offset is durable.
 	durable atomic.Int64
-	// failure is the first I/O error, after which the log accepts no more writes, or nil if there is none.
+	// failure is the I/O error that took the log offline, or nil.
 	failure atomic.Pointer[error]
-	// highWatermark is the high watermark as SetHighWatermark or a truncation last set it.
+	// highWatermark is set by SetHighWatermark and lowered by truncations.
 	highWatermark atomic.Int64
 	// hasAborted is true if any segment may have a transaction index.
 	hasAborted atomic.Bool
@@ -54,37 +54,38 @@ type Log struct {
 	// canceled is OpenOptions.Canceled while the log is being opened, nil afterwards.
 	canceled func() bool
 
-	// cleanMu is held during a whole compaction, so there is one at a time. It is taken before all other locks.
+	// cleanMu is held for the duration of a compaction, so that only one runs at a time. It is taken before all other
+	// locks.
 	cleanMu sync.Mutex
-	// cleaning holds a channel that is closed when the latest compaction ends, or nil if there is none.
+	// cleaning holds a channel that is closed when the latest compaction ends. It is nil before the first compaction.
 	cleaning atomic.Pointer[chan struct{}]
-	// firstDirty is the offset up to which the log is clean. If it is outside the log, compaction begins at the log
-	// start.
+	// firstDirty is the offset up to which the log is clean. If it is out of range, compaction starts at the log start
+	// offset.
 	firstDirty atomic.Int64
 	// compactionReach is the value of CompactionReach.
 	compactionReach atomic.Int64
-	// truncationSeq is incremented when a truncation starts and ends; it is odd while files that are still in the view are
-	// being removed.
+	// truncationSeq is incremented when a truncation starts and again when it ends. While it is odd, the view may
+	// reference files that are being removed.
 	truncationSeq atomic.Int64
 
-	// startMu orders changes of the log start and removals of segments. It is taken before syncMu and mu, and stays
-	// held while the change is made durable.
+	// startMu serializes changes of the log start offset and segment deletions. It is taken before syncMu and mu, and is
+	// held until the change is durable.
 	startMu sync.Mutex
-	// startFloor is a higher log start that is being made durable and that readers don't see yet, or 0 if there is none.
+	// startFloor is a higher log start offset that is being persisted and isn't visible to readers yet, or 0.
 	startFloor atomic.Int64
-	// startCeiling is a lower log start that is being made durable and that readers don't see yet, or noCeiling.
+	// startCeiling is a lower log start offset that is being persisted and isn't visible to readers yet, or noCeiling.
 	startCeiling atomic.Int64
-	// durableFirstBase is the base offset of the first segment according to the durable names in the directory, or -1 if
-	// unknown. A log start above it is recorded only in log-start-offset-checkpoint.
+	// durableFirstBase is the base offset of the first segment as of the last directory sync, or -1 if unknown. A log
+	// start offset above it is recorded only in log-start-offset-checkpoint.
 	durableFirstBase atomic.Int64
 	// pendingDeletionBytes is the total size of the files in pendingDeletions.
 	pendingDeletionBytes atomic.Int64
-	// syncMu orders syncs and truncations. It is taken before mu, and held during the fsync.
+	// syncMu serializes syncs and truncations. It is taken before mu, and is held during the fsync.
 	syncMu sync.Mutex
-	// mu guards appends and the fields below. In comments, "the append side" means code that holds mu.
+	// mu serializes appends and guards the fields below.
 	mu     sync.Mutex
 	closed bool
-	// needsTruncation is true if a failed append may have left bytes after the log's end that still have to be truncated.
+	// needsTruncation is true if a failed append may have left bytes after the log end that still have to be truncated.
 	needsTruncation bool
 	// nowMillis is the latest time that a caller passed in.
 	nowMillis int64
@@ -93,20 +94,20 @@ type Log struct {
 	dirUnsynced bool
 	// dirMissing means that the partition's directory doesn't exist yet. Changed with mu held.
 	dirMissing atomic.Bool
-	// dirCreatedChange is the number of the change in the data directory that created the log's directory, to be passed to
-	// Home.sync, or 0 if the directory is already durable.
+	// dirCreatedChange is the sequence number of the creation of the log's directory, to be passed to DataDir.sync. It is
+	// 0 once the directory is durable.
 	dirCreatedChange int64
 	// views, maxTimes and indexes are slab allocators for the values that each append publishes.
 	views    slab[view]
 	maxTimes slab[timeEntry]
 	indexes  slab[segmentIndex]
-	// pendingDeletions are segments that have left the log and whose files are still to be removed.
+	// pendingDeletions are deleted segments whose files are still on disk.
 	pendingDeletions []pendingDeletion
 }
 
 type pendingDeletion struct {
-	handle *handle  // its open files, which readers may still use, or nil if none were open
-	files  []string // their current paths
+	handle *handle  // the segment's open files, which readers may still be using; nil if none were open
+	files  []string // the current paths of the files
 	bytes  int64
 	// dueMillis is the earliest time at which the files may be removed.
 	dueMillis int64
@@ -154,17 +155,17 @@ type TopicID = [16]byte
 // OpenOptions are the options of OpenLog.
 type OpenOptions struct {
 	NowMillis int64
-	// CleanShutdown is true if the log was closed properly, so it can be opened without recovery.
+	// CleanShutdown is true if the log was closed cleanly, so it can be opened without recovery.
 	CleanShutdown bool
 	// RecoveryPoint is the offset up to which the log is known to be durable, or -1 if unknown. LogStart is the log start
 	// offset from its checkpoint.
 	RecoveryPoint, LogStart int64
-	// Gaps allows gaps between segments after the recovery point. Kafka leaves them, because it compacts segments
-	// before it knows them to be durable.
+	// Gaps allows offset gaps between segments after the recovery point. Kafka's logs can have them, because Kafka may
+	// compact segments that haven't been flushed.
 	Gaps bool
 	// ProducerExpiryMillis is producer.id.expiration.ms; 0 means the default.
 	ProducerExpiryMillis int64
-	// MaxProducers is how many idle producers are retained for that long; 0 means the default.
+	// MaxProducers is the number of idle producers above which some are evicted before they expire; 0 means the default.
 	MaxProducers int
 	// FirstDirty is the offset up to which the log is clean, or 0 if unknown.
 	FirstDirty int64
@@ -179,10 +180,10 @@ type OpenOptions struct {
 	Checkpointer Checkpointer
 	Logger       *slog.Logger
 
-	// Canceled is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
-	// OpenLog returns ErrClosed and leaves the files as a crash at that moment would. It may be nil.
+	// Canceled is polled during log recovery, which can take minutes. Once it returns true, OpenLog returns ErrClosed and
+	// leaves the files in the same state as a crash would. It may be nil.
 	Canceled func() bool
-	// OnTruncation is called for everything that recovery truncates. It may be nil.
+	// OnTruncation is called for each truncation during recovery. It may be nil.
 	OnTruncation func(Truncation)
 	// OnMoveMark is called if the directory has the file FileMoveMark. It may be nil.
 	OnMoveMark func()
@@ -196,7 +197,7 @@ const (
 	defaultMaxProducers = 100_000
 )
 
-// Dir is the partition's directory.
+// Dir returns the partition's directory.
 func (l *Log) Dir() string { return *l.publishedDir.Load() }
 
 func (l *Log) Partition() TopicPartition { return l.tp }
@@ -207,13 +208,13 @@ func (l *Log) TopicID() TopicID { return l.id }
 // Config returns the current configuration.
 func (l *Log) Config() LogConfig { return *l.cfg.Load() }
 
-// SetConfig replaces the configuration. The next append, read or retention uses the new one.
+// SetConfig replaces the configuration. It takes effect with the next append, read or retention run.
 func (l *Log) SetConfig(cfg LogConfig) { l.cfg.Store(&cfg) }
 
 // LogStartOffset returns the first offset that may be read.
 func (l *Log) LogStartOffset() int64 { return l.view.Load().start }
 
-// LogEndOffset returns the offset that the next record gets.
+// LogEndOffset returns the offset of the next record to be appended.
 func (l *Log) LogEndOffset() int64 { return l.view.Load().leo }
 
 // DurableEndOffset returns the recovery point: everything below this offset is durable.
@@ -253,7 +254,7 @@ func (l *Log) SetHighWatermark(offset int64) {
 	l.mu.Unlock()
 }
 
-// HighWatermark returns the high watermark as SetHighWatermark or a truncation last set it.
+// HighWatermark returns the high watermark.
 func (l *Log) HighWatermark() int64 { return l.highWatermark.Load() }
 
 // LatestEpoch returns the latest leader epoch, or -1 if there is none.
@@ -266,8 +267,8 @@ func (l *Log) EpochOf(offset int64) int32 { return l.epochs.of(offset) }
 // EndOffsetForEpoch returns the largest epoch that isn't above e, and its end offset (LOFF-13, LOFF-14).
 func (l *Log) EndOffsetForEpoch(e int32) EpochEnd { return l.epochs.endOffset(e, l.LogEndOffset()) }
 
-// AssignEpoch records that a leader epoch begins at the log's end. A broker calls it when it becomes leader. The epoch
-// is written to leader-epoch-checkpoint, and made durable, before the recovery point passes its first record.
+// AssignEpoch records that a leader epoch begins at the log end offset. A broker calls it when it becomes leader. The
+// epoch is written to leader-epoch-checkpoint, and made durable, before the recovery point passes its first record.
 func (l *Log) AssignEpoch(epoch int32) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -285,12 +286,12 @@ func (l *Log) Producers() []ProducerInfo {
 	return l.producers.list()
 }
 
-// TxnPoint reports whether the producer has an open transaction with that epoch in this log. The returned point must be
-// passed as LeaderAppend.Verified when a record of a transaction is appended.
+// TxnPoint reports whether the producer has an open transaction with that epoch in this log. The caller must pass the
+// returned point as LeaderAppend.Verified when it appends the transactional batch.
 //
-// sequence is the record's sequence number, or batch.NoSequence. For a producer that this log doesn't know yet, the
-// lowest sequence is remembered: if that record is rejected with a retriable error, later ones of the same producer
-// must not be appended before it.
+// sequence is the batch's base sequence, or batch.NoSequence. If the log has no state for the producer, it records the
+// lowest sequence that it has seen. If that batch is then rejected with a retriable error, the producer's later batches
+// can't be appended before it.
 func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point TxnPoint, ongoing bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -350,7 +351,7 @@ func (l *Log) age(s *segment, now, timestamp int64) int64 {
 func (s *segment) readFirstMillis() {
 	h, err := s.acquire()
 	if err != nil {
-		return // the segment isn't rolled by time yet; if the error persists, the append itself fails
+		return // skip rolling by time for now; if the error persists, the append fails
 	}
 	defer h.unref()
 	w := newWalker(h.log, 0, s.size.Load())
@@ -360,8 +361,8 @@ func (s *segment) readFirstMillis() {
 	}
 }
 
-// roll closes the active segment and begins a new one at base. That is the log's end, unless the next batch's offsets
-// are too far from it. After an error the log is unchanged. The caller holds mu.
+// roll closes the active segment and starts a new one at base. base is the log end offset, unless the next batch's
+// offsets would overflow a relative offset. After an error the log is unchanged. The caller holds mu.
 func (l *Log) roll(now, base int64) error {
 	held.Check(&l.mu)
 	v := l.view.Load()
@@ -447,7 +448,7 @@ func (l *Log) Snapshot() error {
 	return nil
 }
 
-// saveSnapshot writes a producer snapshot at the log's end. The caller holds mu.
+// saveSnapshot writes a producer snapshot at the log end offset. The caller holds mu.
 func (l *Log) saveSnapshot() error {
 	held.Check(&l.mu)
 	segments := l.view.Load().segments
@@ -458,17 +459,17 @@ func (l *Log) saveSnapshot() error {
 	})
 }
 
-// Close makes everything durable, writes the state that is needed to start without recovery, and closes each file once
-// its readers are done. If the log had stopped after an error, Close still closes it, and returns that error. Further
-// calls do nothing.
+// Close syncs the log, writes the state that is needed to start without recovery, and closes each file once its readers
+// have finished. If the log is offline, Close closes it and returns the error that took it offline. Further calls do
+// nothing.
 func (l *Log) Close(now int64) error {
 	err := l.close(now)
 	l.awaitCleaning()
 	return err
 }
 
-// awaitCleaning waits until a running compaction has noticed that the log is closed, so nothing writes to the directory
-// any more. A compaction that begins later finds the log closed and does nothing.
+// awaitCleaning waits until a running compaction has noticed that the log is closed, after which nothing writes to the
+// directory. A compaction that starts later finds the log closed and does nothing.
 func (l *Log) awaitCleaning() {
 	if ended := l.cleaning.Load(); ended != nil {
 		<-*ended
@@ -499,7 +500,7 @@ func (l *Log) closeClean(now int64) error {
 		if err = l.truncateFailedAppend(); err == nil {
 			err = active.flushIndexes(v.size > 0)
 		}
-		if err == nil && (l.epochs.stored != nil || !l.epochs.idle) { // a log without records needs no file
+		if err == nil && (l.epochs.stored != nil || !l.epochs.idle) { // an empty log needs no epoch checkpoint
 			err = l.epochs.save(l.fs)
 		}
 		if err == nil {
@@ -526,7 +527,7 @@ func (l *Log) closeFiles() {
 	}
 }
 
-// Discard closes the log without writing. After that nothing uses the directory, so it can be renamed.
+// Discard closes the log without flushing it. Afterwards no file in the directory is written, so it can be renamed.
 func (l *Log) Discard() {
 	defer l.awaitCleaning()
 	l.startMu.Lock()

@@ -22,7 +22,7 @@ const (
 
 	leaderEpochFile       = "leader-epoch-checkpoint"
 	partitionMetadataFile = "partition.metadata"
-	// moveMark is an empty file in the directory of a Copy that is complete.
+	// moveMark is an empty file that marks a future replica as complete.
 	moveMark = "move-complete"
 
 	offsetDigits = 20

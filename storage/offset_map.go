@@ -5,15 +5,15 @@ import (
 	"math/bits"
 )
 
-// OffsetMap maps each key in a part of a log to its latest offset. Its memory is bounded and doesn't depend on the
-// keys' length: it keeps 88 bits of each key's hash. With n keys, two collide with a probability of n²/2⁸⁹; for the
-// eight million keys that fit into the default log.cleaner.dedupe.buffer.size, that is once in 10¹³ cleanings. Each map
-// has its own random seeds, so a client can't choose keys that collide. Kafka's SkimpyOffsetMap does the same with 24
-// bytes per key; this one takes 16.
+// OffsetMap maps each key in a section of a log to its latest offset. It stores 88 bits of each key's hash, so its
+// memory use is bounded and independent of key length. With n keys, the probability of a collision is n²/2⁸⁹. For the
+// eight million keys that fit into the default log.cleaner.dedupe.buffer.size, that is one in 10¹³ compactions. Each
+// map has its own random seeds, so a client can't choose keys that collide. Kafka's SkimpyOffsetMap uses 24 bytes per
+// key; this map uses 16.
 //
-// It is an open-addressing table that begins small and doubles up to its maximum, so small logs need little memory.
-// While it grows, the old table exists too, at half the size; a third of the memory is reserved for that. A map is used
-// by one goroutine at a time, and can be reused for any number of logs.
+// The map is an open-addressing hash table that starts small and doubles up to its maximum size, so small logs need
+// little memory. A third of the memory limit is reserved for the old table during a resize. A map isn't safe for
+// concurrent use, but can be reused for any number of logs.
 type OffsetMap struct {
 	seedLow, seedHigh maphash.Seed
 	minSlots          int // initial number of slots; it doubles up to maxSlots
@@ -22,9 +22,9 @@ type OffsetMap struct {
 
 	base  int64 // offsets are stored relative to base
 	slots []mapSlot
-	n     int // how many entries there are
-	limit int // how many entries fit into slots
-	max   int // how many entries fit into maxSlots
+	n     int // number of entries
+	limit int // capacity of the current table
+	max   int // capacity of the largest table
 }
 
 // mapSlot is one entry. low has the low 64 bits of the hash, which determine the slot. rest has 24 more bits of the
@@ -92,7 +92,7 @@ func (m *OffsetMap) resize(slots int) {
 	}
 }
 
-// firstSlot returns the slot where the search for a hash begins.
+// firstSlot returns the slot at which probing for a hash starts.
 func (m *OffsetMap) firstSlot(low uint64) int {
 	i, _ := bits.Mul64(low, uint64(len(m.slots)))
 	return int(i)

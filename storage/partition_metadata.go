@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// checkTopicID compares the ID in partition.metadata with the topic's, and writes the file if it is missing or corrupt.
-// known is the file's ID if it was read before, else zero.
+// checkTopicID compares the topic ID in partition.metadata with id, and rewrites the file if it is missing or corrupt.
+// known is the ID in the file if the caller has already read it, and zero otherwise.
 func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 	if has && known != (TopicID{}) && (id == known || id == (TopicID{})) {
 		return nil
@@ -34,7 +34,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 		return nil
 	}
 	l.dirUnsynced = true
-	// Written in place: a torn file has no valid ID, so the next startup writes it again.
+	// An atomic write isn't needed: a partially written file has no valid ID, so the next startup rewrites it.
 	f, err := l.fs.Open(l.dir+"/"+partitionMetadataFile, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return err

@@ -1,22 +1,22 @@
 package storage
 
 // A log retains a producer's state for producer.id.expiration.ms after its last batch (IDEM-11). If there are many
-// producers, for example a new one for each record, the log evicts the longest idle ones earlier: their state is only
-// needed while they may retry their last batches. Eviction never causes a producer to be rejected, on the leader or on
-// a follower. Both evict in log order.
+// producers, for example a new one for each record, the log evicts the least recently active ones sooner, because their
+// state is only needed while they may still retry a batch. Eviction never causes a producer to be rejected, on the
+// leader or on a follower. Leaders and followers both evict in log order.
 
 const (
 	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in the Java client and 5 in
 	// librdkafka (delivery.timeout.ms).
 	retryMillis = 5 * 60 * 1000
-	// hardLimitFactor times maxProducers is the hard limit on a log's producers, which applies if all were seen within
-	// retryMillis. Above it, the oldest are evicted regardless of their age.
+	// hardLimitFactor times maxProducers is the hard limit on the number of producers in a log. Above it, the least
+	// recently active producers are evicted even if they were active within retryMillis.
 	hardLimitFactor = 10
-	// evictionBatch is how many producers are evicted at a time, while appends wait.
+	// evictionBatch is the maximum number of producers to evict while the append lock is held.
 	evictionBatch = 10_000
 )
 
-// idleProducers is a list of the producers without an open transaction, in the order in which they were last seen.
+// idleProducers is an LRU list of the producers without an open transaction.
 type idleProducers struct{ oldest, newest *producer }
 
 func (l *idleProducers) add(p *producer) {
@@ -47,7 +47,7 @@ func (l *idleProducers) remove(p *producer) {
 	p.older, p.newer = nil, nil
 }
 
-// touch updates p's place among the idle producers after a batch or marker of p.
+// touch updates p's position in the LRU list after a batch or marker was appended for p.
 func (s *producerState) touch(p *producer, now int64) {
 	p.seenMillis = now
 	if p == s.idle.newest && p.txnFirstOffset < 0 {
@@ -59,8 +59,7 @@ func (s *producerState) touch(p *producer, now int64) {
 	}
 }
 
-// expire evicts up to the given number of producers, the longest idle first. It returns false if no more can be
-// evicted.
+// expire evicts up to limit producers, least recently active first. It returns false if no more can be evicted.
 func (s *producerState) expire(now int64, limit int) (more bool) {
 	for range limit {
 		if !s.expires(now) {
@@ -73,7 +72,7 @@ func (s *producerState) expire(now int64, limit int) (more bool) {
 	return true
 }
 
-// expires reports whether the longest idle producer can be evicted.
+// expires reports whether the least recently active producer can be evicted.
 func (s *producerState) expires(now int64) bool {
 	p := s.idle.oldest
 	if p == nil {
@@ -87,8 +86,8 @@ func (s *producerState) expires(now int64) bool {
 // atHardLimit reports whether n producers reach the hard limit.
 func (s *producerState) atHardLimit(n int) bool { return n/hardLimitFactor >= s.maxProducers }
 
-// ExpireProducers evicts producers that were idle for producer.id.expiration.ms, or less if there are many (IDEM-11).
-// It returns the number of evicted producers.
+// ExpireProducers evicts producers that have been idle for producer.id.expiration.ms, or for a shorter time if the log
+// has too many producers (IDEM-11). It returns the number of evicted producers.
 func (l *Log) ExpireProducers(now int64) (evicted int) {
 	for more := true; more; {
 		l.mu.Lock()
@@ -107,8 +106,8 @@ func (l *Log) ProducersExpired(now int64) bool {
 	return l.producers.expires(now)
 }
 
-// SetProducerExpiry changes producer.id.expiration.ms of an open log; 0 means the default. It applies from the next
-// expiry on.
+// SetProducerExpiry changes producer.id.expiration.ms for an open log; 0 means the default. It takes effect at the next
+// expiration check.
 func (l *Log) SetProducerExpiry(millis int64) {
 	if millis <= 0 {
 		millis = defaultProducerExpiryMillis

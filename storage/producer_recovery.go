@@ -8,9 +8,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// loadProducers loads the latest trusted snapshot and applies the batches after it. After a crash, snapshots above the
-// recovery point aren't trusted, except the one at the log's first segment: it was made durable before the segments
-// before it were deleted. Transaction indexes are rebuilt from the recovery point on.
+// loadProducers loads the latest trusted snapshot and replays the batches after it. After a crash, snapshots above the
+// recovery point aren't trusted. The exception is the snapshot at the first segment's base offset, which was synced
+// before the earlier segments were deleted. Transaction indexes are rebuilt from the recovery point on.
 func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 	v := l.view.Load()
 	trusted := v.leo
@@ -117,8 +117,8 @@ func (l *Log) trimTxnIndexes(v *view, end int64) error {
 	return nil
 }
 
-// replaceTxns replaces a segment's transaction index. A crash leaves the old or the complete new one. Otherwise aborted
-// transactions would be lost: batches below the recovery point aren't read again.
+// replaceTxns replaces a segment's transaction index atomically. A partially written index would lose aborted
+// transactions, because recovery doesn't reread batches below the recovery point.
 func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	s.txns = nil
 	s.txnsUnsynced = len(txns) > 0 // the file is synced below, but its directory entry isn't
@@ -132,8 +132,8 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	return vfs.WriteFile(s.log.fs, s.path(suffixTxns), appendTxnEntries(nil, txns), true)
 }
 
-// rebuildTxnIndexes rebuilds all transaction indexes from the log. Corrupt ones stay until they are replaced. If they
-// were removed first, nothing would show after a crash that they have to be rebuilt. The caller holds mu.
+// rebuildTxnIndexes rebuilds all transaction indexes from the log. A corrupt index stays in place until it is replaced:
+// if it were removed first, a crash would leave no sign that it must be rebuilt. The caller holds mu.
 func (l *Log) rebuildTxnIndexes(cause error) error {
 	held.Check(&l.mu)
 	l.logger.Warn("rebuilding the transaction indexes from the log", "partition", l.name, "cause", cause)

@@ -16,10 +16,10 @@ const (
 	snapshotVersion    = 1
 	snapshotHeaderSize = 2 + 4 + 4
 	snapshotEntrySize  = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
-	// maxSnapshotFile bounds a snapshot file.
+	// maxSnapshotFile is the maximum size of a snapshot file in bytes.
 	maxSnapshotFile = 1 << 30
-	// keptSnapshots is how many of the latest snapshots are always kept. Of the older ones, only those at the beginning of
-	// a segment are.
+	// keptSnapshots is the number of recent snapshots that are always kept. Older snapshots are kept only if they are at a
+	// segment's base offset.
 	keptSnapshots = 2
 )
 
@@ -72,8 +72,8 @@ func (p *producer) encode(b []byte) []byte {
 	return b
 }
 
-// decode replaces the state with the contents of a snapshot. After an error the state is unchanged. All producers count
-// as seen now, because a snapshot has only those that hadn't expired.
+// decode replaces the state with the contents of a snapshot. After an error the state is unchanged. The expiration
+// timer of each producer restarts at now, because a snapshot contains only producers that hadn't expired.
 func (s *producerState) decode(b []byte, end, now int64) error {
 	if len(b) < snapshotHeaderSize {
 		return fmt.Errorf("%w: invalid size of %d bytes", errBadSnapshot, len(b))
@@ -136,8 +136,8 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 	return nil
 }
 
-// save writes a snapshot at the offset end, unless there is one. It then removes older ones, except the latest
-// (keptSnapshots) and those at the beginning of a segment (isBase), from which truncation and recovery continue.
+// save writes a snapshot at the current end offset, unless one exists. It then removes older snapshots, except the
+// latest keptSnapshots and those at a segment's base offset (isBase), which truncation and recovery need.
 func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) bool) error {
 	if s.end == 0 && len(s.producers) == 0 || slices.Contains(s.snapshots, s.end) {
 		return nil
@@ -188,8 +188,8 @@ func (s *producerState) dropSnapshotsAbove(fsys vfs.FS, dir string, end int64) e
 	return nil
 }
 
-// load restores the latest usable snapshot at or below end. If there is none, the state is empty, at offset start.
-// Unusable snapshots are removed and reported to bad.
+// load restores the latest usable snapshot at or below end. If there is none, it resets the state to empty at offset
+// start. It removes unusable snapshots and calls bad for each.
 func (s *producerState) load(fsys vfs.FS, dir string, start, end, now int64, bad func(offset int64, err error)) {
 	for i := len(s.snapshots) - 1; i >= 0; i-- {
 		offset := s.snapshots[i]

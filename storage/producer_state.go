@@ -30,15 +30,14 @@ func (b batchMetadata) firstSequence() int32 {
 	return math.MaxInt32 - (b.delta - b.lastSequence) + 1
 }
 
-// TxnPoint is a producer's state in a log at the time when its transaction was found open, or when its verification
-// with the coordinator started. The write that follows may begin the transaction in this log only if the state is still
-// the same, so that no marker came in between (TXN-20; Kafka's VerificationStateEntry).
+// TxnPoint captures a producer's state in a log at the start of transaction verification. The subsequent append may
+// open a transaction in this log only if the state is unchanged, which proves that no marker was written in between
+// (TXN-20; Kafka's VerificationStateEntry).
 type TxnPoint struct {
 	epoch  int16
 	marker int64 // offset after the producer's last marker, or 0 if none since startup
-	// FromZero means that the producer gets a new epoch for each transaction (KIP-890). So if the log has no state for the
-	// producer, its next record is the first of the transaction, with sequence 0. Any other sequence means that records
-	// were lost.
+	// FromZero is true if the producer's epoch is bumped for each transaction (KIP-890). If the log has no state for such
+	// a producer, its next batch must have sequence 0. Any other sequence means that records were lost.
 	FromZero bool
 }
 
@@ -58,7 +57,7 @@ type producer struct {
 	epoch            int16
 	coordinatorEpoch int32
 	lastTimestamp    int64           // timestamp of the last batch or marker
-	seenMillis       int64           // when this process last appended for it or loaded it; used for expiration
+	seenMillis       int64           // time of the last append or snapshot load; used for expiration
 	txnFirstOffset   int64           // -1 if there is no open transaction
 	afterMarker      int64           // the offset after the producer's last marker
 	batches          []batchMetadata // oldest first, at most dedupWindow; many producers only send one
@@ -97,7 +96,7 @@ func (p *producer) duplicateOf(h *batch.Header) (batchMetadata, bool) {
 	return batchMetadata{}, false
 }
 
-// openTxn is a transaction with records in this log. last is the offset of its marker, -1 while it has none.
+// openTxn is a transaction that has records in this log. last is the offset of its marker, or -1 while it is open.
 type openTxn struct{ producerID, first, last int64 }
 
 // completedTxn is a transaction that a marker just ended.
@@ -106,8 +105,8 @@ type completedTxn struct {
 	aborted bool
 }
 
-// producerState is the producer and transaction state of a log (Kafka's ProducerStateManager). The append side owns it;
-// readers use only firstUnstable and hasUnstable.
+// producerState is the producer and transaction state of a log (Kafka's ProducerStateManager). It is guarded by Log.mu,
+// except for firstUnstable and hasUnstable, which readers load without a lock.
 type producerState struct {
 	tp           TopicPartition
 	maxProducers int
@@ -117,15 +116,15 @@ type producerState struct {
 	// open are the transactions without a marker. unreplicated are those whose marker isn't below the high watermark yet.
 	// Both are sorted by first offset.
 	open, unreplicated []openTxn
-	// expected has the lowest sequence seen of each producer that has no records in this log yet. It comes from batches
-	// that are being verified with a coordinator, or that the client has to retry.
+	// expected has the lowest sequence seen for each producer that has no records in this log yet. The sequences come from
+	// batches that are being verified with the transaction coordinator, or that the client must retry.
 	expected map[int64]expectedSequence
 	// end is the offset after the last batch that was applied.
 	end int64
 	// firstUnstable is the smallest first offset in open and unreplicated, or -1 if both are empty.
 	firstUnstable atomic.Int64
 	hasUnstable   atomic.Bool // whether unreplicated has entries
-	// rebuilding keeps the published offsets unchanged while the state is rebuilt.
+	// rebuilding prevents firstUnstable and hasUnstable from changing while the state is rebuilt.
 	rebuilding bool
 	// snapshots are the offsets of the existing snapshot files, ascending.
 	snapshots []int64
@@ -153,14 +152,14 @@ func (s *producerState) publish() {
 	s.hasUnstable.Store(len(s.unreplicated) > 0)
 }
 
-// expectedSequence is the lowest sequence of a producer's epoch that was seen before the log had records of the
-// producer.
+// expectedSequence is the lowest sequence seen in a producer's epoch before any of its batches was appended.
 type expectedSequence struct {
 	epoch    int16
 	sequence int32
 }
 
-// maxExpected limits the expected sequences. One is needed from a producer's first request to its first record.
+// maxExpected limits the size of producerState.expected. An entry is only needed between a producer's first request and
+// its first successful append.
 const maxExpected = 1000
 
 // recordExpectedSequence records that a producer without records in this log has sent a batch with that sequence
@@ -187,7 +186,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 	}
 	if p == nil {
 		if h.IsControl() {
-			return nil // always accept the end of a transaction; apply evicts another producer
+			return nil // always accept a marker; apply evicts another producer if necessary
 		}
 		if r.Verified != nil && r.Verified.FromZero && h.IsTransactional() && h.BaseSequence != 0 { // IDEM-07
 			return fmt.Errorf(
@@ -261,9 +260,9 @@ func isNextSequence(last, next int32) bool {
 	return int64(next) == int64(last)+1 || next == 0 && last == math.MaxInt32
 }
 
-// apply updates the state with a batch that is in the log. m is the marker of a control batch, nil if there is none. If
-// the batch ended a transaction, ok is true, done is that transaction, and lastStable is the last stable offset for its
-// entry in the transaction index.
+// apply updates the state for a batch that is in the log. m is the batch's transaction marker, or nil. If the batch
+// completed a transaction, ok is true, done is that transaction, and lastStable is the last stable offset for its
+// transaction index entry.
 func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done completedTxn, lastStable int64, ok bool) {
 	s.end = h.NextOffset()
 	if !h.HasProducerID() || h.IsControl() && m == nil {
@@ -305,7 +304,7 @@ func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done compl
 	return completedTxn{}, 0, false
 }
 
-// complete moves a transaction from open to unreplicated. It returns the last stable offset that will hold once the
+// complete moves a transaction from open to unreplicated. It returns what the last stable offset will be once the
 // marker is below the high watermark.
 func (s *producerState) complete(t openTxn) (lastStable int64) {
 	i := sort.Search(len(s.open), func(i int) bool { return s.open[i].first >= t.first })

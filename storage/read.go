@@ -11,16 +11,17 @@ import (
 
 func noRelease() {}
 
-// Read returns whole batches of one segment, from the batch that contains offset, or else the first after it, up to
-// upTo (exclusive). Their total size is at most maxBytes, but with atLeastOne the first batch is returned even if it is
-// larger. Chunks refer to the stored bytes, without a copy, and stay valid until Release. An empty read has no chunks.
-// ErrOffsetOutOfRange means that offset is below the log start or beyond the log's end (FETCH-01, 03 to 06, 13, 33).
+// Read returns whole batches from one segment, starting with the first batch that ends at or after offset, and ending
+// before upTo. Their total size is at most maxBytes, but with atLeastOne the first batch is returned even if it is
+// larger. The chunks reference the stored bytes without copying them, and stay valid until Release. An empty result has
+// no chunks. ErrOffsetOutOfRange means that offset is below the log start offset or beyond the log end offset
+// (FETCH-01, 03 to 06, 13, 33).
 //
-// To continue, read at Next: nothing is skipped. If upTo lies within a batch, that batch isn't returned and Next is
-// upTo; a read from there returns the whole batch.
+// To continue without skipping records, read at Records.Next. If upTo lies within a batch, that batch isn't returned
+// and Next is upTo; a read at that offset returns the whole batch.
 //
-// Read takes no lock, except to wait for a truncation that removes what it reads. It also works on a log that has
-// stopped.
+// Read takes no lock, except to wait for a concurrent truncation of the data that it reads. It also works on an offline
+// log.
 func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
 	var r Records
 	err := l.withView(func(v *view) (err error) {
@@ -30,8 +31,8 @@ func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, erro
 	return r, err
 }
 
-// withView calls fn with the current view. If fn fails because files were removed or truncated in the meantime,
-// withView calls it again with the new view. The append side may call withView too.
+// withView calls fn with the current view. If fn fails because files were concurrently removed or truncated, withView
+// retries with the new view. The caller may hold mu.
 func (l *Log) withView(fn func(v *view) error) error {
 	for {
 		truncationSeq := l.truncationSeq.Load()
@@ -41,8 +42,8 @@ func (l *Log) withView(fn func(v *view) error) error {
 			return nil
 		}
 		if truncationSeq%2 != 0 || truncationSeq != l.truncationSeq.Load() {
-			// A truncation ran during fn, so fn's error is irrelevant. The truncation holds mu until it is complete or has
-			// stopped the log.
+			// A truncation ran during fn, so fn's error is irrelevant. Wait for the truncation, which holds mu until it has
+			// completed or taken the log offline.
 			l.mu.Lock()
 			l.mu.Unlock() //nolint:staticcheck // to wait is all that is wanted
 			continue
@@ -154,8 +155,7 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 	return Records{Chunks: chunks, Bytes: limit - pos, Next: next}, nil
 }
 
-// position returns where the batch that contains offset begins, or else the first one after it. It returns size if
-// there is neither.
+// position returns the position of the first batch that ends at or after offset, or size if there is no such batch.
 func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 	if offset <= s.base {
 		return 0, nil
@@ -189,8 +189,9 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 	return found, err
 }
 
-// lastWithin finds the last batch that ends within maxBytes from pos, and not after limit. end is the position after
-// that batch. next is the offset to continue at: after that batch, but not after the start of the following one.
+// lastWithin finds the last batch that ends within maxBytes of pos and at or before the position limit. end is the
+// position after that batch. next is the offset at which to continue: it is after that batch, and at most the base
+// offset of the following one.
 func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeastOne bool) (end, next int64,
 	err error) {
 	bound := min(pos+maxBytes, limit)
@@ -251,8 +252,8 @@ func mayBeIndexError(err error) bool {
 		errors.Is(err, vfs.ErrShortRead)
 }
 
-// reindex rebuilds x, the index of a closed segment, because it doesn't match the .log file. It doesn't rebuild the
-// active segment's index, which the append side owns and which was checked at startup.
+// reindex rebuilds x, the index of a closed segment, because it doesn't match the .log file. It never rebuilds the
+// active segment's index, which is guarded by Log.mu and was checked at startup.
 func (s *segment) reindex(h *handle, x *segmentIndex, cause error) (*segmentIndex, error) {
 	s.openMu.Lock()
 	defer s.openMu.Unlock()

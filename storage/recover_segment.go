@@ -11,9 +11,10 @@ import (
 const recoverBuffer = 256 << 10
 
 // recoverSegment verifies a segment's batches from the recovery point on, or all of them if the indexes can't locate
-// the recovery point. first is the offset where it began to read, next the offset after the last valid batch. cut means
-// that bytes were truncated.
-func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, truncated bool, err error) {
+// the recovery point. first is the offset at which it started reading, and next is the offset after the last valid
+// batch. truncated is true if it removed bytes from the segment.
+func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, truncated bool,
+	err error) {
 	h, err := s.acquire()
 	if err != nil {
 		return 0, 0, false, err
@@ -128,7 +129,7 @@ func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *
 	if m > 0 {
 		b.maxTime = times[m-1]
 	}
-	// The walk adds the batch at e again, with its index entry.
+	// The scan re-adds the batch at e, so force an index entry for it.
 	b.sinceIndex = b.interval + 1
 	return int64(e.pos), w.header.BaseOffset
 }

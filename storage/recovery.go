@@ -12,9 +12,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// OpenLog opens the log in dir, or creates it. After a clean stop it reads the directory, the leader epochs, a producer
-// snapshot and the end of the active segment; after a crash, also everything after the recovery point. id is the
-// topic's ID, zero if it has none. ErrInconsistentTopicID means that the directory belongs to a topic with another ID.
+// OpenLog opens the log in dir, or creates it. After a clean shutdown it reads the directory listing, the leader
+// epochs, a producer snapshot and the end of the active segment. After a crash it also reads everything after the
+// recovery point. id is the topic ID, or zero if the topic has none. ErrInconsistentTopicID means that the directory
+// belongs to a topic with another ID.
 func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (*Log, error) {
 	l := &Log{fs: fsys, dir: dir, tp: tp, id: id, name: tp.String(), logger: o.Logger, checkpointer: o.Checkpointer,
 		onTruncation: o.OnTruncation}
@@ -55,7 +56,7 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
 		if isInvalidBatch(err) {
-			// Truncating here would drop the durable records that follow. That is left to the operator.
+			// Truncating here would drop the durable records that follow, so leave that decision to the operator.
 			err = fmt.Errorf("%w: corruption below the recovery point: %w", ErrCorruptMessage, err)
 		}
 		return nil, fmt.Errorf("opening the log of %v in %s: %w", tp, dir, err)
@@ -64,7 +65,7 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	return l, nil
 }
 
-// checkCanceled returns ErrClosed once the caller has given up opening the log.
+// checkCanceled returns ErrClosed if the caller has canceled OpenLog.
 func (l *Log) checkCanceled() error {
 	if l.canceled != nil && l.canceled() {
 		return ErrClosed
@@ -78,7 +79,7 @@ type dirListing struct {
 	snapshots                       []int64
 	indexed                         []int64 // segments with an index file; may have duplicates
 	hasEpochs, hasMetadata, hasTxns bool
-	marked                          bool // it has the file moveMark
+	marked                          bool // the directory contains moveMark
 }
 
 // list reads the directory, finishes interrupted swaps of segments, and removes leftover files.
@@ -208,7 +209,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 			return err
 		}
 		// The previous process may have deleted segments without syncing the directory. Readers are about to see the first
-		// remaining one as the log start, so a crash must not bring the deleted ones back.
+		// remaining one as the log start offset, so the deleted ones must not reappear after a crash.
 		if base := v.segments[0].base; base > 0 {
 			if err := l.dataDir.Load().sync(l.dirCreatedChange); err != nil {
 				return err
@@ -225,7 +226,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	v.size = v.active().size.Load()
 	v.start = max(o.LogStart, v.segments[0].base)
 	if v.start > v.leo {
-		// The log start is durable, but the records before it weren't. Their offsets must not be reused.
+		// The log start offset was durable, but the records before it weren't. Their offsets must not be reused.
 		l.logger.Warn("log end offset is below the log start offset; resetting the log", "partition", l.name, "end", v.leo,
 			"start",
 			v.start)
@@ -269,7 +270,8 @@ func (l *Log) createFirstSegment(f dirListing, o *OpenOptions) error {
 	return nil
 }
 
-// findEnd finds the log's end offset after a clean stop, by reading batch headers from the last index entry on.
+// findEnd determines the log end offset after a clean shutdown, by reading the batch headers after the last index
+// entry.
 func (l *Log) findEnd(v *view) error {
 	s := v.active()
 	size := s.size.Load()
@@ -318,8 +320,8 @@ func (l *Log) findEnd(v *view) error {
 	return nil
 }
 
-// recover reads everything after the recovery point again, truncates the log at the first bad batch, and rebuilds the
-// indexes. It returns the offset at which it began to read.
+// recover verifies everything after the recovery point, truncates the log at the first invalid batch, and rebuilds the
+// indexes. It returns the offset at which it started reading.
 func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) (from int64, err error) {
 	known := recoveryPoint >= 0
 	recoveryPoint = max(recoveryPoint, v.segments[0].base)
@@ -345,9 +347,9 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		if last {
 			break
 		}
-		// Segments compacted by Kafka may have gaps between them; those compacted by kbroker have none. So without a known
-		// recovery point, a gap in the compacted part isn't a loss. A gap too long for relative offsets isn't one either: it
-		// always starts a new segment.
+		// A gap between segments normally means data loss, with two exceptions. First, Kafka's compaction leaves gaps
+		// (kbroker's doesn't), so a gap in the clean section is accepted if the recovery point is unknown. Second, an append
+		// whose offsets would overflow a relative offset always starts a new segment after a gap.
 		compacted := !known && l.cfg.Load().Compact && v.segments[i+1].base <= l.firstDirty.Load()
 		gap := next != v.segments[i+1].base && !gaps && !compacted && v.segments[i+1].base-s.base <= MaxRelativeOffset
 		if gap && !truncated {
@@ -379,8 +381,8 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 	return from, nil
 }
 
-// fitsRelativeOffsets reports whether a segment with the base offset could hold the batches of s. If so, s itself would begin at
-// that offset (see prepare), unless records in between were lost.
+// fitsRelativeOffsets reports whether a segment with the given base offset could hold the batches of s. If so, s would
+// have been created with that base offset (see prepareAppend), so a gap before s means that records were lost.
 func (l *Log) fitsRelativeOffsets(offset int64, s *segment) (bool, error) {
 	end, err := l.endOfFile(s.path(suffixLog), s.base)
 	if err != nil && !isInvalidBatch(err) {
@@ -406,8 +408,8 @@ func (l *Log) removeFiles(s *segment) error {
 	return nil
 }
 
-// loadEpochs reads the leader epoch checkpoint, and adds epochs from the batches at or after offset from, unless that
-// is -1. If the file can't be used, it reads all batches.
+// loadEpochs reads the leader epoch checkpoint, and adds the epochs of the batches from the offset from on, unless from
+// is -1. If the checkpoint is unusable, it rebuilds the epochs from all batches.
 func (l *Log) loadEpochs(has bool, from int64) error {
 	v := l.view.Load()
 	err := fs.ErrNotExist
@@ -435,11 +437,10 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	l.epochs.truncateLoaded(v.leo)
 	l.trimEpochs(v.start)
 	if from >= 0 && l.epochs.stored != nil && !l.epochs.unsaved {
-		l.epochs.unsynced, l.epochs.idle = true, len(l.epochs.load()) == 0 // the file may be in the system's cache only
+		l.epochs.unsynced, l.epochs.idle = true, len(l.epochs.load()) == 0 // the file may be in the page cache only
 	}
 	if l.epochs.unsaved && !l.epochs.idle {
-		// Otherwise, after another crash, the file's epochs for lost records would be attributed to batches that are appended
-		// now.
+		// Save now. Otherwise, after another crash, the file's stale epochs would be attributed to newly appended batches.
 		if err := l.epochs.save(l.fs); err != nil {
 			return err
 		}

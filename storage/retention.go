@@ -10,10 +10,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// ApplyRetention deletes the oldest segments if they are too old, exceed the log's size limit, or are entirely below
-// the log start (LOG-08 to -11, -14). It deletes nothing above the high watermark. If the whole log is too old, it also
-// closes and deletes the active segment, so that an idle topic becomes empty. It removes the files of earlier deletions
-// whose file.delete.delay.ms has elapsed. It returns how many segments it deleted.
+// ApplyRetention deletes the oldest segments if they exceed retention.ms or retention.bytes, or are entirely below the
+// log start offset (LOG-08 to -11, -14). It deletes nothing above the high watermark. If the whole log has expired, it
+// also rolls and deletes the active segment, so that an idle topic becomes empty. It also removes the files of
+// previously deleted segments once file.delete.delay.ms has elapsed. It returns the number of deleted segments.
 func (l *Log) ApplyRetention(now, highWatermark int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -63,8 +63,8 @@ func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 	return l.segmentsBeyond(now, highWatermark, cfg.RetentionMillis, cfg.RetentionBytes)
 }
 
-// segmentsBeyond returns how many of the oldest segments exceed a limit of age or size, or lie below the log start. A
-// negative limit is none.
+// segmentsBeyond returns how many of the oldest segments exceed an age or size limit, or lie below the log start
+// offset. A negative value means no limit.
 func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int, error) {
 	v := l.view.Load()
 	n := 0
@@ -111,8 +111,8 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 	return n, err
 }
 
-// maxTimestampMillis returns the largest timestamp of segment i. If its batches have none, it returns when the segment
-// was created or last changed.
+// maxTimestampMillis returns the largest timestamp of segment i. If its batches have no timestamps, it returns the time
+// at which the segment was created or last modified.
 func (l *Log) maxTimestampMillis(v *view, i int) (int64, error) {
 	s := v.segments[i]
 	largest, err := l.maxTimeEntry(v, i)
@@ -158,15 +158,15 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 	return largest, nil
 }
 
-// dropOldest deletes the n oldest segments; the log must have more. Their files are removed after dueMillis. The files
-// are renamed first, durably, and only then does the log start move. So a log start that a reader has seen stays valid
-// after a crash. Until then readers look for the files under both names. The caller holds startMu and mu; mu is
-// released while the directory is synced.
+// dropOldest deletes the n oldest segments; the log must have more than n. Their files are removed after dueMillis. The
+// log start offset advances only after the files have been renamed and the directory synced, so a log start offset that
+// a reader has seen survives a crash. Until then, readers look for the files under both names. The caller holds startMu
+// and mu; mu is released while the directory is synced.
 func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err error) {
 	v := l.view.Load()
 	first := v.segments[n].base
-	// The state of producers that appear only in these segments will survive only in the snapshot at the next segment's
-	// base offset.
+	// After the deletion, the snapshot at the next segment's base offset is the only record of producers that appear only
+	// in the deleted segments, so it must be durable.
 	if err := l.producers.syncSnapshot(l.fs, l.dir, first); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
 	}
@@ -199,8 +199,8 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	return segments, bytes, nil
 }
 
-// publishStart publishes an already durable log start offset to readers, and removes the segments that are entirely
-// below kept from the log. The caller holds mu.
+// publishStart makes a durable log start offset visible to readers, and removes the segments that are entirely below
+// the offset kept from the log. The caller holds mu.
 func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes int64, err error) {
 	held.Check(&l.mu)
 	v := l.view.Load()
@@ -229,10 +229,10 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 
 var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
 
-// renameForDeletion renames a segment's files for removal. If the disk has no space even for the new names, it removes
-// them immediately.
+// renameForDeletion adds the suffix .deleted to a segment's files. If the disk is too full for the rename, it removes
+// the files immediately.
 func (l *Log) renameForDeletion(s *segment) error {
-	s.indexBytes(true) // cache their size before they are renamed
+	s.indexBytes(true) // cache the size of the indexes before they are renamed
 	s.renamingForDeletion.Store(true)
 	for _, suffix := range segmentFiles {
 		err := l.fs.Rename(s.path(suffix), s.path(suffix)+suffixDeleted)
@@ -310,10 +310,10 @@ func (l *Log) RemoveDeleted(now int64) error {
 	return l.removeScheduled(now)
 }
 
-// AdvanceLogStart advances the log start offset to offset (DREC-02, -04, -05). Readers see the new start once it is
-// durable. A lower offset changes nothing; an offset beyond the log end fails with ErrOffsetOutOfRange. The segments
-// below it are deleted by the next retention run, or immediately if the disk has no space to save the new log start
-// offset.
+// AdvanceLogStart advances the log start offset to offset (DREC-02, -04, -05). Readers see the new value once it is
+// durable. A lower offset changes nothing; an offset beyond the log end offset fails with ErrOffsetOutOfRange. Segments
+// below the new log start offset are deleted by the next retention run, or immediately if the disk is too full to write
+// the checkpoint.
 func (l *Log) AdvanceLogStart(offset int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -338,8 +338,8 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	return nil
 }
 
-// saveLogStart makes a log start durable before readers see it. The caller holds startMu and mu; mu is released during
-// the write.
+// saveLogStart makes a log start offset durable before readers see it. The caller holds startMu and mu; mu is released
+// during the write.
 func (l *Log) saveLogStart(offset int64) error {
 	l.startFloor.Store(offset)
 	defer l.startFloor.Store(0)

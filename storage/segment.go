@@ -11,15 +11,15 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// segment is one .log file with its indexes. The appender publishes its changes with atomics, so readers take no lock.
-// The last segment of a log is the active one; only that one grows.
+// segment is one .log file with its indexes. Appends publish their changes with atomics, so readers take no lock. The
+// last segment of a log is the active segment, and the only one that grows.
 type segment struct {
 	log  *Log
 	dir  string // directory of the segment's files; changes when a future log replaces the log
 	base int64
 
-	// size is how many bytes of the .log file hold batches. The appender changes it until the segment is closed. Readers
-	// of the active segment use the size in their view.
+	// size is the number of bytes of batches in the .log file. It grows until the segment is closed. Readers of the active
+	// segment use the size in their view instead.
 	size atomic.Int64
 	// handle is the open .log file; nil while it is closed.
 	handle atomic.Pointer[handle]
@@ -29,18 +29,19 @@ type segment struct {
 	hints hints
 	// maxTime is the segment's largest timestamp, with the last offset of its batch, or nil if unknown.
 	maxTime atomic.Pointer[timeEntry]
-	// dirty means that the .log file holds bytes that no sync has covered.
+	// dirty is true if the .log file has unsynced bytes.
 	dirty atomic.Bool
-	// unconfirmedRange is the byte range that may not be durable although a normal sync would skip it, because an earlier
-	// process wrote it or a sync ran out of space. Guarded by syncMu.
+	// unconfirmedRange is a byte range that must be rewritten before the next sync, because the kernel may consider it
+	// clean although it never reached the disk. This can happen if an earlier process wrote it, or if a sync ran out of
+	// space. Guarded by syncMu.
 	unconfirmedRange [2]int64
 	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
 	synced int64
 	// dropped means that the last sync ran out of space, so the operating system may have discarded the unwritten bytes.
 	// Guarded by syncMu.
 	dropped bool
-	// syncAgainMillis is when an append may retry a sync that ran out of space, or 0 if no sync has to be retried. Used in
-	// the active segment.
+	// syncAgainMillis is the earliest time at which an append may retry a sync that ran out of space, or 0 if no retry is
+	// pending. It is only used in the active segment.
 	syncAgainMillis atomic.Int64
 	// deleted means that the files were renamed or removed.
 	deleted atomic.Bool
@@ -55,13 +56,13 @@ type segment struct {
 	// slot is the segment's index in FileCache.open, or noSlot. Guarded by the cache's mutex.
 	slot int
 
-	// The fields below belong to the append side (the log's mutex).
+	// The fields below are guarded by Log.mu.
 
 	// firstMillis is the largest timestamp of the first batch, from which the segment's age is counted. It is noTimestamp
 	// if it wasn't read yet or the batch has none.
 	firstMillis int64
-	// createdMillis is when the segment was created or, after a restart, when its .log file last changed. The age is
-	// counted from it if there is no firstMillis.
+	// createdMillis is the segment's creation time or, after a restart, the modification time of its .log file. It
+	// determines the segment's age if there is no firstMillis.
 	createdMillis int64
 	// sinceIndex is how many bytes were appended since the last entry of the offset index.
 	sinceIndex int
@@ -81,12 +82,12 @@ func newSegment(l *Log, base int64) *segment {
 
 func (s *segment) path(suffix string) string { return s.dir + "/" + offsetFile(s.base, suffix) }
 
-// handle holds a segment's open files and counts their users: one for the segment itself and one for each reader. The
-// last one to call unref closes the files.
+// handle holds a segment's open files. It is reference-counted: the segment holds one reference, and each reader holds
+// one. The last unref closes the files.
 type handle struct {
 	log  vfs.File
 	refs atomic.Int32
-	// used is set by each ref and cleared by the file cache, which spares files that were used recently.
+	// used is set by ref and cleared by the file cache, which doesn't evict recently used files.
 	used atomic.Bool
 
 	mu           sync.Mutex
@@ -179,8 +180,8 @@ func (s *segment) wasRenamedForDeletion(err error) bool {
 	return err != nil && s.renamingForDeletion.Load() && errors.Is(err, fs.ErrNotExist)
 }
 
-// release closes the files once their readers are done. They can be opened again, unless the segment is gone or the log
-// shut down.
+// release closes the files once their readers have finished. The files can be reopened, unless the segment was deleted
+// or the log is closed.
 func (s *segment) release() {
 	s.openMu.Lock()
 	defer s.openMu.Unlock()
@@ -227,16 +228,16 @@ func (s *segment) closeIndexFiles() {
 	}
 }
 
-// hints remembers where the last few reads began and ended. A reader that continues there, or repeats a read, needs no
-// index.
+// hints caches the start and end positions of the last few reads. A read that continues or repeats one of them needs no
+// index lookup.
 type hints struct {
 	ring [4]atomic.Pointer[hint]
 	next atomic.Uint32
 }
 
-// hint means that the first batch at or after offset begins at pos, and that a read of maxBytes from there ended at
-// end, where the first batch at or after nextOffset begins. bounded means that the read ended because of maxBytes, not
-// because there was no more to read.
+// hint records one read. The first batch at or after offset starts at pos. The read of at most maxBytes ended at the
+// position end, which is the start of the first batch at or after nextOffset. bounded is true if the read was limited
+// by maxBytes and not by the available data.
 type hint struct {
 	offset, pos     int64
 	nextOffset, end int64
@@ -246,7 +247,7 @@ type hint struct {
 
 func (hs *hints) add(h *hint) { hs.ring[hs.next.Add(1)%uint32(len(hs.ring))].Store(h) }
 
-// position returns where the batch that contains offset begins, or else the first one after it, if a hint has it.
+// position returns the cached position of the first batch that ends at or after offset, if there is one.
 func (hs *hints) position(offset int64) (int64, bool) {
 	for i := range hs.ring {
 		if h := hs.ring[i].Load(); h != nil {

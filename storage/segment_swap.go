@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// A cleaned segment replaces the original segments in four steps. A crash at any point leaves the old ones or the new
-// one:
+// A cleaned segment replaces the original segments in four steps. A crash at any point leaves either the old segments
+// or the new one:
 //
 //  1. All files of the new segment are durable and have the suffix .cleaned. After a crash the next startup removes
 //     them.
@@ -28,8 +28,8 @@ var errSegmentsGone = fmt.Errorf("%w: segments were deleted or truncated during 
 var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 
 // swapIn replaces the old segments with the cleaned segment s, whose files are open and have the suffix .cleaned. If
-// the log was truncated since Log.rewound had the value rewinds, it does nothing and returns errSegmentsGone. Other
-// errors also leave the log unchanged if they occur before step 2 is complete. Later ones stop the log.
+// Log.truncationSeq no longer equals truncationSeq, it does nothing and returns errSegmentsGone. Other errors also
+// leave the log unchanged if they occur before step 2 is complete. Later errors take the log offline.
 func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncationSeq int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

@@ -3,8 +3,8 @@ package storage
 // maxSlab is the maximum number of values that a slab allocates at a time.
 const maxSlab = 16
 
-// slab hands out new values, which it allocates in groups. The groups grow with the number of values taken. A value
-// keeps its whole group in memory.
+// slab allocates values in groups, to reduce the number of allocations. The group size doubles up to maxSlab. A live
+// value keeps its whole group from being garbage-collected.
 type slab[T any] struct {
 	free []T
 	size int

@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Sync makes all data durable that was in the log when it was called. Usually that takes one fsync, or two if files
-// were created or removed.
+// Sync makes all data that was appended before the call durable. That usually takes one fsync, or two if files were
+// created or removed.
 func (l *Log) Sync() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
@@ -36,14 +36,14 @@ func (l *Log) sync(all bool) error {
 	if !all {
 		segments, end = segments[:len(segments)-1], v.active().base
 	}
-	// If no batch is durable, the directory needn't be either: after a crash it is created again.
+	// The directory of an empty log doesn't have to be durable, because it is re-created after a crash.
 	if l.durable.Load() >= end && !l.epochs.needsSync() && (end == 0 || !l.dirUnsynced && l.dirCreatedChange == 0) {
 		l.mu.Unlock()
 		return nil
 	}
 	dir, dirCreated := l.dirUnsynced, l.dirCreatedChange
 	err := l.syncSmallFiles(segments, &dir)
-	if err != nil { // nothing is marked as synced yet, so after a lack of space the next sync repeats it
+	if err != nil { // nothing is marked as synced yet, so the next sync retries if the disk was full
 		l.dirUnsynced = dir
 		l.mu.Unlock()
 		return l.fail("syncing", err)
@@ -74,8 +74,8 @@ func (l *Log) sync(all bool) error {
 	return nil
 }
 
-// syncSmallFiles makes changed leader epochs and transaction indexes durable: they have to be complete below the
-// recovery point. It sets dir if the directory has to be synced too. The caller holds mu.
+// syncSmallFiles syncs the leader epoch checkpoint and the transaction indexes if they have changed, because they must
+// be complete up to the recovery point. It sets *dir if the directory must also be synced. The caller holds mu.
 func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 	held.Check(&l.mu)
 	if l.epochs.needsSync() {
@@ -85,7 +85,7 @@ func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 		*dir = true
 	}
 	for _, s := range segments {
-		if s.renamingForDeletion.Load() { // it is being deleted, which the directory sync makes durable
+		if s.renamingForDeletion.Load() { // the segment is being deleted, so only the directory needs a sync
 			continue
 		}
 		if err := s.flushTxns(); err != nil {
@@ -122,12 +122,13 @@ func syncSegments(dirty []*segment) (rest []*segment, err error) {
 	return nil, nil
 }
 
-// unsyncedRetryMillis is how long appends fail after a sync that ran out of space, until one of them retries the sync.
+// unsyncedRetryMillis is the backoff after a sync that ran out of space. Appends fail during this time, and the first
+// append after it retries the sync.
 const unsyncedRetryMillis = 1000
 
-// syncError returns the error of a failed sync; rest are the segments that aren't synced. If the only problem was a
-// lack of space, the log resumes once space is available. Until then nothing is appended after bytes that may be lost.
-// The caller holds mu.
+// syncError returns the error to report for a failed sync; rest are the segments that weren't synced. If the cause was
+// a lack of space, the log stays online, but rejects appends until a sync succeeds, so that no batch follows bytes that
+// may be lost. The caller holds mu.
 func (l *Log) syncError(rest []*segment, err error) error {
 	held.Check(&l.mu)
 	if !vfs.NoSpaceToSync(err) && !vfs.NoSpace(err) {
@@ -153,7 +154,7 @@ func (l *Log) retrySync() error {
 func (s *segment) sync() error {
 	h, err := s.acquire()
 	if err != nil {
-		// Deleted, or removed immediately because there was no space to rename it.
+		// The segment was deleted. On a full disk, its files are removed without being renamed first.
 		if s.deleted.Load() || s.wasRenamedForDeletion(err) {
 			return nil
 		}
@@ -182,9 +183,9 @@ func (s *segment) sync() error {
 // errDropped means that the file system lost records after it had accepted the write.
 var errDropped = errors.New("the file system ran out of space and dropped records that it had accepted")
 
-// rewriteUnconfirmed rewrites the segment's unconfirmed byte range. After a failed sync, operating systems mark pages
-// as clean that never reached the disk. Most of them can still be read, but a later sync skips them. If some may have
-// been discarded (dropped), it verifies all batches first.
+// rewriteUnconfirmed rewrites the segment's unconfirmed byte range. After a failed sync, the kernel marks pages as
+// clean even though they never reached the disk. They can usually still be read, but a later sync skips them. If the
+// kernel may have discarded some (s.dropped), all batches in the range are verified first.
 func (s *segment) rewriteUnconfirmed(h *handle) error {
 	from, end := s.unconfirmedRange[0], min(s.unconfirmedRange[1], s.size.Load())
 	if from >= end {

@@ -5,9 +5,9 @@ import "golang.org/x/sync/errgroup"
 // concurrentSyncs is how many logs SyncLogs prepares concurrently.
 const concurrentSyncs = 16
 
-// SyncLogs makes logs durable with one call of syncAll, which syncs their whole file system and reports whether
-// that worked. It first writes what Close would write, so that Close finds nothing left to sync. Close handles any log
-// that it skips or that syncAll fails to sync.
+// SyncLogs makes logs durable with a single call to syncAll, which must sync their whole file system and report whether
+// it succeeded. SyncLogs first writes the state that Close would write, so that Close has nothing left to sync. Logs
+// that SyncLogs skips or fails to sync are synced by Close.
 func SyncLogs(logs []*Log, syncAll func() bool) {
 	var g errgroup.Group
 	g.SetLimit(concurrentSyncs)
@@ -27,7 +27,8 @@ func SyncLogs(logs []*Log, syncAll func() bool) {
 	}
 }
 
-// pendingSync is a sync of a log that the caller executes. The log's syncMu is held until it ends.
+// pendingSync is a log sync that is waiting for the caller to sync the file system. The log's syncMu is held until end
+// is called.
 type pendingSync struct {
 	log        *Log
 	view       *view
@@ -40,7 +41,7 @@ type pendingSync struct {
 }
 
 // beginSync writes the state that is needed to start without recovery, and records what must be synced. It returns nil
-// if there is nothing to sync or an error occurs. Close then reports the error.
+// if there is nothing to sync, or after an error, which Close reports later.
 func beginSync(l *Log) *pendingSync {
 	l.syncMu.Lock()
 	l.mu.Lock()

@@ -9,12 +9,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// This file has what tiered storage needs of the local log. The log doesn't know what has been copied: callers pass
-// that offset in.
+// This file has the operations on the local log that tiered storage needs. The log doesn't track which segments have
+// been copied to remote storage; callers pass in that offset.
 
-// SegmentInfo describes a segment, or its part from some offset on.
+// SegmentInfo describes a segment, or the part of a segment from a given offset on.
 type SegmentInfo struct {
-	// Base is the first offset and End the one after the last.
+	// Base is the first offset, and End is the offset after the last record.
 	Base, End int64
 	Bytes     int64
 	// NewestMillis is the largest timestamp of the whole segment, or its creation time if it has none.
@@ -63,9 +63,10 @@ func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err err
 	return info, err
 }
 
-// RetainLocal is Retain for a tiered log. It applies local.retention.ms and .bytes, and deletes only segments that end
-// at or below copied, or below the log start. If all other segments can go and the active one is due too, it is closed
-// so that it can be copied.
+// RetainLocal is the equivalent of ApplyRetention for a tiered log. It applies local.retention.ms and
+// local.retention.bytes, but deletes only segments that end at or below the offset copied or the log start offset. If
+// all closed segments can be deleted and the active segment also exceeds the local retention, it is rolled so that it
+// can be copied.
 func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -95,7 +96,7 @@ func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int
 	return deletedSegments, err
 }
 
-// OutlivedLocal reports whether RetainLocal would delete or close a segment.
+// OutlivedLocal reports whether RetainLocal would delete or roll a segment.
 func (l *Log) OutlivedLocal(now, highWatermark, copied int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,10 +107,11 @@ func (l *Log) OutlivedLocal(now, highWatermark, copied int64) bool {
 	return err == nil && (n > 0 || roll)
 }
 
-// deletableLocalSegments returns how many of the oldest segments RetainLocal deletes, and whether it closes the active one.
+// deletableLocalSegments returns how many of the oldest segments RetainLocal deletes, and whether it rolls the active
+// segment.
 func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, roll bool, err error) {
 	v, cfg := l.view.Load(), l.cfg.Load().Tiering
-	if !cfg.Enabled { // the settings haven't arrived yet
+	if !cfg.Enabled { // the topic's config hasn't been applied yet
 		return 0, false, nil
 	}
 	due, err := l.segmentsBeyond(now, highWatermark, cfg.LocalRetentionMillis, cfg.LocalRetentionBytes)
@@ -119,7 +121,8 @@ func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, r
 	return n, due == len(v.segments) && n >= due-1, err
 }
 
-// trimEpochs removes the leader epochs below a new log start, unless their records are still in the object store.
+// trimEpochs removes the leader epochs below a new log start offset. A tiered log keeps them, because their records are
+// still in the object store.
 func (l *Log) trimEpochs(start int64) {
 	if !l.cfg.Load().Tiering.Enabled {
 		l.epochs.truncateStart(start)
@@ -149,7 +152,7 @@ func (l *Log) BatchEpoch(offset int64) (epoch int32) {
 	return epoch
 }
 
-// ResumeState is what a replica needs to begin its log at an offset without reading the records before it.
+// ResumeState is the state that a replica needs to start its log at an offset without reading the earlier records.
 type ResumeState struct {
 	// Epochs are the leader epochs of the records before the offset.
 	Epochs []EpochStart
@@ -157,13 +160,13 @@ type ResumeState struct {
 	Producers []byte
 }
 
-// resumeStateVersion is the first byte of an encoded ResumeState. The number of epochs follows as uint32, then each as
-// int32 and int64, then the snapshot.
+// resumeStateVersion is the first byte of an encoded ResumeState. It is followed by the number of epochs (uint32), each
+// epoch (int32) with its start offset (int64), and the producer snapshot.
 const resumeStateVersion = 1
 
 const resumeEpochSize = 4 + 8
 
-// ErrBadResumeState means that the bytes are no ResumeState.
+// ErrBadResumeState means that the bytes aren't a valid ResumeState.
 var ErrBadResumeState = errors.New("malformed producer and leader epoch state")
 
 // Encode returns the state as bytes.
@@ -238,7 +241,7 @@ func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 		}
 		b, err := readSnapshotFile(l.fs, dir+"/"+offsetFile(at, suffixSnapshot))
 		if err != nil || p.decode(b, at, now) != nil {
-			continue // an older one serves as well
+			continue // fall back to an older snapshot
 		}
 		if at == offset {
 			return b, nil
@@ -254,8 +257,8 @@ func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 	return b, nil
 }
 
-// keepSnapshot stores a rebuilt producer snapshot, so that the next one needs only one segment's batches. It does
-// nothing if the log was truncated since rewound was loaded.
+// keepSnapshot stores a rebuilt producer snapshot, so that the snapshot for the next segment can be rebuilt from that
+// segment alone. It does nothing if the log was truncated since truncationSeq was loaded.
 func (l *Log) keepSnapshot(offset int64, snapshot []byte, truncationSeq int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -268,8 +271,9 @@ func (l *Log) keepSnapshot(offset int64, snapshot []byte, truncationSeq int64) {
 	}
 }
 
-// ResetTo is Reset for a log that continues records which are elsewhere. The state is durable when it returns. The
-// epochs are written last: if a crash leaves the log without them, it may lack the producers too.
+// ResetTo is like Reset, for a log whose earlier records are in remote storage. It restores their state, which is
+// durable when ResetTo returns. The leader epochs are written last, so if they are missing after a crash, the producer
+// state may also be missing.
 func (l *Log) ResetTo(offset int64, state ResumeState) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -283,8 +287,9 @@ func (l *Log) ResetTo(offset int64, state ResumeState) error {
 	return l.restartWith(offset, state)
 }
 
-// restartKeepingState empties the log. A tiered log that keeps its start also keeps the state there, so that it doesn't
-// need the object store: an idle topic's local log begins with the first record that a follower may have to truncate.
+// restartKeepingState empties the log. If a tiered log restarts at its first segment's base offset, it keeps the leader
+// epochs and producer state at that offset, so that it doesn't have to fetch them from the object store. This happens
+// when a follower truncates the first local record of an idle topic.
 func (l *Log) restartKeepingState(offset int64) error {
 	if !l.cfg.Load().Tiering.Enabled || offset != l.view.Load().segments[0].base {
 		return l.restartAndCheckpoint(offset)

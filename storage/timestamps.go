@@ -12,9 +12,9 @@ var timestampNotFound = TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderE
 // errFound ends a walk early.
 var errFound = errors.New("found")
 
-// OffsetForTimestamp returns the first record, from the log start on, whose timestamp is timestampMillis or later. It
-// also searches within compressed batches. Timestamps need not be monotonic. If there is none below upTo, Offset is -1
-// (LOFF-03, LOFF-04).
+// OffsetForTimestamp returns the first record at or after the log start offset whose timestamp is at least
+// timestampMillis. It also searches within compressed batches. Timestamps need not be monotonic. If there is no such
+// record below upTo, Offset is -1 (LOFF-03, LOFF-04).
 func (l *Log) OffsetForTimestamp(timestampMillis, upTo int64) (found TimestampOffset, err error) {
 	err = l.withView(func(v *view) error {
 		found, err = l.offsetForTimestamp(v, timestampMillis, upTo)
@@ -46,7 +46,8 @@ func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (Timestam
 	return timestampNotFound, nil
 }
 
-// firstAtOrAfter returns the first record of segment i, from the log start on, whose timestamp is timestampMillis or later.
+// firstAtOrAfter returns the first record of segment i whose timestamp is at least timestampMillis. It ignores records
+// below the log start offset.
 func (l *Log) firstAtOrAfter(v *view, i int, timestampMillis int64) (TimestampOffset, error) {
 	s, size := v.segments[i], v.sizeOf(i)
 	found := timestampNotFound
@@ -58,7 +59,7 @@ func (l *Log) firstAtOrAfter(v *view, i int, timestampMillis int64) (TimestampOf
 		return found, err
 	}
 	defer h.unref()
-	// All batches up to that of the last time index entry below timestampMillis are older.
+	// Start at the last time index entry below timestampMillis, because all earlier batches have lower timestamps.
 	from := max(v.start, s.base)
 	err = s.withIndex(h, func(x *segmentIndex) error {
 		e, ok, err := s.floorTime(h, x, timestampMillis)
@@ -113,8 +114,8 @@ func (l *Log) firstRecord(w *walker, fits func(timestamp, offset int64) bool) (T
 }
 
 // MaxTimestamp returns the first record with the log's largest timestamp. Offset is -1 if the log has no timestamps, or
-// if that record isn't below upTo (LOFF-05). As in Kafka, a record below the log start counts until its segment is
-// deleted.
+// if that record isn't below upTo (LOFF-05). As in Kafka, records below the log start offset are considered until their
+// segment is deleted.
 func (l *Log) MaxTimestamp(upTo int64) (found TimestampOffset, err error) {
 	err = l.withView(func(v *view) error {
 		found, err = l.maxTimestamp(v, upTo)

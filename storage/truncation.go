@@ -9,9 +9,10 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// TruncateTo removes everything from offset on, including the whole batch that contains offset. If the log ends before
-// offset, it only removes leader epochs without records. If no record after the log start would remain, the log becomes
-// empty and restarts at its log start, or at offset if that is lower. The high watermark is lowered to the new end.
+// TruncateTo removes all records from offset on, including the whole batch that contains offset. If offset is at or
+// beyond the log end offset, it only removes leader epochs without records. If no readable record would remain, the log
+// is emptied and restarts at its log start offset, or at offset if that is lower. The high watermark is lowered to the
+// new log end offset.
 func (l *Log) TruncateTo(offset int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -34,14 +35,14 @@ func (l *Log) TruncateTo(offset int64) error {
 	if err != nil {
 		return l.fail("truncating", err)
 	}
-	if offset <= v.start { // the batch contains the log start, or is the first one
+	if offset <= v.start { // the batch is the first one, or contains the log start offset
 		return l.restartKeepingState(v.start)
 	}
 	if err := l.lowerOffsets(offset); err != nil {
 		return l.fail("truncating", err)
 	}
 	if err := l.truncate(v, offset); err != nil {
-		return l.failStop("truncating", err) // partially done, so fatal even if the cause is a lack of space
+		return l.failStop("truncating", err) // partially applied, so fatal even if the disk was only full
 	}
 	l.needsTruncation = false
 	if l.view.Load().leo < v.start { // there was a gap before offset
@@ -50,8 +51,8 @@ func (l *Log) TruncateTo(offset int64) error {
 	return nil
 }
 
-// RemoveIdleEpochs removes leader epochs that have no records. A leader that appended nothing leaves such an epoch when
-// it becomes a follower.
+// RemoveIdleEpochs removes leader epochs that have no records. Such an epoch remains when a leader becomes a follower
+// without having appended anything.
 func (l *Log) RemoveIdleEpochs() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,7 +85,7 @@ func (l *Log) batchBase(v *view, offset int64) (int64, error) {
 	return offset, w.err
 }
 
-// lowerOffsets lowers the high watermark, the recovery point and the cleaner's offset to the log's new end.
+// lowerOffsets lowers the high watermark, the recovery point and the first dirty offset to the new log end offset.
 func (l *Log) lowerOffsets(end int64) error {
 	if err := l.lowerHighWatermark(end); err != nil {
 		return fmt.Errorf("writing the high watermark: %w", err)
@@ -108,8 +109,8 @@ func (l *Log) lowerDurable(offset int64) error {
 	return l.checkpointer.LowerRecoveryPoint(offset)
 }
 
-// lowerHighWatermark lowers the high watermark, durably. Otherwise the next start could treat uncommitted records as
-// committed.
+// lowerHighWatermark durably lowers the high watermark. Otherwise uncommitted records could be treated as committed
+// after a restart.
 func (l *Log) lowerHighWatermark(offset int64) error {
 	l.highWatermark.Store(min(l.highWatermark.Load(), offset))
 	return l.checkpointer.LowerHighWatermark(offset)
@@ -118,14 +119,14 @@ func (l *Log) lowerHighWatermark(offset int64) error {
 // noCeiling is the value of Log.startCeiling while it isn't set.
 const noCeiling = -1
 
-// saveResetOffset durably records that the log starts at offset, before the log is emptied. startCeiling or startFloor
-// keeps concurrent checkpoints consistent with that.
+// saveResetOffset durably records the new log start offset before the log is emptied. It sets startCeiling or
+// startFloor, so that a concurrent checkpoint writes the same offset.
 func (l *Log) saveResetOffset(offset int64) error {
 	start := l.view.Load().start
 	if offset == 0 && start == 0 {
 		return nil
 	}
-	l.durableFirstBase.Store(-1) // the files whose names imply the log start are about to be removed
+	l.durableFirstBase.Store(-1) // the segments that imply the log start offset are about to be removed
 	if offset < start {
 		l.startCeiling.Store(offset)
 	} else {
@@ -134,8 +135,8 @@ func (l *Log) saveResetOffset(offset int64) error {
 	return l.checkpointer.SaveLogStart(offset)
 }
 
-// lowerFirstDirty lowers the offset up to which the log is compacted, durably, because records appended from offset on
-// aren't compacted.
+// lowerFirstDirty durably lowers the first dirty offset, because the records that will be appended from offset on
+// haven't been compacted.
 func (l *Log) lowerFirstDirty(offset int64) error {
 	if l.firstDirty.Load() <= offset {
 		return nil
@@ -144,8 +145,8 @@ func (l *Log) lowerFirstDirty(offset int64) error {
 	return l.checkpointer.SaveFirstDirty()
 }
 
-// syncRemovals makes the removal of segments and snapshots durable. They must not come back after new records were
-// appended.
+// syncRemovals makes the removal of segments and snapshots durable, so that they can't reappear in a crash after new
+// records have been appended.
 func (l *Log) syncRemovals() error {
 	if err := l.fs.SyncDir(path.Dir(l.dir)); err != nil {
 		return err
@@ -153,8 +154,8 @@ func (l *Log) syncRemovals() error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// truncate removes everything from offset on. offset must be the base offset of a batch, and not the first one. It
-// aborts a compaction under way. The caller holds mu.
+// truncate removes all records from offset on, and aborts a running compaction. offset must be the base offset of a
+// batch other than the first. The caller holds mu.
 func (l *Log) truncate(v *view, offset int64) error {
 	held.Check(&l.mu)
 	l.truncationSeq.Add(1)
@@ -254,8 +255,8 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 			return err
 		}
 	}
-	// Until the new last stable offset is known, readers keep the old one. Otherwise a follower's consumers could read
-	// open transactions. (After an error the log has stopped, and held stays true.)
+	// Readers keep the old last stable offset until the new one is known. Otherwise consumers that fetch from this
+	// follower could read open transactions. After an error the log is offline, and rebuilding stays true.
 	l.producers.rebuilding = true
 	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
 		l.logger.Warn("ignoring an unusable producer snapshot", "partition", l.name, "offset", offset, "cause", err)
@@ -268,8 +269,8 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 	return nil
 }
 
-// Reset removes all records and continues the log at offset. Followers call it if their leader's log begins or ends
-// there. The high watermark becomes offset.
+// Reset removes all records and restarts the log at offset, like Kafka's truncateFullyAndStartAt. Followers call it
+// with the leader's log start offset or log end offset. The high watermark is set to offset.
 func (l *Log) Reset(offset int64) error {
 	if offset < 0 {
 		return fmt.Errorf("%w: can't reset %s to the negative offset %d", ErrOffsetOutOfRange, l.name, offset)
@@ -302,14 +303,14 @@ func (l *Log) restartAndCheckpoint(offset int64) error {
 		return l.fail("writing the cleaner checkpoint", err)
 	}
 	if err := l.restartAt(offset, l.nowMillis); err != nil {
-		return l.failStop("resetting the log", err) // partially done, so fatal even if the cause is a lack of space
+		return l.failStop("resetting the log", err) // partially applied, so fatal even if the disk was only full
 	}
 	l.highWatermark.Store(offset)
 	l.needsTruncation = false
 	return nil
 }
 
-// restartAt removes all segments and begins a new one at offset. It aborts a compaction under way. The caller holds mu.
+// restartAt removes all segments, creates a new one at offset, and aborts a running compaction. The caller holds mu.
 func (l *Log) restartAt(offset, now int64) error {
 	held.Check(&l.mu)
 	if err := l.createDir(); err != nil {

@@ -13,9 +13,10 @@ import (
 
 const (
 	txnEntrySize = 2 + 4*8
-	// maxTxnTail is how many entries of a transaction index stay in memory before they are written.
+	// maxTxnTail is the number of transaction index entries that are buffered in memory before they are written.
 	maxTxnTail = 32
-	// maxTxnFile limits the size of a transaction index file. A segment can't have more aborted transactions.
+	// maxTxnFile limits the size of a transaction index file. No segment can have enough aborted transactions to exceed
+	// it.
 	maxTxnFile = 1 << 30
 )
 
@@ -36,8 +37,8 @@ func appendTxnEntries(dst []byte, txns []AbortedTxn) []byte {
 // txnBlock is how many entries of a transaction index are read at a time.
 const txnBlock = 1024
 
-// readTxns returns the entries of a segment's transaction index file, none if there is no file. It stops at the first
-// invalid entry, so a corrupt file takes no more memory than its valid entries need.
+// readTxns returns the entries of a segment's transaction index file, or nil if there is no file. It stops at the first
+// invalid entry, so memory is only allocated for valid entries.
 func (s *segment) readTxns() ([]AbortedTxn, error) {
 	if now := s.swapTxns.Load(); now != nil {
 		return slices.Clone(*now), nil
@@ -80,7 +81,7 @@ func (s *segment) readTxns() ([]AbortedTxn, error) {
 	return txns, nil
 }
 
-// flushTxns writes the entries that are only in memory to the file. Only the append side calls it.
+// flushTxns writes the buffered entries to the file. The caller holds Log.mu.
 func (s *segment) flushTxns() error {
 	if len(s.txns) == 0 {
 		return nil
@@ -99,10 +100,10 @@ func (s *segment) flushTxns() error {
 	return nil
 }
 
-// AbortedTxns lists the aborted transactions that overlap the offsets from (inclusive) to upTo (exclusive), in the
-// order of their markers, as Kafka's UnifiedLog.collectAbortedTransactions does. ErrOffsetOutOfRange means that the
-// segment with from was deleted, and with it the list of its aborted transactions. A caller that has read records from
-// that segment must not deliver them.
+// AbortedTxns lists the aborted transactions that overlap the offset range [from, upTo), in the order of their markers,
+// like Kafka's UnifiedLog.collectAbortedTransactions. ErrOffsetOutOfRange means that the segment that held the offset
+// from has been deleted, along with its transaction index. A caller that has read records from that segment must not
+// deliver them.
 func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 	txns, err := l.abortedTxns(from, upTo)
 	if errors.Is(err, errTxnIndexCorrupt) {
@@ -141,14 +142,13 @@ func (s *segment) hasTxns() (bool, error) {
 	return err == nil, err
 }
 
-// collectAborted is one attempt of abortedTxns. changed means that a segment was replaced in the meantime, so it has to
-// be repeated.
+// collectAborted makes one attempt to collect the aborted transactions. changed is true if a segment was replaced
+// concurrently, in which case the caller must retry.
 func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool, err error) {
 	if !l.hasAborted.Load() {
 		return []AbortedTxn{}, false, nil
 	}
-	// Entries that aren't in a file yet belong to the append side, so reading them takes its lock. Only logs with aborted
-	// transactions get here.
+	// Buffered entries are guarded by mu. Only logs with aborted transactions pay for this lock.
 	l.mu.Lock()
 	v := l.view.Load()
 	active := v.active()

@@ -12,8 +12,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Errors for what recovery may find instead of a valid batch. Recovery truncates the log at each of them, and logs
-// which one it was.
+// Errors for data that isn't a valid batch. Recovery truncates the log at the first such error, and logs it.
 var (
 	ErrTornBatch    = errors.New("torn batch: the file ends in the middle of a batch")
 	ErrZeroedBatch  = errors.New("zeroed batch: the file has zeros where a batch should begin")
@@ -56,7 +55,8 @@ func (w *walker) close() {
 	}
 }
 
-// next moves to the next batch. It returns false at the end, and, with err set, if there is no whole batch at pos.
+// next advances to the next batch. It returns false at the end. It also returns false, and sets err, if there is no
+// complete batch at pos.
 func (w *walker) next() bool {
 	w.pos += w.size
 	w.size = 0
@@ -88,8 +88,8 @@ func (w *walker) next() bool {
 	return true
 }
 
-// retry calls next again after it has found no batch, because a running broker may have written one since the walker
-// read the file.
+// retry rereads the file after next has found no valid batch, because a running broker may have written one since the
+// walker filled its buffer.
 func (w *walker) retry() bool {
 	if !isInvalidBatch(w.err) || w.bufPos == w.pos {
 		return false
@@ -98,8 +98,8 @@ func (w *walker) retry() bool {
 	return w.next()
 }
 
-// CheckStoredHeader returns an error if a batch's header is invalid. b begins with the encoded header, and left is how
-// many bytes of the .log file there are from the beginning of the batch.
+// CheckStoredHeader returns an error if a batch's header is invalid. b starts with the encoded header, and left is the
+// number of bytes from the start of the batch to the end of the .log file.
 func CheckStoredHeader(h *batch.Header, left int64, b []byte) error {
 	switch {
 	case allZero(b):
@@ -149,7 +149,8 @@ func (w *walker) bytes(n int) ([]byte, error) {
 	return w.buf[i : i+n], nil
 }
 
-// batch reads the whole current batch. next has checked its size against the file's.
+// batch reads the whole current batch. The allocation is safe, because next has checked that the batch fits in the
+// file.
 func (w *walker) batch() ([]byte, error) {
 	b := make([]byte, w.size)
 	if err := vfs.ReadFull(w.file, b, w.pos); err != nil {

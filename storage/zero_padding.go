@@ -11,36 +11,36 @@ import (
 )
 
 const (
-	// paddingStep is the alignment of the end of the preallocated zeros.
+	// paddingStep is the alignment of the end of the zero padding.
 	paddingStep = 64 << 10
-	// maxZeroPadding is the maximum number of zeros after a file's last batch.
+	// maxZeroPadding is the maximum number of zero bytes after a file's last batch.
 	maxZeroPadding = 2 * paddingStep
-	// maxPaddedAppend is the maximum size of an append for which zeros are preallocated. Larger appends are slow to sync
+	// maxPaddedAppend is the size of the largest append that triggers zero padding. Larger appends are slow to sync
 	// anyway.
 	maxPaddedAppend = paddingStep / 4
-	// Zeros are preallocated only if there are at least oftenSyncs syncs within oftenMillis.
+	// A segment is padded only if it is synced at least frequentSyncCount times within frequentSyncMillis.
 	frequentSyncCount  = 32
 	frequentSyncMillis = 1000
-	// diskPage is the page size. A file that ends with preallocated zeros is a multiple of it, even if a power loss
-	// interrupted the write.
+	// diskPage is the page size. The size of a padded file is a multiple of it, even if a power loss interrupted the
+	// write.
 	diskPage = 4096
 )
 
 var zeros [maxZeroPadding]byte
 
-// zeroPadding tracks the zeros after an active segment's batches, which make syncs cheaper (see the package comment,
-// Appending). The log's mutex guards it, except for syncs.
+// zeroPadding tracks the zeros that are preallocated after an active segment's last batch to make syncs cheaper (see
+// Appending in the package comment). All fields except syncs are guarded by Log.mu.
 type zeroPadding struct {
-	syncs atomic.Int64 // how often the file was synced
-	end   int64        // position where the zeros end, or 0 if there is none
-	// The current counting window started at sinceMillis, when the sync count was sinceSyncs. often is the result of the
-	// previous window.
+	syncs atomic.Int64 // number of times the file was synced
+	end   int64        // position where the padding ends, or 0 if there is no padding
+	// The current counting window started at sinceMillis, when the sync count was sinceSyncs. often is true if the
+	// previous window had frequent syncs.
 	sinceMillis, sinceSyncs int64
 	often                   bool
-	noSpace                 bool // there was no space for zeros
+	noSpace                 bool // padding failed for lack of space
 }
 
-// syncedOften reports whether the segment was synced often in the last seconds.
+// syncedOften reports whether the segment was synced frequently in the current or previous window.
 func (a *zeroPadding) syncedOften(now int64) bool {
 	n := a.syncs.Load()
 	enough := n-a.sinceSyncs >= frequentSyncCount
@@ -52,8 +52,8 @@ func (a *zeroPadding) syncedOften(now int64) bool {
 	return a.often || enough
 }
 
-// writeZeroPadding writes zeros after the active segment's end before parts are appended there, if they are due. It never
-// fails: the append works without them, too. The caller holds mu.
+// writeZeroPadding pads the active segment, if necessary, before parts are appended to it. It returns no error, because
+// the append also works without padding. The caller holds mu.
 func (l *Log) writeZeroPadding(s *segment, h *handle, parts [][]byte) {
 	held.Check(&l.mu)
 	a, size, n := &s.padding, s.size.Load(), 0
@@ -80,14 +80,14 @@ func (l *Log) writeZeroPadding(s *segment, h *handle, parts [][]byte) {
 	a.end = end
 }
 
-// truncateZeroPadding truncates the zeros before the segment is rolled. It does so durably, because recovery may trust
-// the size of a segment that isn't the last one. The caller holds mu.
+// truncateZeroPadding removes the padding before the segment is rolled. The truncation is synced, because recovery may
+// trust the size of any segment but the last. The caller holds mu.
 func (l *Log) truncateZeroPadding(s *segment) error {
 	held.Check(&l.mu)
 	if s.padding.end == 0 {
 		return nil
 	}
-	// A sync may be in progress, and the operating system reports a failed write only once per open file.
+	// Use a separate descriptor: a sync may be in progress, and the kernel reports a failed write only once per open file.
 	f, err := s.openFile(suffixLog, os.O_RDWR)
 	if err != nil {
 		return l.fail("closing a segment", err)
@@ -100,8 +100,9 @@ func (l *Log) truncateZeroPadding(s *segment) error {
 	return nil
 }
 
-// EndsWithZeroPadding reports whether a .log file of size bytes contains only preallocated zeros from pos on, where the
-// caller has found zeros. If a broker is running, some of them may have been overwritten with batches by now.
+// EndsWithZeroPadding reports whether a .log file of size bytes contains only zero padding from pos on. The caller must
+// have found zeros at pos. If a broker is running, it may since have overwritten some of the padding with batches,
+// which is tolerated.
 func EndsWithZeroPadding(f vfs.File, pos, size int64) (bool, error) {
 	if size%diskPage != 0 || size-pos > maxZeroPadding {
 		return false, nil
@@ -110,7 +111,7 @@ func EndsWithZeroPadding(f vfs.File, pos, size int64) (bool, error) {
 	err := vfs.ReadFull(f, b, pos)
 	isPadding := err == nil && allZero(b)
 	if err == nil && !isPadding {
-		// A log grows without gaps: if these are new batches, one of them begins at pos by now.
+		// A log grows without gaps, so if the non-zero bytes are new batches, a batch must now start at pos.
 		b = b[:min(len(b), batch.HeaderSize)]
 		err = vfs.ReadFull(f, b, pos)
 		isPadding = err == nil && !allZero(b)

@@ -39,7 +39,7 @@ func syncEach(l *Log, n int, synced func(h batch.Header)) error {
 	return nil
 }
 
-// zerosBehind returns by how many bytes the active segment's file is longer than its batches.
+// paddingBytes returns by how many bytes the active segment's file is longer than its batches.
 func paddingBytes(t *testing.T, l *Log) int64 {
 	t.Helper()
 	s := l.view.Load().active()
@@ -102,7 +102,8 @@ func TestZeroPadding_records_are_written_without_space_for_padding(t *testing.T)
 		}
 		return nil
 	})
-	if err := syncEach(l, 3*frequentSyncCount, func(batch.Header) {}); err != nil || rejected != 1 || paddingBytes(t, l) != 0 {
+	if err := syncEach(l, 3*frequentSyncCount, func(batch.Header) {}); err != nil || rejected != 1 ||
+		paddingBytes(t, l) != 0 {
 		t.Fatal(err, rejected, paddingBytes(t, l))
 	}
 }

@@ -71,7 +71,8 @@ func (s *Server) isStopping() bool {
 	return s.stopping
 }
 
-// recordConnection records a new connection and returns how long to throttle it. own is the listener's creation rate.
+// recordConnection records a new connection and returns how long to throttle it. listenerRate is the listener's
+// connection creation rate.
 func (s *Server) recordConnection(l Listener, listenerRate *creationRate) time.Duration {
 	if l.Internal {
 		return 0
@@ -178,8 +179,8 @@ func addressOf(nc net.Conn) netip.Addr {
 	return netip.Addr{}
 }
 
-// maxDelayedRejections is how many connections may be waiting to be closed because their address exceeds its connection
-// rate. Further ones are closed immediately.
+// maxDelayedRejections limits the connections that are waiting to be closed because their address has exceeded its
+// connection rate quota. Further connections are closed immediately.
 const maxDelayedRejections = 1000
 
 // rejectAfter closes a connection after a delay, without responding, to slow down a client that keeps reconnecting.

@@ -5,10 +5,11 @@ import (
 	"sync"
 )
 
-// budget is a memory limit that all connections share. When it is exhausted, allocations wait in a queue, so that small
-// frames can't starve a large one. Holders that already have memory take priority over new ones, so a partially read
-// frame completes or times out before others start, and doesn't queue again for each part. One holder at a time may
-// exceed the budget (the overdraft). Otherwise, partially read frames that all wait for more memory would deadlock.
+// budget is a memory limit that all connections share. When it is exhausted, allocations wait in a FIFO queue, so that
+// small frames can't starve a large one. Holders that already have memory take priority over new ones. A partially read
+// frame therefore completes or times out before other frames start, and doesn't go to the back of the queue each time
+// it grows. One holder at a time may exceed the budget (the overdraft). Otherwise, partially read frames that are all
+// waiting for more memory would deadlock.
 type budget struct {
 	mu        sync.Mutex
 	max       int64
@@ -100,8 +101,8 @@ func (w *budgetWaiter) cancel() {
 	}
 }
 
-// charge adds n bytes that are already in use to s, even if they don't fit. Other holders then wait until memory is
-// free again. now is in Server.nanos.
+// charge adds n bytes that have already been allocated to s, even if they exceed the budget. Other holders then wait
+// until memory is free again. now is in Server.nanos.
 func (b *budget) charge(s *reservation, n, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

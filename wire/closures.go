@@ -31,7 +31,7 @@ type Closure struct {
 	Listener string
 	// ClientID is the client ID of the connection's last request, or empty.
 	ClientID string
-	// Reason is the reason for the most recent close. The reasons for earlier ones may contain different numbers.
+	// Reason is the reason for the most recent close. The reasons for earlier closes may differ in their numbers.
 	Reason string
 	// Count is the number of connections.
 	Count int
@@ -73,7 +73,7 @@ type closureEntry struct {
 	lines int    // lines logged in this window
 }
 
-// add records one closed connection. It reports whether to log it, and how many weren't logged before it.
+// add records one closed connection. It reports whether to log it, and how many log lines were suppressed before it.
 func (h *closureHistory) add(c Closure) (log bool, suppressed int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -113,7 +113,7 @@ func dropNumbers(r rune) rune {
 	return r
 }
 
-// reportClose logs why a connection is closed, and records it as a closure if that was the server's decision. It is
+// reportClose logs why a connection is being closed, and records a Closure if the server initiated the close. It is
 // called before the socket is closed, so that the reason is available as soon as the client notices the disconnect.
 func (c *Conn) reportClose(cause error) {
 	s := c.srv

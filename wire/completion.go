@@ -54,8 +54,8 @@ func (a *Completion) Response() (kmsg.Response, error) {
 	return resp, nil
 }
 
-// Outline returns the response for read-only use, or nil if there is none. If a records field is larger than keep
-// bytes, it may hold a placeholder with the size instead of the records (see RecordBytes). The response must not be
+// Outline returns the response for read-only use, or nil if there is none. It avoids loading records: a records field
+// larger than keep bytes may hold a placeholder that contains only its size (see RecordBytes). The response must not be
 // modified or retained.
 func (a *Completion) Outline(keep int64) (kmsg.Response, error) {
 	if a.resp != nil || a.body.Chunks == nil {
@@ -74,21 +74,21 @@ func (a *Completion) setResponse(resp kmsg.Response) {
 	a.Outcome, a.resp = Replied, resp
 }
 
-// Close closes the connection instead of responding, after the responses to earlier requests.
+// Close closes the connection instead of responding, once the responses to earlier requests have been sent.
 func (a *Completion) Close(err error) {
 	a.drop()
 	a.Outcome, a.Err = Closed, err
 }
 
 // Withhold prevents the response from ever being sent. The connection stays open until the client or the server closes
-// it. Its later requests are handled, but their responses are queued behind this one.
+// it. Later requests on the connection are handled, but their responses are queued behind this one.
 func (a *Completion) Withhold() { a.withheld = true }
 
-// Delay delays the response by d, and with it the connection's later responses. It is sent earlier if the server shuts
-// down.
+// Delay delays the response, and therefore all later responses on the connection, by d. A server shutdown ends the
+// delay early.
 func (a *Completion) Delay(d time.Duration) { a.delay += d }
 
-// ReleaseWhenDone cancels a delay when ctx is done. If the response is withheld, the connection is closed then.
+// ReleaseWhenDone ends a delay when ctx is done. If the response is withheld, the connection is closed at that point.
 func (a *Completion) ReleaseWhenDone(ctx context.Context) { a.until = ctx }
 
 // Size returns the size of the response body in bytes.

@@ -15,8 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// Conn is a client or inter-broker connection. Its only permanent goroutine, the reader, owns the input, calls the
-// handler, and closes the connection.
+// Conn is a client or inter-broker connection. It has one long-lived goroutine, the reader, which owns the input
+// buffer, calls the handler, and closes the connection.
 type Conn struct {
 	id       uint64
 	srv      *Server
@@ -24,7 +24,7 @@ type Conn struct {
 	raw      syscall.RawConn // nil if the connection can only be accessed through nc
 	listener string
 	internal bool
-	// socketless forbids starting goroutines for the connection (socketless.go).
+	// socketless is true for a simulated connection, which must not start goroutines (socketless.go).
 	socketless bool
 	ip         netip.Addr
 	session    atomic.Pointer[auth.Session] // only the reader replaces it
@@ -34,16 +34,16 @@ type Conn struct {
 	readFn          func(fd uintptr) bool
 	writeFn         func(fd uintptr) bool
 	workReservation reservation // memory reserved from workBudget while a large request is handled
-	workBudget      *budget     // Server.work or Server.slowWork
+	workBudget      *budget     // Server.work or Server.blockingWork
 	readErr         error       // why readFn stopped reading
-	throttlePending bool        // the next reader goroutine must first wait out the throttle time
+	throttlePending bool        // the next reader goroutine must first wait until the throttle time is over
 
-	// The sweeper reads these fields. Times are in Server.nanos; 0 means not set.
+	// The fields below are read by the timeout sweeper (sweep.go). Times are in Server.nanos; 0 means not set.
 	lastRead         atomic.Int64
 	frameSince       atomic.Int64 // when the incomplete frame in the buffer started to arrive
 	frameProgressAt  atomic.Int64 // when that frame started, or last grew by minProgressBytes
 	writeSince       atomic.Int64 // when the current write started waiting for the peer
-	idle             atomic.Bool  // the sweeper has woken the reader because there was no input
+	idle             atomic.Bool  // the sweeper has already woken the idle reader
 	readerBlocked    atomic.Bool  // the reader is waiting for capacity in the queue or the output
 	holdsReservation atomic.Bool  // the incomplete frame holds memory from the budget
 
@@ -58,7 +58,7 @@ type Conn struct {
 	discardInput atomic.Bool
 
 	mu      sync.Mutex
-	changed sync.Cond // uses mu; signals a shorter queue or output, a finished handler, or a dead connection
+	changed sync.Cond // uses mu; signaled when the queue or output shrinks, a handler returns, or dead is set
 	// The queue of requests, in the order of arrival.
 	head, tail       *Request
 	current          *Request       // the request that the reader handled last, until the next flush
@@ -70,8 +70,8 @@ type Conn struct {
 	writing          bool           // a goroutine is sending responses
 	sendScheduled    bool           // sendSoon is about to run
 	served           bool           // a response other than ApiVersions was added to out
-	sent             bool           // sending such a response has started
-	draining         bool           // the connection closes after the responses to all requests
+	sent             bool           // the server has started to send a response other than ApiVersions
+	draining         bool           // close the connection once all queued requests have been responded to
 	closeAfterOutput bool           // accept no more responses, and close the connection once out is sent
 	dead             bool
 	watchers         int // goroutines waiting for the connection's handlers and responses
@@ -80,7 +80,7 @@ type Conn struct {
 	onClose          map[uint64]func()
 	onCloseNext      uint64
 
-	// Owned by the goroutine that has set writing.
+	// The fields below are owned by the goroutine that set writing to true.
 	writeBatch *responseBatch
 	writeWaits bool
 	writeErr   error
@@ -139,7 +139,8 @@ func (c *Conn) OnClose(f func()) (cancel func()) {
 	}
 }
 
-// run reads until the connection closes. After an idle period it continues in a new goroutine, to shrink its stack.
+// run reads until the connection closes. After an idle period it continues in a new goroutine, to release the large
+// stack that handlers have grown.
 func (c *Conn) run() {
 	err := c.resume()
 	switch {
@@ -225,7 +226,7 @@ func (c *Conn) onBytesRead(n int, full bool) bool {
 		if err == nil && frame == nil {
 			break
 		}
-		if handled { // there is another frame, and ready responses must not wait for slow handlers
+		if handled { // another frame follows; don't let slow handlers delay the ready responses
 			if t := c.srv.clock(); t.Sub(flushed) > flushAfter {
 				c.flush()
 				flushed = t
@@ -283,8 +284,9 @@ func (c *Conn) frameCompleted() {
 	}
 }
 
-// reject closes the connection because of a protocol error, after the responses to earlier requests. Further input is
-// read and discarded: closing with unread input would make the kernel drop responses that are still in flight.
+// reject closes the connection because of a protocol error, once the responses to earlier requests have been sent.
+// Further input is read and discarded, because closing a socket with unread input would make the kernel drop responses
+// that are still in flight.
 func (c *Conn) reject(err error) {
 	r := &Request{Conn: c}
 	c.enqueue(r)
@@ -297,7 +299,7 @@ func (c *Conn) isDead() bool {
 	return c.dead
 }
 
-// kill marks the connection dead without waiting. The reader notices and tears it down.
+// kill marks the connection as dead and returns immediately. The reader then closes it.
 func (c *Conn) kill(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -317,26 +319,26 @@ func (c *Conn) killLocked(cause error) {
 		c.waiter.cancel()
 	}
 	c.changed.Broadcast()
-	// This wakes the reader, and a writer that is waiting for the peer. Close would block on the reader here, so only the
-	// reader closes.
+	// The expired deadline wakes the reader, and any writer that is blocked on the peer. Calling Close here would block
+	// until the reader returns, so closing is left to the reader.
 	_ = c.nc.SetDeadline(expiredDeadline)
 }
 
 var expiredDeadline = time.Unix(1, 0)
 
-// drain stops reading, and closes the connection after the responses to all requests that were read.
+// drain stops reading, and closes the connection once all requests that were read have been responded to.
 func (c *Conn) drain() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.draining = true
 	c.discardInput.Store(true)
-	c.changed.Broadcast() // for Request.hold
+	c.changed.Broadcast() // wakes Request.hold
 	c.releaseHeld()
 	c.closeIfDone()
 }
 
-// awaitHandled waits until the connection has no running handler, except one that may block, or until stop returns
-// true. The caller must signal c.changed when the result of stop changes.
+// awaitHandled waits until no handler is running on the connection, or until stop returns true. It doesn't wait for
+// handlers of APIs with MayBlock. The caller must signal c.changed when the result of stop changes.
 func (c *Conn) awaitHandled(stop func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -354,8 +356,8 @@ func (c *Conn) closeIfDone() {
 }
 
 // abort closes a connection with a TCP reset, as if it had never been accepted. Clients interpret an orderly close
-// before the first response (other than ApiVersions) as an authentication or TLS failure, and some fail their requests.
-// A shutdown must not look like that.
+// before the first response (other than ApiVersions) as an authentication or TLS failure, and some then fail their
+// requests instead of retrying. A shutdown must not look like such a failure.
 func abort(nc net.Conn) {
 	tcp := nc
 	if t, ok := nc.(interface{ NetConn() net.Conn }); ok {
@@ -380,7 +382,8 @@ func (c *Conn) teardown() {
 		}
 		if ic := r.state.interception; ic != nil && !ic.hooksCalled {
 			ic.hooksCalled = true
-			disconnectHooks = append(disconnectHooks, func() { (&Completion{Outcome: Disconnected, Err: cause, r: r}).runHooks(ic) })
+			disconnectHooks = append(disconnectHooks,
+				func() { (&Completion{Outcome: Disconnected, Err: cause, r: r}).runHooks(ic) })
 		}
 		r.state.onDisconnect = nil
 	}

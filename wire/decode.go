@@ -29,7 +29,8 @@ type servedAPI struct {
 	API
 	requestFlexibleFrom, responseFlexibleFrom int16
 	bodies                                    sync.Pool // pool of kmsg.Request, used if ReusesBody is set
-	// Decoded bodies reference the frame, which may have to be retained.
+	// hasBytes is true if the request type has byte slices. They reference the frame, which may therefore have to be
+	// retained.
 	hasBytes      bool
 	responseBytes atomic.Int64 // estimated size of recently queued responses
 }
@@ -63,7 +64,7 @@ func newServedAPI(a API) (*servedAPI, error) {
 	return s, nil
 }
 
-// hasBytes reports whether a type contains byte slices. Unknown tags don't count, because they are never read.
+// hasBytes reports whether a type contains byte slices. Unknown tagged fields are ignored, because they are never read.
 func hasBytes(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -138,7 +139,7 @@ func uvarint(b []byte) (uint32, []byte, bool) {
 	return uint32(v), b[n:], true
 }
 
-// api returns the API with a key, or nil if the server doesn't support it.
+// api returns the API with the given key, or nil if the server doesn't support it.
 func (s *Server) api(key int16) *servedAPI {
 	if key < 0 || int(key) >= len(s.apis) {
 		return nil
@@ -161,7 +162,7 @@ func (s *Server) unsupportedError(key, version int16) error {
 	return err
 }
 
-// apiName returns the name of an API, or its key if it has none.
+// apiName returns the name of an API, or its key if the API is unknown.
 func apiName(key int16) string {
 	if kmsg.RequestForKey(key) == nil {
 		return fmt.Sprintf("API key %d", key)
@@ -307,8 +308,8 @@ func (c *Conn) retainRequest(r *Request, a *servedAPI, frame, body []byte, size 
 	return body, nil
 }
 
-// reserveWorkMemory waits for the memory that is needed to handle a large request. The reader must not wait for a peer
-// until it has called releaseWorkMemory.
+// reserveWorkMemory waits for the memory that is needed to handle a large request. Until it has called
+// releaseWorkMemory, the reader must not block on the peer.
 func (c *Conn) reserveWorkMemory(a *servedAPI, bytes int64) error {
 	c.flush()
 	c.mu.Lock()

@@ -7,8 +7,8 @@ import (
 
 var errDiskStalled = errors.New("the broker's disk is stalled")
 
-// DisconnectAll closes all current connections because their requests may be waiting for a stalled disk. New
-// connections are accepted.
+// DisconnectAll closes all current connections because their requests may be blocked on a stalled disk. The server
+// continues to accept new connections.
 func (s *Server) DisconnectAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

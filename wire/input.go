@@ -8,9 +8,10 @@ import (
 	"sync"
 )
 
-// bufferClasses are the sizes of pooled read buffers. A frame of 4 to 64 KiB fills at least half of its buffer, which
-// matters because thousands of such frames may be waiting to be handled. Larger buffers hold several frames, which
-// saves reads. Buffers up to freeBufferBytes don't count towards the budget, so small requests are never blocked.
+// bufferClasses are the sizes of pooled read buffers. The sizes double up to 64 KiB, so that a frame in that range
+// fills at least half of its buffer; thousands of such frames may be waiting to be handled. Larger buffers hold several
+// frames, which saves reads. Buffers up to freeBufferBytes don't count towards the budget, so small requests are never
+// blocked.
 var bufferClasses = [...]int{4 << 10, 8 << 10, 16 << 10, 32 << 10, 64 << 10, 256 << 10, 1 << 20}
 
 const (
@@ -56,16 +57,17 @@ func classFor(n int) int {
 	return len(bufferClasses)
 }
 
-// input is the read side of a connection: the bytes that have arrived and aren't handled yet. It belongs to the reader.
+// input is the read side of a connection: the bytes that have arrived but haven't been handled yet. Only the reader
+// uses it.
 type input struct {
-	// buf is nil while there are no bytes, except on connections that are read through net.Conn.
+	// buf is nil while there is no unhandled input, except on connections that are read through net.Conn.
 	buf  *buffer
 	r, w int // buf.b[r:w] is the unhandled input
 	// need is the size of the frame at r, including its size prefix, if that size is known and the frame isn't
 	// complete; otherwise 0.
 	need int
-	// class is the size class of the initial buffer. It is based on recently received frames, never on the size prefix
-	// alone.
+	// class is the size class of the initial buffer. It adapts to the frames that were actually received, and never to a
+	// declared size.
 	class int
 	// reservation is the budget memory that buf holds.
 	reservation reservation
@@ -87,8 +89,9 @@ var (
 	errUnexpectedHTTP = errors.New("the client sent an HTTP request to a Kafka listener")
 )
 
-// it returns the unused part of the buffer. The buffer grows if an incomplete frame fills it. For a large frame, space
-// returns no more than the frame needs, so that the next frame starts in a new buffer and doesn't have to be moved.
+// readSpace returns the unused part of the buffer. The buffer grows if an incomplete frame fills it. For a large frame,
+// readSpace returns no more than the frame needs, so that the next frame starts in a new buffer and doesn't have to be
+// moved.
 func (c *Conn) readSpace() ([]byte, error) {
 	in := &c.in
 	if in.buf == nil {
@@ -113,7 +116,7 @@ func (c *Conn) readSpace() ([]byte, error) {
 	return in.buf.b[in.w:end], nil
 }
 
-// takeBuffer gets a buffer of the given size class, or a smaller one if the budget is too low.
+// takeBuffer gets a buffer of the given size class, or a smaller one if the budget is nearly exhausted.
 func (c *Conn) takeBuffer(class int) {
 	for ; bufferClasses[class] > freeBufferBytes; class-- {
 		if c.srv.budget.tryReserve(&c.in.reservation, int64(bufferClasses[class])) {
@@ -135,7 +138,7 @@ func (c *Conn) growBuffer() error {
 		class, size = -1, min(in.need, 2*len(old.b))
 	}
 	if size <= len(old.b) {
-		return errNoProgress // unreachable: a full buffer holds less than the frame
+		return errNoProgress // unreachable: the buffer is only full if the frame is larger
 	}
 	had := in.reservation.n
 	if size > freeBufferBytes {
@@ -171,7 +174,7 @@ func (c *Conn) awaitMemory(b *budget, s *reservation, n int64) error {
 		if dead {
 			w.cancel()
 		}
-		c.frameSince.Store(0) // stop the frame timeout: the server is the one that isn't reading
+		c.frameSince.Store(0) // stop the frame timeout, because the delay isn't the client's fault
 		granted := <-w.ready
 		c.mu.Lock()
 		c.waiter = nil
@@ -181,7 +184,7 @@ func (c *Conn) awaitMemory(b *budget, s *reservation, n int64) error {
 		}
 		now := c.srv.nanos()
 		c.lastRead.Store(now)
-		if s == &c.in.reservation { // otherwise the frame is complete
+		if s == &c.in.reservation { // for any other reservation, the frame is already complete
 			c.frameStarted(now)
 		}
 	}
@@ -207,7 +210,7 @@ func (c *Conn) dropBuffer() {
 	c.srv.budget.release(&in.reservation)
 }
 
-// shrinkBuffer moves an incomplete frame into a buffer that is just large enough, because its peer is idle.
+// shrinkBuffer moves an idle connection's incomplete frame into the smallest buffer that holds it.
 func (c *Conn) shrinkBuffer() {
 	in := &c.in
 	in.class, in.reads = 0, 0
@@ -235,7 +238,8 @@ func (c *Conn) shrinkBuffer() {
 	}
 }
 
-// invalidFrame returns err, or a more helpful error if the input, of at least 4 bytes, is another protocol.
+// invalidFrame returns a more specific error than err if the input looks like TLS or HTTP, and otherwise err. The input
+// must have at least 4 bytes.
 func invalidFrame(input []byte, err error) error {
 	const tlsHandshake = "\x16\x03"
 	if bytes.HasPrefix(input, []byte(tlsHandshake)) {
@@ -280,9 +284,10 @@ func (c *Conn) nextFrame() ([]byte, error) {
 	return b[4 : 4+size : 4+size], nil
 }
 
-// cannotBeRequest reports whether an incomplete frame can't become a request, so that the reader doesn't wait for the
-// rest: its API key isn't supported, or it is a TLS ClientHello (type 22, version 3.x, a length, then 1). Read as a
-// frame, that is a Fetch of 352 MiB, which the size limit may allow. No real Fetch is that large.
+// cannotBeRequest reports whether an incomplete frame can't be a valid request, so that the reader needn't wait for the
+// rest. That is the case if its API key isn't supported, or if it is a TLS ClientHello (record type 22, version 3.x, a
+// length, and handshake type 1). A ClientHello parses as a Fetch request of 352 MiB, which socket.request.max.bytes may
+// allow, but no real Fetch request is that large.
 func (s *Server) cannotBeRequest(b []byte) bool {
 	return len(b) >= 6 && (s.api(int16(binary.BigEndian.Uint16(b[4:]))) == nil || b[0] == 22 && b[1] == 3 && b[5] == 1)
 }

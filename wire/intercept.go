@@ -9,20 +9,20 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Interceptor is called in place of the handler, on the connection's reader, with each decoded request. It can
+// Interceptor is called in place of the handler, on the connection's reader goroutine, with each decoded request. It
+// can
 //
 //   - change the request, then call handle;
-//   - inspect and change the response (Request.OnCompletion, before it calls handle);
+//   - inspect and change the response (by calling Request.OnCompletion before handle);
 //   - respond itself, or close the connection, without calling handle;
-//   - hold the request back (Request.hold).
+//   - delay the request (Request.hold).
 //
 // Raw SASL tokens (after SaslHandshake v0) aren't intercepted.
 //
-// An interceptor must not retain any part of Request.Body: APIs with ReusesBody reuse the struct for a later request,
-// those with ReusesFrame the memory of its byte slices, and those with UnsafeStrings that of its strings. Anything
-// needed later, including in OnCompletion, must be copied before handle is called, because handlers modify Body and set
-// it to nil. Request.ClientID and the numeric fields of Request may be retained. Body is nil if UnsupportedVersion is
-// set.
+// An interceptor must not retain any part of Request.Body. Depending on the API, the struct (ReusesBody), its byte
+// slices (ReusesFrame) and its strings (UnsafeStrings) are reused for later requests. Anything that is needed later,
+// including in OnCompletion, must be copied before handle is called, because handlers modify Body and set it to nil.
+// Request.ClientID and the numeric fields of Request may be retained. Body is nil if UnsupportedVersion is set.
 type Interceptor func(r *Request, handle func(*Request))
 
 // InterceptorPosition is the position of an interceptor between the client and the handler.
@@ -46,8 +46,8 @@ type filteredInterceptor struct {
 // Without interceptors, the cost is one atomic load per request.
 func (s *Server) SetInterceptor(at InterceptorPosition, i Interceptor) { s.Intercept(at, i, nil) }
 
-// Intercept is SetInterceptor for an interceptor that sees only the APIs for which wants returns true. Other requests
-// cost almost nothing. The result of wants may change at any time.
+// Intercept is like SetInterceptor, but the interceptor is only called for the APIs for which matches returns true. The
+// overhead for other requests is negligible. The result of matches may change at any time.
 func (s *Server) Intercept(at InterceptorPosition, i Interceptor, matches func(key int16) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,15 +104,15 @@ type interception struct {
 // interceptors may call OnCompletion, before they call handle.
 func (r *Request) OnCompletion(f func(*Completion)) {
 	if r.state.interception == nil {
-		r.Conn.mu.Lock() // the request is queued already
+		r.Conn.mu.Lock() // the request is already visible in the queue
 		r.state.interception = new(interception)
 		r.Conn.mu.Unlock()
 	}
 	r.state.interception.hooks = append(r.state.interception.hooks, f)
 }
 
-// hold delays the request until ctx is done. Meanwhile the connection isn't read. It returns false, and completes the
-// request, if the connection closes first. It must be called before anything else is done with the request.
+// hold blocks the request, and the connection's reader, until ctx is done. If the connection closes first, hold
+// completes the request and returns false. It must be called before the request is handled.
 func (r *Request) hold(ctx context.Context) bool {
 	c := r.Conn
 	c.flush()
@@ -191,8 +191,8 @@ func (ic *interception) stopWaiting() {
 	}
 }
 
-// runHooks calls the functions registered with OnCompletion and drops them, because the response may stay queued behind
-// earlier ones.
+// runHooks calls the functions registered with OnCompletion. It then releases them, because the response may stay
+// queued behind earlier ones for a long time.
 func (a *Completion) runHooks(ic *interception) {
 	hooks := ic.hooks
 	ic.hooks = nil

@@ -31,7 +31,7 @@ func clusterOf(t *testing.T, frame []byte) string {
 	return *resp.ClusterID
 }
 
-// answerTopics answers Metadata with the names of the topics that were asked for as the cluster's ID.
+// respondTopics answers Metadata with the names of the topics that were asked for as the cluster's ID.
 func respondTopics(r *Request) {
 	resp := kmsg.NewPtrMetadataResponse()
 	var names []string

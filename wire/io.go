@@ -50,7 +50,7 @@ func (c *Conn) writePlain(b *responseBatch) error {
 	return nil
 }
 
-// writeAll writes in chunks, and WriteTimeout applies to each, because net.Conn doesn't report a write's progress.
+// writeAll writes p in chunks. WriteTimeout applies to each chunk, because net.Conn doesn't report a write's progress.
 func (c *Conn) writeAll(p []byte) error {
 	defer c.writeSince.Store(0)
 	for len(p) > 0 {

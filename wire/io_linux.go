@@ -24,10 +24,10 @@ func (c *Conn) attachSocket() {
 }
 
 // readable reads and handles the available input, and reports whether reading has stopped. RawConn.Read calls it
-// whenever there is input, and loses no event within one call. So after a read that didn't fill its buffer, another
-// read that would return EAGAIN is unnecessary, and omitting it saves a tenth of the cost of a small request. But if
-// the peer closed right after those bytes, that is noticed only when the sweeper wakes the reader. The read is
-// therefore omitted only on busy connections.
+// whenever there is input, and never misses a readiness event. After a short read it is therefore unnecessary to read
+// again until EAGAIN, and skipping that read saves a tenth of the cost of a small request. The drawback is that a close
+// right after those bytes is only noticed when the sweeper wakes the reader, so the read is only skipped on busy
+// connections.
 func (c *Conn) readable(fd uintptr) bool {
 	for {
 		space, err := c.readSpace()
@@ -181,7 +181,7 @@ func (c *Conn) peerDisconnected() bool {
 	return gone
 }
 
-// hasUnreadInput reports whether input is waiting to be read. If so, the peer isn't the one that has stalled.
+// hasUnreadInput reports whether the socket has unread input. If so, a stall is the server's fault, not the peer's.
 func (c *Conn) hasUnreadInput() bool {
 	socket := c.socket()
 	if socket == nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// None is the connection limit that allows no connections. Zero means unlimited.
+// None is the value of a connection limit that allows no connections, because 0 means unlimited.
 const None = -1
 
 // Limits bounds the resources that peers can use. SetLimits changes them at run time. Zero or less means unlimited,
@@ -18,8 +18,9 @@ type Limits struct {
 	// MaxRequestBytes is the maximum frame size (socket.request.max.bytes).
 	MaxRequestBytes int
 	// FrameMemory is the total memory for frames that are being read or are retained for a parked request
-	// (queued.max.request.bytes). A connection isn't read until its frame fits. Buffers up to freeBufferBytes don't count.
-	// One frame at a time may exceed the limit, so that at least one frame can always complete.
+	// (queued.max.request.bytes). The server stops reading from a connection until its frame fits. Buffers up to
+	// freeBufferBytes don't count. One frame at a time may exceed the limit, so that at least one frame can always
+	// complete.
 	FrameMemory int64
 	// FrameTimeout is the time within which the next minProgressBytes of a frame must arrive. If other connections are
 	// waiting for the memory that the frame holds, the whole frame must arrive within this time. Time spent waiting for
@@ -34,8 +35,8 @@ type Limits struct {
 	MaxConnections int
 	// MaxConnectionsPerIP is max.connections.per.ip. Further connections are closed.
 	MaxConnectionsPerIP int
-	// MaxConnectionsPerIPOverrides overrides that limit for individual addresses (max.connections.per.ip.overrides). Here
-	// 0 allows no connections.
+	// MaxConnectionsPerIPOverrides overrides MaxConnectionsPerIP for individual addresses
+	// (max.connections.per.ip.overrides). In this map, 0 allows no connections.
 	MaxConnectionsPerIPOverrides map[netip.Addr]int
 	// ConnectionsPerSecond is max.connection.creation.rate, across all listeners. Above it, accepting is throttled.
 	ConnectionsPerSecond int
@@ -44,11 +45,11 @@ type Limits struct {
 	RateWindows rate.Windows
 	// Listeners has additional limits for individual listeners, by name.
 	Listeners map[string]ListenerLimits
-	// MaxParked is the maximum number of queued requests per connection, including completed ones behind an incomplete
-	// one. When it is reached, the connection isn't read.
+	// MaxParked is the maximum number of queued requests per connection, including completed requests whose responses wait
+	// behind an incomplete one. At the limit, the server stops reading from the connection.
 	MaxParked int
-	// MaxQueuedBytes is how many bytes of requests and ready responses a connection may have queued, excluding file
-	// ranges. When it is reached, the connection isn't read.
+	// MaxQueuedBytes is the maximum size of a connection's queued requests and ready responses, excluding file ranges. At
+	// the limit, the server stops reading from the connection.
 	MaxQueuedBytes int64
 }
 
@@ -60,8 +61,8 @@ type ListenerLimits struct {
 	ConnectionsPerSecond int
 }
 
-// DefaultLimits returns Kafka's defaults where Kafka has the limit. Connections are unbounded, as in Kafka. Frame
-// memory is bounded; Kafka doesn't bound it.
+// DefaultLimits returns the default limits. They are Kafka's defaults where Kafka has the same limit, so connections
+// are unlimited. Unlike in Kafka, frame memory is bounded.
 func DefaultLimits() Limits {
 	return Limits{
 		MaxRequestBytes: 100 << 20,
@@ -96,8 +97,8 @@ func (l Limits) normalized() *Limits {
 	return &l
 }
 
-// queueMemory returns the total memory that long request queues may use. Above it, queues are limited to
-// shortQueueBytes.
+// queueMemory returns the total memory that long request queues may use (see longQueues). Above it, each queue is
+// limited to shortQueueBytes.
 func (l *Limits) queueMemory() int64 { return min(max(l.FrameMemory/queueShare, minQueues), maxQueues) }
 
 func (l *Limits) workMemory() int64 { return min(max(l.FrameMemory/workShare, minWork), maxWork) }
@@ -111,8 +112,8 @@ func normalizeConnectionLimit(n *int) {
 	}
 }
 
-// hasCapacity reports whether a listener with ofListener connections may accept another, given the total for all
-// listeners.
+// hasCapacity reports whether a listener may accept another connection. ofListener is the listener's connection count,
+// and all is the total over all listeners.
 func (l *Limits) hasCapacity(listener string, ofListener, all int) bool {
 	if own, ok := l.Listeners[listener]; ok && ofListener >= own.MaxConnections {
 		return false
@@ -133,27 +134,27 @@ func (l *Limits) sweepInterval() time.Duration {
 }
 
 const (
-	// shrinkAfterIdle is how long a connection must be idle before it releases its stack and the unused part of its buffer. It
-	// is also the longest delay in noticing that a peer closed right after its last bytes (see readable).
+	// shrinkAfterIdle is how long a connection must be idle before it releases its stack and the unused part of its
+	// buffer. It is also the longest delay in noticing that a peer closed right after its last bytes (see readable).
 	shrinkAfterIdle = time.Second
 	// busyReads is the number of reads without an idle period after which a connection counts as busy.
 	busyReads = 8
 	// stalledAfter is how long a frame that holds memory may stall while other connections wait for memory. It is reduced
-	// by the time that they have waited, but not below minStallTime: a packet retransmission or an overloaded machine
-	// can take that long.
+	// by the time that they have already waited, but not below minStallTime, because a TCP retransmission or an overloaded
+	// machine can cause a stall of that length.
 	stalledAfter = 2 * time.Second
 	minStallTime = time.Second
-	// minProgressBytes is the number of bytes of a frame that must arrive within each FrameTimeout. No usable network is
-	// slower than that.
+	// minProgressBytes is the number of bytes of a frame that must arrive within each FrameTimeout. Any usable network is
+	// faster than that.
 	minProgressBytes = 1 << 10
-	// freeWorkBytes is the estimated handling memory up to which a request is handled without a reservation.
+	// freeWorkBytes is the estimated working memory up to which a request is handled without a reservation.
 	freeWorkBytes = 128 << 10
-	// Large requests may use 1/workShare of FrameMemory while they are handled, but at least minWork and at most
+	// The working memory of all large requests is limited to 1/workShare of FrameMemory, but at least minWork and at most
 	// maxWork bytes. This is in addition to FrameMemory.
 	workShare        = 8
 	minWork, maxWork = 4 << 20, 16 << 20
-	// maxRequestWork limits the memory for handling one request. The limit is workFactor times the request size if that is
-	// larger.
+	// maxRequestWork limits the working memory of one request. If workFactor times the request size is larger, that is the
+	// limit instead.
 	maxRequestWork = 64 << 20
 	workFactor     = 8
 	// The long queues of all connections may take 1/queueShare of FrameMemory, but at least minQueues and at most
@@ -169,15 +170,16 @@ const (
 	freeResponseBytes = 32 << 10
 	// flushBytes is the size at which ready responses are sent even though more requests are in the read buffer.
 	flushBytes = 64 << 10
-	// flushAfter is how long ready responses wait for further requests in the read buffer to be handled. It is checked
-	// between requests.
+	// flushAfter is the maximum time that ready responses are held back while further requests in the read buffer are
+	// handled. It is checked between requests.
 	flushAfter = 500 * time.Microsecond
-	// retainFrameBytes is the size at which a frame that its handler retains is handed over with its buffer instead of
-	// being copied.
+	// retainFrameBytes is the frame size from which a retained frame keeps its read buffer instead of being copied.
 	retainFrameBytes = 32 << 10
-	// smallFileBytes is the size up to which a file range is read into memory, to be sent together with its neighbours.
+	// smallFileBytes is the size up to which a file range is read into memory, so that it can be sent in one system call
+	// with the adjacent chunks.
 	smallFileBytes = 16 << 10
-	// copyBytes is the size up to which memory is copied next to its neighbours instead of being sent from where it is.
+	// copyBytes is the size up to which an in-memory chunk is copied into the output buffer instead of being sent in
+	// place.
 	copyBytes = 2 << 10
 	// maxHeaderTags is the maximum number of tagged fields in a request header.
 	maxHeaderTags = 10_000

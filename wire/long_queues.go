@@ -9,11 +9,12 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// longQueues tracks the total memory of all connections' queues, excluding short queues (up to shortQueueBytes). Small
-// requests behind a parked one can use many times their size, because their responses are ready but can't be sent yet.
-// Above Limits.queueMemory, a connection whose queue is long, or would be with the next response, isn't read until it
-// is short or empty. Clients barely notice, since further requests would wait for the earlier responses anyway. Kafka
-// reads one request at a time.
+// longQueues tracks the total memory of all long request queues, which are those that exceed shortQueueBytes. Small
+// requests that are queued behind a parked one can use many times their own size, because their responses are ready but
+// can't be sent yet. When the total exceeds Limits.queueMemory, the server stops reading from each connection whose
+// queue is long, or would become long with the next response, until that queue is short or empty. This hardly affects
+// clients, because further responses would have to wait for the earlier ones anyway. Kafka itself reads only one
+// request at a time.
 type longQueues struct {
 	mu     sync.Mutex
 	total  int64
@@ -108,7 +109,8 @@ func (s *Server) expectedResponseBytes(frame []byte) int64 {
 	return a.responseBytes.Load()
 }
 
-// recordResponseSize updates that estimate. It rises immediately and decays slowly.
+// recordResponseSize updates the estimate that expectedResponseBytes returns. The estimate rises immediately and decays
+// slowly.
 func (a *servedAPI) recordResponseSize(bytes int64) {
 	old := a.responseBytes.Load()
 	if bytes = max(bytes, old-old/8); bytes != old {

@@ -11,17 +11,17 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// A client that exceeds a quota gets its response immediately. The response has the throttle time (KIP-219), during
-// which the connection is muted: its requests aren't handled. A client that honors the throttle time uses no resources.
-// If a client sends anyway, its reader keeps the buffered input and waits in a new goroutine, which has a small stack.
-// The sweeper checks that the peer is still connected, and unmutes the connection early if other connections are
-// waiting for its memory. Requests that are handled early still count towards the quota.
+// A client that exceeds a quota gets its response immediately. The response contains the throttle time (KIP-219),
+// during which the connection is muted and its requests aren't handled. A client that honors the throttle time uses no
+// resources. If a client sends requests anyway, the reader keeps the buffered input and waits in a new goroutine, which
+// has a small stack. The sweeper checks that the peer is still connected, and unmutes the connection early if other
+// connections are waiting for its memory. Requests that are handled early still count towards the quota.
 
 var errMuted = errors.New("the client is throttled")
 
-// Quota returns the throttle time for a request when it is completed. bytes is the size of a response passed to
-// ReplyBody, 0 for one that isn't encoded yet, or NoResponse. It must not block, or call methods of the connection
-// other than Session.
+// Quota is called when a request is completed, and returns its throttle time. bytes is the size of a response that was
+// passed to ReplyBody, 0 for a response that isn't encoded yet, or NoResponse. A Quota must not block, or call methods
+// of the connection other than Session.
 type Quota func(r *Request, bytes int64) time.Duration
 
 // NoResponse is the response size of a request that gets no response.
@@ -101,7 +101,7 @@ func (c *Conn) unmute() {
 
 // awaitUnmuted waits until the connection is unmuted, dead or draining. Only the reader calls it.
 func (c *Conn) awaitUnmuted() {
-	c.frameSince.Store(0) // stop the frame timeout: the server is the one that isn't reading
+	c.frameSince.Store(0) // stop the frame timeout, because the delay isn't the client's fault
 	c.holdsReservation.Store(c.in.reservation.n > 0)
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -16,8 +16,8 @@ func (c *Conn) output() *responseBatch {
 	return c.out
 }
 
-// responseBatch holds the responses for one write: the chunks, followed by the unmarked tail of buf. A chunk is either
-// memory, possibly a part of buf, or a file range.
+// responseBatch holds the responses for one write: first the chunks, then the part of buf that no chunk covers yet. A
+// chunk is either a byte slice, which may be a part of buf, or a file range.
 type responseBatch struct {
 	buf            []byte
 	marked         int // the prefix of buf that chunks already covers

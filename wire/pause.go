@@ -8,14 +8,14 @@ import (
 	"sync"
 )
 
-// Pause lets a server's handler be replaced while its connections stay open. It holds new requests back, and reports
-// when all earlier ones are completed. Use it in this order:
+// Pause allows a server's handler to be replaced while its connections stay open. It blocks new requests, and reports
+// when all earlier ones have completed. Use it in this order:
 //
-//	p := server.Pause()
-//	// from here on, the handler calls p.Hold with each request before anything else
-//	p.AwaitHandlers(ctx)  // what was being handled has been appended or is parked
-//	p.AwaitResponses(ctx)   // whatever the earlier requests waited for must complete first
-//	p.End()               // Hold returns
+// \tp := server.Pause()
+// \t// from here on, the handler must call p.Hold first for each request
+// \tp.AwaitHandlers(ctx)  // earlier requests have now been appended or parked
+// \tp.AwaitResponses(ctx) // the caller must let the parked requests complete
+// \tp.End()               // Hold returns
 type Pause struct {
 	server *Server
 	ended  context.Context
@@ -45,7 +45,8 @@ func (p *Pause) Hold(r *Request) bool {
 // End resumes the held requests.
 func (p *Pause) End() { p.end() }
 
-// AwaitHandlers waits until no handler is running, except those that may block, or until ctx is done.
+// AwaitHandlers waits until no handler is running, or until ctx is done. It doesn't wait for handlers of APIs with
+// MayBlock.
 func (p *Pause) AwaitHandlers(ctx context.Context) {
 	p.await(ctx, func(c *Conn) bool { return c.current == nil })
 }
@@ -70,8 +71,8 @@ func (p *Pause) AwaitResponses(ctx context.Context) {
 	}
 }
 
-// await waits until done returns true for each connection. If ctx is done first, it returns the remaining ones. Conn.mu
-// is held while done runs.
+// await waits until done returns true for each connection. If ctx is done first, it returns the connections for which
+// done is still false. Conn.mu is held while done runs.
 func (p *Pause) await(ctx context.Context, done func(*Conn) bool) (late []*Conn) {
 	s := p.server
 	s.mu.Lock()

@@ -6,9 +6,9 @@ import (
 	"github.com/kbroker/kbroker/wire/guard"
 )
 
-// NextPipelined returns the connection's next request if it has already arrived, is for the same API as r, and doesn't
-// have to wait for anything. Otherwise it returns nil. A handler that can batch requests calls it on its last request
-// before it returns, and must then respond to that one too. It applies only to APIs with ReusesBody.
+// NextPipelined returns the connection's next request if it has already arrived, is for the same API as r, and can be
+// handled immediately. Otherwise it returns nil. A handler that can batch requests calls it on the latest request that
+// it has, and must then also respond to the returned request. It works only for APIs with ReusesBody.
 func (r *Request) NextPipelined() *Request {
 	c, in := r.Conn, &r.Conn.in
 	if in.sasl != nil || r.state.quota != nil || c.discardInput.Load() || c.muted() || c.interceptor(r.Key) != nil {

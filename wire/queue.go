@@ -18,16 +18,16 @@ type replyState struct {
 	next         *Request
 	call         uint32 // Conn.call when it was queued
 	completed    bool
-	flexible     bool // the response's header has tags
+	flexible     bool // the response header has tagged fields
 	closes       bool // the connection closes instead of responding
 	noResponse   bool // no response is sent
 	err          error
 	result       int16  // the error code, for the metrics
-	head         []byte // an encoded response that is waiting for earlier ones: size, header and body
+	head         []byte // size, header and body of an encoded response that is waiting for earlier ones
 	body         Body
 	hasBody      bool
 	onDisconnect func()
-	// reservation is the budget's memory for what the handler retains of the request, and for the waiting response.
+	// reservation is the memory reserved for the retained parts of the request, and for the waiting response.
 	reservation   reservation
 	retainedBytes int64 // bytes of the request that the handler may retain
 	readyBytes    int64 // bytes of the ready response
@@ -55,8 +55,8 @@ func (r *Request) Reply(resp kmsg.Response) {
 	r.respond(resp, Body{})
 }
 
-// ReplyBody responds with an encoded body. b.Release is called after the last byte was passed to the kernel, or the
-// connection was closed. Until then b.Chunks must not change.
+// ReplyBody responds with an encoded body. b.Release is called once the last byte has been written to the socket, or
+// the connection has been closed. Until then b.Chunks must not change.
 func (r *Request) ReplyBody(b Body) {
 	if r.state.interception != nil {
 		r.intercept(&Completion{r: r, body: b})
@@ -247,7 +247,7 @@ func (r *Request) observe(bytesOut int) {
 }
 
 // enqueue appends a request to the queue, waiting for capacity. It returns false if the connection is closed or
-// draining; the request then counts as not read.
+// draining; the request is then treated as if it had never been read.
 func (c *Conn) enqueue(r *Request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -287,7 +287,8 @@ func (c *Conn) append(r *Request) {
 	c.current = r
 }
 
-// queueFull reports whether the queue is full. A suspended server's queues always are. c.mu must be held.
+// queueFull reports whether the queue is full. While the server is suspended, all queues count as full. c.mu must be
+// held.
 func (c *Conn) queueFull() bool {
 	limits := c.srv.limits.Load()
 	return c.queued >= limits.MaxParked || c.queuedBytes >= limits.MaxQueuedBytes || c.srv.suspended.Load()
@@ -333,8 +334,8 @@ func (c *Conn) pop() {
 	}
 }
 
-// advanceQueue moves the responses at the head of the queue to the output, and sends them unless the reader is about
-// to. c.mu must be held; advanceQueue unlocks it.
+// advanceQueue moves the ready responses at the head of the queue to the output, and sends them unless the reader is
+// about to flush. c.mu must be held; advanceQueue unlocks it.
 func (c *Conn) advanceQueue(r *Request) {
 	held.Check(&c.mu)
 	for c.head != nil && c.head.state.completed && !c.head.isHeld() && !c.closeAfterOutput {
@@ -381,7 +382,7 @@ func (c *Conn) advanceQueue(r *Request) {
 		c.mu.Unlock()
 		return
 	}
-	if c.head != nil && !c.socketless { // commits are batched, so more responses may be ready in a moment
+	if c.head != nil && !c.socketless { // commits complete in groups, so more responses may be ready shortly
 		if !c.sendScheduled {
 			c.sendScheduled = true
 			go c.sendSoon()
@@ -392,7 +393,7 @@ func (c *Conn) advanceQueue(r *Request) {
 	c.send(false)
 }
 
-// sendSoon sends what is ready by the time it runs.
+// sendSoon runs in a new goroutine, and sends all responses that are ready by then.
 func (c *Conn) sendSoon() {
 	c.mu.Lock()
 	c.sendScheduled = false
@@ -406,7 +407,7 @@ func (c *Conn) sendSoon() {
 
 // flush sends the ready responses, and waits for the peer if necessary. Only the reader calls it.
 func (c *Conn) flush() {
-	c.releaseWorkMemory() // release the memory that other requests need before waiting for the peer
+	c.releaseWorkMemory() // don't hold memory that other requests need while waiting for the peer
 	c.mu.Lock()
 	c.current = nil
 	if c.draining || c.watchers > 0 {
@@ -414,7 +415,7 @@ func (c *Conn) flush() {
 	}
 	if c.writing && c.out != nil && !c.dead {
 		// The peer reads responses more slowly than they are produced, so let it catch up before reading more requests.
-		held := c.readerBlocked.Swap(true) // awaitCapacity may have set it, and still needs it
+		held := c.readerBlocked.Swap(true) // preserve the value that awaitCapacity may have set
 		for c.writing && c.out != nil && !c.dead {
 			c.changed.Wait()
 		}
@@ -508,8 +509,9 @@ func (c *Conn) callRecovering(f func()) (ok bool) {
 	return true
 }
 
-// checkStrings returns an error if a response has a string that is too long for a non-compact encoding (CONN-23): its
-// length would wrap. size is the size of the encoded response. Small and flexible responses can't have such strings.
+// checkStrings returns an error if a response has a string that is too long for a non-compact encoding, whose 16-bit
+// length would overflow (CONN-23). size is the size of the encoded response. Small responses and flexible versions
+// aren't affected.
 func checkStrings(resp kmsg.Response, size int) error {
 	if size <= maxNonCompactString || resp.IsFlexible() {
 		return nil

@@ -15,11 +15,11 @@ type API struct {
 	Key                    int16
 	Name                   string
 	MinVersion, MaxVersion int16
-	// ReusesFrame indicates that the handler doesn't retain Body's byte slices, which are views into the frame. The
-	// frame's memory is then reused immediately instead of being left to the garbage collector.
+	// ReusesFrame indicates that the handler doesn't retain Body's byte slices, which point into the frame. The frame's
+	// memory is then reused immediately instead of being left to the garbage collector.
 	ReusesFrame bool
-	// UnsafeStrings makes the strings of Body views into the frame, too. With ReusesFrame, the handler must clone each
-	// string that it retains.
+	// UnsafeStrings makes the strings of Body point into the frame as well. If ReusesFrame is also set, the handler must
+	// clone each string that it retains.
 	UnsafeStrings bool
 	// ReusesBody indicates that the handler retains nothing of Body, so the struct can be reused for a later request of
 	// the same API. It requires ReusesFrame.
@@ -52,15 +52,16 @@ type Request struct {
 
 // Body is an encoded response body, without size and header.
 type Body struct {
-	// Chunks are the parts of the body, in order. If a memory chunk ends with the length prefix of a records field whose
-	// bytes are in the following chunks, its N is that length. This lets interceptors skip the records.
+	// Chunks are the parts of the body, in order. If an in-memory chunk ends with the length prefix of a records field
+	// whose bytes are in the following chunks, the chunk's N field is set to that length. This lets interceptors skip the
+	// records.
 	Chunks []vfs.Chunk
 	// Release, if set, is called once after the body was sent or dropped.
 	Release func()
 	// AllocatedBytes is the number of bytes of Chunks that were allocated for this response only.
 	AllocatedBytes int
-	// ThrottleMillis is the body's throttle time field: 4 bytes of one of the chunks, which the server fills in. It is
-	// nil if the handler has set it, or the version has none.
+	// ThrottleMillis points to the 4 bytes of the throttle time field within one of the chunks, which the server fills in.
+	// It is nil if the handler has already set the field, or if the version has no such field.
 	ThrottleMillis []byte
 }
 

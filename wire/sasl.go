@@ -33,22 +33,23 @@ var (
 	errMechanismChanged      = errors.New("the client changed its SASL mechanism when it re-authenticated")
 )
 
-// saslSession handles the frames of a connection whose client must authenticate, now or later. The connection's reader
-// owns it. A connection has no saslSession if it needs no authentication, or if the client has authenticated and never
-// has to re-authenticate.
+// saslSession handles the frames of a connection whose client still has to authenticate or re-authenticate. The
+// connection's reader owns it. It is nil if the listener needs no authentication, or once the client has authenticated
+// and never has to re-authenticate. Its states are:
 //
-//	greeting ── SaslHandshake ─► exchanging ── the last token ─► inSession ── SaslHandshake ─► exchanging ...
+// \tawaitingHandshake ── SaslHandshake ─► awaitingToken ── last token ─► authenticated
+// \tauthenticated ── SaslHandshake ─► awaitingToken (re-authentication)
 type saslSession struct {
 	conn  *Conn
 	sasl  *sasl.Server
 	state saslState
-	// hasVersions is set after a successful ApiVersions request, of which only one is allowed (SASL-01).
+	// hasVersions is set after a successful ApiVersions request. Only one is allowed before authentication (SASL-01).
 	hasVersions bool
 	// rawTokens is set if tokens aren't wrapped in SaslAuthenticate requests, which is the case after SaslHandshake
 	// version 0.
 	rawTokens bool
 	mechanism string
-	exchange  sasl.Exchange // nil if the mechanism differs from that of the first authentication
+	exchange  sasl.Exchange // nil if the client is re-authenticating with a different mechanism
 	// reauthenticatedAt is when the last re-authentication started.
 	reauthenticatedAt time.Time
 	// stopTimeout cancels the timeout of the first authentication.

@@ -40,7 +40,7 @@ func (byName) Next(token []byte, now time.Time) ([]byte, *sasl.Login, error) {
 
 const failureDelay = 100 * time.Millisecond
 
-// loginTest is a server whose clients have to log in, and one client.
+// saslTest is a server whose clients have to log in, and one client.
 type saslTest struct {
 	*client
 	logins *sasl.Server
@@ -49,7 +49,7 @@ type saslTest struct {
 	handled chan string
 }
 
-// withLogin runs a test with a server whose clients log in with the mechanisms NAME or OTHER.
+// withSASL runs a test with a server whose clients log in with the mechanisms NAME or OTHER.
 func withSASL(t *testing.T, name string, f func(t *testing.T, s *saslTest)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {

@@ -5,17 +5,17 @@
 // # Reading
 //
 // Each connection has one goroutine, its reader. The reader takes a buffer from a pool and calls the handler for each
-// complete frame in it, in order. Frames are views into that buffer. If the reader has the file descriptor (TCP on
-// Linux), it holds no buffer while it waits for input. When no complete frame is left, all ready responses are sent in
-// one write. The buffer of a large frame grows as its bytes arrive, never by the declared size, and counts towards a
+// complete frame in it, in order. Frames point into that buffer. If the reader has the file descriptor (TCP on Linux),
+// it holds no buffer while it waits for input. When no complete frame is left, all ready responses are sent in one
+// write. The buffer of a large frame grows as its bytes arrive, not to the declared size up front, and counts towards a
 // budget that all connections share; small frames don't count. After a second without input, the reader continues in a
 // new goroutine, which has a small stack.
 //
 // # Responding
 //
-// Any goroutine may respond at any time without waiting for the peer: what can't be written immediately is left to a
-// new goroutine. A connection's request queue is bounded in length and bytes. While it is full, the connection isn't
-// read.
+// Any goroutine may respond at any time without waiting for the peer: a new goroutine writes whatever can't be written
+// immediately. A connection's request queue is bounded in length and bytes. While it is full, the server doesn't read
+// from the connection.
 //
 // # Throttling
 //
@@ -30,9 +30,9 @@
 // # Closing
 //
 // Only the reader closes a connection. Other goroutines mark it dead and wake the reader with an expired deadline.
-// After a protocol error, Request.Close or Shutdown, the responses to earlier requests are still sent. One goroutine
-// (sweep) checks all timeouts, so requests need no timers. Whenever the server closes a connection, it logs the reason
-// (closures.go).
+// After a protocol error, Request.Close or Shutdown, the responses to earlier requests are still sent. One goroutine,
+// the sweeper, checks all timeouts, so requests need no timers. Whenever the server closes a connection, it logs the
+// reason (closures.go).
 //
 // No input from a peer can crash the process: wire/guard checks bodies before they are decoded, and a panic in a
 // handler closes only its connection.
@@ -57,18 +57,19 @@ import (
 // Config configures a Server.
 type Config struct {
 	APIs []API
-	// Handle is called on the connection's reader, in request order. It must not wait for other requests of the same
-	// connection, or for its responses to be sent.
+	// Handle is called on the connection's reader goroutine, in request order. It must not wait for other requests on the
+	// same connection, or for responses to be sent.
 	Handle  func(*Request)
 	Limits  Limits
-	Logger  *slog.Logger // nil: none
+	Logger  *slog.Logger // nil disables logging
 	Observe func(Observation)
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
 	// Admit, if set, is called for each new client connection. If the address has exceeded its connection rate, Admit
 	// returns how long to wait before closing the connection, and otherwise 0.
 	Admit func(address netip.Addr) time.Duration
-	// VersionHint, if set, returns advice for the log when a request is rejected for its API key or version, or "".
+	// VersionHint, if set, is called when a request is rejected for its API key or version. It returns a hint to add to
+	// the log message, or "".
 	VersionHint func(key, version int16) string
 }
 
@@ -82,7 +83,7 @@ type Server struct {
 	limits       atomic.Pointer[Limits]
 	budget       *budget
 	work         budget // memory for decoding and handling large requests
-	blockingWork budget // the same, for handlers that may block (API.MayBlock)
+	blockingWork budget // like work, for handlers that may block (API.MayBlock)
 	buffers      buffers
 	closures     closureHistory
 	hint         func(key, version int16) string
@@ -111,7 +112,7 @@ type Server struct {
 	accepted, rejected atomic.Uint64
 	delayedRejections  atomic.Int32  // connections that are waiting to be closed (rejectAfter)
 	stop               chan struct{} // closed when stopping is set
-	firstConn          chan struct{} // signals the first connection after an idle period; capacity 1
+	firstConn          chan struct{} // wakes the sweeper when the first connection arrives; capacity 1
 	goroutines         sync.WaitGroup
 }
 
@@ -175,7 +176,7 @@ type Stats struct {
 	FrameMemoryInUse, FrameMemory int64
 	// FramesWaiting is the number of frames waiting for memory.
 	FramesWaiting int
-	// Parked is the number of queued requests, including completed ones behind an incomplete one.
+	// Parked is the number of queued requests, including completed requests whose responses wait behind an incomplete one.
 	Parked int
 }
 
@@ -269,9 +270,9 @@ func (s *Server) killAll() {
 	}
 }
 
-// Drain permanently stops accepting and reading. It returns when no handler is running, so that everything they
-// appended is in the log, or when ctx is done. It doesn't wait for handlers that may block (API.MayBlock) or for
-// responses; Shutdown waits for both.
+// Drain permanently stops accepting connections and reading requests. It returns when ctx is done or no handler is
+// running; all records that handlers have appended are then in the log. It doesn't wait for handlers that may block
+// (API.MayBlock) or for responses; Shutdown waits for both.
 func (s *Server) Drain(ctx context.Context) {
 	s.stopAccepting()
 	s.mu.Lock()
@@ -293,8 +294,8 @@ func (s *Server) Drain(ctx context.Context) {
 	}
 }
 
-// Shutdown stops accepting and reading. It closes each connection after the responses to all its requests are sent. If
-// ctx is done first, it closes the remaining connections immediately and returns ctx's error.
+// Shutdown stops accepting connections and reading requests. It closes each connection once all its responses have been
+// sent. If ctx is done first, it closes the remaining connections immediately and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopAccepting()
 	s.mu.Lock()
@@ -324,7 +325,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// nanos returns the nanoseconds since Serve started, plus one, because 0 means "not set" in the times of a Conn.
+// nanos returns the nanoseconds since Serve started, plus one, because 0 means "not set" in a Conn's time fields.
 func (s *Server) nanos() int64 { return s.nanosOf(s.clock()) }
 
 func (s *Server) nanosOf(t time.Time) int64 { return int64(t.Sub(s.start)) + 1 }

@@ -2,14 +2,14 @@ package wire
 
 import "net"
 
-// Socketless is a connection without a goroutine, for simulations: its owner acts as the reader, and responses are
-// written by the goroutine that responds. It has no timeouts, and Receive would block forever on a full queue or an
-// exhausted budget.
+// Socketless is a connection without a goroutine, for simulations. Its owner acts as the reader, and each response is
+// written by the goroutine that completes the request. It has no timeouts, so Receive would block forever on a full
+// queue or an exhausted budget.
 type Socketless struct{ c *Conn }
 
 // Attach adds a connection to a server on which Serve isn't called. Nothing is read from nc, and its Write must not
-// block. The server closes the connection by giving nc an expired deadline; the owner then calls Close. Attach returns
-// nil if the connection is rejected.
+// block. To close the connection, the server sets an expired deadline on nc; the owner must then call Close. Attach
+// returns nil if the connection is rejected.
 func (s *Server) Attach(l Listener, nc net.Conn) *Socketless {
 	c := s.register(l, nc)
 	if c == nil {
@@ -34,7 +34,7 @@ func (s *Socketless) Receive(bytes []byte) {
 	}
 }
 
-// Close closes the connection. It is called once, and not during Receive.
+// Close closes the connection. It must be called once, and not during Receive.
 func (s *Socketless) Close() {
 	s.c.kill(errPeerDisconnected)
 	s.c.teardown()

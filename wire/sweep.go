@@ -52,10 +52,11 @@ func (s *Server) sweepOnce() bool {
 	return len(s.conns) > 0
 }
 
-// stallLimits are how long a frame or response that holds memory may stall, and how long it may take in total.
+// stallLimits apply to a frame or response that holds memory: how long it may make no progress, and how long it may
+// take in total.
 type stallLimits struct{ stall, total time.Duration }
 
-// stallLimitsAfter returns the limits that apply when a connection has waited this long for memory.
+// stallLimitsAfter returns the limits that apply once some connection has been waiting for memory for the given time.
 func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 	p := stallLimits{stallLimitFor(waited), math.MaxInt64}
 	if waited >= minStallTime { // a short wait is no reason to disconnect a slow peer
@@ -64,9 +65,9 @@ func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 	return p
 }
 
-// stallLimitFor returns how long a frame that holds memory may stall when another connection has waited this long for
-// memory. The limit shrinks as the wait grows. With a fixed limit, each group of stalled frames would get the full
-// time, and the last waiter would wait for all groups in turn.
+// stallLimitFor returns how long a frame that holds memory may stall, given how long another connection has been
+// waiting for memory. The limit shrinks as the wait grows. With a fixed limit, each successive group of stalled frames
+// would get the full time, and the last waiter would have to wait for all of these groups.
 func stallLimitFor(waited time.Duration) time.Duration {
 	return max(stalledAfter-waited, minStallTime)
 }

@@ -22,7 +22,7 @@ const (
 	// alertLinger is how long a connection stays half open after a failed handshake. Closing it immediately with unread
 	// input would make the kernel discard the alert that gives the client the reason.
 	alertLinger = time.Second
-	// alertInput is how many bytes of input are discarded during that time.
+	// alertInput is the maximum number of input bytes to discard during alertLinger.
 	alertInput = 64 << 10
 	// closeNotifyTimeout is how long closing a TLS connection may wait for a peer that isn't reading.
 	closeNotifyTimeout = 100 * time.Millisecond
@@ -128,7 +128,8 @@ func (s *secureConn) handshake() (*tls.Conn, error) {
 	return session, nil
 }
 
-// awaitAlert lets the client read why its handshake failed.
+// awaitAlert half-closes the connection and waits briefly, so that the client can read the TLS alert for its failed
+// handshake.
 func (s *secureConn) awaitAlert(err error) {
 	half, ok := s.Conn.(interface{ CloseWrite() error })
 	if !ok || errors.Is(err, io.EOF) || half.CloseWrite() != nil || s.SetReadDeadline(time.Now().Add(alertLinger)) != nil {
@@ -137,7 +138,7 @@ func (s *secureConn) awaitAlert(err error) {
 	_, _ = io.CopyN(io.Discard, s.Conn, alertInput)
 }
 
-// Write encrypts and writes.
+// Write encrypts p and writes it.
 func (s *secureConn) Write(p []byte) (int, error) {
 	session := s.session.Load()
 	if session == nil {
@@ -219,7 +220,7 @@ func (s *secureConn) writeBatch(b *responseBatch) error {
 	return write(out[:n])
 }
 
-// responseBuffer is how many bytes of a response are encrypted and sent at a time.
+// responseBuffer is the number of response bytes that are encrypted and sent at a time.
 const responseBuffer = 4 * tlsRecordBytes
 
 // responseBuffers pools the buffers in which responses are assembled. An idle connection holds none.
@@ -286,8 +287,8 @@ func (r *recordCoalescer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// SetWriteDeadline is called by tls.Conn before it sends close_notify. Its own timeout of five seconds would delay the
-// server's shutdown.
+// SetWriteDeadline shortens the deadline that tls.Conn sets before it sends close_notify, because its timeout of five
+// seconds would delay the server's shutdown.
 func (r *recordCoalescer) SetWriteDeadline(t time.Time) error {
 	if soon := time.Now().Add(closeNotifyTimeout); t.After(soon) {
 		t = soon

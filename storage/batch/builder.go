@@ -6,7 +6,7 @@ import (
 )
 
 // Builder builds a batch record by record, for coordinators, control batches and tests. The zero value is not usable;
-// see NewBuilder. A Builder is used by one goroutine.
+// see NewBuilder. A Builder isn't safe for concurrent use.
 type Builder struct {
 	h       Header
 	codec   Codec
@@ -22,7 +22,7 @@ func NewBuilder() *Builder {
 	return b
 }
 
-// Reset returns the builder to its initial state, but keeps its memory. Batches built before stay valid.
+// Reset returns the builder to its initial state, but keeps its buffer. Previously built batches stay valid.
 func (b *Builder) Reset() {
 	b.h = Header{
 		LeaderEpoch:   NoLeaderEpoch,
@@ -55,13 +55,14 @@ func (b *Builder) SetTransactional() *Builder { b.h.Attributes |= attrTransactio
 // SetControl makes the batch a control batch.
 func (b *Builder) SetControl() *Builder { b.h.Attributes |= attrControl; return b }
 
-// SetCodec sets the codec, which must be valid for a batch, and its level; DefaultLevel is the codec's default.
+// SetCodec sets the compression codec and level. The codec must be Valid. DefaultLevel selects the codec's default
+// level.
 func (b *Builder) SetCodec(codec Codec, level int) *Builder {
 	b.codec, b.level = codec, level
 	return b
 }
 
-// SetLogAppendTime makes all records have this timestamp, in ms.
+// SetLogAppendTime sets the batch's timestamp type to LogAppendTime, with the given timestamp.
 func (b *Builder) SetLogAppendTime(timestampMillis int64) *Builder {
 	b.h.Attributes |= attrLogAppendTime
 	b.h.MaxTimestamp = timestampMillis
@@ -94,8 +95,8 @@ func (b *Builder) Len() int { return int(b.h.NumRecords) }
 // Size returns the size of the uncompressed batch in bytes.
 func (b *Builder) Size() int { return HeaderSize + len(b.records) }
 
-// Build returns the batch, with its checksum, in new memory. Afterwards records can be added and Build called again. It
-// panics if SetCodec was given an invalid codec, or if the batch exceeds 2 GiB: both are programming errors.
+// Build returns the batch, including its checksum, in a new slice. The caller can then add more records and call Build
+// again. It panics if SetCodec was given an invalid codec, or if the batch exceeds 2 GiB; both are programming errors.
 func (b *Builder) Build() []byte {
 	h := b.h
 	h.Attributes |= int16(b.codec)
@@ -126,8 +127,8 @@ const (
 	ControlCommit ControlType = 1
 )
 
-// controlKeySize and endTxnValueSize are the lengths of a control record's key and of an end marker's value, both of
-// version 0.
+// controlKeySize and endTxnValueSize are the sizes of a control record's key and of an end transaction marker's value,
+// in version 0.
 const (
 	controlKeySize  = 4
 	endTxnValueSize = 6

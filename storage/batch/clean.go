@@ -15,13 +15,13 @@ type KeyedRecord struct {
 	Key []byte
 	// Tombstone means that the value is null.
 	Tombstone bool
-	// key is the position of the key's length. From there on the record's bytes don't depend on the batch.
+	// key is the position of the key length. The record's bytes from there on don't depend on the batch header.
 	key int
 }
 
-// Next reads the record at pos of records, which are uncompressed and whose checksum was verified. It allocates nothing
-// and skips what the cleaner doesn't need, such as headers. ErrInvalidRecord means that there is no valid record at
-// pos.
+// Next reads the record at position pos of records, which must be uncompressed and have a verified checksum. It
+// allocates nothing and skips fields that the cleaner doesn't need, such as headers. ErrInvalidRecord means that there
+// is no valid record at pos.
 func (r *KeyedRecord) Next(records []byte, pos int) error {
 	r.Start = pos
 	size, n := varint32At(records, pos)
@@ -90,10 +90,10 @@ func (r *KeyedRecord) AppendMoved(dst, records []byte, timestampDelta int64, off
 type Rewritten struct {
 	// Records are the remaining records, uncompressed.
 	Records []byte
-	// NumRecords is how many remain.
+	// NumRecords is the number of remaining records.
 	NumRecords int32
-	// BaseTimestamp is the base of the records' timestamp deltas. If SetHorizon is true or the batch already has a delete
-	// horizon, it is that horizon.
+	// BaseTimestamp is the base of the records' timestamp deltas. It must be the delete horizon if SetHorizon is true or
+	// the batch already has one.
 	BaseTimestamp int64
 	MaxTimestamp  int64
 	SetHorizon    bool

@@ -67,10 +67,11 @@ func CodecByName(name string) (Codec, bool) {
 }
 
 var (
-	// ErrCorrupt marks corrupt bytes, for example a invalid checksum or data that can't be decompressed (Kafka's
+	// ErrCorrupt marks corrupt bytes, for example an invalid checksum or data that can't be decompressed (Kafka's
 	// CORRUPT_MESSAGE).
 	ErrCorrupt = errors.New("corrupt batch")
-	// ErrUnsupportedCodec marks a codec that doesn't exist or isn't allowed in this place (UNSUPPORTED_COMPRESSION_TYPE).
+	// ErrUnsupportedCodec marks a codec that is unknown or not allowed in the message format
+	// (UNSUPPORTED_COMPRESSION_TYPE).
 	ErrUnsupportedCodec = errors.New("unsupported compression type")
 	// ErrTooLarge marks a batch that exceeds a size limit, as sent or decompressed (MESSAGE_TOO_LARGE).
 	ErrTooLarge = errors.New("batch too large")
@@ -85,11 +86,11 @@ const (
 	minDecompressedBytes = 64 << 20
 )
 
-// decompressedLimit returns how large the records of a batch may be after decompression when a leader checks it. That
-// is maxDecompressedRatio times the batch's size, but at least minDecompressedBytes and twice the topic's
-// max.message.bytes. So legitimate batches are accepted regardless of their compression ratio, and the work for a batch
-// is still bounded. If max.decompressed.message.bytes was set to a higher value, that is the limit. (Kafka has no such
-// limit: there the setting applies to individual records, and is unlimited by default.)
+// decompressedLimit returns the maximum decompressed size of a batch's records during validation. The limit is
+// maxDecompressedRatio times the batch's size, but at least minDecompressedBytes and at least twice the topic's
+// max.message.bytes. This accepts legitimate batches regardless of their compression ratio, and still bounds the work
+// per batch. If max.decompressed.message.bytes is set to a higher value, that value is the limit. Kafka has no
+// per-batch limit: its config applies to individual records, and is unlimited by default.
 func decompressedLimit(batchBytes, maxMessageBytes, maxDecompressedBytes int) int {
 	limit := max(maxDecompressedRatio*batchBytes, minDecompressedBytes, 2*maxMessageBytes)
 	if maxDecompressedBytes < DefaultMaxDecompressedBytes {
@@ -98,8 +99,8 @@ func decompressedLimit(batchBytes, maxMessageBytes, maxDecompressedBytes int) in
 	return min(limit, DefaultMaxDecompressedBytes)
 }
 
-// Decompress appends the decompressed src to dst. It returns ErrTooLarge as soon as the result exceeds maxBytes, and
-// otherwise ErrCorrupt or ErrUnsupportedCodec. Snappy data may be raw or in xerial's frames.
+// Decompress appends the decompressed src to dst. It returns ErrTooLarge as soon as the result exceeds maxBytes. Its
+// other errors are ErrCorrupt and ErrUnsupportedCodec. Snappy data may be raw or use the xerial framing.
 func Decompress(dst, src []byte, codec Codec, maxBytes int) ([]byte, error) {
 	if codec == None {
 		if len(src) > maxBytes {
@@ -120,8 +121,8 @@ func Decompress(dst, src []byte, codec Codec, maxBytes int) ([]byte, error) {
 	}
 	for {
 		if len(dst) == cap(dst) {
-			// Doubling keeps memory in proportion to what was produced. With the extra byte, Read can report the end without
-			// another doubling.
+			// Doubling keeps the buffer proportional to the output. The extra byte lets Read return io.EOF without another
+			// doubling.
 			grown := make([]byte, len(dst), base+min(maxBytes, 2*(len(dst)-base)+minGrow)+1)
 			copy(grown, dst)
 			dst = grown
@@ -147,9 +148,9 @@ func tooManyBytes(limit int) error {
 	return fmt.Errorf("%w: its records decompress to more than %d bytes", ErrTooLarge, limit)
 }
 
-// compress appends the compressed src to dst. Snappy is written in xerial's frames, which all clients can read. Levels
-// are Kafka's: gzip 1 to 9 and -1, lz4 1 to 17, zstd up to 22. DefaultLevel is the codec's default. Snappy has no
-// levels.
+// compress appends the compressed src to dst. Snappy uses the xerial framing, which all clients can read. Levels are
+// the same as in Kafka: 1 to 9 and -1 for gzip, 1 to 17 for lz4, and up to 22 for zstd. DefaultLevel selects the
+// codec's default. Snappy has no levels.
 func compress(dst, src []byte, codec Codec, level int) ([]byte, error) {
 	if codec == None {
 		return append(dst, src...), nil
@@ -169,8 +170,8 @@ func compress(dst, src []byte, codec Codec, level int) ([]byte, error) {
 	return out.b, nil
 }
 
-// sink collects up to max bytes that are written to it (-1: no limit). If there are more, it sets over and discards the
-// rest, without an error.
+// sink is a writer that collects up to max bytes; -1 means no limit. Beyond that, it sets overflowed and silently
+// discards the rest.
 type sink struct {
 	b          []byte
 	max        int

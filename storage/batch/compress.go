@@ -26,7 +26,7 @@ const (
 	defaultZstdLevel = 3
 )
 
-// Pools of compressors, one for each level. Like the pools of decompressors they only save allocations.
+// Pools of compressors, one for each compression level.
 var (
 	gzipWriters   [gzip.BestCompression + 2]sync.Pool // index: level+1, because levels begin at -1
 	lz4Writers    [len(lz4Levels)]sync.Pool
@@ -88,9 +88,8 @@ type lz4Writer struct {
 	pool *sync.Pool
 }
 
-// newLZ4Writer writes frames as the Java client does: independent blocks of 64 KiB, without checksums except the
-// descriptor's. In Java, Kafka's default level, 9, is the fast compressor, so kbroker does the same. Levels above 9 use
-// the library's highest.
+// newLZ4Writer writes frames like the Java client: independent blocks of 64 KiB, with only a descriptor checksum. As in
+// Java, Kafka's default level (9) selects the fast compressor. Levels above 9 map to the library's highest level.
 func newLZ4Writer(level int, out io.Writer) (compressor, error) {
 	n := min(max(level, 1), len(lz4Levels)-1)
 	if level == DefaultLevel || level == defaultLZ4Level {
@@ -139,7 +138,7 @@ func newZstdWriter(level int, out io.Writer) (compressor, error) {
 	return &zstdWriter{w, pool}, nil
 }
 
-// encodeZstdWindow is the window size for compression: that of zstd's default level. Batches are rarely larger.
+// encodeZstdWindow is the compression window size, the same as for zstd's default level. Batches are rarely larger.
 const encodeZstdWindow = 2 << 20
 
 func (w *zstdWriter) release() {
@@ -147,13 +146,13 @@ func (w *zstdWriter) release() {
 	w.pool.Put(w)
 }
 
-// snappyBlock is the size of xerial's blocks before compression.
+// snappyBlock is the uncompressed block size in the xerial framing.
 const snappyBlock = 32 << 10
 
-// xerialVersion follows xerial's magic: version 1, readable by version 1.
+// xerialVersion follows the xerial magic: version 1, minimum compatible version 1.
 const xerialVersion = "\x00\x00\x00\x01\x00\x00\x00\x01"
 
-// snappyWriter writes xerial's frames.
+// snappyWriter writes snappy with the xerial framing.
 type snappyWriter struct {
 	out     io.Writer
 	started bool

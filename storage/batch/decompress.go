@@ -15,13 +15,13 @@ import (
 )
 
 // decompressor streams a batch's decompressed records. Read returns io.EOF at the end; other errors wrap ErrCorrupt or
-// ErrTooLarge. It is used by one goroutine, until release returns it to its pool.
+// ErrTooLarge. It isn't safe for concurrent use, and must not be used after release has returned it to its pool.
 type decompressor interface {
 	io.Reader
 	release()
 }
 
-// The pools only save allocations: objects are reset before use. All brokers of the process share them.
+// Pools of decompressors. Objects are reset before use, so all brokers in the process can share them.
 var (
 	gzipReaders   = sync.Pool{New: func() any { return new(gzipReader) }}
 	snappyReaders = sync.Pool{New: func() any { return new(snappyReader) }}
@@ -32,9 +32,8 @@ var (
 // maxPooledBytes is the largest buffer that is kept in a pool.
 const maxPooledBytes = 4 << 20
 
-// newDecompressor returns a decompressor for src. limit is how many decompressed bytes the caller will accept in total.
-// A decompressor that has to unpack a whole block in one step rejects a block that is larger; otherwise the caller
-// enforces the limit.
+// newDecompressor returns a decompressor for src. limit is the total number of decompressed bytes that the caller
+// accepts. Codecs that decompress a whole block at once reject a larger block; otherwise the caller enforces the limit.
 func newDecompressor(codec Codec, src []byte, limit int) (decompressor, error) {
 	switch codec {
 	case Gzip:
@@ -70,7 +69,7 @@ func corrupt(codec Codec, err error) error {
 	return fmt.Errorf("%w: %v: %w", ErrCorrupt, codec, err)
 }
 
-// openError returns the error for a stream that can't be opened. Here io.EOF is an error too: the stream is too short.
+// openError returns the error for a stream that can't be opened. io.EOF is treated as a truncated stream.
 func openError(codec Codec, err error) error {
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
@@ -103,16 +102,16 @@ const (
 	xerialHeaderSize = len(xerialMagic) + 8
 )
 
-// maxSnappyRatio is the highest compression ratio that snappy can reach: a copy of 64 bytes takes 3.
+// maxSnappyRatio is the highest compression ratio that snappy can reach: a 64-byte copy is encoded in 3 bytes.
 const maxSnappyRatio = 22
 
-// snappyReader reads raw snappy, which is a single block, and xerial's frames: a header, then blocks, each with its
-// length before it, a big-endian int32.
+// snappyReader reads raw snappy, which is a single block, and the xerial framing, which is a header followed by blocks
+// that are each prefixed with their length as a big-endian int32.
 type snappyReader struct {
 	src     []byte
 	framed  bool
 	started bool
-	left    int // how many decompressed bytes the remaining blocks may have
+	left    int // remaining limit for decompressed bytes
 	limit   int
 	buf     []byte
 	out     []byte // the part of buf that wasn't read yet
@@ -265,7 +264,7 @@ func (r *zstdReader) Read(p []byte) (int, error) {
 func (r *zstdReader) release() {
 	r.src.r.Reset(nil)
 	if err := r.z.Reset(nil); err != nil {
-		return // not worth keeping
+		return // don't return a broken decoder to the pool
 	}
 	zstdReaders.Put(r)
 }
@@ -279,13 +278,14 @@ const (
 	zstdMagic        = "\x28\xb5\x2f\xfd"
 	zstdChecksumFlag = 0x04
 
-	// A window descriptor has the logarithm of the window's size, minus minZstdWindowLog, in bits 3 and up.
+	// Bits 3 and up of a window descriptor hold log2 of the window size, minus minZstdWindowLog.
 	minZstdWindowLog = 10
 	maxZstdWindowLog = 27
 )
 
-// openLargeZstd decompresses src, a frame with a large window, into memory that grows with the content. To do so it
-// replaces the frame's header by one that doesn't declare the content's size.
+// openLargeZstd decompresses src, a frame with a large window, into a buffer that grows with the actual content. It
+// replaces the frame header with one that declares no content size, so that the decoder can't allocate by the declared
+// size.
 func openLargeZstd(src []byte, h *zstd.Header, limit int) (decompressor, error) {
 	if h.DictionaryID != 0 {
 		return nil, corrupt(Zstd, zstd.ErrUnknownDictionary)

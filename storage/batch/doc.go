@@ -28,9 +28,9 @@
 // # Invariants
 //
 // The package has no state except pools of compressors, decompressors and buffers. All functions may be called from any
-// goroutine. They don't change a batch unless their name or comment says so. Memory and time are bounded: decompression
-// stops at a limit that the caller sets (see decompressedLimit), and memory grows with the bytes produced, not with the
-// size that a header declares.
+// goroutine. They don't modify a batch unless that is documented. Memory and time are bounded: decompression stops at a
+// limit that the caller sets (see decompressedLimit), and memory grows with the bytes produced, not with the size that
+// a header declares.
 //
 // Message sets of magic 0 and 1 are never stored. legacy.go converts them for old clients.
 package batch

@@ -16,7 +16,7 @@ const (
 	// Magic is the only magic value that is accepted and written.
 	Magic = 2
 
-	// NoTimestamp, NoProducerID, NoProducerEpoch, NoSequence and NoLeaderEpoch mean that a batch has none.
+	// NoTimestamp, NoProducerID, NoProducerEpoch, NoSequence and NoLeaderEpoch are the values of absent fields.
 	NoTimestamp     int64 = -1
 	NoProducerID    int64 = -1
 	NoProducerEpoch int16 = -1
@@ -50,7 +50,7 @@ const (
 	attrDeleteHorizon = 0x40
 )
 
-// ErrShort means that there are fewer bytes than a header has, or than its length field specifies.
+// ErrShort means that the data is shorter than a batch header, or shorter than the header's length field specifies.
 var ErrShort = errors.New("batch: too few bytes")
 
 // TimestampType is the source of a batch's timestamps.
@@ -140,7 +140,7 @@ func (h Header) Codec() Codec { return Codec(h.Attributes & attrCodec) }
 // IsTransactional reports whether the batch is part of a transaction.
 func (h Header) IsTransactional() bool { return h.Attributes&attrTransactional != 0 }
 
-// IsControl reports whether the batch holds a control record, which clients don't show to their users.
+// IsControl reports whether the batch is a control batch, which consumers don't return to applications.
 func (h Header) IsControl() bool { return h.Attributes&attrControl != 0 }
 
 // TimestampType returns the source of the timestamps.
@@ -205,7 +205,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // checksum computes the CRC-32C of b, which must be exactly one batch of at least HeaderSize bytes.
 func checksum(b []byte) uint32 { return crc32.Checksum(b[offAttributes:], castagnoli) }
 
-// ValidCRC reports whether b, which must be exactly one batch, has the checksum that is in its header.
+// ValidCRC reports whether the checksum of b, which must be exactly one batch, matches its header.
 func ValidCRC(b []byte) bool {
 	return len(b) >= HeaderSize && binary.BigEndian.Uint32(b[offCRC:]) == checksum(b)
 }

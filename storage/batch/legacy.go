@@ -145,7 +145,7 @@ func appendWrapped(builder *Builder, wrapper legacyMessage) error {
 }
 
 // lz4DescriptorStart is the position of the first byte that the header checksum of an lz4 frame covers. With magic 0,
-// clients start at the frame's first byte instead (KIP-57).
+// clients incorrectly compute the checksum from the frame's first byte (KIP-57).
 const lz4DescriptorStart = 4
 
 // setLZ4Checksum recomputes the header checksum of a frame over its header bytes from start on.
@@ -180,9 +180,9 @@ func (m *legacyMessage) appendTo(set []byte) []byte {
 	return set
 }
 
-// AppendLegacy converts a stored batch to messages of magic 0 or 1 with the same compression, and appends them to set.
-// As in Kafka, record headers and control batches are dropped, and so are uncompressed records before firstOffset. The
-// error for zstd, which old clients can't read, is ErrUnsupportedCodec.
+// AppendLegacy down-converts a stored batch to messages of magic 0 or 1 with the same compression, and appends them to
+// set. As in Kafka, it drops record headers, control batches, and uncompressed records before firstOffset. It returns
+// ErrUnsupportedCodec for zstd, which old clients can't read.
 func AppendLegacy(set, batch []byte, magic int8, firstOffset int64) ([]byte, error) {
 	h, err := ParseHeader(batch)
 	if err != nil || h.IsControl() {

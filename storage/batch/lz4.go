@@ -33,7 +33,8 @@ const (
 	lz4Version           = 0x40
 	lz4BlockReserved     = 0x8f
 
-	// lz4MaxRatio is the highest compression ratio that lz4 can reach: each byte of a match's length adds up to 255.
+	// lz4MaxRatio is the highest compression ratio that lz4 can reach: each additional length byte extends a match by up
+	// to 255 bytes.
 	lz4MaxRatio = 255
 	lz4Slack    = 64
 )

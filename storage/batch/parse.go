@@ -2,8 +2,8 @@ package batch
 
 import "fmt"
 
-// Batch is one whole batch of magic 2, as its sender wrote it. Only Parse creates one, so its receiver doesn't have to
-// look for its end or for a second batch. Validate checks the header and the records.
+// Batch is exactly one complete batch of magic 2, as the client sent it. Only Parse creates a Batch, so other code
+// doesn't have to check for truncation or for a second batch. Validate checks the header and the records.
 type Batch struct {
 	Header
 	bytes []byte // the encoded batch, starting with the header
@@ -12,9 +12,10 @@ type Batch struct {
 // Bytes returns the whole batch. It is part of the slice that was parsed.
 func (b Batch) Bytes() []byte { return b.bytes }
 
-// Parse returns the batch in records. There must be exactly one (Kafka's ProduceRequest.validateRecords). If another
-// one follows, Parse returns the first with the error; any other error comes with an empty Batch. A truncated second
-// batch is ignored, as in Kafka. The error is an *Error only if Kafka sends its message to the client.
+// Parse returns the batch in records, which must contain exactly one (Kafka's ProduceRequest.validateRecords). If a
+// second batch follows, Parse returns the first batch together with the error; for any other error it returns an empty
+// Batch. A truncated second batch is ignored, as in Kafka. The error is an *Error only in the cases where Kafka sends
+// the error message to the client.
 func Parse(records []byte) (Batch, error) {
 	b, rest, ok, err := Split(records)
 	switch {

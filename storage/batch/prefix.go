@@ -2,13 +2,12 @@ package batch
 
 import "encoding/binary"
 
-// PrefixSize is the length of what CommonPrefix compares: a magic byte and a schema ID.
+// PrefixSize is the length of the prefix that CommonPrefix compares: a magic byte and a schema ID.
 const PrefixSize = 5
 
-// CommonPrefix returns the first PrefixSize bytes of the values of an uncompressed batch (of its keys, if ofKeys is
-// set), provided that they are the same in all records. Nulls are skipped; if all are null, so is the prefix. ok is
-// false if the records differ, one is too short or has a header with the given name, or the batch is compressed or
-// malformed.
+// CommonPrefix returns the first PrefixSize bytes that all values of an uncompressed batch have in common, or all keys
+// if ofKeys is set. Nulls are skipped; if all are null, the prefix is nil. ok is false if the prefixes differ, if a key
+// or value is too short, if a record has a header with the given name, or if the batch is compressed or malformed.
 func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) {
 	if b.Codec() != None {
 		return nil, false
@@ -48,8 +47,8 @@ func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) 
 	return prefix, pos == len(records)
 }
 
-// countWithPrefix returns how many of the records that follow the one at pos, up to n, have the same layout and the
-// same prefix at prefixAt.
+// countWithPrefix counts up to n consecutive records after the record at pos that have the same layout as that record,
+// and the same prefix at prefixAt.
 func countWithPrefix(b []byte, pos, prefixAt int, n int32) (found int32) {
 	a, ok := layoutOf(b, pos)
 	if !ok {

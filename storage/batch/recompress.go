@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// recompress checks the batch b and returns it compressed with the target codec and with offset deltas in order. It
-// streams the records from the old codec to the new one, and keeps no more than max.message.bytes of the result.
+// recompress validates the batch b and returns it compressed with the target codec and with consecutive offset deltas.
+// It streams the records from the old codec to the new one, and buffers at most max.message.bytes of output.
 func recompress(b []byte, target Codec, c *checker) (Validated, error) {
 	r := &c.rules
 	limit := r.MaxMessageBytes
@@ -70,9 +70,9 @@ func (r *Rules) level(c Codec) int {
 	return DefaultLevel
 }
 
-// rewriter writes records in a new form: offset deltas count from 0, timestamp deltas from the first record's
-// timestamp, and there are no attributes. Key, value and headers stay the same. As in Kafka, timestamp deltas are
-// written on a LogAppendTime topic too, although only the batch's max timestamp counts there.
+// rewriter re-encodes records: offset deltas start at 0, timestamp deltas are relative to the first record's timestamp,
+// and the attributes are cleared. Key, value and headers are unchanged. As in Kafka, timestamp deltas are also written
+// for a LogAppendTime topic, although consumers then use only the batch's max timestamp.
 type rewriter struct {
 	w     io.Writer
 	close func() error
@@ -80,7 +80,8 @@ type rewriter struct {
 	next  int32
 }
 
-// begin writes the head of a record whose body has size bytes. It returns the writer for the body.
+// begin writes the length, attributes and deltas of a record whose key, value and headers take size bytes. It returns
+// the writer for those remaining fields.
 func (w *rewriter) begin(st *recordStream, size int, timestamp int64) (io.Writer, error) {
 	if w.next == 0 {
 		w.base = timestamp

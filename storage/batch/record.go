@@ -52,7 +52,7 @@ type span struct {
 	end                  int
 }
 
-// maxHeadSize is the largest size of a record's length, attributes and deltas together.
+// maxHeadSize is the maximum combined size of a record's length, attributes and deltas.
 const maxHeadSize = 5 + 1 + 10 + 5
 
 // scan finds the parts of the record at pos of b and checks the record's whole structure. It allocates nothing.
@@ -95,7 +95,7 @@ func scanDeltas(b []byte, pos int, s *span) (next int, err error) {
 	return pos + n, nil
 }
 
-// scanBody reads key, value and headers, which must end where b does.
+// scanBody reads the key, value and headers, which must end exactly at the end of b.
 func scanBody(b []byte, pos int, s *span) error {
 	var ok bool
 	if s.keyStart, s.keyEnd, pos, ok = scanBytes(b, pos); !ok {
@@ -152,7 +152,8 @@ func scanBytes(b []byte, pos int) (start, end, next int, ok bool) {
 	return pos, pos + int(l), pos + int(l), true
 }
 
-// part returns b[start:end]: nil for null, never nil otherwise. Appending to it doesn't change b.
+// part returns b[start:end]. The result is nil only for a null field. Its capacity is limited, so appending to it
+// doesn't change b.
 func part(b []byte, start, end int) []byte {
 	if start < 0 {
 		return nil
@@ -257,7 +258,7 @@ func ScanRecords(batch []byte, maxDecompressed int, fn func(i int, r Record, hea
 	return nil
 }
 
-// Headers are a record's headers in wire format. Their structure was checked.
+// Headers are a record's headers in wire format. Their structure has already been validated.
 type Headers struct {
 	b      []byte
 	pos, n int

@@ -11,16 +11,16 @@ const (
 	maxSkimTimestamp = 1 << 61
 )
 
-// skim returns the fast path for validating the records of an uncompressed batch, and covers nearly all batches. It
-// applies the same rules as checkEach in a third of the time. It never rejects a batch: if it returns false, checkEach
-// must check the records again and report the error.
+// skim is the fast path for validating the records of an uncompressed batch, and handles nearly all batches. It applies
+// the same rules as checkEach in a third of the time. It never rejects a batch: if it returns false, the caller must
+// fall back to checkEach.
 func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 	r, base := &c.rules, c.h.BaseTimestamp
-	if c.h.NumRecords <= 0 || c.h.Attributes&attrLogAppendTime != 0 || base < 0 || base > maxSkimTimestamp || r.NowMillis < 0 ||
-		r.NowMillis > maxSkimTimestamp {
+	if c.h.NumRecords <= 0 || c.h.Attributes&attrLogAppendTime != 0 || base < 0 || base > maxSkimTimestamp ||
+		r.NowMillis < 0 || r.NowMillis > maxSkimTimestamp {
 		return 0, false
 	}
-	lowest, highest := int64(maxSkimTimestamp), int64(-maxSkimTimestamp) // timestamp deltas
+	lowest, highest := int64(maxSkimTimestamp), int64(-maxSkimTimestamp) // range of the timestamp deltas
 	allKeyed := true
 	pos, size, tries := 0, 0, maxLayoutMisses
 	for i := int32(0); i < c.h.NumRecords; i++ {
@@ -59,11 +59,11 @@ func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 	return max(NoTimestamp, base+highest), true
 }
 
-// skimRecord is a fast version of scan for the usual record, whose lengths and deltas are short varints. next is where
-// the following record begins. It is -1 if this record is malformed or unusual. b must have at least skimLeft bytes
-// from pos on.
+// skimRecord is a fast version of scan for typical records, whose lengths and deltas are short varints. next is the
+// position of the following record, or -1 if this record is malformed or needs the slow path. b must have at least
+// skimLeft bytes from pos on.
 func skimRecord(b []byte, pos int) (timestampDelta int64, next int, keyed bool) {
-	x := binary.LittleEndian.Uint64(b[pos:]) // from here on, x begins with the byte at p
+	x := binary.LittleEndian.Uint64(b[pos:]) // invariant: the lowest byte of x is b[p]
 	p := pos
 	size := x & 0x7f
 	if x&0x80 != 0 {
@@ -155,14 +155,14 @@ func skimRecord(b []byte, pos int) (timestampDelta int64, next int, keyed bool) 
 	return timestampDelta, end, keyed
 }
 
-// skimHeaders returns where the headers that begin at pos end, or -1 in the same cases as skimRecord. number is their
-// count in zig-zag encoding.
+// skimHeaders returns the position after the headers that start at pos, or -1 in the same cases as skimRecord. number
+// is the zig-zag encoded header count.
 func skimHeaders(b []byte, pos, number int) int {
 	if number >= 0x80 || number&1 != 0 {
 		return -1
 	}
 	for range number {
-		// number is twice the count of headers: one for each key and one for each value.
+		// In zig-zag encoding, number is twice the header count, so the loop runs once for each key and each value.
 		if pos >= len(b) {
 			return -1
 		}

@@ -13,16 +13,17 @@ const (
 	minRecordsForLayout = 16
 )
 
-// alike is the byte layout that is shared by records with the same lengths and no headers.
+// recordLayout is the byte layout shared by records that have the same field lengths and no headers.
 type recordLayout struct {
 	size                 int
-	headBits, head       uint64 // bits of the first 8 bytes: lengths, and how many bytes each delta takes
-	valueAt              int    // where the value's length is
-	valueBits, value     uint16 // that length
-	timeShift, timeBytes int    // where the timestamp delta is in the first 8 bytes, in bits, and its size
+	headBits, head       uint64 // mask and value of the first 8 bytes: the lengths, and the size of each delta
+	valueAt              int    // position of the value length
+	valueBits, value     uint16 // mask and value of the encoded value length
+	timeShift, timeBytes int    // bit offset of the timestamp delta in the first 8 bytes, and its size in bytes
 }
 
-// layoutOf returns the layout of the record at pos. It returns false if the record is malformed or unusual.
+// layoutOf returns the layout of the record at pos. It returns false if the record is malformed, or if a recordLayout
+// can't describe it.
 func layoutOf(b []byte, pos int) (a recordLayout, ok bool) {
 	var s span
 	if scan(b, pos, &s) != nil || s.numHeaders > 0 || s.end-pos < skimHead {
@@ -64,8 +65,8 @@ func layoutOf(b []byte, pos int) (a recordLayout, ok bool) {
 	return a, true
 }
 
-// countSameLayout returns how many of the records after the one at pos have the same layout. index is the index of the
-// first of them.
+// countSameLayout counts the consecutive records after the record at pos that have the same layout. index is the batch
+// index of the first record to compare.
 func (c *checker) countSameLayout(b []byte, pos int, index int32, lowest, highest *int64) int32 {
 	a, ok := layoutOf(b, pos)
 	if !ok {
@@ -74,8 +75,8 @@ func (c *checker) countSameLayout(b []byte, pos int, index int32, lowest, highes
 	return a.count(b[pos+a.size:], c.h.NumRecords-index, lowest, highest)
 }
 
-// count returns how many of the next records, up to n, have this layout. It extends the range of timestamp deltas to
-// include theirs.
+// count counts up to n consecutive records in b that have this layout. It extends the range [*lowest, *highest] to
+// include their timestamp deltas.
 func (a *recordLayout) count(b []byte, n int32, lowest, highest *int64) (found int32) {
 	low, high := *lowest, *highest
 	secondByte := uint64(0)

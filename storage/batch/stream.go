@@ -6,11 +6,11 @@ import (
 	"sync"
 )
 
-// streamWindow is how much of a batch's decompressed records is in memory at a time while they are checked.
+// streamWindow is the number of decompressed bytes that are held in memory at a time during validation.
 const streamWindow = 64 << 10
 
-// recordStream reads records sequentially from a decompressor, through a fixed-size window, regardless of the size of
-// the records. For each record, call head, then body.
+// recordStream reads records sequentially from a decompressor through a fixed-size window, regardless of their size.
+// For each record, call head and then body.
 type recordStream struct {
 	src   io.Reader
 	limit int // how many bytes src may return in total
@@ -20,10 +20,10 @@ type recordStream struct {
 	buf        []byte
 	start, end int // the part of buf that wasn't consumed yet
 
-	prefix []byte // memory in which rewriter.begin builds a record's head
+	prefix []byte // buffer in which rewriter.begin encodes a record's length and deltas
 }
 
-// streams is a pool that only serves to save allocations.
+// streams is a pool of recordStreams.
 var streams = sync.Pool{New: func() any {
 	return &recordStream{buf: make([]byte, streamWindow), prefix: make([]byte, 0, maxHeadSize)}
 }}
@@ -39,7 +39,8 @@ func (s *recordStream) release() {
 	streams.Put(s)
 }
 
-// ensure reads until the window has n bytes, at most streamWindow. If it has fewer afterwards, s.err is the reason.
+// ensure reads until the window has n bytes; n must not exceed streamWindow. If fewer bytes are available, s.err has
+// the cause.
 func (s *recordStream) ensure(n int) {
 	if s.end-s.start >= n {
 		return
@@ -66,7 +67,7 @@ func (s *recordStream) window(n int) []byte {
 	return s.buf[s.start:min(s.end, s.start+n)]
 }
 
-// cause returns the decompressor's error, or missing if the stream simply ended.
+// cause returns the decompressor's error, or the error missing if the stream ended without one.
 func (s *recordStream) cause(missing error) error {
 	if s.err == nil || errors.Is(s.err, io.EOF) {
 		return missing
@@ -74,8 +75,8 @@ func (s *recordStream) cause(missing error) error {
 	return s.err
 }
 
-// head reads a record's length, which may be at most maxRecord, and its attributes and deltas, which it stores in sp.
-// left is how many bytes of the record remain.
+// head reads a record's length, which must not exceed maxRecord, and stores its attributes and deltas in sp. left is
+// the number of unread bytes in the record.
 func (s *recordStream) head(maxRecord int, sp *span) (left int, err error) {
 	b := s.window(maxHeadSize)
 	size, n := varint32(b)
@@ -101,8 +102,8 @@ func (s *recordStream) head(maxRecord int, sp *span) (left int, err error) {
 	return n + int(size) - pos, nil
 }
 
-// body reads the remaining left bytes of a record, and writes them to w unless w is nil. In sp it stores the lengths of
-// key and value, as the difference of end and start; a start of -1 means null.
+// body reads the rest of a record, which is left bytes long, and writes it to w unless w is nil. It sets the key and
+// value ranges in sp, of which only the lengths are meaningful; a start of -1 means null.
 func (s *recordStream) body(left int, sp *span, w io.Writer) error {
 	if left <= streamWindow {
 		b := s.window(left)
@@ -188,7 +189,7 @@ func (c *bodyCursor) bytes() (start, end int) {
 	for left := size; left > 0 && c.err == nil; {
 		want := min(left, streamWindow)
 		if have := c.s.end - c.s.start; have > 0 {
-			want = min(want, have) // don't move bytes within the window
+			want = min(want, have) // consume the buffered bytes first, to avoid moving them
 		}
 		b := c.s.window(want)
 		if len(b) == 0 {

@@ -115,15 +115,15 @@ func Split(records []byte) (batch, rest []byte, ok bool, err error) {
 const minLegacyLength = 14
 
 // Validate applies the same checks to a produced batch as a Kafka partition leader (UnifiedLog and LogValidator), and
-// then the topic's compression and timestamp type. It doesn't check the sequences of idempotent producers; the log
-// does. For an uncompressed batch it allocates and copies nothing; a compressed one is read through a window of fixed
-// size. Errors are of type *Error, and then the batch is unchanged.
+// then applies the topic's compression and timestamp type. Sequence numbers are checked by the log, not here. An
+// uncompressed batch is validated without allocating or copying; a compressed batch is streamed through a fixed-size
+// window. Errors are of type *Error, and leave the batch unchanged.
 func Validate(sent Batch, r Rules) (Validated, error) {
 	b, h := sent.bytes, sent.Header
 	if err := checkHeader(b, &h, &r); err != nil {
 		return Validated{}, err
 	}
-	c := checker{rules: r, h: h, maxTimestamp: NoTimestamp} // copies, because pointers would escape
+	c := checker{rules: r, h: h, maxTimestamp: NoTimestamp} // pass by value, because pointers would escape to the heap
 	source, target := h.Codec(), r.TargetCodec
 	var err error
 	if target == Producer || source == None && h.IsControl() {
@@ -160,7 +160,7 @@ func validated(b []byte, h Header, maxTimestamp int64) Validated {
 	}
 }
 
-// asError converts an error of the functions that read records to *Error.
+// asError converts an error from reading records to an *Error.
 func asError(err error) error {
 	if e := (*Error)(nil); errors.As(err, &e) {
 		return e
@@ -232,16 +232,16 @@ type checker struct {
 	maxTimestamp int64
 	index        int32
 
-	wrongOffset   int32 // index of the first record whose offset delta isn't its index
+	wrongOffset   int32 // index of the first record whose offset delta differs from its index
 	offsetsDiffer bool
 
-	rejected         int // number of rejected records; errs describes the first of them
+	rejected         int // number of rejected records; errs describes up to maxRecordErrors of them
 	errs             []RecordError
 	invalidTimestamp bool // whether a record was rejected for its timestamp
 }
 
-// checkUncompressed checks the records of an uncompressed batch. Like Kafka it ignores their offset deltas, which are stored as
-// sent.
+// checkUncompressed checks the records of an uncompressed batch. Like Kafka it ignores their offset deltas, which are
+// stored as sent.
 func (c *checker) checkUncompressed(records []byte) error {
 	if latest, ok := c.skim(records); ok {
 		c.maxTimestamp = latest
@@ -352,8 +352,8 @@ func (c *checker) timestampOf(s *span) int64 {
 	return c.h.BaseTimestamp + s.timestampDelta
 }
 
-// checkRecord checks a record's key and timestamp. kind is the record's class name in Kafka's error messages, which depends
-// on the iterator that Kafka uses.
+// checkRecord checks a record's key and timestamp. kind is the record's class name in Kafka's error messages, which
+// depends on the iterator that Kafka uses.
 func (c *checker) checkRecord(s *span, kind string) {
 	ts := c.timestampOf(s)
 	index := c.index
@@ -383,8 +383,8 @@ func (c *checker) checkRecord(s *span, kind string) {
 	c.maxTimestamp = max(c.maxTimestamp, ts)
 }
 
-// printedSize returns a field's length as Kafka prints it. A null field prints as 0 for a fully deserialized record, and as
-// -1 for a partial one.
+// printedSize returns a field's length as Kafka prints it. A null field prints as 0 for a fully deserialized record,
+// and as -1 for a partial one.
 func printedSize(kind string, start, end int) int {
 	if start < 0 {
 		if kind == "DefaultRecord" {

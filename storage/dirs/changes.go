@@ -46,8 +46,8 @@ const (
 	InCluster
 )
 
-// Check returns ErrMismatch if startup would treat the directories' data as orphaned. It changes nothing and takes no
-// lock. It ignores the directories of Apache Kafka.
+// Check returns ErrMismatch if startup would wrongly treat the partitions in the directories as strays. It changes
+// nothing and takes no lock. It skips the check if Apache Kafka wrote one of the directories.
 func Check(l Layout, role Role) error {
 	own, err := readMetadataLog(l.FS, l.Metadata)
 	if err != nil || own.entries && l.Single() {
@@ -69,9 +69,9 @@ func Check(l Layout, role Role) error {
 	return metadataOlder(all)
 }
 
-// metadataElsewhere rejects a startup that would ignore an existing metadata log. If there are two logs, the one that
-// was written last is authoritative. The other is a copy, or was created by an earlier version after the same
-// misconfiguration.
+// metadataElsewhere rejects a startup that would ignore an existing metadata log. If there are two metadata logs, the
+// more recently written one is authoritative. The other is a copy, or was created by an earlier kbroker version after
+// the same misconfiguration.
 func metadataElsewhere(all []contents) error {
 	own := all[0]
 	for _, c := range all[1:] {
@@ -90,7 +90,7 @@ func metadataElsewhere(all []contents) error {
 	return nil
 }
 
-// metadataMissing rejects forming a new cluster on directories that a broker has used.
+// metadataMissing rejects a startup that would bootstrap a new cluster on directories that a broker has already used.
 func metadataMissing(all []contents) error {
 	own := all[0]
 	// A power loss during the very first run may leave partitions and an empty log, if nothing was synced.
@@ -115,7 +115,8 @@ func metadataMissing(all []contents) error {
 }
 
 // metadataDirMissing prevents a cluster node from rejoining with a new metadata directory, because the cluster would
-// reject the original directory from then on. A node that has only lost the log rejoins automatically.
+// reject the original directory from then on. A node that still has the directory, and has only lost the log in it,
+// rejoins automatically.
 func metadataDirMissing(all []contents) error {
 	own := all[0]
 	used := slices.IndexFunc(all, contents.used)
@@ -146,9 +147,9 @@ func metadataOlder(all []contents) error {
 type Expected struct {
 	// MetadataDir is the directory that the metadata was read from.
 	MetadataDir string
-	// Dirs are the IDs of the data directories that it was last registered with; it is empty if they aren't known.
+	// Dirs are the IDs of the data directories in the broker's last registration, or empty if they are unknown.
 	Dirs []storage.TopicID
-	// Partitions are its replicas, with the IDs of their topics.
+	// Partitions are the broker's replicas, with their topic IDs.
 	Partitions map[storage.TopicPartition]storage.TopicID
 	// HasTopic reports whether the cluster has a topic with that ID.
 	HasTopic func(storage.TopicID) bool
@@ -162,8 +163,8 @@ type Findings struct {
 	Changed, Gone bool
 	// Unreadable are the replicas that may be in a directory that can't be read.
 	Unreadable []storage.TopicPartition
-	// Missing are the replicas that have no current log in any directory. If Gone is set, their records are lost.
-	// Otherwise these replicas never contained records.
+	// Missing are the replicas that have no current log in any directory. If Gone is set, their records were lost with the
+	// missing directory. Otherwise these replicas never contained records.
 	Missing []storage.TopicPartition
 	// Returned are the replicas in directories that weren't there at the previous startup.
 	Returned []storage.TopicPartition
@@ -183,7 +184,7 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 			unexpected[d.Path] = d
 		}
 		if d.New && d.Path == want.MetadataDir {
-			explained = 1 // it has the metadata, so only its meta.properties was lost or never written
+			explained = 1 // the directory has the metadata, so only its meta.properties was lost or never written
 		}
 	}
 	gone := len(want.Dirs) - (len(f.Dirs) - len(unexpected))
@@ -222,8 +223,8 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 	return f, nil
 }
 
-// checkForeignDir rejects a directory that wasn't there at the previous startup, and has only topics that aren't in the
-// metadata. This is the only way to distinguish brokers that have the same cluster ID and node ID.
+// checkForeignDir rejects a directory that wasn't present at the previous startup and contains only topics that aren't
+// in the metadata. This is the only way to detect the directory of another broker with the same cluster ID and node ID.
 func checkForeignDir(dirs []DirState, unexpected map[string]DirState, logs []StoredLog,
 	want Expected) error {
 	for _, d := range dirs {
@@ -240,9 +241,9 @@ func checkForeignDir(dirs []DirState, unexpected map[string]DirState, logs []Sto
 	return nil
 }
 
-// findKnownTopics reports whether a directory has a topic that is in the metadata, and returns the name of a partition
-// there that isn't. A power loss can erase a partition directory's topic ID. Such a partition counts as unknown if the
-// broker has no replica of it.
+// findKnownTopics reports whether a directory contains any topic that is in the metadata. It also returns the name of
+// one partition in the directory that isn't in the metadata. A partition directory that has lost its topic ID in a
+// power failure counts as unknown if the broker has no replica of that partition.
 func findKnownTopics(dir string, logs []StoredLog, want Expected) (unknown string, known bool) {
 	elsewhere := map[storage.TopicPartition]bool{}
 	for _, l := range logs {

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Checkpoint makes closed segments durable, and writes producer snapshots and all checkpoint files that have changed.
-// It must be called periodically; Close does the same.
+// Checkpoint syncs closed segments, and writes producer snapshots and all checkpoint files that have changed. The
+// caller must call it periodically. Close does the same.
 func (m *Manager) Checkpoint() error {
 	var errs []error
 	for _, l := range m.Logs() {
@@ -36,8 +36,8 @@ func (m *Manager) writeCheckpoints() error {
 	})
 }
 
-// CheckpointHighWatermarks writes the high watermarks that have changed. After a restart, a log can be read up to this
-// offset before any other replica has made contact.
+// CheckpointHighWatermarks writes the high watermarks that have changed. After a restart, consumers can read up to the
+// checkpointed offset even before a follower has fetched.
 func (m *Manager) CheckpointHighWatermarks() error {
 	return m.eachDir(func(d *dataDir) error { return m.writeInOrder(d, m.currentCheckpoints(d), highWatermarks) })
 }
@@ -61,7 +61,7 @@ func (m *Manager) eachDir(write func(d *dataDir) error) error {
 	return errors.Join(errs...)
 }
 
-// currentCheckpoints returns what a directory's checkpoint files must contain now.
+// currentCheckpoints returns the offsets to write to a directory's checkpoint files.
 func (m *Manager) currentCheckpoints(d *dataDir) (now checkpoints) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,7 +89,7 @@ func (all checkpoints) clone() checkpoints {
 	return all
 }
 
-// set stores a partition's offsets. A log start or a first dirty offset of 0 needs no entry.
+// set stores a partition's offsets. A log start offset or first dirty offset of 0 is omitted.
 func (all checkpoints) set(tp storage.TopicPartition, o storage.Offsets) {
 	all[recoveryPoints][tp], all[highWatermarks][tp] = o.RecoveryPoint, o.HighWatermark
 	setUnlessZero(all[logStarts], tp, o.LogStart)
@@ -137,8 +137,8 @@ func (m *Manager) put(d *dataDir, c checkpoint, tp storage.TopicPartition, offse
 	return m.write(d, c, next)
 }
 
-// lockDir takes checkpointMu, and returns the directory that the log is in. The log can't move until the caller
-// unlocks.
+// lockDir locks checkpointMu, and returns the log's data directory. The log can't move until the caller unlocks
+// checkpointMu.
 func (ml *managedLog) lockDir() *dataDir {
 	ml.m.checkpointMu.Lock()
 	ml.m.mu.Lock()
@@ -163,8 +163,8 @@ func (ml *managedLog) LowerRecoveryPoint(offset int64) error { return ml.lower(r
 
 func (ml *managedLog) LowerHighWatermark(offset int64) error { return ml.lower(highWatermarks, offset) }
 
-// lower makes a lower offset durable in one of the checkpoint files. It does nothing unless the file has a higher
-// one.
+// lower durably lowers the partition's offset in one checkpoint file. It does nothing unless the stored offset is
+// higher.
 func (ml *managedLog) lower(c checkpoint, offset int64) error {
 	d := ml.lockDir()
 	defer ml.m.checkpointMu.Unlock()
@@ -174,8 +174,8 @@ func (ml *managedLog) lower(c checkpoint, offset int64) error {
 	return ml.m.put(d, c, ml.tp, offset)
 }
 
-// lowerToEnd lowers a log's recovery point and high watermark to its end if records were lost in a crash, because their
-// offsets will be reused.
+// lowerToEnd lowers a log's checkpointed recovery point and high watermark to its log end offset. This is necessary if
+// records were lost in a crash, because their offsets will be reused.
 func (m *Manager) lowerToEnd(ml *managedLog, l *storage.Log) error {
 	for _, c := range []checkpoint{recoveryPoints, highWatermarks} {
 		m.mu.Lock()
@@ -185,7 +185,7 @@ func (m *Manager) lowerToEnd(ml *managedLog, l *storage.Log) error {
 			continue
 		}
 		if err := ml.lower(c, l.LogEndOffset()); err != nil && !vfs.OutOfSpace(err) {
-			// on a full disk the next checkpoint writes it
+			// If the disk is full, the next periodic checkpoint writes the offset.
 			return err
 		}
 	}

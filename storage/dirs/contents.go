@@ -10,17 +10,19 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// StoredFile is one file in a copy of a data directory. Name is FILE, or DIR/FILE for a file of a partition.
+// StoredFile is one file in a copy of a data directory. Name is relative to the data directory, and includes the
+// partition directory if there is one.
 type StoredFile struct {
 	Name  string
 	Bytes []byte
 }
 
-// ReadContents returns the partitions and checkpoints in data directories that were closed cleanly, as if all were in
-// one directory. The total size of the files is limited to limit bytes.
+// ReadContents returns the partitions and checkpoints of cleanly closed data directories, merged as if they were one
+// directory. The total size of the files is limited to limit bytes.
 //
-// Idle producers are omitted from the partitions' snapshots. A producer that outlives the restore has sent more batches
-// since, and the log would reject its next one as out of order. An unknown producer may start with any sequence number.
+// Idle producers are omitted from the producer snapshots. A producer that is still running when the copy is restored
+// has advanced its sequence number since, so the log would reject its next batch as out of order. An unknown producer
+// may start with any sequence number.
 func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error) {
 	var files []StoredFile
 	merged := map[string]offsets{}
@@ -61,7 +63,7 @@ func readPartitionDir(fsys vfs.FS, dir, dirPath string, limit *int64, files []St
 	if err != nil {
 		return nil, err
 	}
-	latest := "" // latest producer snapshot; the names have the same length
+	latest := "" // latest producer snapshot; the names sort by offset
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), "."+string(storage.FileSnapshot)) {
 			latest = max(latest, e.Name())
@@ -88,7 +90,7 @@ func readPartitionDir(fsys vfs.FS, dir, dirPath string, limit *int64, files []St
 // WriteContents writes the result of ReadContents into empty data directories, and marks them as cleanly closed.
 // Partitions are spread evenly. The files become durable when the directories are next opened and synced.
 func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
-	dirOf := map[string]string{} // by partition directory
+	dirOf := map[string]string{} // data directory of each partition
 	for _, dir := range dirs {
 		if err := vfs.MakeDurableDir(fsys, dir); err != nil {
 			return err
@@ -135,8 +137,8 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 	return nil
 }
 
-// IsContent reports whether an entry of a data directory holds client data: partitions and checkpoints, but not the
-// directory's identity or its lock.
+// IsContent reports whether an entry of a data directory belongs to the stored data. That includes partitions and
+// checkpoints, but not meta.properties or the lock file.
 func IsContent(e fs.DirEntry) bool {
 	name := e.Name()
 	if e.IsDir() {

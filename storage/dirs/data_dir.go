@@ -19,17 +19,17 @@ type dataDir struct {
 	clean bool
 	// isNew means that the directory had no ID before this startup.
 	isNew bool
-	// err is why the directory is offline, or nil if it is online. A directory stays offline until the next startup. The
-	// Manager's mu guards err and the fields below, up to futures.
+	// err is the error that took the directory offline, or nil if it is online. A directory stays offline until the next
+	// startup. Manager.mu guards the fields from err to futures.
 	err error
-	// saved is the contents of the checkpoint files. Its maps are never changed, but replaced with both checkpointMu and
-	// mu held, so either is enough to read it.
+	// saved has the contents of the checkpoint files. Its maps are immutable. They are replaced with both checkpointMu and
+	// mu held, so either lock is enough to read them.
 	saved checkpoints
 	// stored are the partitions in the directory and their topics' IDs.
 	stored map[storage.TopicPartition]storage.TopicID
 	// logs is the partition count that is used to balance new partitions across directories.
 	logs int
-	// futures are the partition directories of unfinished moves that the previous process left, by partition.
+	// futures are the future replica directories of moves that were unfinished at startup.
 	futures map[storage.TopicPartition]futureDir
 
 	// backgroundDone is closed when the latest runInBackground task has finished. It is nil if there was none. The
@@ -43,9 +43,9 @@ type dataDir struct {
 type DirState struct {
 	Path string
 	ID   storage.TopicID
-	// New means that the directory got its ID at this startup.
+	// New is true if the directory's ID was assigned at this startup.
 	New bool
-	// Err is why the directory is offline, or nil if it is online.
+	// Err is the error that took the directory offline, or nil if it is online.
 	Err error
 	// Cordoned is true if the directory doesn't accept new partitions.
 	Cordoned bool
@@ -141,7 +141,7 @@ func (m *Manager) readDir(d *dataDir) error {
 	}
 	d.logs = len(d.stored)
 	if _, ok := d.stored[storage.TopicPartition{Topic: metadataTopic}]; ok {
-		d.logs-- // the metadata log isn't one of the partitions that are spread over the directories
+		d.logs-- // the metadata log doesn't count when partitions are balanced across directories
 	}
 	for c, name := range checkpointFiles {
 		d.saved[c] = offsets{}

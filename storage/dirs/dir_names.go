@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// renameDir renames a partition's directory to a name that isn't a valid partition name. Readers may still have its
-// files open, for as long as a slow client takes to fetch them, and some systems can't rename such a directory. In that
-// case the files are moved to a new directory one by one, which these systems allow. A crash in between leaves either
-// an empty directory or a log that ends early, as after a truncation, and that still has its partition.metadata.
+// renameDir renames a partition's directory to a name that isn't a valid partition name. A slow fetch may still have
+// files in it open, and Windows can't rename such a directory. In that case the files are moved to a new directory one
+// by one, which Windows allows. A crash in between leaves either an empty directory, or a prefix of the log together
+// with its partition.metadata.
 func renameDir(fsys vfs.FS, from, to string) error {
 	err := fsys.Rename(from, to)
 	if !vfs.InUse(err) {
@@ -38,7 +38,7 @@ func renameDir(fsys vfs.FS, from, to string) error {
 		if mkdirErr == nil {
 			err = fsys.Rename(from+"/"+name, to+"/"+name)
 		}
-		if mkdirErr != nil || vfs.OutOfSpace(err) { // no space for the new name: remove the file now, which frees some
+		if mkdirErr != nil || vfs.OutOfSpace(err) { // no space for the rename: remove the file to free some
 			err = fsys.Remove(from + "/" + name)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -61,7 +61,8 @@ func removalOrder(name string) string {
 }
 
 // uniqueDirName returns a directory name that isn't a valid partition name: the partition's name, a random ID and the
-// suffix. The topic's name is shortened to keep it within 255 characters, as in Kafka's LocalLog.logDeleteDirName.
+// suffix. The topic name is truncated to keep the result within 255 characters, as in Kafka's
+// LocalLog.logDeleteDirName.
 func uniqueDirName(tp storage.TopicPartition, suffix string) string {
 	id := NewDirectoryID()
 	end := fmt.Sprintf("-%d.%s%s", tp.Partition, hex.EncodeToString(id[:]), suffix)
@@ -69,8 +70,8 @@ func uniqueDirName(tp storage.TopicPartition, suffix string) string {
 	return tp.Topic[:min(len(tp.Topic), maxName-len(end))] + end
 }
 
-// futureName returns a new name for a future log's directory, as Kafka names it. Unlike other such names it is never
-// shortened.
+// futureName returns a new name for a future log's directory, in Kafka's format. Unlike uniqueDirName, it fails instead
+// of truncating the topic name.
 func futureName(tp storage.TopicPartition) (string, error) {
 	name := uniqueDirName(tp, futureSuffix)
 	if !strings.HasPrefix(name, tp.String()+".") {

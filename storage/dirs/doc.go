@@ -1,6 +1,6 @@
-// Package dirs owns a node's directories: the data directories, and the one with the metadata log. A Manager locks
-// them, tracks which partition is in which directory, opens, moves and deletes the logs, and keeps their checkpoints.
-// It uses a log only through the exported methods of storage.Log.
+// Package dirs manages a node's data directories and its metadata log directory. A Manager locks them, tracks which
+// partition is in which directory, opens, moves and deletes the logs, and keeps their checkpoints. It uses a log only
+// through the exported methods of storage.Log.
 //
 // # Files
 //
@@ -18,15 +18,16 @@
 //
 // # Locks
 //
-// A log calls its Manager with its own locks held, to save an offset or to report a failure. So the order is: the locks
-// of a log, then checkpointMu, then mu. With one of its own locks held, the Manager calls only those methods of a log
-// that take none.
+// A log calls its Manager with its own locks held, to save an offset or to report a failure. The lock order is
+// therefore: the log's locks, then checkpointMu, then mu. While it holds one of its own locks, the Manager calls only
+// lock-free methods of a log.
 //
 // # Several directories
 //
 // A partition is in one data directory. The first I/O error of a log or of a directory's checkpoint files takes the
-// whole directory, with all its logs, offline until the next startup (Manager.failDir). A lack of space, a lack of file
-// descriptors, and corrupt data that the disk returned without an error don't (storage.DiskFailed).
+// whole directory, with all its logs, offline until the next startup (Manager.failDir). Running out of space or file
+// descriptors doesn't count as such an error, and neither does corrupt data that was read successfully
+// (storage.DiskFailed).
 //
 // A Move transfers a partition to another directory while appends and reads continue. If a crash leaves both partition
 // directories, the one that is marked as a complete copy is kept.
@@ -40,9 +41,9 @@
 //  2. Compare checks them against the metadata, after it is read and before the broker registers.
 //
 // A directory is identified by the directory.id in its meta.properties, not by its path. The broker's registration in
-// the metadata has the directory IDs of its previous startup.
+// the metadata has the directory IDs from its previous startup.
 //
 // A node with more than one directory also counts its startups, in the file kbroker-starts of each directory: a decimal
 // number and a newline. The metadata directory is updated first, so no other directory has a larger count unless the
-// metadata was replaced with an older copy. Versions that don't know the file ignore it.
+// metadata was replaced with an older copy. Older kbroker versions ignore the file.
 package dirs

@@ -19,12 +19,16 @@ func (m *Manager) otherDirsWith(tp storage.TopicPartition, d *dataDir) []*dataDi
 	return others
 }
 
-// resolveDuplicate chooses between two directories of the same partition. A crash at the end of a move leaves two with
-// the same records: the new one, which has the move marker, is used and the old one removed. If the old one has more
-// records, it was used while the new one couldn't be read. A partition that was re-created while its data directory was
-// missing has a later leader epoch than the directory that has returned, and is kept. A partition directory that may
-// have records of its own is renamed to -stray, never removed. It returns the chosen log and its data directory, or an
-// error and the data directory in which it occurred.
+// resolveDuplicate chooses between two directories of the same partition. There are three cases:
+//
+//   - A crash at the end of a move left two directories with the same records. The new one, which has the move marker,
+//     is used, and the old one is removed.
+//   - The old directory of a move has more records, because it was used while the new one was offline. It is kept.
+//   - The partition was re-created while its data directory was missing. The re-created log is kept, because its leader
+//     epoch is higher.
+//
+// A directory that may hold records that the other lacks is renamed to -stray, never removed. resolveDuplicate returns
+// the chosen log and its data directory, or an error and the data directory in which it occurred.
 func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir, id storage.TopicID,
 	cfg storage.LogConfig) (openedLog, *dataDir, error) {
 	tp := ml.tp
@@ -58,7 +62,8 @@ func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir
 	return winner, ml.dir, nil
 }
 
-// compareProgress orders two logs of a partition by their progress. A log that never had a record sorts first.
+// compareProgress orders two logs of a partition by latest leader epoch, then by log end offset. A log that never had a
+// record sorts first.
 func compareProgress(a, b openedLog) int {
 	ends := cmp.Compare(a.LogEndOffset(), b.LogEndOffset())
 	if a.LogEndOffset() == 0 || b.LogEndOffset() == 0 {

@@ -12,8 +12,8 @@ import (
 // ErrStorage.
 var ErrDirOffline = errors.New("the data directory is offline")
 
-// fatalAtStart reports whether startup must fail instead of continuing without the directory: it is locked, belongs to
-// another cluster or node, or its meta.properties can't be parsed.
+// fatalAtStart reports whether startup must fail instead of continuing without the directory. That is the case if the
+// directory is locked, belongs to another cluster or node, or has a malformed meta.properties.
 func fatalAtStart(err error) bool {
 	return errors.Is(err, ErrDirLocked) || errors.Is(err, ErrForeignCluster) || errors.Is(err, ErrForeignNode) ||
 		errors.Is(err, errBadMeta)
@@ -46,7 +46,7 @@ func (m *Manager) failDir(d *dataDir, cause error) {
 	}
 }
 
-// offline returns why a directory is offline, or nil if it isn't.
+// offline returns the error that took a directory offline, or nil if it is online.
 func (m *Manager) offline(d *dataDir) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -76,8 +76,8 @@ func (m *Manager) anyOffline() error {
 	return nil
 }
 
-// OnDirFailure registers fn, which is then called for each directory that fails, and immediately for those that have
-// failed already. fn must neither block nor call the Manager, because locks of logs may be held.
+// OnDirFailure registers fn to be called for each directory that fails, and calls it immediately for those that have
+// already failed. fn must not block or call the Manager, because its caller may hold a log's locks.
 func (m *Manager) OnDirFailure(fn func(path string, cause error)) {
 	m.mu.Lock()
 	m.dirFailed = fn

@@ -20,15 +20,15 @@ const (
 	CleanerCheckpoint       = "cleaner-offset-checkpoint"
 )
 
-// FormationFile is the name of the file, in the metadata directory, in which a node stores how it became part of its
-// cluster (see package cluster/formation).
+// FormationFile is the file in the metadata directory that records how the node joined its cluster (see package
+// cluster/formation).
 const FormationFile = "cluster-formation"
 
-// UnsyncedFile is the name of the file, in the metadata directory, in which a cluster node records whether a power loss
-// may have lost acknowledged records (see package cluster). The node writes it once it has a metadata log.
+// UnsyncedFile is the file in the metadata directory that records whether a power failure could have cost a cluster
+// node acknowledged records (see package cluster). The node writes it once it has a metadata log.
 const UnsyncedFile = "unsynced"
 
-// The kinds of files in a data directory itself.
+// Types of the files at the top level of a data directory.
 const (
 	FileMeta          storage.FileKind = metaFile
 	FileCleanShutdown storage.FileKind = cleanShutdownFile
@@ -37,7 +37,7 @@ const (
 	FileOffsetCheckpoint storage.FileKind = "offset-checkpoint"
 )
 
-// ParseFileName is like storage.ParseFileName, but also recognizes the files of a data directory itself.
+// ParseFileName is like storage.ParseFileName, but also recognizes the files at the top level of a data directory.
 func ParseFileName(name string) (storage.FileName, bool) {
 	n, ok := storage.ParseFileName(name)
 	switch name = strings.TrimSuffix(name, n.Leftover); name {

@@ -36,7 +36,7 @@ func ReadIdentity(fsys vfs.FS, dir string) (Identity, error) {
 	return ParseIdentity(b)
 }
 
-// maxMetaFile bounds meta.properties.
+// maxMetaFile is the maximum size of meta.properties in bytes.
 const maxMetaFile = 1 << 16
 
 // ParseIdentity parses a meta.properties file.
@@ -78,10 +78,11 @@ func ParseIdentity(b []byte) (Identity, error) {
 	return meta, nil
 }
 
-// metaHeader is the start of a meta.properties written by kbroker. In Kafka's, the second line has the date.
+// metaHeader is the start of a meta.properties file that kbroker wrote. Kafka writes the date in the second line.
 const metaHeader = "#\n#\n"
 
-// HasOwnIdentity reports whether the directory has a meta.properties that kbroker wrote, not Kafka.
+// HasOwnIdentity reports whether the directory has a meta.properties file that was written by kbroker rather than
+// Kafka.
 func HasOwnIdentity(fsys vfs.FS, dir string) (bool, error) {
 	b, err := vfs.ReadFile(fsys, dir+"/"+metaFile, maxMetaFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -109,7 +110,7 @@ func writeMeta(fsys vfs.FS, dir string, meta Identity) error {
 	return fsys.SyncDir(dir)
 }
 
-// writeIdentities writes meta.properties in each directory where the file is missing or doesn't name the cluster yet.
+// writeIdentities writes meta.properties in each directory where the file is missing or has no cluster ID yet.
 func (m *Manager) writeIdentities() (failed []failedDir, err error) {
 	ids := map[storage.TopicID]string{}
 	for _, d := range m.dirs {
@@ -156,7 +157,8 @@ func (m *Manager) writeIdentity(d *dataDir) error {
 	return nil
 }
 
-// NewDirectoryID returns a random ID like Kafka's Uuid.randomUuid: version 4, and its text doesn't begin with a dash.
+// NewDirectoryID returns a random version 4 UUID. As with Kafka's Uuid.randomUuid, its base64 form never starts with a
+// dash.
 func NewDirectoryID() (id storage.TopicID) {
 	for {
 		_, _ = rand.Read(id[:]) // it never fails

@@ -16,7 +16,7 @@ type Inventory struct {
 	// ClusterID is empty, and NodeID -1, if the directory doesn't belong to a cluster or node yet.
 	ClusterID string
 	NodeID    int32
-	// Clean is true if the last broker closed all its logs.
+	// Clean is true if the directory was shut down cleanly.
 	Clean bool
 	// Partitions are sorted by topic and number. Deleted and stray directories are excluded.
 	Partitions []StoredLog
@@ -24,9 +24,9 @@ type Inventory struct {
 	RecoveryPoints, LogStarts, HighWatermarks map[storage.TopicPartition]int64
 }
 
-// ReadInventory reads the contents of a data directory. A missing directory is empty. Corrupt checkpoint files count as
-// empty if their loss costs only time. A corrupt log-start-offset-checkpoint is an error, because deleted records would
-// come back without it.
+// ReadInventory reads the contents of a data directory. A missing directory is treated as empty. So is a corrupt
+// checkpoint file, if its loss only makes recovery slower. A corrupt log-start-offset-checkpoint is an error, because
+// deleted records would become readable again without it.
 func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 	inv := Inventory{NodeID: -1}
 	entries, err := fsys.ReadDir(dir)
@@ -67,7 +67,7 @@ func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 	return inv, nil
 }
 
-// readOffsetsOrNone is like readOffsets, but accepts an empty file, which Kafka may leave. It has no entries.
+// readOffsetsOrNone is like readOffsets, but treats an empty file, which Kafka may leave, as having no entries.
 func readOffsetsOrNone(fsys vfs.FS, path string) (offsets, error) {
 	b, err := vfs.ReadFile(fsys, path, maxCheckpointFile)
 	if err == nil && len(bytes.TrimSpace(b)) == 0 {

@@ -9,11 +9,11 @@ import (
 // maxReportedErrors is the number of errors that the message of a multiError includes.
 const maxReportedErrors = 3
 
-// multiError are the errors of one operation on many logs. errors.Is and errors.As find all of them, but the text
+// multiError holds the errors of one operation on many logs. errors.Is and errors.As find all of them, but the message
 // contains only the first few.
 type multiError []error
 
-// joinFirstErrors is like errors.Join, but the text contains only the first few errors and the number of the others.
+// joinFirstErrors is like errors.Join, but the message contains only the first few errors and a count of the others.
 func joinFirstErrors(errs ...error) error {
 	var kept multiError
 	for _, err := range errs {

@@ -19,10 +19,10 @@ const (
 	StartsFile = "kbroker-starts"
 	// metadataDirName is the directory of the metadata log. Package quorum defines its formats.
 	metadataDirName = metadataTopic + "-0"
-	// formattedCheckpoint is a file that Kafka's kafka-storage tool may write into that directory. It contains no kbroker
-	// metadata.
+	// formattedCheckpoint is a file that Kafka's kafka-storage tool may write into the metadata log's directory. It
+	// contains no kbroker metadata.
 	formattedCheckpoint = "00000000000000000000-0000000000.checkpoint"
-	// maxSmallFile limits the files that are read here.
+	// maxSmallFile is the size limit in bytes for reading the quorum state and StartsFile.
 	maxSmallFile = 1 << 16
 )
 
@@ -40,16 +40,17 @@ func (l Layout) All() []string {
 	return append([]string{l.Metadata}, others...)
 }
 
-// Single reports whether everything is in one directory, so that no part can be missing without the metadata.
+// Single reports whether the data and the metadata log share a single directory. In that case neither can be missing
+// without the other.
 func (l Layout) Single() bool { return len(l.All()) == 1 }
 
 // metadataLog describes the metadata log in a directory.
 type metadataLog struct {
-	dirExists      bool // its directory exists
-	entries        bool // it has entries or a checkpoint
-	state          bool // it has the quorum's state
-	writtenByKafka bool // Apache Kafka wrote it
-	// written is the time of its last entry.
+	dirExists      bool // the log's directory exists
+	entries        bool // the log has entries or a snapshot
+	state          bool // the quorum-state file exists
+	writtenByKafka bool // the log was written by Apache Kafka
+	// written is the modification time of the log's last non-empty segment.
 	written time.Time
 }
 
@@ -82,22 +83,22 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 	return m, err
 }
 
-// contents describes what a directory holds. A directory that doesn't exist or can't be read counts as empty: the
-// Manager creates it or takes it offline.
+// contents summarizes a directory. A directory that is missing or unreadable counts as empty, because the Manager
+// creates it or takes it offline.
 type contents struct {
 	path string
 	log  metadataLog
-	// partitions counts the partition directories, if kbroker has used the data directory.
+	// partitions is the number of partition directories. It is 0 unless kbroker has used the data directory.
 	partitions int
 	// starts is the number in StartsFile, or 0 if there is none.
 	starts int64
-	// cleanShutdown means that the last broker to use it shut down cleanly.
+	// cleanShutdown is true if the directory has the clean shutdown marker.
 	cleanShutdown bool
-	// ofCluster means that it has been the metadata directory of a node in a cluster.
+	// ofCluster is true if this has been the metadata directory of a cluster node.
 	ofCluster bool
 }
 
-// used reports whether a broker that had metadata has used the directory.
+// used reports whether a broker has already run on the directory.
 func (c contents) used() bool { return c.partitions > 0 || c.starts > 0 }
 
 func readContents(fsys vfs.FS, dir string) contents {
@@ -151,7 +152,7 @@ func (l Layout) CountStart() error {
 	line := append(strconv.AppendInt(nil, last+1, 10), '\n')
 	err := vfs.ReplaceFile(l.FS, all[0], StartsFile, line)
 	if err != nil {
-		return err // no other directory may get ahead of the metadata directory
+		return err // no other directory may have a higher count than the metadata directory
 	}
 	for _, dir := range all[1:] {
 		err = errors.Join(err, vfs.ReplaceFile(l.FS, dir, StartsFile, line))

@@ -25,12 +25,12 @@ var (
 )
 
 const (
-	// metadataTopic is the controller's log. The controller opens it without the Manager.
+	// metadataTopic is the topic of the metadata log, which the controller opens without the Manager.
 	metadataTopic = "__cluster_metadata"
 
 	defaultRecoveryThreads = 2
-	// minCloseWorkers is the minimum number of logs that Close closes concurrently. Each waits for its own syncs, and file
-	// systems commit concurrent syncs together.
+	// minCloseWorkers is the minimum number of logs that Close closes concurrently. Closing is dominated by syncs, and
+	// file systems batch concurrent syncs into one journal commit.
 	minCloseWorkers = 16
 
 	defaultMaxOpenFiles     = 1024
@@ -48,18 +48,18 @@ type ManagerConfig struct {
 	Logger    *slog.Logger
 	// NowMillis returns the current time in Unix milliseconds.
 	NowMillis func() int64
-	// RecoveryThreads is how many logs Close closes concurrently (num.recovery.threads.per.data.dir), but at least
+	// RecoveryThreads is num.recovery.threads.per.data.dir. Close closes that many logs concurrently, but at least
 	// minCloseWorkers.
 	RecoveryThreads int
-	// MaxOpenFiles limits the .log files that are kept open while they are unused.
+	// MaxOpenFiles limits the number of idle .log files that are kept open.
 	MaxOpenFiles int
-	// MaxUnsyncedFiles bounds those files plus the ones that are kept open because they hold unsynced bytes. Segments are
-	// also closed while the process has more files and connections open than this. The bound may be exceeded while all of
-	// them are in use.
+	// MaxUnsyncedFiles is the higher limit that also applies to files with unsynced bytes. Segment files are also closed
+	// while the process as a whole has more than this many descriptors open. The limit can be exceeded if all files are in
+	// use.
 	MaxUnsyncedFiles int
-	// LazyDirs defers creating a new partition's directory until its first write. A cluster node can't use it, because
-	// its directories show whether a replica has lost its data. It has no effect with several data directories, where a
-	// partition's directory records its placement.
+	// LazyDirs defers creating a new partition's directory until the first write. A cluster node can't use it, because
+	// there a missing directory means that the replica has lost its data. It has no effect with several data directories,
+	// where the partition directory records the partition's placement.
 	LazyDirs bool
 	// ProducerExpiryMillis is producer.id.expiration.ms; 0 is the default.
 	ProducerExpiryMillis int64
@@ -67,8 +67,8 @@ type ManagerConfig struct {
 	MaxProducers int
 }
 
-// Manager owns the data directories and the logs in them. Its methods may be called from any goroutine. It holds none
-// of its own locks while a log is opened or closed.
+// Manager owns the data directories and the logs in them. It is safe for concurrent use. It holds none of its own locks
+// while it opens or closes a log.
 type Manager struct {
 	cfg   ManagerConfig
 	files *storage.FileCache
@@ -94,7 +94,7 @@ type Manager struct {
 	moved   chan struct{}
 	deleted []deletedDir
 	closed  bool
-	// opened is a closed channel that all open logs share as their managedLog.up.
+	// opened is a closed channel that all open logs share as their managedLog.ready.
 	opened chan struct{}
 	// syncFSThreshold is the number of logs with unsynced records at or above which Close syncs the whole file system.
 	syncFSThreshold int
@@ -107,9 +107,9 @@ type StoredLog struct {
 	Dir     string          // the data directory
 }
 
-// OpenManager locks the data directories and reads their contents, but opens no log. If a directory can't be read, it
-// is offline and the others are used, as long as one is left (KIP-112). ErrDirLocked, ErrForeignCluster and
-// ErrForeignNode name the directory; after an error no directory stays locked.
+// OpenManager locks the data directories and lists their contents, but opens no log. An unreadable directory is marked
+// offline, and startup continues as long as one directory is usable (KIP-112). ErrDirLocked, ErrForeignCluster and
+// ErrForeignNode are wrapped with the directory's path. After an error, no directory stays locked.
 func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	if len(cfg.Dirs) == 0 {
 		return nil, errors.New("no data directory")
@@ -203,7 +203,7 @@ func (m *Manager) SetClusterID(id string) error {
 	return err
 }
 
-// Existing lists the partitions that are stored in the directories that are online, opened or not.
+// Existing lists the partitions in all online directories, whether or not their logs are open.
 func (m *Manager) Existing() []StoredLog {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -253,9 +253,8 @@ func (m *Manager) openLogs(d *dataDir) []*storage.Log {
 	return logs
 }
 
-// Close closes all logs, writes the checkpoints and unlocks the directories. Each directory whose logs all closed
-// cleanly gets the clean-shutdown file. Close returns the first error of each kind, including those of logs that had
-// failed earlier.
+// Close closes all logs, writes the checkpoints and unlocks the directories. It writes the clean shutdown marker to
+// each directory whose logs all closed cleanly. The returned error includes the errors of logs that had failed earlier.
 func (m *Manager) Close() error {
 	logs, first := m.stopOpening()
 	if !first {
@@ -282,8 +281,8 @@ func (m *Manager) Close() error {
 	return err
 }
 
-// Abandon closes all logs and unlocks the directories without writing anything, as if the process was killed. The next
-// startup finds everything that was appended, and recovers the logs.
+// Abandon closes all logs and unlocks the directories without writing anything, as if the process had been killed. No
+// appended record is lost, but the next startup has to recover the logs.
 func (m *Manager) Abandon() {
 	logs, first := m.stopOpening()
 	if !first {
@@ -295,8 +294,8 @@ func (m *Manager) Abandon() {
 	m.unlock()
 }
 
-// stopOpening prevents the Manager from opening further logs, and returns the open ones. first is false if it was called
-// before.
+// stopOpening prevents the Manager from opening further logs, and returns the open ones. first is false if it has been
+// called before.
 func (m *Manager) stopOpening() (logs []*storage.Log, first bool) {
 	m.mu.Lock()
 	if m.closed {
@@ -322,14 +321,14 @@ func (m *Manager) stopOpening() (logs []*storage.Log, first bool) {
 	return logs, true
 }
 
-// markClean writes the clean-shutdown file, as Kafka's CleanShutdownFileHandler does, unless a log in the directory
-// has stopped after an error or still needs recovery. All open logs have been closed.
+// markClean writes the clean shutdown marker, like Kafka's CleanShutdownFileHandler, unless a log in the directory is
+// offline or still needs recovery. The caller must have closed all open logs.
 func (m *Manager) markClean(d *dataDir) error {
 	m.mu.Lock()
 	unopened := d.err != nil
 	for tp := range d.stored {
 		if m.logs[tp] == nil && !d.clean && tp.Topic != metadataTopic {
-			unopened = true // it still needs recovery
+			unopened = true // this log was never opened, so it still needs recovery
 		}
 	}
 	logs := m.openLogs(d)

@@ -9,9 +9,9 @@ import (
 // maxReportedPartitions is the maximum number of partitions that a warning lists.
 const maxReportedPartitions = 10
 
-// warnAboutMissingLogs logs the partitions that had records at the last clean shutdown, and have no directory now. As
-// in Kafka they start empty, unless other brokers have them. After a crash the checkpoints may still list partitions
-// that were deleted deliberately.
+// warnAboutMissingLogs logs a warning for partitions that had records at the last clean shutdown and have no directory
+// now. As in Kafka, they are re-created empty, and can only be restored from other replicas. Directories that weren't
+// shut down cleanly are skipped, because their checkpoints may still list partitions that were deleted deliberately.
 func (m *Manager) warnAboutMissingLogs() {
 	var names []string
 	for _, d := range m.dirs {

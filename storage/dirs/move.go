@@ -8,13 +8,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Move transfers a partition from one data directory to another (KIP-113). A storage.Copy, the future log, is built in
-// the directory <topic>-<partition>.<ID>-future of the other data directory. Once it has caught up, that directory is
+// Move transfers a partition from one data directory to another (KIP-113). A storage.Copy builds the future log in the
+// directory <topic>-<partition>.<ID>-future of the destination. Once the future log has caught up, that directory is
 // renamed to the partition's name under the log's locks, and the log switches to it.
 //
-// A crash leaves the old directory, the new one, or for a moment both, with the same records. If there are both, the
-// new one has the file storage.FileMoveMark, and the next startup uses it (Manager.resolveDuplicate). A restarted
-// broker continues an unfinished copy from the prefix that still matches the source.
+// A crash leaves the old directory, the new one, or both with the same records. If both exist, the new one has the file
+// storage.FileMoveMark, and the next startup uses it (Manager.resolveDuplicate). A restarted broker resumes an
+// unfinished copy from the prefix that still matches the source.
 type Move struct {
 	m        *Manager
 	ml       *managedLog
@@ -28,7 +28,7 @@ type Move struct {
 	// swapped is closed when the swap of the partition directories has succeeded or failed.
 	swapped chan struct{}
 
-	// stepMu is held while a step runs. It guards futurePath and the work on copy.
+	// stepMu is held during Step. It guards futurePath and serializes calls to copy.
 	stepMu     sync.Mutex
 	futurePath string // path of the future log's directory
 }
@@ -42,10 +42,10 @@ const (
 	moveDone
 )
 
-// Partition returns the partition that moves.
+// Partition returns the partition that is being moved.
 func (mv *Move) Partition() storage.TopicPartition { return mv.ml.tp }
 
-// To returns the directory that the partition moves to.
+// To returns the destination directory.
 func (mv *Move) To() string { return mv.to.path }
 
 // Future returns the size of the future log in bytes and how many offsets it is behind the source.
@@ -59,8 +59,8 @@ func (mv *Move) Completed() bool {
 }
 
 // Step copies up to about maxBytes and, once the future log has caught up, swaps the partition directories. It returns
-// the bytes copied, whether the move has ended, and whether there is nothing to do right now. After an error the next
-// step tries again, unless ended is true: the log is corrupt or a directory has failed.
+// the number of bytes copied, whether the move has ended, and whether there is currently nothing to do. After an error,
+// the next Step retries. If the log is corrupt or a directory has failed, ended is true instead.
 func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error) {
 	mv.stepMu.Lock()
 	defer mv.stepMu.Unlock()
@@ -101,7 +101,7 @@ func (mv *Move) failed(err error) bool {
 	return true
 }
 
-// cancel makes the next step end the move. If the partition directories are being swapped, it waits for the swap, which
+// cancel makes the next Step end the move. If the partition directories are being swapped, it waits for the swap, which
 // may complete the move.
 func (mv *Move) cancel() {
 	mv.m.mu.Lock()
@@ -129,7 +129,7 @@ func (mv *Move) requestCancel() {
 	}
 }
 
-// abandon removes the copy. The caller holds step.
+// abandon closes and deletes the future log. The caller holds stepMu.
 func (mv *Move) abandon() {
 	m := mv.m
 	mv.copy.Discard()
@@ -138,13 +138,13 @@ func (mv *Move) abandon() {
 	failed := mv.to.err != nil
 	m.mu.Unlock()
 	if done || failed {
-		return // after a failure the next startup removes or resumes the copy
+		return // if the directory has failed, the next startup removes or resumes the copy
 	}
 	m.discardDir(mv.to, mv.futurePath, mv.ml.tp)
 	mv.futurePath = ""
 }
 
-// open opens the future log, or creates it, unless it is open.
+// open opens or creates the future log, unless it is already open.
 func (mv *Move) open() error {
 	o := mv.m.openOptions(mv.to)
 	o.Logger = o.Logger.With("move", "future log")

@@ -15,7 +15,8 @@ import (
 // futureSuffix is the suffix of a future log's directory.
 const futureSuffix = "-future"
 
-// ErrDirNameTooLong means that the topic's name is too long for a future log's directory name, so it can't be moved.
+// ErrDirNameTooLong means that a partition can't be moved, because its topic name is too long for a future log's
+// directory name.
 var ErrDirNameTooLong = errors.New("the topic name is too long for a future replica's directory name")
 
 // futureDir is the directory of a move that was unfinished when the broker started.
@@ -42,10 +43,10 @@ func (m *Manager) CheckMove(tp storage.TopicPartition, dir string) error {
 	return d.err
 }
 
-// Move starts to move an open partition to dir, in the background: the caller of Moves does the work. If the partition
-// is already being moved to another directory, that move is cancelled; if dir is the partition's current directory,
-// nothing else happens (Kafka's ReplicaManager.alterReplicaLogDirs). Move returns CheckMove's errors, ErrStorage if any
-// directory is offline, and ErrClosed if the partition isn't open.
+// Move registers a move of an open partition to dir. The copying is done by the caller, which calls Step on each of
+// Moves. If the partition is already being moved to another directory, that move is cancelled; if dir is the
+// partition's current directory, no new move starts (Kafka's ReplicaManager.alterReplicaLogDirs). Move returns
+// CheckMove's errors, ErrStorage if any directory is offline, and ErrClosed if the partition isn't open.
 func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
 	if err := m.CheckMove(tp, dir); err != nil {
 		return err
@@ -101,13 +102,13 @@ func (m *Manager) cancelMove(tp storage.TopicPartition) {
 		return
 	}
 	mv.cancel()
-	if mv.stepMu.TryLock() { // no running step will clean up
+	if mv.stepMu.TryLock() { // otherwise the running Step cleans up
 		defer mv.stepMu.Unlock()
 		mv.abandon()
 	}
 }
 
-// dropMove cancels a move from within its own step.
+// dropMove cancels a move from within its own Step.
 func (m *Manager) dropMove(mv *Move) {
 	m.mu.Lock()
 	if m.moves[mv.ml.tp] == mv {
@@ -136,8 +137,8 @@ func (m *Manager) closeMoves() {
 	}
 }
 
-// discardDir renames a partition directory, durably, so that it counts as deleted. RemoveDeleted or the next startup
-// removes it.
+// discardDir durably renames a partition directory with the suffix -delete. RemoveDeleted or the next startup removes
+// it.
 func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) {
 	to := d.path + "/" + uniqueDirName(tp, deleteSuffix)
 	err := renameDir(m.cfg.FS, dir, to)

@@ -17,7 +17,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	oldDir, name := l.Dir(), mv.to.path+"/"+l.Partition().String()
 	old := deletedDir{in: mv.from, path: mv.from.path + "/" + uniqueDirName(l.Partition(), deleteSuffix),
 		bytes: l.DiskBytes(), dueMillis: m.cfg.NowMillis() + l.Config().FileDeleteDelayMillis}
-	// The log must leave the old directory before it is renamed, because readers open files by path.
+	// The log must switch before the old directory is renamed, because readers open files by path.
 	if err := s.SwitchTo(name, func(o storage.Offsets) error { return mv.promote(name, o) }); err != nil {
 		mv.end(moveCopying)
 		return false, err
@@ -34,7 +34,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	case err == nil:
 		s.Unmark()
 	case storage.DiskFailed(err):
-		m.failDir(mv.from, err) // keep the mark: the next startup may see both partition directories
+		m.failDir(mv.from, err) // keep the marker: the next startup may see both partition directories
 	}
 	return true, nil
 }
@@ -64,8 +64,8 @@ func (mv *Move) end(s moveState) {
 	close(mv.swapped)
 }
 
-// promote writes the partition's offsets to the new data directory's checkpoints, then renames the future directory to the
-// partition's name.
+// promote writes the partition's offsets to the new data directory's checkpoints, then renames the future directory to
+// the partition's name.
 func (mv *Move) promote(name string, o storage.Offsets) error {
 	m, l, d := mv.m, mv.ml.log, mv.to
 	m.checkpointMu.Lock()

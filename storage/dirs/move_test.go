@@ -128,7 +128,7 @@ func TestMove_ADM_01_rejections(t *testing.T) {
 	}
 }
 
-// leaveFolder leaves a directory of testTP in dir, with the mark of a complete copy or without.
+// leaveDir leaves a directory of testTP in dir, with the mark of a complete copy or without.
 func leaveDir(t *testing.T, fsys vfs.FS, dir string, batches int, marked bool) {
 	t.Helper()
 	m := openTestManager(t, managerConfig(fsys, dir))

@@ -6,15 +6,14 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// managedLog is a partition's log in a Manager. There can be hundreds of thousands, so common state is shared between
-// them.
+// managedLog is a Manager's entry for one partition. There can be hundreds of thousands, so it is kept small.
 type managedLog struct {
 	m   *Manager
 	tp  storage.TopicPartition
 	dir *dataDir
 	log *storage.Log // nil while it is being opened
-	// ready is closed once the log is open or opening it has failed. It is then replaced by the Manager's shared closed
-	// channel. Guarded by the Manager's mu.
+	// ready is closed once the log is open or has failed to open. It is then replaced by Manager.opened, to save memory.
+	// Guarded by Manager.mu.
 	ready chan struct{}
 	err   error
 	// canceled is Opening.Canceled while the log is being opened.
@@ -27,8 +26,8 @@ func (m *Manager) Open(tp storage.TopicPartition, id storage.TopicID, cfg storag
 	return m.OpenAs(tp, id, cfg, Opening{New: true})
 }
 
-// OpenKnown is like Open, for a partition that isn't new. While a directory is offline it creates no log, because the
-// offline directory may hold the partition.
+// OpenKnown is like Open, for an existing partition. It doesn't create a missing log while a directory is offline,
+// because the partition may be in that directory.
 func (m *Manager) OpenKnown(tp storage.TopicPartition, id storage.TopicID,
 	cfg storage.LogConfig) (*storage.Log, error) {
 	return m.OpenAs(tp, id, cfg, Opening{})
@@ -36,10 +35,10 @@ func (m *Manager) OpenKnown(tp storage.TopicPartition, id storage.TopicID,
 
 // Opening controls how OpenAs opens a log.
 type Opening struct {
-	// New means that the partition is new: OpenAs works like Open. Otherwise it works like OpenKnown.
+	// New is true for a new partition. OpenAs then works like Open, and otherwise like OpenKnown.
 	New bool
-	// Canceled is called repeatedly while the log is read after a crash, which can take minutes. Once it returns true,
-	// OpenAs returns storage.ErrClosed and leaves the files as a crash at that moment would. It may be nil.
+	// Canceled is polled during log recovery, which can take minutes. Once it returns true, OpenAs returns
+	// storage.ErrClosed and leaves the files in the same state as a crash would. It may be nil.
 	Canceled func() bool
 }
 
@@ -90,9 +89,9 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 	}
 }
 
-// openIn opens the log in d and stores it in ml. had means that d has the partition's directory already. The also
-// argument lists the other data directories that have the same partition. On error, where is the directory in which it
-// occurred.
+// openIn opens the log in d and stores it in ml. exists is true if d already contains the partition's directory.
+// duplicates lists the other data directories that contain the same partition. On error, failedIn is the directory in
+// which the error occurred.
 func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg storage.LogConfig, exists bool,
 	duplicates []*dataDir) (_ *storage.Log, failedIn *dataDir, err error) {
 	tp, failedIn := ml.tp, d
@@ -144,7 +143,7 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 	return log.Log, failedIn, err
 }
 
-// openedLog is the log in one directory of a partition that is being opened.
+// openedLog is a log that has just been opened, before duplicates in other directories are resolved.
 type openedLog struct {
 	*storage.Log
 	// marked means that the partition directory has the marker file of a completed move.

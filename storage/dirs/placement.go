@@ -19,12 +19,12 @@ var ErrDirCordoned = errors.New("the data directory is cordoned")
 // AllDirs selects all data directories in the argument of Cordon.
 const AllDirs = "*"
 
-// maxPreferred limits the partitions that don't exist yet and for which a preferred directory is remembered.
+// maxPreferred limits the number of preferred directories that are remembered for partitions that don't exist yet.
 const maxPreferred = 10_000
 
-// Cordon replaces the set of directories that get no new partitions (KIP-1066); AllDirs selects all of them. Other
-// paths that aren't data directories are ignored. If all usable directories are cordoned, a new partition is placed in
-// one of them anyway.
+// Cordon replaces the set of cordoned directories, which receive no new partitions (KIP-1066). AllDirs selects all
+// directories. Paths that aren't data directories are ignored. If all usable directories are cordoned, a new partition
+// is placed in one of them anyway.
 func (m *Manager) Cordon(dirs []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -34,7 +34,7 @@ func (m *Manager) Cordon(dirs []string) {
 	}
 }
 
-// SpareEmptyDirs sets whether new partitions avoid empty directories, as long as a non-empty one is available.
+// SpareEmptyDirs sets whether new partitions are placed in non-empty directories in preference to empty ones.
 func (m *Manager) SpareEmptyDirs(spare bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -48,8 +48,8 @@ func (m *Manager) Holds(tp storage.TopicPartition) bool {
 	return slices.ContainsFunc(m.dirs, func(d *dataDir) bool { _, ok := d.stored[tp]; return ok })
 }
 
-// HoldsIn reports whether a partition's directory is known to be in that data directory. A new partition that is still
-// being created doesn't count: if the directory fails, it is created in another one.
+// HoldsIn reports whether a partition is known to be in the data directory dir. It returns false for a partition that
+// is still being created, because that would be created elsewhere if dir failed.
 func (m *Manager) HoldsIn(tp storage.TopicPartition, dir string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -110,7 +110,7 @@ func (m *Manager) place(tp storage.TopicPartition, isNew bool) (*dataDir, error)
 }
 
 // isBetterDir reports whether a is a better directory than b for a new partition. It prefers a directory that isn't
-// cordoned, then one that isn't avoided for being empty, then the one with fewer partitions. The caller holds mu.
+// cordoned, then a non-empty one if avoidEmpty is set, then the one with fewer partitions. The caller holds mu.
 func (m *Manager) isBetterDir(a, b *dataDir) bool {
 	if m.cordoned[a] != m.cordoned[b] {
 		return m.cordoned[b]

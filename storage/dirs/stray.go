@@ -10,8 +10,8 @@ import (
 // straySuffix is the suffix of a stray directory.
 const straySuffix = "-stray"
 
-// CleanStart reports whether the previous process closed all logs cleanly, or there were none. Then no acknowledged
-// record can be missing.
+// CleanStart reports whether the previous process shut down cleanly, or had no logs. If so, no acknowledged record can
+// be missing.
 func (m *Manager) CleanStart() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -23,8 +23,9 @@ func (m *Manager) CleanStart() bool {
 	return true
 }
 
-// RenameToStray renames a partition's directory in dir, so that it is neither opened nor deleted, and the name is free
-// again. Kafka does the same with logs that aren't in the metadata. The partition must not be open.
+// RenameToStray renames a partition's directory in dir with the suffix -stray. The broker neither opens nor deletes
+// such a directory, and can re-create the partition. Kafka does the same with logs that aren't in the metadata. The
+// partition must not be open.
 func (m *Manager) RenameToStray(tp storage.TopicPartition, dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -46,7 +47,8 @@ func (m *Manager) renameDuplicateToStray(tp storage.TopicPartition, d *dataDir) 
 	return m.renameStray(tp, d)
 }
 
-// renameStray renames a partition's directory and logs both names, so that an operator can find it. The caller holds mu.
+// renameStray renames a partition's directory and logs both names, so that an operator can find it. The caller holds
+// mu.
 func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
 	from, to := d.path+"/"+tp.String(), d.path+"/"+uniqueDirName(tp, straySuffix)
@@ -54,7 +56,7 @@ func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
 		return fmt.Errorf("%w: renaming %v to -stray: %w", storage.ErrStorage, tp, err)
 	}
 	m.cfg.Logger.Warn("renamed a stray partition directory", "from", from, "to", to)
-	// The partition's offsets are removed from the checkpoint files at the next write, at the latest before a partition
+	// The partition's offsets are removed from the checkpoint files at their next write, which happens before a partition
 	// with the same name is created.
 	delete(d.stored, tp)
 	d.logs--

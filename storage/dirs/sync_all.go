@@ -5,12 +5,13 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// defaultSyncFSThreshold is the default of Manager.syncFSThreshold. Syncing fewer logs one by one takes about a second
-// at most; syncing the whole file system can take that long if other programs have a lot of unsynced data on it.
+// defaultSyncFSThreshold is the default of Manager.syncFSThreshold. Syncing fewer logs than this individually takes at
+// most about a second. Syncing the whole file system can take just as long if other programs have a lot of unsynced
+// data on it.
 const defaultSyncFSThreshold = 1000
 
-// syncFileSystems syncs the logs of each directory that has many unsynced ones with a single call, if the operating
-// system supports that. Otherwise Close syncs each log separately.
+// syncFileSystems syncs the whole file system of each directory that has many unsynced logs, if the operating system
+// supports that. Otherwise Close syncs each log separately.
 func (m *Manager) syncFileSystems() {
 	for _, d := range m.dirs {
 		m.mu.Lock()

@@ -6,17 +6,18 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Usage counts the bytes that all logs of a Manager have on disk. Appends add to it; Manager.DiskBytes corrects it.
+// Usage is a running estimate of the disk usage of all logs of a Manager. Appends add to it, and Manager.DiskBytes
+// recomputes it.
 type Usage struct{ bytes atomic.Int64 }
 
-// Bytes returns the current count, without accessing files.
+// Bytes returns the current estimate, without accessing files.
 func (u *Usage) Bytes() int64 { return u.bytes.Load() }
 
-// Usage returns the Manager's count.
+// Usage returns the Manager's disk usage counter.
 func (m *Manager) Usage() *Usage { return &m.usage }
 
-// DiskBytes returns how many bytes the open logs have on disk: batches, indexes, and deleted files that aren't removed
-// yet. It also corrects Usage. It takes a few nanoseconds per segment, because the sizes of closed segments are cached.
+// DiskBytes returns the total size of the open logs' files, including indexes and deleted files that are still on disk.
+// It also corrects Usage. It takes a few nanoseconds per segment, because the sizes of closed segments are cached.
 func (m *Manager) DiskBytes() int64 {
 	before := m.usage.bytes.Load()
 	total := int64(0)

@@ -2,9 +2,9 @@ package vfs
 
 import "errors"
 
-// Some network and FUSE file systems can't sync a directory. SyncDir reports success there, because nothing can be done
-// about it; SyncsDir detects such file systems. After a crash of the machine, creations, renames and removals on such a
-// file system may be undone, and a new file may be lost with everything that was written to it.
+// Some network and FUSE file systems can't sync a directory. SyncDir reports success on them, because there is no
+// alternative; SyncsDir detects them. On such a file system, a machine crash may undo creations, renames and removals,
+// and may lose a new file with all its contents.
 
 // SyncsDir reports whether the directory's file system can make directory changes durable. It returns SyncDir's errors.
 func SyncsDir(fsys FS, name string) (bool, error) {

@@ -2,16 +2,16 @@ package vfs
 
 import "errors"
 
-// errInUse means that a directory can't be renamed because a file in it is open. That is a rule of Windows (NTFS),
+// errInUse means that a directory can't be renamed because a file in it is open. Windows (NTFS) has this restriction
 // regardless of how the file was opened. The open file itself can be renamed, replaced and removed, as on other
-// systems. The in-memory file system has the same rule on every system, so that tests with it also hold for Windows.
+// systems. Mem enforces the same restriction on every system, so that tests on Mem are also valid for Windows.
 var errInUse = errors.New("a file in the directory is open")
 
 // InUse reports whether a rename failed, or may have failed, because of open files. Windows returns the same error if
 // the rename isn't permitted.
 func InUse(err error) bool { return errors.Is(err, errInUse) || inUse(err) }
 
-// isOpen reports whether the node, or a file below it, is open. The file system's mutex is held.
+// isOpen reports whether the node, or a file below it, is open. The caller holds the file system's mutex.
 func (n *memNode) isOpen() bool {
 	if n.content != nil {
 		return n.handles > 0

@@ -9,8 +9,8 @@ import (
 // ErrNoLinks means that the file system doesn't support hard links, or that HasOtherNames couldn't detect them.
 var ErrNoLinks = errors.New("hard links are not supported")
 
-// Link creates a hard link on the same file system. It returns ErrNoLinks if that is impossible, and otherwise the
-// errors of link(2).
+// Link creates a hard link on the same file system. It returns ErrNoLinks if fsys doesn't support hard links, and
+// otherwise the errors of link(2).
 func Link(fsys FS, from, to string) error {
 	if _, ok := fsys.(osFS); !ok || !countsLinks {
 		return fmt.Errorf("%w: %s", ErrNoLinks, to)

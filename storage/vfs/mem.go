@@ -36,11 +36,11 @@ type MemOptions struct {
 	Now func() time.Time
 }
 
-// Mem is a file system in memory. A file is a list of blocks that never move, so Chunks returns them without a copy,
-// and readers take no lock that the file's writer holds. Mem is safe for concurrent use, as FS requires.
+// Mem is an in-memory file system. A file is a list of blocks that never move, so Chunks returns them without copying,
+// and readers never wait for the file's writer. Mem is safe for concurrent use, as FS requires.
 //
-// With TrackSync it behaves like a disk that can lose power, and Crash returns what would be found afterwards. A file's
-// contents are durable as of its last Sync, its name as of the last SyncDir of its directory; POSIX guarantees no more.
+// With TrackSync, Mem simulates a disk that can lose power, and Crash returns the surviving state. A file's contents
+// are durable as of its last Sync, and its name as of the last SyncDir of its directory; POSIX guarantees no more.
 // Renames are atomic.
 type Mem struct {
 	opts    MemOptions
@@ -68,7 +68,7 @@ type memNode struct {
 	// The fields below are guarded by the file system's mutex.
 	children        map[string]*memNode // a directory's entries; nil for a file
 	durableChildren map[string]*memNode // the entries that SyncDir covered; nil if syncs aren't tracked
-	// handles is how many times the file is open.
+	// handles is the number of open handles to the file.
 	handles int
 	// linked means that the node is in the tree.
 	linked bool
@@ -121,12 +121,12 @@ func (m *Mem) newFile() *memNode {
 	return n
 }
 
-// clean returns the absolute form of a name. Relative names begin at the root too.
+// clean returns the absolute form of a name. Relative names are resolved against the root.
 func clean(name string) string { return path.Clean("/" + name) }
 
 func pathError(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }
 
-// find returns the node with a clean name. The mutex is held.
+// find returns the node at a name that clean has returned. The caller holds mu.
 func (m *Mem) find(name string) (*memNode, error) {
 	held.Check(&m.mu)
 	n := m.root
@@ -145,7 +145,7 @@ func (m *Mem) find(name string) (*memNode, error) {
 	return n, nil
 }
 
-// parent returns the directory that contains a clean name.
+// parent returns the directory that contains name, which must be clean.
 func (m *Mem) parent(name string) (dir *memNode, base string, err error) {
 	if name == "/" {
 		return nil, "", fs.ErrInvalid
@@ -165,7 +165,7 @@ var (
 	errReadOnly = fmt.Errorf("file opened for reading only: %w", fs.ErrPermission)
 )
 
-// change sets directory entries. They become durable with the directory's next SyncDir. The mutex is held.
+// change sets directory entries. They become durable with the directory's next SyncDir. The caller holds mu.
 func (m *Mem) change(entries ...memEntry) {
 	held.Check(&m.mu)
 	for _, e := range entries {
@@ -181,7 +181,7 @@ func (m *Mem) change(entries ...memEntry) {
 	}
 }
 
-// unlink marks a node as removed from the tree. An open file keeps its memory until it is closed. The mutex is held.
+// unlink marks a node as removed from the tree. An open file keeps its memory until it is closed. The caller holds mu.
 func (m *Mem) unlink(n *memNode) {
 	held.Check(&m.mu)
 	n.linked = false
@@ -282,7 +282,8 @@ func (m *Mem) remove(key string) error {
 	return nil
 }
 
-// RemoveAll removes name and everything below it, one by one in lexical order. A failure or crash leaves the rest.
+// RemoveAll removes name and everything below it, one by one in lexical order. After a failure or crash, the remaining
+// entries still exist.
 func (m *Mem) RemoveAll(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -315,7 +316,7 @@ func (m *Mem) removeAll(key string, n *memNode) error {
 	return m.remove(key)
 }
 
-// Rename renames a file, replacing the target if it is a file too, or a directory.
+// Rename renames a file or a directory. Renaming a file replaces an existing file at the target.
 func (m *Mem) Rename(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// memFirstBlock is the size of a file's first block. Each following block doubles the file until blocks have
-	// memBlockMax bytes. So small files take little memory, and large ones few blocks.
+	// memFirstBlock is the size of a file's first block. Each further block doubles the file's capacity, until blocks
+	// reach memBlockMax bytes. Small files therefore take little memory, and large files need few blocks.
 	memFirstBlock = 4 << 10
 	memBlockMax   = 1 << 20
 	memDoublings  = 8 // memFirstBlock << memDoublings == memBlockMax
@@ -18,7 +18,7 @@ const (
 	memFileCost = 512
 )
 
-// zeroes are the contents of holes. It is read-only.
+// zeroes provides the contents of holes. It is read-only.
 var zeroes [64 << 10]byte
 
 // memBlock never moves once it is in a table. Bytes below the file's published size change only if WriteAt overwrites
@@ -27,14 +27,14 @@ type memBlock struct{ b []byte }
 
 type memTable = []atomic.Pointer[memBlock]
 
-// memContent is a file's bytes. Readers take no lock: they load the size first, then the table, which is always
-// published before a size that needs it. The owner serializes changes.
+// memContent holds a file's bytes. Readers take no lock: they load the size first and then the table, and writers
+// publish the table before a size that needs it. The caller must serialize writes.
 type memContent struct {
 	size  atomic.Int64
 	table atomic.Pointer[memTable] // nil entries are holes
 }
 
-// blockAt returns the index of the block that contains off, where the block begins, and its length.
+// blockAt returns the index, start position and length of the block that contains off.
 func blockAt(off int64) (index int, start, length int64) {
 	if off < memFirstBlock {
 		return 0, 0, memFirstBlock
@@ -172,7 +172,8 @@ func (c *memContent) writeAt(p []byte, off int64, budget *memBudget) error {
 	}
 	end, size := off+int64(len(p)), c.size.Load()
 	c.each(off, int64(len(p)), func(b []byte, n int64) {
-		// After a failed sync, bytes that others may be reading are rewritten with the same values.
+		// After a failed sync, the log rewrites bytes that readers may be reading. Skip identical bytes, to avoid a data
+		// race.
 		if off >= size || !bytes.Equal(b, p[:n]) {
 			copy(b, p[:n])
 		}
@@ -184,8 +185,8 @@ func (c *memContent) writeAt(p []byte, off int64, budget *memBudget) error {
 	return nil
 }
 
-// truncate sets the size. Growing leaves a hole. Shrinking drops blocks, and replaces the last one, if it is truncated,
-// with a copy, so that readers of its old chunks still see the old bytes after later writes.
+// truncate sets the size. Growing leaves a hole. Shrinking drops blocks. A partially truncated block is replaced with a
+// copy, so that later writes don't change the chunks that readers still hold.
 func (c *memContent) truncate(size int64, budget *memBudget) {
 	old := c.size.Load()
 	if size >= old {

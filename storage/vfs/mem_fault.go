@@ -18,7 +18,7 @@ var ErrCrashed = errors.New("file system has crashed")
 type OpKind int8
 
 const (
-	// OpWrite through OpSyncDir modify the file system, so Ops counts them.
+	// OpWrite through OpSyncDir are the modifying operations, which Mem.Ops counts.
 	OpWrite OpKind = iota + 1
 	OpTruncate
 	OpSync
@@ -70,9 +70,10 @@ func (o Op) String() string {
 	return fmt.Sprintf("%d: %v %s%s %d+%d", o.N, o.Kind, o.Name, o.To, o.Off, o.Len)
 }
 
-// Fault returns an error if an operation should fail. The operation is then skipped, except for the first part of a
-// write that fails with a *PartialWrite. After an error that wraps ErrCrashed, all further operations fail with
-// ErrCrashed. A Fault may be called by many goroutines concurrently, and must not use the file system.
+// Fault is a fault injection hook: it returns an error if an operation should fail. The operation is then skipped,
+// except that a *PartialWrite error lets the first part of a write through. After an error that wraps ErrCrashed, all
+// further operations fail with ErrCrashed. A Fault may be called by many goroutines concurrently, and must not use the
+// file system.
 type Fault func(Op) error
 
 // PartialWrite makes a write fail after its first N bytes.
@@ -230,7 +231,7 @@ func (n *memNode) durableEntries() func(yield func(string, *memNode) bool) {
 	}
 }
 
-// recover copies what survives of a node of the old file system.
+// recover returns a copy of the parts of a node that survive the crash.
 func (m *Mem) recover(old *memNode, opts CrashOptions, rng *rand.Rand) *memNode {
 	m.budget.used.Add(memFileCost)
 	if old.content == nil {
@@ -290,8 +291,8 @@ func (w memWrite) apply(c *memContent) {
 	}
 }
 
-// settle makes the changes of a directory durable, and the changes of other directories that they depend on. The mutex
-// is held.
+// persistDir makes the changes of a directory durable, along with the changes of other directories that they depend on.
+// The caller holds mu.
 func (m *Mem) persistDir(dir *memNode) {
 	held.Check(&m.mu)
 	touched := map[*memNode]bool{dir: true}
@@ -326,7 +327,7 @@ func (entries memMeta) persist() {
 	}
 }
 
-// Clone returns a copy of the file system, including unsynced changes, but without Fault, locks and open files.
+// Clone returns a copy of the file system, including unsynced changes. The Fault, locks and open files aren't copied.
 func (m *Mem) Clone() *Mem {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -95,7 +95,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// put writes p at off. The node's write mutex is held.
+// put writes p at off. The caller holds the node's write mutex.
 func (f *memFile) put(p []byte, off int64) error {
 	held.Check(&f.node.write)
 	n := f.node
@@ -138,8 +138,8 @@ func (f *memFile) Truncate(size int64) error {
 	return nil
 }
 
-// Sync makes the file's bytes durable. After a Sync that a Fault made fail, the unsynced changes never become durable,
-// even if a later Sync succeeds. Real kernels behave the same way.
+// Sync makes the file's bytes durable. If a Fault makes Sync fail, the unsynced changes never become durable, even if a
+// later Sync succeeds. Real kernels behave the same way.
 func (f *memFile) Sync() error {
 	if err := f.check(); err != nil {
 		return pathError("sync", f.name, err)

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// ErrLocked means that another process, or other code in this one, holds a Lock.
+// ErrLocked means that the lock is already held, by another process or within this one.
 var ErrLocked = errors.New("locked by another process")
 
 // filePerm and dirPerm are the permissions of new files and directories, before the process's umask.
@@ -37,7 +37,7 @@ func (osFS) Rename(from, to string) error               { return rename(from, to
 func (osFS) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(systemPath(name)) }
 func (osFS) Stat(name string) (fs.FileInfo, error)      { return os.Stat(systemPath(name)) }
 
-// MkdirAll first tries to create only the last directory: usually the others exist.
+// MkdirAll first tries to create only the last path element, because the parents usually exist.
 func (osFS) MkdirAll(name string) error {
 	name = systemPath(name)
 	if os.Mkdir(name, dirPerm) == nil {
@@ -78,8 +78,8 @@ func (f osFile) Close() error                             { return f.f.Close() }
 func (f osFile) Truncate(size int64) error                { return f.f.Truncate(size) }
 func (f osFile) Name() string                             { return f.f.Name() }
 
-// Sync writes the data and, if it changed, the size, but not metadata that isn't needed to read the data back, such as
-// the modification time.
+// Sync flushes the file's data and size, like fdatasync. It skips metadata that isn't needed to read the data back,
+// such as the modification time.
 func (f osFile) Sync() error {
 	if err := syncData(f.f); err != nil {
 		return syncFailed(f.f.Name(), err)

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncData uses os.File's Sync, which calls F_FULLFSYNC. A plain fsync doesn't reach the disk's platter on macOS.
+// syncData uses os.File's Sync, which calls F_FULLFSYNC. On macOS, a plain fsync doesn't flush the disk's write cache.
 func syncData(f *os.File) error { return f.Sync() }
 
 func usage(name string) (total, free int64) {

@@ -13,7 +13,7 @@ import (
 // this process. It is released when the process exits, even after a crash.
 func lockFile(f *os.File) error { return flock(f, unix.LOCK_EX) }
 
-// flock takes a shared or exclusive lock with flock(2), or returns ErrLocked if another user's lock prevents it.
+// flock takes a shared or exclusive lock with flock(2), or returns ErrLocked if a conflicting lock is held.
 func flock(f *os.File, how int) error {
 	for {
 		err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
@@ -28,7 +28,7 @@ func flock(f *os.File, how int) error {
 }
 
 // probeLock returns ErrLocked if another process holds lockFile's lock, or the POSIX lock that a Java process takes.
-// Otherwise it takes a shared lock, for which a file that is open for reading is enough; closing the file releases it.
+// Otherwise it takes a shared lock, which only needs read access and is released when the file is closed.
 func probeLock(f *os.File) error {
 	posix := unix.Flock_t{Type: unix.F_WRLCK}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_GETLK, &posix); err == nil && posix.Type != unix.F_UNLCK {

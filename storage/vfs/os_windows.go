@@ -72,7 +72,7 @@ func removeAll(name string) error {
 	return retryWhileInUse(func() error {
 		err := os.RemoveAll(systemPath(name))
 		if errors.Is(err, windows.ERROR_INVALID_FUNCTION) {
-			// some network file systems support only the older call, which os.Remove uses
+			// Some network file systems support only the older API, which os.Remove uses.
 			return removeEach(systemPath(name))
 		}
 		return err
@@ -97,7 +97,7 @@ func removeEach(name string) error {
 	return os.Remove(name)
 }
 
-// systemPath returns the path in the form in which to pass it to the os package.
+// systemPath converts a path to the form that must be passed to package os.
 func systemPath(name string) string {
 	p, err := verbatimPath(name)
 	if err != nil {
@@ -106,14 +106,14 @@ func systemPath(name string) string {
 	return p
 }
 
-// verbatimPath returns a path that Windows takes literally. It may have up to 32,767 characters, and names that would
-// otherwise refer to devices, like the directory con.orders-0.
+// verbatimPath returns a path that Windows doesn't interpret. Such a path may have up to 32,767 characters, and may
+// contain names that would otherwise refer to devices, like the directory con.orders-0.
 func verbatimPath(name string) (string, error) {
 	p := filepath.FromSlash(name)
 	if strings.HasPrefix(p, `\\?\`) || strings.HasPrefix(p, `\\.\`) {
 		return p, nil
 	}
-	if !filepath.IsAbs(p) { // don't use filepath.Abs: it calls Windows, which would see the device
+	if !filepath.IsAbs(p) { // not filepath.Abs, because Windows would resolve device names
 		if filepath.VolumeName(p) != "" || strings.HasPrefix(p, `\`) {
 			return filepath.Abs(p)
 		}
@@ -146,8 +146,8 @@ type renameInfo struct {
 	name       [windows.MAX_LONG_PATH]uint16
 }
 
-// rename also replaces a file that is open, which MoveFileEx doesn't. On file systems that can't do that, such as FAT,
-// it uses MoveFileEx.
+// rename renames a file, and can replace a target that is open, which MoveFileEx can't. It falls back to MoveFileEx on
+// file systems that don't support this, such as FAT.
 func rename(from, to string) error {
 	err := retryWhileInUse(func() error { return renameOpen(from, to) })
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) || errors.Is(err, windows.ERROR_NOT_SUPPORTED) ||

@@ -16,21 +16,21 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// overlayPage is the unit in bytes in which changed parts of files are stored.
+// overlayPage is the granularity, in bytes, at which changes to files are stored.
 const overlayPage = 4096
 
 // Overlay is a copy-on-write view of another file system, the base, that keeps all changes in memory. It allows dry
-// runs on files that must not be modified. It only calls Open for reading, Stat, ReadDir and Usage of the base. Syncs
-// and locks have no effect. Directories can be created and removed but not renamed. Changes that exceed the budget fail
-// with ErrBudget.
+// runs on files that must not be modified. It accesses the base only through read-only Open, Stat, ReadDir and Usage.
+// Syncs and locks have no effect. Directories can be created and removed but not renamed. Changes that exceed the
+// budget fail with ErrBudget.
 type Overlay struct {
 	base FS
 
 	mu    sync.Mutex
 	nodes map[string]*overlayNode // by clean path: all files that were opened or changed
-	// left is how many bytes of the budget are left.
+	// left is the remaining budget in bytes.
 	left int64
-	// now is the modification time of everything that changes.
+	// now is the modification time that is reported for changed files.
 	now time.Time
 }
 
@@ -38,7 +38,7 @@ type Overlay struct {
 type overlayNode struct {
 	removed, dir bool
 	// from is the path of the backing file in the base, or "" if there is none. Its first baseBytes bytes are visible
-	// wherever there is no page.
+	// except where a changed page overrides them.
 	from      string
 	baseBytes int64
 	size      int64
@@ -46,8 +46,8 @@ type overlayNode struct {
 	mod       time.Time
 }
 
-// NewOverlay returns an overlay that stores up to budget bytes of changed pages. modified becomes the modification time
-// of everything that changes.
+// NewOverlay returns an overlay that stores up to budget bytes of changed pages. Changed files report modified as their
+// modification time.
 func NewOverlay(base FS, budget int64, modified time.Time) *Overlay {
 	return &Overlay{base: base, nodes: map[string]*overlayNode{}, left: budget, now: modified}
 }
@@ -56,7 +56,7 @@ func NewOverlay(base FS, budget int64, modified time.Time) *Overlay {
 type Change struct {
 	Path string
 	Kind ChangeKind
-	// Was is the file's size in the base, Is its size in the overlay; -1 if it doesn't exist there.
+	// Was is the file's size in the base, and Is is its size in the overlay. A size is -1 if the file doesn't exist there.
 	Was, Is int64
 }
 
@@ -232,7 +232,8 @@ func (o *Overlay) sameAsBase(key string, n *overlayNode) (bool, error) {
 	return end == n.size, err
 }
 
-// commonPrefixLen returns the length of the common prefix of the node and the base's file at that path. The caller holds mu.
+// commonPrefixLen returns the length of the common prefix of the node and the base's file at that path. The caller
+// holds mu.
 func (o *Overlay) commonPrefixLen(key string, n *overlayNode) (int64, error) {
 	held.Check(&o.mu)
 	base, err := o.base.Open(key, os.O_RDONLY)

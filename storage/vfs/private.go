@@ -9,9 +9,10 @@ import (
 )
 
 // MakePrivate removes other users' permissions from a directory and its files. The group keeps its permissions if it
-// can write, because that was configured deliberately, as Kubernetes does for a volume's fsGroup. The result is fsys,
-// except that files which it creates are private, too. It is usable even after an error. Only the operating system's
-// file system has permissions, and on Windows they come from the parent directory.
+// has write access, because that is configured deliberately, for example by Kubernetes for a volume's fsGroup.
+// MakePrivate returns a version of fsys that also creates new files as private; the result is usable even after an
+// error. It does nothing on an in-memory file system, or on Windows, where permissions are inherited from the parent
+// directory.
 func MakePrivate(fsys FS, dir string) (FS, error) {
 	if fsys != OS() && fsys != (privateFS{}) || runtime.GOOS == "windows" {
 		return fsys, nil

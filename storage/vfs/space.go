@@ -20,8 +20,8 @@ func syncFailed(name string, err error) error {
 	return &syncError{Err: err}
 }
 
-// NoSpace reports whether an operation failed because the file system or the user's quota is full, so that it may
-// succeed once there is space. It returns false for errors of a sync: see NoSpaceToSync.
+// NoSpace reports whether an operation failed because the file system is full or the user's quota is exhausted, so that
+// it may succeed later. It returns false for sync errors; see NoSpaceToSync.
 func NoSpace(err error) bool {
 	sync := (*syncError)(nil)
 	return !errors.As(err, &sync) && noSpace(err)

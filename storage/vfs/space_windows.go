@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// noSpaceCodes are the errors of a full volume and of an exhausted quota. ENOSPC is Go's own number, used in tests.
+// noSpaceCodes are the errors of a full volume and of an exhausted quota. Windows never returns ENOSPC, but tests
+// inject it.
 var noSpaceCodes = [...]syscall.Errno{syscall.ENOSPC, windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL,
 	windows.ERROR_DISK_QUOTA_EXCEEDED}
 

@@ -2,9 +2,9 @@ package vfs
 
 import "io"
 
-// SyncAll makes all data durable that was written to a file system since one of its files was locked with FS.Lock, and
-// reports whether it did. Some systems can't do that, or wouldn't report a failure: then it returns false, and files
-// have to be synced one by one. It also syncs other programs' writes to that file system.
+// SyncAll syncs the whole file system that contains a file locked with FS.Lock, including other programs' writes. It
+// reports whether all data written since the file was locked is now durable. It returns false on systems that can't
+// sync a file system or wouldn't report a failure; the caller must then sync files individually.
 func SyncAll(lock io.Closer) bool {
 	if l, ok := lock.(interface{ syncAll() bool }); ok {
 		return l.syncAll()

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncFileSystem calls syncfs. Since Linux 5.8 it reports all failed writes since the file was opened. Stacked and
-// network file systems don't report all of them.
+// syncFileSystem calls syncfs. From Linux 5.8 on, syncfs reports any write that has failed since the file was opened.
+// Stacked and network file systems don't do so reliably, and are excluded.
 func syncFileSystem(file io.Closer) bool {
 	f, ok := file.(*os.File)
 	if !ok || !reportsFailedWrites() {
@@ -21,7 +21,7 @@ func syncFileSystem(file io.Closer) bool {
 	if unix.Fstatfs(fd, &at) != nil {
 		return false
 	}
-	kind := uint32(at.Type) // int64 or int32, depending on the machine
+	kind := uint32(at.Type) // int64 or int32, depending on the architecture
 	if !slices.Contains([]uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC}, kind) {
 		return false
 	}

@@ -4,7 +4,7 @@
 // directory.
 //
 // Writes are positional, so callers must serialize their own appends. Any number of goroutines may read a File while
-// one writes to it after the part that they read.
+// one goroutine writes to it, provided that the writes lie beyond the part being read.
 package vfs
 
 import (

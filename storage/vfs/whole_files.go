@@ -9,7 +9,7 @@ import (
 	"path"
 )
 
-// ErrTooLarge means that a file has more bytes than its reader allows.
+// ErrTooLarge means that a file exceeds the size limit that the caller passed.
 var ErrTooLarge = errors.New("file is too large")
 
 // ReadFile reads a whole file, or returns ErrTooLarge if it has more than limit bytes.
@@ -52,8 +52,9 @@ func ReadFull(f File, b []byte, off int64) error {
 // TempSuffix is the suffix of a file that WriteFile hasn't renamed yet.
 const TempSuffix = ".tmp"
 
-// WriteFile replaces a file by renaming a new one over it, so that readers and crashes see either the old or the new
-// contents. With sync, the contents are durable before the rename. The caller has to sync the directory.
+// WriteFile atomically replaces a file by renaming a temporary file over it, so readers see either the old or the new
+// contents. If sync is set, the contents are made durable before the rename, and the same then holds after a crash. The
+// caller must sync the directory.
 func WriteFile(fsys FS, name string, b []byte, sync bool) error {
 	temp := name + TempSuffix
 	f, err := fsys.Open(temp, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
@@ -64,7 +65,7 @@ func WriteFile(fsys FS, name string, b []byte, sync bool) error {
 		_, err = f.WriteAt(b, 0)
 	}
 	if err == nil && sync {
-		err = PlainNoSpace(f.Sync()) // only this new file is lost
+		err = PlainNoSpace(f.Sync()) // a failure affects only the temporary file
 	}
 	if cerr := f.Close(); err == nil {
 		err = cerr
@@ -78,8 +79,8 @@ func WriteFile(fsys FS, name string, b []byte, sync bool) error {
 	return err
 }
 
-// PlainNoSpace converts an out-of-space error from a sync to the equivalent write error. It is for files that are
-// rewritten before the next sync, so nothing depends on what the system dropped.
+// PlainNoSpace converts an out-of-space error from a sync to the equivalent write error. Use it only for files that are
+// completely rewritten before their next sync, where it doesn't matter that the kernel may have dropped data.
 func PlainNoSpace(err error) error {
 	if failed := (*syncError)(nil); NoSpaceToSync(err) && errors.As(err, &failed) {
 		return failed.Err
@@ -108,8 +109,8 @@ func MakeDurableDir(fsys FS, p string) error {
 	return SyncDirs(fsys, parents)
 }
 
-// MakeDir creates a directory and its missing parents. The directories that it returns have to be synced, in this
-// order.
+// MakeDir creates a directory and its missing parents. To make that durable, the caller must sync the returned
+// directories, in order.
 func MakeDir(fsys FS, p string) (parents []string, err error) {
 	for at := p; ; at = path.Dir(at) {
 		if _, err := fsys.Stat(at); err == nil || at == path.Dir(at) {

@@ -1,16 +1,16 @@
 // Package guard checks an encoded request body before it is decoded. kmsg trusts the counts in a body: seven bytes that
-// declare 2^32-1 tags cost a minute of CPU time, and arrays of small structs take sixty times their size in memory. The
-// guard walks through the body using kmsg's own schema (schema_gen.go, which gen writes from kmsg's decoders) and
-// rejects
+// declare 2^32-1 tagged fields cost a minute of CPU time, and an array of small structs can take sixty times its
+// encoded size in memory. The guard walks through the body using kmsg's own schema (schema_gen.go, which is generated
+// from kmsg's decoders) and rejects
 //
-//   - a body that ends too early, and null where the protocol doesn't allow it (Kafka rejects both);
-//   - an array of more than maxElements elements, a tag section of more than maxTags tags, a string of more than
-//     maxTextBytes (Kafka rejects it, and the internal topics' record formats can't store it);
+//   - a truncated body, and null where the protocol doesn't allow it (Kafka rejects both);
+//   - an array with more than maxElements elements, or a struct with more than maxTags tagged fields;
+//   - a string longer than maxTextBytes (Kafka rejects it, and the internal topics' record formats can't store it);
 //   - a body that would take more memory, once decoded, than Factor times its size plus FreeBytes.
 //
-// Its time is linear in the size of the body. It keeps no state, and allocates only if the body has unknown tags. Those
-// are never read, and kmsg would allocate a map for each section that has one, so they are removed where possible,
-// which copies the body.
+// The check takes time linear in the size of the body, and keeps no state. It allocates only if the body has unknown
+// tagged fields. Those are never read, but kmsg would allocate a map for them, so the guard returns a copy of the body
+// without them where possible.
 //
 // The guard doesn't inspect byte fields (records, group metadata). Code that decodes them must apply its own limits.
 package guard
@@ -36,8 +36,8 @@ const (
 	// topics with short names, which take more than Factor times their encoded size.
 	FreeBytes = 512 << 10
 
-	// The memory in bytes that kmsg allocates for unknown tagged fields. The first one costs a map with one group of
-	// slots. The cost of each further one includes the map's growth.
+	// firstTagCost and nextTagCost are the bytes that kmsg allocates for unknown tagged fields. The first field in a
+	// struct allocates a map. The cost of each further field includes the map's amortized growth.
 	firstTagCost, nextTagCost = 400, 80
 )
 
@@ -81,7 +81,7 @@ type object struct {
 	bare   bool
 	tags   bool // has a tag section in flexible versions
 	fields []field
-	tagged []field // by tag
+	tagged []field // indexed by tag
 }
 
 type request struct {
@@ -100,18 +100,18 @@ type walker struct {
 	elements int
 	limit    int // maximum cost
 
-	out    []byte // src[:copied] without unknown tags
+	out    []byte // src[:copied] without unknown tagged fields
 	copied int
 }
 
-// Size is how large a body is once decoded.
+// Size describes the size of a decoded body.
 type Size struct {
 	Bytes    int // upper bound of the memory used
 	Elements int // total number of array elements
 }
 
-// Check checks the body of a request, and returns the body to decode: body itself, or a new one without unknown tags.
-// Trailing bytes are allowed, as in Kafka.
+// Check validates the body of a request, and returns the body to decode: either body itself, or a copy without unknown
+// tagged fields. Trailing bytes are allowed, as in Kafka.
 func Check(key, version int16, body []byte) ([]byte, Size, error) {
 	if key < 0 || int(key) >= len(requests) || requests[key] == nil {
 		return nil, Size{}, errNoSchema
@@ -234,7 +234,7 @@ func (w *walker) array(f *field) error {
 	if n > maxElements {
 		return errTooMany
 	}
-	if n > len(w.src)-w.at { // kmsg needs a byte per element; this check keeps the walk linear
+	if n > len(w.src)-w.at { // every element takes at least one byte; this check keeps the walk linear
 		return errShort
 	}
 	w.elements += n
@@ -253,8 +253,8 @@ func (w *walker) array(f *field) error {
 	return nil
 }
 
-// tags walks through a tag section. Unknown tags are dropped from the body, except inside another tag: there they stay,
-// and count as cost.
+// tags walks through a section of tagged fields. Unknown fields are dropped from the body. If they are nested in
+// another tagged field, whose size must not change, they are kept and their memory is added to the cost.
 func (w *walker) tags(o *object) error {
 	start := w.at
 	count, err := w.uvarint()
@@ -331,7 +331,7 @@ func (w *walker) tags(o *object) error {
 func (w *walker) length(bytes int) (int, error) {
 	if w.flexible {
 		n, err := w.uvarint()
-		// kmsg computes some of these as int32.
+		// kmsg converts some lengths to int32, so reject larger ones.
 		if n > 1<<31-1 {
 			return 0, errShort
 		}

@@ -9,19 +9,19 @@ import (
 
 const (
 	year = 365 * 24 * time.Hour
-	// maxAhead is how far a clock may be ahead of the system clock, so that no timestamp overflows.
+	// maxAhead is how far a clock may be ahead of the system clock. The limit keeps timestamps from overflowing.
 	maxAhead = 100 * year
-	// maxElapsed limits the sum of all advances, including those before a reset, because a time.Duration can't hold 300
-	// years.
+	// maxElapsed limits the sum of all advances, including those before a reset, because a time.Duration overflows at
+	// about 292 years.
 	maxElapsed = 290 * year
 )
 
 // ErrMove is returned for an invalid advance.
 var ErrMove = errors.New("invalid clock advance")
 
-// Advance moves the clock forward by d, waits for all work that this triggers, and returns a summary of it. The clock
-// pauses at each deadline, and resumes afterwards unless it is frozen. If ctx is cancelled, the clock stays at the time
-// that it has reached.
+// Advance moves the clock forward by d, waits for all work that this triggers, and returns a summary of that work. The
+// clock is stopped during the advance, and resumes afterwards unless it is frozen. If ctx is cancelled, the clock stays
+// at the time that it has reached.
 func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if d < 0 {
 		return Due{}, fmt.Errorf("%w: %v is negative; the clock only moves forward, and a reset returns it to the system "+
@@ -61,7 +61,7 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 
 // advanceTo fires the timers up to target, in deadline order.
 func (c *Clock) advanceTo(ctx context.Context, target time.Duration) error {
-	planned, fired := -1, false // the value of c.changes at the last planRounds; whether a timer has fired
+	planned, fired := -1, false // c.changes at the last planRounds call; whether a timer has fired
 	for {
 		if err := c.holds.settle(ctx); err != nil {
 			return err
@@ -80,7 +80,7 @@ func (c *Clock) advanceTo(ctx context.Context, target time.Duration) error {
 	}
 }
 
-// dueBy returns the number of changes so far, and whether a timer is due by target.
+// dueBy returns the current value of c.changes, and whether any timer is due at or before target.
 func (c *Clock) dueBy(target time.Duration) (changes int, more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,8 +101,8 @@ func (c *Clock) next(target time.Duration) (firing, bool) {
 	return firing{t, c.Hold()}, true
 }
 
-// planRounds schedules each periodic task for the next round in which it has work. It is called again after each
-// change, and at the end of an advance.
+// planRounds schedules each periodic task for its next round that has work. It is called again whenever c.changes has
+// increased, and at the end of an advance.
 func (c *Clock) planRounds(target time.Duration) {
 	type planned struct {
 		t  *Timer

@@ -24,7 +24,8 @@ type Clock struct {
 	timers  timerHeap
 	rounds  timerHeap
 	seq     uint64
-	// alarm is the system timer for the earliest deadline. alarmAt is when it fires, on this clock, or 0 if it is not set.
+	// alarm is the system timer for the earliest deadline. alarmAt is its deadline in this clock's monotonic time, or 0 if
+	// it is not set.
 	alarm   *time.Timer
 	alarmAt time.Duration
 
@@ -77,7 +78,7 @@ func (c *Clock) Elapsed() time.Duration {
 	return s.systemTime().Sub(c.started) + s.elapsed
 }
 
-// ElapsedMillis is Elapsed in ms.
+// ElapsedMillis returns Elapsed in milliseconds.
 func (c *Clock) ElapsedMillis() int64 { return c.Elapsed().Milliseconds() }
 
 // Freeze stops the clock. Timers then fire only during Advance.

@@ -6,10 +6,10 @@
 //
 // # Advance
 //
-// Advance stops at every deadline on its way and fires each timer at its own time. A timer that another one starts at
-// minute 3 can therefore fire at minute 5 of the same advance. Before the clock moves on, and before Advance returns,
-// everything that became due has completed: a timer's function has returned, and any work that it started elsewhere and
-// marked with Hold is done.
+// Advance moves the clock from one deadline to the next, and fires each timer at its own time. A timer that fires at
+// minute 3 can therefore start another one that fires at minute 5 of the same advance. At each deadline, Advance waits
+// until the timer's function has returned, and until any work that the function started elsewhere and marked with Hold
+// has completed.
 //
 // A periodic task (Rounds) reports when it has work. An advance skips the rounds in which it has none, so that
 // advancing by a week takes milliseconds.

@@ -11,9 +11,9 @@ type Hold struct {
 	wave uint64
 }
 
-// Hold marks the start of work that an advance must wait for, because a timer may have triggered it, such as an
-// uncommitted write or a transaction's markers. Release marks its end. Work that continues elsewhere takes its own Hold
-// before the first one is released.
+// Hold marks the start of work that a timer may have triggered and that an advance must therefore wait for, such as an
+// uncommitted write or a transaction's markers. Release marks its end. If the work continues in another goroutine or
+// component, that must take its own Hold before the first one is released.
 func (c *Clock) Hold() Hold { return c.holds.add() }
 
 // Release ends a hold. Call it once.
@@ -28,8 +28,9 @@ func (h Hold) Release() {
 // markers, the markers' coordinator shard, and the CompleteAbort record.
 const maxHoldChain = 8
 
-// holds counts the work that an advance waits for. Clients keep starting new work, so the count may never reach zero.
-// Work is therefore counted in waves: an advance starts a new wave and waits for the earlier ones, longestChain times.
+// holds counts the work that an advance waits for. Clients keep starting new work, so the total may never reach zero.
+// Holds are therefore grouped into generations, called waves. An advance starts a new wave and waits for all earlier
+// ones to finish, and repeats this up to maxHoldChain times.
 type holds struct {
 	mu   sync.Mutex
 	wave uint64

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Rounds is a periodic task, such as a scan for expired entries. Its goroutine receives from C, and calls EndRound at
-// the end of each round.
+// Rounds schedules a periodic task, such as a scan for expired entries. Each run of the task is a round. The task's
+// goroutine receives from C, and calls EndRound at the end of each round.
 type Rounds struct {
 	// C receives a value when a round is due.
 	C <-chan struct{}
@@ -20,16 +20,17 @@ type Rounds struct {
 	stopped bool
 	first   time.Duration // when the next round starts, unless an advance skips it
 	hold    Hold          // held until EndRound
-	// wasIdle is true if the last round was due but had no work. An advance then does not repeat it immediately.
+	// wasIdle is true if the last round ran but found no work. An advance then doesn't repeat the round before its target
+	// time.
 	wasIdle bool
 }
 
 // Rounds starts a periodic task. The first round runs after the delay first, and each later round runs interval after
 // the end of the previous one.
 //
-// An advance skips the rounds that have no work, and finishes with one round for any work that has become due since the
-// last one. due reports whether a round would have work at a given wall-clock time. Once it returns true, it must keep
-// doing so until that work is done. It is called with no lock held. If due is nil, no round is skipped.
+// An advance skips the rounds that have no work, and ends with one extra round if work has become due since the last
+// one. due reports whether a round would have work at a given wall-clock time. Once it returns true, it must keep doing
+// so until that work is done. It is called with no lock held. If due is nil, no round is skipped.
 func (c *Clock) Rounds(first, interval time.Duration, due func(wallMillis int64) bool) *Rounds {
 	r := &Rounds{c: make(chan struct{}, 1), interval: max(interval, time.Millisecond), due: due}
 	r.C = r.c
@@ -127,7 +128,7 @@ func (r *Rounds) next(now, target time.Duration, wallMillis func(time.Duration) 
 	if wasIdle || at > target {
 		return target
 	}
-	low, high := time.Duration(-1), (target-at)/interval+1 // invariant: round low has no work, round high has
+	low, high := time.Duration(-1), (target-at)/interval+1 // round low has no work; round high does
 	for high-low > 1 {
 		if middle := low + (high-low)/2; due(wallMillis(at + middle*interval)) {
 			high = middle

@@ -1,8 +1,8 @@
 // Package logger provides a logger for each component. Their levels can be changed at run time (KIP-412).
 //
-// A logger without a level of its own uses the level of root, which always has one. Changed levels last until the
-// process ends. All loggers of a Set write to the same handler. That handler must accept every level that may ever be
-// wanted: each logger filters by its own level first. A Set is safe for concurrent use, and logging takes no lock.
+// A logger without its own level inherits the level of the root logger. Level changes last until the process exits. All
+// loggers of a Set write to the same handler, which must accept all levels, because each logger does its own filtering.
+// A Set is safe for concurrent use, and logging takes no lock.
 package logger
 
 import (
@@ -17,7 +17,7 @@ import (
 // Root is the name of the logger whose level applies to all loggers without one of their own.
 const Root = "root"
 
-// Levels that slog doesn't define, at the same distance from their neighbors as slog's own levels.
+// Kafka's levels that slog doesn't define. They use the same spacing as slog's own levels.
 const (
 	LevelTrace = slog.LevelDebug - 4
 	LevelFatal = slog.LevelError + 4
@@ -40,7 +40,7 @@ func ParseLevel(name string) (level slog.Level, ok bool) {
 	return 0, false
 }
 
-// LevelNames lists the names that ParseLevel reads, sorted.
+// LevelNames returns the names that ParseLevel accepts, sorted and separated by commas.
 func LevelNames() string {
 	names := make([]string, 0, len(levels))
 	for _, l := range levels {

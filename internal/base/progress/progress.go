@@ -57,7 +57,8 @@ type Meter struct {
 	closed      bool
 }
 
-// Start starts a Meter on out, usually standard error. amount formats done and total: Bytes or Count.
+// Start starts a Meter on out, which is usually standard error. amount formats the progress values, and is usually
+// Bytes or Count.
 func Start(out io.Writer, label string, amount func(int64) string) *Meter {
 	file, ok := out.(*os.File)
 	if !ok {

@@ -51,8 +51,8 @@ func utf16Order(content []byte) (order unicode.Endianness, ok bool) {
 	return order, false
 }
 
-// CheckUTF8 returns an error that names the first line that isn't valid UTF-8. The actual encoding cannot be determined
-// reliably.
+// CheckUTF8 returns an error that identifies the first line that isn't valid UTF-8. It doesn't try to guess the actual
+// encoding, which can't be done reliably.
 func CheckUTF8(s string) error {
 	number := 0
 	for line := range strings.Lines(s) {

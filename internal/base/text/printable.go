@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// Printable makes text from an untrusted source safe to show in one line of a page or terminal. It escapes control
-// characters, which could be terminal commands, and invalid UTF-8, as Go does. Other text stays unchanged.
+// Printable makes untrusted text safe to show on one line of a web page or terminal. It escapes invalid UTF-8 and
+// control characters, which could be terminal commands, using Go's escape syntax. Other text is unchanged.
 func Printable(s string) string {
 	if strings.IndexFunc(s, isNotPrintableASCII) < 0 || utf8.ValidString(s) && strings.IndexFunc(s, isHidden) < 0 {
 		return s
@@ -36,8 +36,8 @@ func Printable(s string) string {
 // isNotPrintableASCII reports whether r is outside the printable ASCII range.
 func isNotPrintableASCII(r rune) bool { return r < ' ' || r > '~' }
 
-// isHidden reports whether a character is invisible, or changes how others are displayed. Zero-width joiners are allowed,
-// because words and emoji contain them.
+// isHidden reports whether a character is invisible, or changes how others are displayed. Zero-width joiners are
+// allowed, because words and emoji contain them.
 func isHidden(r rune) bool {
 	const nonJoiner, joiner = '\u200c', '\u200d'
 	return !unicode.IsGraphic(r) && r != nonJoiner && r != joiner
@@ -46,7 +46,7 @@ func isHidden(r rune) bool {
 // PrintableJSON replaces the characters that Printable escapes by JSON escapes. JSON encoders do that only for some
 // control characters.
 func PrintableJSON(document []byte) []byte {
-	needsEscape := func(r rune) bool { return r != '\n' && isHidden(r) } // newlines are the only white space between values
+	needsEscape := func(r rune) bool { return r != '\n' && isHidden(r) } // keep the newlines between values
 	if bytes.IndexFunc(document, needsEscape) < 0 {
 		return document
 	}

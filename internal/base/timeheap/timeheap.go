@@ -1,4 +1,4 @@
-// Package timeheap is a heap ordered by deadline. All kinds of timers are built on it.
+// Package timeheap implements a min-heap ordered by deadline, on which the broker's timers are built.
 package timeheap
 
 import "container/heap"

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxBatchBytes limits the size of a batch that is read as a whole, from an internal topic or the metadata.
+	// maxBatchBytes limits the size of a batch of an internal topic or the metadata log, which is read into memory.
 	maxBatchBytes = 128 << 20
 	// maxRecordBytes limits the decompressed size of such a batch.
 	maxRecordBytes = 256 << 20
@@ -21,11 +21,11 @@ const (
 	supportedMagic = 2
 )
 
-// errIncompleteBatch reports that there is no complete batch where one should be.
+// errIncompleteBatch means that a .log file has an incomplete or invalid batch.
 var errIncompleteBatch = errors.New("incomplete batch")
 
-// walkBatches calls fn at each batch of a .log file, in order, without reading its records. If the file ends within a
-// batch or contains something else, walkBatches returns errEndsHere after the batches before that place.
+// walkBatches calls fn for each batch of a .log file, in order, without reading its records. At the first incomplete or
+// invalid batch, it stops and returns errIncompleteBatch.
 func walkBatches(fsys vfs.FS, name string, fn func(f vfs.File, at *storage.Batches) error) error {
 	f, err := fsys.Open(name, os.O_RDONLY)
 	if err != nil {
@@ -51,7 +51,7 @@ func walkBatches(fsys vfs.FS, name string, fn func(f vfs.File, at *storage.Batch
 	return err
 }
 
-// eachBatch calls fn for each batch of a .log file as walkBatches does, with all its bytes, after checking them.
+// eachBatch is like walkBatches, but reads each batch, verifies its checksum, and passes its bytes to fn.
 func eachBatch(fsys vfs.FS, name string, fn func(h batch.Header, b []byte) error) error {
 	var b []byte
 	return walkBatches(fsys, name, func(f vfs.File, at *storage.Batches) error {
@@ -98,8 +98,8 @@ func readAt(f vfs.File, b []byte, at int64) error {
 	return nil
 }
 
-// checkMagic checks the format of the first batch in a .log file. All batches of a segment were written by the same
-// version of Kafka, except for one segment at an upgrade.
+// checkMagic checks the message format of the first batch in a .log file. That is enough, because formats are only
+// mixed in the segment that was active during a Kafka upgrade.
 func checkMagic(fsys vfs.FS, name string, tp storage.TopicPartition) error {
 	f, err := fsys.Open(name, os.O_RDONLY)
 	if err != nil {

@@ -8,11 +8,11 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// retainAllConfigs are the settings for topics whose own settings aren't known. They prevent all deletion and compaction.
+// retainAllConfigs are the configs for topics whose own configs aren't known. They prevent all deletion and compaction.
 var retainAllConfigs = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 
-// chooseConfigs sets a topic's settings. They come from the output of Kafka's tools, or else from Kafka's metadata.
-// Settings that were given directly override both.
+// chooseConfigs determines a topic's configs. They come from the output of Kafka's tools, or else from Kafka's
+// metadata. Configs that the user gave individually override both.
 func (r *run) chooseConfigs(t *topic) error {
 	t.configs = map[string]string{}
 	kafkaConfigs, known := r.o.TopicSettings.Described[t.name]
@@ -55,7 +55,7 @@ func (r *run) chooseConfigs(t *topic) error {
 	return nil
 }
 
-// unsupportedConfig returns why a Kafka setting can't be adopted; "" if it can.
+// unsupportedConfig returns the reason why a Kafka topic config can't be imported, or "" if it can.
 func unsupportedConfig(key, value string) string {
 	k, known := config.Lookup(config.Topic, key)
 	if !known {
@@ -70,7 +70,7 @@ func unsupportedConfig(key, value string) string {
 	return ""
 }
 
-// printUnknownConfigs prints which topics have unknown settings, and how to set them.
+// printUnknownConfigs prints which topics have unknown configs, and how to set them.
 func (r *run) printUnknownConfigs() {
 	var names []string
 	for _, t := range r.topics {

@@ -8,11 +8,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// groupState is what adopt needs to know from __consumer_offsets.
+// groupState summarizes the groups and committed offsets in __consumer_offsets.
 type groupState struct {
 	// groups holds the names of the groups that have offsets or members.
 	groups map[string]bool
-	// topics holds the topics that have committed offsets, with their IDs. An ID is zero if no offset contains it.
+	// topics holds the topics that have committed offsets, with their IDs. An ID is zero if no offset commit record
+	// contains it.
 	topics map[string]storage.TopicID
 }
 
@@ -59,8 +60,8 @@ func offsetTopicID(r batch.Record) storage.TopicID {
 	return storage.TopicID{}
 }
 
-// expectedTopics returns the topics that groups have offsets for, or that share groups have read, but that this run
-// doesn't adopt. A later run may adopt them; their groups then continue where they were.
+// expectedTopics returns the topics that have committed offsets or share group state, but that this run doesn't import.
+// If a later run imports them, their groups resume from that state.
 func (r *run) expectedTopics(offsets map[string]storage.TopicID,
 	shared map[storage.TopicID]bool) map[string]metadata.ExpectedTopic {
 	ids := map[string]storage.TopicID{}

@@ -15,27 +15,26 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// KeptDir is the directory, in each of Kafka's data directories, where Kafka's files stay after kbroker has adopted
-// them in place. They are unchanged, so it is possible to go back to Kafka.
+// KeptDir is the subdirectory of each data directory that holds Kafka's original files after an in-place import. The
+// files are unchanged, so the user can go back to Kafka.
 const KeptDir = "kafka-data"
 
-// Temporary names of KeptDir during adoption. While Kafka's files are being moved into movingDir, all
-// other files in the directory still belong to Kafka.
+// Temporary names of KeptDir during the import. As long as movingDir exists, all other files in the data directory
+// still belong to Kafka.
 const (
 	movingDir   = KeptDir + ".moving"
 	adoptingDir = KeptDir + ".adopting"
 )
 
-// InPlace adopts data directories in place. DataDirs, and MetadataDir if that is another directory, were Kafka's and
-// become kbroker's. It ignores From and Link. If the directories aren't Kafka's, it does nothing and returns false. If
-// it fails before the first change, nothing has changed. After a later error, or a crash, it can be run again and
-// continues.
+// InPlace converts Kafka's data directories (DataDirs and MetadataDir) into kbroker data directories. It ignores From
+// and Link. If the directories aren't Kafka's, it does nothing and returns false. After an error or a crash, it can be
+// run again and resumes. The steps are:
 //
-//  1. It makes a plan, as Run does, and stops if that finds a problem.
+//  1. It makes a plan, as Run does, and stops without changing anything if there is a problem.
 //  2. In each directory, it moves Kafka's files into kafka-data.moving, and renames that directory to
 //     kafka-data.adopting.
-//  3. Run adopts them from there, with hard links if possible. So only the latest segments take up space twice.
-//  4. It renames the directories to kafka-data.
+//  3. Run imports the files from there, with hard links if possible, so that only the latest segments are duplicated.
+//  4. It renames kafka-data.adopting to kafka-data.
 func InPlace(ctx context.Context, o Options) (done bool, err error) {
 	o.DataDirs, o.MetadataDir = slices.Clone(o.DataDirs), path.Clean(o.MetadataDir)
 	for i, dir := range o.DataDirs {
@@ -66,7 +65,7 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 	if o.From, err = keptDirs(o.FS, paths); err != nil {
 		return false, err
 	}
-	o.LockSource = nil // no Kafka can use these directories: no configuration names them
+	o.LockSource = nil // Kafka can't be using these directories, because they aren't in its log.dirs
 	o.Link, o.CopyWithoutLinks = true, true
 	for _, dir := range o.From {
 		// Reuse Kafka's node ID; otherwise the cluster would assign a new one.
@@ -97,7 +96,7 @@ func Unfinished(fsys vfs.FS, paths []string) (bool, error) {
 	return false, nil
 }
 
-// checkInPlace checks whether everything can be adopted. It changes nothing.
+// checkInPlace checks whether the import would succeed. It changes nothing.
 func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cluster.KafkaDir) error {
 	o.From, o.DryRun, o.Link, o.DataDirs = nil, true, true, slices.Clone(o.DataDirs)
 	for _, k := range kafkaDirs {
@@ -134,8 +133,8 @@ func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cl
 	return nil
 }
 
-// plannedDir returns a placeholder path that stands in for dir in the dry run. It doesn't exist, because the directory
-// will be empty when Run adopts the files.
+// plannedDir returns the path that represents dir as the target of a dry run. The path doesn't exist, which simulates
+// the empty directory that Run will find.
 func plannedDir(dir string) string { return dir + "/" + adoptingDir + "/planned" }
 
 // moveKafkaFiles moves dir's files into its subdirectory kafka-data.adopting, unless that is already done.

@@ -16,14 +16,14 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Topics can be adopted in several runs, while Kafka continues to serve the rest. The groups of those topics then
-// commit further offsets, which are missing in the __consumer_offsets that came with the first topics. So each later
-// topic's offsets are adopted together with the topic.
+// Topics can be imported in several runs, while Kafka continues to serve the remaining ones. The groups of the
+// remaining topics then commit further offsets, which the first run's copy of __consumer_offsets doesn't contain. A
+// later run therefore also imports the committed offsets of its topics.
 
-// committedOffset is a record of __consumer_offsets that contains an offset.
+// committedOffset is an offset commit record in __consumer_offsets.
 type committedOffset struct {
 	value  []byte
-	offset int64 // of the record in __consumer_offsets
+	offset int64 // offset of the record in __consumer_offsets
 }
 
 // offsetReplay finds the committed offsets in a partition of __consumer_offsets, by the keys of their records.
@@ -57,8 +57,8 @@ func (r *offsetReplay) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// end applies the end of a producer's transaction. It keeps an offset that was committed later, outside the
-// transaction.
+// end commits or aborts a producer's pending offsets. A pending offset doesn't replace one that was committed later,
+// outside the transaction.
 func (r *offsetReplay) end(producerID int64, commit bool) {
 	for key, o := range r.pending[producerID] {
 		if commit && r.committed[key].offset <= o.offset {
@@ -68,12 +68,12 @@ func (r *offsetReplay) end(producerID int64, commit bool) {
 	delete(r.pending, producerID)
 }
 
-// writeBatchBytes is the approximate size of a batch of records that are written.
+// writeBatchBytes is the approximate size of the batches that appendRecords writes.
 const writeBatchBytes = 256 << 10
 
-// adoptLaterOffsets copies committed offsets for newly adopted topics into kbroker's __consumer_offsets, if an earlier
-// run has already adopted that topic. It does so before the new topics are registered, so that an interrupted run
-// repeats it.
+// adoptLaterOffsets copies the committed offsets of newly imported topics into kbroker's __consumer_offsets, if an
+// earlier run has already imported __consumer_offsets. It runs before the new topics are registered, so that it is
+// repeated after an interruption.
 func (r *run) adoptLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	fresh := map[string]bool{}
 	for _, t := range r.topics {
@@ -107,8 +107,8 @@ func (r *run) adoptLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	return err
 }
 
-// eachAdoptedPartition calls f with each partition of an internal topic that an earlier run has adopted and the source
-// still has.
+// eachAdoptedPartition calls f for each partition of an internal topic that an earlier run has imported and that the
+// source still has.
 func (r *run) eachAdoptedPartition(topic string, f func(p *partition) error) error {
 	for _, t := range r.topics {
 		if t.name != topic || !t.registered {

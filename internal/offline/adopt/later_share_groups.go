@@ -14,13 +14,13 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Kinds of records in __consumer_offsets that are about a whole group.
+// Types of the group-level records in __consumer_offsets.
 const (
 	classicGroup  = 2
 	consumerGroup = 3
 	shareGroup    = 11
-	// sharedTopics lists the partitions that have state in __share_group_state for a share group. The group initializes
-	// the others.
+	// sharedTopics is the record that lists the partitions for which a share group has state in __share_group_state. The
+	// group coordinator initializes all other partitions.
 	sharedTopics = 15
 	streamsGroup = 17
 )
@@ -31,7 +31,7 @@ type sharedTopicsValue struct{ initializing, initialized, deleting []sharedTopic
 type sharedTopic struct {
 	id         storage.TopicID
 	name       string
-	partitions []int32 // deleting has none
+	partitions []int32 // empty for topics that are being deleted
 }
 
 func (v *sharedTopicsValue) Fields(c *schema.Codec) {
@@ -53,7 +53,7 @@ func (v *sharedTopicsValue) Fields(c *schema.Codec) {
 	c.Tags()
 }
 
-// groupRecords has the last values of the records above, by group and kind.
+// groupRecords has the latest value of each group-level record, by group and record type.
 type groupRecords map[string]map[int16][]byte
 
 func (g groupRecords) batch(h batch.Header, b []byte) error {
@@ -79,8 +79,8 @@ func (g groupRecords) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// adoptLaterShareGroups lets share groups resume in newly adopted topics, if an earlier run has already adopted
-// __consumer_offsets. A group that was created since then is included.
+// adoptLaterShareGroups updates share groups so that they resume in newly imported topics, if an earlier run has
+// already imported __consumer_offsets. It also imports share groups that were created since that run.
 func (r *run) adoptLaterShareGroups(ctx context.Context, node *cluster.Node) error {
 	fresh := r.newTopicIDs()
 	if len(fresh) == 0 {
@@ -106,7 +106,7 @@ func (r *run) adoptLaterShareGroups(ctx context.Context, node *cluster.Node) err
 	})
 }
 
-// laterShareGroup returns the records that copy a share group's state for the newly adopted topics from Kafka to
+// laterShareGroup returns the records that copy a share group's metadata for the newly imported topics from Kafka to
 // kbroker.
 func laterShareGroup(group string, theirs, ours map[int16][]byte, fresh map[storage.TopicID]bool) ([]keyValue, error) {
 	other := ours[classicGroup] != nil || ours[consumerGroup] != nil || ours[streamsGroup] != nil
@@ -151,7 +151,7 @@ func laterShareGroup(group string, theirs, ours map[int16][]byte, fresh map[stor
 	return records, nil
 }
 
-// groupKey is a key that has only the group's name.
+// groupKey is a record key that consists only of the group ID.
 type groupKey string
 
 func (k *groupKey) Fields(c *schema.Codec) { c.String((*string)(k)) }

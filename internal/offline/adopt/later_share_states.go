@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// A share group's progress in a partition is stored in __share_group_state: a snapshot, then updates, each with the
-// topic ID in its key. Like committed offsets, it is adopted again with each topic that is adopted later.
+// A share group's progress in a partition is stored in __share_group_state as a snapshot followed by updates, each with
+// the topic ID in its key. Like committed offsets, this state is imported by the run that imports the topic.
 
 const (
 	shareSnapshot = 0
@@ -83,9 +83,9 @@ func (r *shareReplay) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// adoptLaterShareStates copies the share groups' state of newly adopted topics into kbroker's __share_group_state, if
-// an earlier run has already adopted that topic. It does so before the new topics are registered, so that an
-// interrupted run repeats it.
+// adoptLaterShareStates copies the share group state of newly imported topics into kbroker's __share_group_state, if an
+// earlier run has already imported __share_group_state. It runs before the new topics are registered, so that it is
+// repeated after an interruption.
 func (r *run) adoptLaterShareStates(ctx context.Context, node *cluster.Node) error {
 	fresh := r.newTopicIDs()
 	if len(fresh) == 0 {
@@ -104,7 +104,7 @@ func (r *run) adoptLaterShareStates(ctx context.Context, node *cluster.Node) err
 	})
 }
 
-// newTopicIDs returns the IDs of the topics that this run adopts.
+// newTopicIDs returns the IDs of the topics that this run imports.
 func (r *run) newTopicIDs() map[storage.TopicID]bool {
 	fresh := map[storage.TopicID]bool{}
 	for _, t := range r.topics {

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LockSource prevents Kafka from using a data directory until the lock is closed. It returns ErrRunning if a broker
-// uses the directory: Kafka holds a POSIX lock on .lock, kbroker an flock. A directory without a .lock file was never
-// used, or is a copy. LockSource then returns nil, and doesn't create the file. If the file is read-only, LockSource
-// can't take Kafka's lock, and only checks it.
+// LockSource prevents Kafka from using a data directory until the lock is closed. It returns ErrRunning if a broker is
+// using the directory: Kafka holds a POSIX lock on .lock, and kbroker an flock. A directory without a .lock file was
+// never used, or is a copy; LockSource then returns nil, and doesn't create the file. If the file is read-only,
+// LockSource can only check Kafka's lock, not take it.
 func LockSource(dir string) (io.Closer, error) {
 	f, err := os.OpenFile(dir+"/.lock", os.O_RDWR, 0)
 	readOnly := err != nil && !errors.Is(err, fs.ErrNotExist)

@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// kafkaMetadata is the information about topics in a Kafka cluster's metadata log.
+// kafkaMetadata is the state that is read from a Kafka cluster's metadata log.
 type kafkaMetadata struct {
 	topics  map[storage.TopicID]*kafkaTopic
 	configs map[metadata.ConfigResource]map[string]string
@@ -38,8 +38,7 @@ type kafkaTopic struct {
 type kafkaPartition struct {
 	leader, leaderEpoch int32
 	replicas, isr       []int32
-	// eligible are the replicas that were in sync when the ISR became empty (KIP-966). They also have all committed
-	// records.
+	// eligible are the eligible leader replicas (KIP-966). Like the ISR, they have all committed records.
 	eligible []int32
 }
 
@@ -88,7 +87,7 @@ func readMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
 	return readMetadataFrom(fsys, logDir, "", logs)
 }
 
-// readMetadataFrom reads a snapshot, if there is one, and the log entries after it.
+// readMetadataFrom reads a snapshot, if one is given, and the log entries after it.
 func readMetadataFrom(fsys vfs.FS, logDir, snapshot string, logs []string) (*kafkaMetadata, error) {
 	m := &kafkaMetadata{topics: map[storage.TopicID]*kafkaTopic{},
 		configs: map[metadata.ConfigResource]map[string]string{}, kafkaSecurity: newKafkaSecurity()}
@@ -163,7 +162,7 @@ type metadataReplay struct {
 // controlSnapshotFooter is the type of the control record that ends a snapshot.
 const controlSnapshotFooter = 4
 
-// batch applies a batch's records, starting with offset from.
+// batch applies a batch's records, skipping those below the offset from.
 func (r *metadataReplay) batch(h batch.Header, b []byte, from int64) error {
 	return batch.EachRecord(b, maxRecordBytes, func(i int, record batch.Record) error {
 		if h.IsControl() {

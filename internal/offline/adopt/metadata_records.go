@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 )
 
-// Kinds of records in Kafka's metadata log that adopt needs. The numbers are Kafka's apiKey.
+// Types of the records in Kafka's metadata log that are imported. The numbers are the records' apiKey.
 const (
 	kindTopic           = 2
 	kindPartition       = 3
@@ -29,20 +29,20 @@ const (
 	kindRemoveToken     = 26
 )
 
-// frameVersion is the version of the frame before each record, which contains the record's kind and version.
+// frameVersion is the version of the header that precedes each record with its type and version.
 const frameVersion = 1
 
-// noLeaderChange is the leader in a PartitionChangeRecord that doesn't change it.
+// noLeaderChange is the value of the leader field in a PartitionChangeRecord that doesn't change the leader.
 const noLeaderChange = -2
 
 var errBadMetadata = errors.New("a __cluster_metadata record cannot be decoded")
 
-// metadataRecord is a record of Kafka's metadata log. When Kafka adds a field to a record, it puts it after the fields
-// that are read here, or uses a tag. So newer versions can be read, too. (The partition's eligible leaders, in a tag,
-// are read only in known versions.)
+// metadataRecord is a record of Kafka's metadata log. Kafka adds new fields either after the ones that are read here or
+// as tagged fields, so newer record versions can also be read. The eligible leader replicas, which are a tagged field,
+// are only read in known versions.
 type metadataRecord struct {
 	kind int
-	// The kind decides which of these fields are set.
+	// Which of these fields are set depends on kind.
 	name         string
 	id           storage.TopicID
 	partition    int32
@@ -64,7 +64,7 @@ type metadataRecord struct {
 	scram        metadata.ScramCredential
 }
 
-// decodeMetadataRecord decodes a record's value. For kinds that adopt doesn't need, it sets only the kind.
+// decodeMetadataRecord decodes a record's value. For record types that aren't imported, it sets only kind.
 func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	d := decoder{kbin.Reader{Src: b}}
 	if v := d.Uvarint(); d.Ok() && v != frameVersion {
@@ -139,7 +139,7 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 
 var errShort = errors.New("the record is truncated")
 
-// decoder reads Kafka's compact encodings. After its first error, everything that it reads is zero.
+// decoder reads Kafka's compact encodings. After the first error, all reads return zero values.
 type decoder struct{ kbin.Reader }
 
 func (d *decoder) string() string {
@@ -163,7 +163,7 @@ func (d *decoder) tags(fn func(tag uint32, v *decoder)) {
 		v := decoder{kbin.Reader{Src: d.Span(int(size))}}
 		fn(tag, &v)
 		if !v.Ok() {
-			d.Reader = v.Reader // with its error
+			d.Reader = v.Reader // propagate the error
 		}
 	}
 }

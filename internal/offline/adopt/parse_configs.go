@@ -8,20 +8,20 @@ import (
 	"sync"
 )
 
-// TopicSettings are settings of topics from sources other than Kafka's directories.
+// TopicSettings are topic configs that the user provides, in addition to those in Kafka's metadata log.
 type TopicSettings struct {
-	// Given holds single settings, by topic. They override all other sources.
+	// Given holds individual configs, by topic. They override all other sources.
 	Given map[string]map[string]string
-	// Described holds the complete settings of topics, from the output of Kafka's tools. A setting that is missing
-	// there has its default.
+	// Described holds the complete configs of topics, parsed from the output of Kafka's tools. A config that isn't listed
+	// has its default value.
 	Described map[string]map[string]string
 	// Partitions is the number of partitions of each topic, if the tools printed it.
 	Partitions map[string]int32
 }
 
-// These match the first line that Kafka's tools print about a topic. kafka-configs prints the settings in the same line
-// or in the lines below, and puts the name in quotes when it queries ZooKeeper. kafka-topics prints them in the topic's
-// line, and then a line for each partition.
+// These patterns match the output of Kafka's tools. kafka-configs prints a topic's configs on the topic's line or on
+// the lines below, and quotes the topic name when it queries ZooKeeper. kafka-topics prints the configs on the topic's
+// line, followed by one line per partition.
 var (
 	configsOf = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^(?:Dynamic c|All c|C)onfigs for topic:? ?'?([a-zA-Z0-9._-]+)'? are:?\s*(.*)$`)
@@ -34,10 +34,10 @@ var (
 	})
 )
 
-// Read adds the settings in a text. It understands lines with NAME:KEY=VALUE, and the output of kafka-configs
-// --describe and kafka-topics --describe. It ignores empty lines and lines that start with #.
+// Read parses text and adds the configs in it. It accepts lines of the form NAME:KEY=VALUE, and the output of
+// kafka-configs --describe and kafka-topics --describe. It ignores empty lines and lines that start with #.
 func (s *TopicSettings) Read(text string) error {
-	of, number := "", 0 // the topic that the following lines belong to; number of the line
+	of, number := "", 0 // the topic that the following lines belong to; the line number
 	for line := range strings.Lines(text) {
 		number++
 		indented := strings.HasPrefix(line, " ")
@@ -74,7 +74,7 @@ func (s *TopicSettings) Read(text string) error {
 	return nil
 }
 
-// Give adds a setting in the form NAME:KEY=VALUE.
+// Give adds a config of the form NAME:KEY=VALUE.
 func (s *TopicSettings) Give(line string) error {
 	name, setting, ok := strings.Cut(line, ":")
 	key, value, ok2 := strings.Cut(setting, "=")
@@ -103,7 +103,8 @@ func (s *TopicSettings) describe(topic string, settings map[string]string) {
 	}
 }
 
-// parseConfigList parses KEY=VALUE,KEY=VALUE. Values may contain commas: a part without = belongs to the value before it.
+// parseConfigList parses KEY=VALUE,KEY=VALUE. Values may contain commas: a part without = belongs to the preceding
+// value.
 func parseConfigList(list string) map[string]string {
 	settings := map[string]string{}
 	last := ""

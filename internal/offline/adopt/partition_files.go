@@ -25,7 +25,7 @@ const (
 	partitionMetadataFile = "partition.metadata"
 )
 
-// sourceFile is a file to adopt, and its new name.
+// sourceFile is a file to import, and its name in the target directory.
 type sourceFile struct {
 	name, targetName string
 	size             int64
@@ -33,7 +33,7 @@ type sourceFile struct {
 	base int64
 }
 
-// partitionFiles lists the files to adopt from a partition's directory.
+// partitionFiles lists the files to import from a partition's directory.
 type partitionFiles struct {
 	files []sourceFile
 	// bases are the base offsets of the segments, in ascending order.
@@ -43,9 +43,9 @@ type partitionFiles struct {
 	fingerprint string
 }
 
-// readPartitionFiles lists the files to adopt from a partition's directory. It omits files that wait for deletion, and
-// unfinished results of compaction. If a crash interrupted a compaction whose result was complete (.swap), it finishes
-// the compaction as Kafka would: the result replaces the segments that it was made from.
+// readPartitionFiles lists the files to import from a partition's directory. It omits files that are scheduled for
+// deletion, and incomplete compaction output. If a crash interrupted a compaction whose output was complete (.swap),
+// that output replaces the original segments, as it would when Kafka starts.
 func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
 	var f partitionFiles
 	entries, err := fsys.ReadDir(dir)
@@ -78,9 +78,11 @@ func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
 		case suffixLog, ".index", ".timeindex", ".txnindex", ".snapshot":
 			f.files = append(f.files, sourceFile{name: name, targetName: name, size: info.Size(), base: base})
 		case suffixLog + suffixSwap:
-			swapped[base] = sourceFile{name: name, targetName: strings.TrimSuffix(name, suffixSwap), size: info.Size(), base: base}
+			swapped[base] = sourceFile{name: name, targetName: strings.TrimSuffix(name, suffixSwap), size: info.Size(),
+				base: base}
 		case ".txnindex" + suffixSwap:
-			swapped[^base] = sourceFile{name: name, targetName: strings.TrimSuffix(name, suffixSwap), size: info.Size(), base: base}
+			swapped[^base] = sourceFile{name: name, targetName: strings.TrimSuffix(name, suffixSwap), size: info.Size(),
+				base: base}
 		default:
 			if strings.HasSuffix(suffix, suffixCleaned) {
 				firstCleaned = min(firstCleaned, base)
@@ -89,8 +91,8 @@ func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
 	}
 	f.fingerprint = strconv.FormatUint(hash.Sum64(), 16)
 	for base, s := range swapped {
-		// An unfinished result (.cleaned) means that the old segments still exist. The .swap files from there on belong
-		// to the same compaction, so they are ignored.
+		// Incomplete output (.cleaned) means that the old segments still exist. The .swap files from that offset on belong to
+		// the same compaction, so they are ignored.
 		if base < 0 || base >= firstCleaned {
 			continue
 		}
@@ -117,7 +119,7 @@ func (f *partitionFiles) remove(which func(sourceFile) bool) {
 	}
 }
 
-// swapIn replaces segments by the result of their compaction. The result's indexes are rebuilt later.
+// swapIn replaces segments in the list with their compacted version, whose offset and time indexes are rebuilt later.
 func (f *partitionFiles) swapIn(fsys vfs.FS, dir string, log, txns sourceFile) error {
 	end := log.base + 1
 	err := eachHeader(fsys, dir+"/"+log.name, func(h batch.Header) { end = h.NextOffset() })
@@ -170,8 +172,8 @@ func epochEntries(fsys vfs.FS, dir string) []string {
 	return lines[min(headerLines, len(lines)):]
 }
 
-// closedBelow reports whether a segment ends at or below an offset. Nothing will then be appended to it or truncated
-// from it.
+// closedBelow reports whether the segment at base is closed and ends at or below offset. Below the recovery point, such
+// a segment is never appended to or truncated.
 func (f *partitionFiles) closedBelow(base, offset int64) bool {
 	i, found := slices.BinarySearch(f.bases, base)
 	return found && i+1 < len(f.bases) && f.bases[i+1] <= offset

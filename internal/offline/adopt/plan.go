@@ -14,29 +14,29 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// topic is a topic to adopt.
+// topic is a topic to import.
 type topic struct {
 	name       string
 	id         storage.TopicID
 	configs    map[string]string
 	partitions []*partition
-	// configsUnknown reports that the topic's settings aren't known, so that none of its records may be deleted.
+	// configsUnknown is true if the topic's configs aren't known, so none of its records may be deleted.
 	configsUnknown bool
-	// tiered reports that the topic has remote.storage.enable=true in Kafka.
+	// tiered is true if the topic has remote.storage.enable=true in Kafka.
 	tiered bool
-	// registered reports that an earlier run has already registered the topic.
+	// registered is true if an earlier run has already registered the topic.
 	registered bool
 }
 
-// partition is a partition to adopt.
+// partition is a partition to import.
 type partition struct {
 	tp          storage.TopicPartition
 	id          storage.TopicID
-	from        *source // nil: no directory has the partition, so it starts empty
+	from        *source // nil if no source directory has the partition, which then starts empty
 	sourceFiles partitionFiles
 	// dir is kbroker's data directory for the partition.
 	dir string
-	// inPlace reports that an earlier run has already moved the directory to its final place.
+	// inPlace is true if an earlier run has already moved the directory to its final location.
 	inPlace bool
 	// epoch is the latest leader epoch that Kafka may have used for the partition.
 	epoch int32
@@ -60,7 +60,7 @@ func (p *partition) sourceDir() string { return p.from.dir + "/" + partitionName
 
 var errNothing = errors.New("from: the directories contain no topic to import")
 
-// makePlan decides what to adopt, and collects all errors that would prevent it.
+// makePlan decides what to import, and collects all errors that would prevent the import.
 func (r *run) makePlan() error {
 	if err := r.chooseTopics(); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (r *run) makePlan() error {
 	return r.preserveRetention()
 }
 
-// selectsTopic reports whether to adopt a topic.
+// selectsTopic reports whether a topic is to be imported.
 func (r *run) selectsTopic(name string) bool {
 	switch {
 	case name == quorum.MetadataTopic:
@@ -100,7 +100,7 @@ func (r *run) selectsTopic(name string) bool {
 	return r.o.Topics == nil || r.o.Topics.MatchString(name)
 }
 
-// chooseTopics lists the topics to adopt, without their partitions.
+// chooseTopics lists the topics to import, without their partitions.
 func (r *run) chooseTopics() error {
 	byName := map[string]*kafkaTopic{}
 	if r.metadata != nil {
@@ -209,7 +209,8 @@ func (r *run) choosePartitions() error {
 	return nil
 }
 
-// chooseSource chooses the directory to take a partition from. If several have a replica, it prefers the leader's.
+// chooseSource chooses the directory from which to import a partition. If several have a replica, it prefers the
+// leader's.
 func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 	var has []*source
 	for _, s := range r.sources {
@@ -321,7 +322,7 @@ func (r *run) conflict(t *topic, err error) error {
 	return err
 }
 
-// adopted returns the topic in the form that is registered.
+// adopted converts the topic to the form in which it is registered in the metadata.
 func (t *topic) adopted() metadata.AdoptedTopic {
 	a := metadata.AdoptedTopic{Name: t.name, ID: metadata.TopicID(t.id), Configs: t.configs}
 	for _, p := range t.partitions {

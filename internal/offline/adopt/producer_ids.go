@@ -16,14 +16,14 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// producerIDGap is the distance between Kafka's producer IDs and the first new one. The gap contains IDs that Kafka has
-// assigned but that appear in no file yet. It also contains IDs that Kafka will still assign, if it continues to serve
-// other topics that may be adopted later. Two producers must never have the same ID: the records of one would be
-// discarded as duplicates.
+// producerIDGap is the distance between Kafka's largest producer ID and the first one that kbroker assigns. The gap
+// covers IDs that Kafka has assigned but that appear in no file yet. It also covers IDs that Kafka will assign if it
+// continues to serve other topics, which may be imported later. Two producers must never have the same ID, because the
+// records of one would be discarded as duplicates.
 const producerIDGap = 1 << 30
 
 // findProducerIDs finds the largest producer ID in Kafka's directories. Kafka's metadata log covers all IDs that were
-// ever assigned. Without it, all partitions are scanned, including those that aren't adopted.
+// ever assigned. Without it, all partitions are scanned, including those that aren't imported.
 func (r *run) findProducerIDs(ctx context.Context) error {
 	if r.metadata != nil {
 		r.maxProducerID = r.metadata.nextProducerID - 1
@@ -49,8 +49,8 @@ func (r *run) findProducerIDs(ctx context.Context) error {
 	return nil
 }
 
-// producerIDsOf calls saw with the producer IDs in a partition's directory. It skips corrupt files, which are detected
-// later.
+// producerIDsOf calls visit with the producer IDs in a partition's directory. It skips corrupt files, which are
+// detected later.
 func (r *run) producerIDsOf(ctx context.Context, dir, topic string, visit func(int64)) error {
 	entries, err := r.o.FS.ReadDir(dir)
 	if err != nil {
@@ -89,15 +89,15 @@ func eachSnapshotEntry(fsys vfs.FS, name string, fn func(storage.ProducerSnapsho
 	}
 	defer f.Close()
 	_ = storage.ReadProducerSnapshot(f, func(e storage.ProducerSnapshotEntry) error {
-		// Errors are ignored: nothing uses a corrupt snapshot.
+		// Errors are ignored, because a corrupt snapshot is never loaded.
 		fn(e)
 		return nil
 	})
 	return nil
 }
 
-// eachTransactionalID calls saw with the producer IDs in a .log file of __transaction_state. These IDs are in use as
-// long as their transactional IDs, even if no record has them.
+// eachTransactionalID calls visit with the producer IDs in a .log file of __transaction_state. Such an ID is in use as
+// long as its transactional ID exists, even if no batch contains it.
 func eachTransactionalID(fsys vfs.FS, name string, visit func(int64)) error {
 	return eachBatch(fsys, name, func(_ batch.Header, b []byte) error {
 		return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {

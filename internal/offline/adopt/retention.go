@@ -13,17 +13,17 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// brokerRetention are the broker settings that delete records of topics without a retention of their own. Kafka usually
-// has them in server.properties, so its metadata log doesn't contain them.
+// brokerRetention are the broker configs that determine the retention of topics without their own retention configs.
+// They are usually set in server.properties, so Kafka's metadata log doesn't contain them.
 var brokerRetention = []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours", "log.cleanup.policy"}
 
-// retentionSlack is how much longer than its retention Kafka may keep a record, because it checks only every few
-// minutes.
+// retentionSlack is how long Kafka may keep a record beyond its retention time, because it only checks retention
+// periodically.
 const retentionSlack = time.Hour
 
-// preserveRetention gives topics an unlimited retention if kbroker's default would delete records that Kafka still had
-// when it was stopped. Those records show that Kafka's retention was longer. If the broker's retention is set, there is
-// no need to guess.
+// preserveRetention sets unlimited retention on topics in which kbroker's default would delete records that Kafka still
+// had when it was stopped. Such records show that Kafka's retention was longer. It does nothing if the broker's
+// retention is configured explicitly.
 func (r *run) preserveRetention() error {
 	if slices.ContainsFunc(brokerRetention, r.o.Static.IsSet) {
 		return nil
@@ -75,7 +75,7 @@ func (r *run) preserveRetention() error {
 func (r *run) hadOlderSegment(p *partition, age time.Duration) (bool, error) {
 	if p.from == nil || len(p.sourceFiles.bases) == 0 || !p.from.Clean &&
 		!p.sourceFiles.closedBelow(p.sourceFiles.bases[0], p.from.recoveryPoint(p.tp)) {
-		return false, nil // its time index isn't reliable
+		return false, nil // the segment's time index isn't reliable
 	}
 	stopped, err := r.o.FS.Stat(p.from.dir + "/" + dirs.RecoveryPointCheckpoint)
 	if err != nil {

@@ -19,12 +19,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Options describe what to adopt, and where to put it.
+// Options describe what to import, and where to put it.
 type Options struct {
-	// FS contains Kafka's directories and kbroker's.
+	// FS is the file system with both the source and the target directories.
 	FS vfs.FS
-	// From are the data directories of a stopped Kafka, at least one. DataDirs are kbroker's data directories: new
-	// ones, or those of a broker that isn't running.
+	// From are the log directories of a stopped Kafka broker; there must be at least one. DataDirs are kbroker's data
+	// directories, which must be new or belong to a stopped broker.
 	From, DataDirs []string
 	// MetadataDir is kbroker's directory for the metadata log.
 	MetadataDir string
@@ -34,18 +34,18 @@ type Options struct {
 	Static    *config.Static
 	// Topics selects topics by their full name; nil selects all.
 	Topics *regexp.Regexp
-	// NoGroups leaves __consumer_offsets behind. NoTransactions leaves __transaction_state behind.
+	// NoGroups skips __consumer_offsets and __share_group_state. NoTransactions skips __transaction_state.
 	NoGroups, NoTransactions bool
-	// TopicSettings override the settings in Kafka's metadata.
+	// TopicSettings override the topic configs in Kafka's metadata.
 	TopicSettings TopicSettings
 	// Link creates hard links to segments that can't change any more, instead of copying them.
 	Link bool
 	// CopyWithoutLinks copies such segments if the file system has no hard links.
 	CopyWithoutLinks bool
-	// MissingEmpty lets partitions that none of the directories has start empty.
+	// MissingEmpty creates partitions that are in none of the source directories as empty partitions.
 	MissingEmpty bool
-	// AcceptLoss also adopts partitions whose files are corrupt, so that their logs end before the offset that Kafka had
-	// synced, and partitions whose oldest records are only in tiered storage.
+	// AcceptLoss imports partitions even if records are lost: either because corruption makes the log end before the
+	// offset that Kafka had flushed, or because the oldest records are only in tiered storage.
 	AcceptLoss bool
 	// DryRun prints the plan and changes nothing.
 	DryRun bool
@@ -53,9 +53,9 @@ type Options struct {
 	LockSource func(dir string) (io.Closer, error)
 	// Out receives the plan, the progress and the summary.
 	Out io.Writer
-	// Meter counts the bytes that are adopted. It may be nil.
+	// Meter counts the imported bytes. It may be nil.
 	Meter *progress.Meter
-	// Logger receives what storage reports.
+	// Logger receives the log messages of the storage layer.
 	Logger *slog.Logger
 	Now    func() time.Time
 }
@@ -63,13 +63,13 @@ type Options struct {
 // Summary describes what a run has done.
 type Summary struct {
 	Topics, Partitions int
-	// Bytes is the size of all files that were adopted. Linked is the size of those that were hard linked.
+	// Bytes is the size of all imported files. Linked is the size of those that were hard linked.
 	Bytes, Linked int64
 	// Groups are the consumer groups that have offsets or members, sorted by name.
 	Groups []string
 }
 
-// run is the state of one run.
+// run is the state of one call to Run.
 type run struct {
 	o           Options
 	sources     []*source
@@ -79,13 +79,13 @@ type run struct {
 	topics      []*topic
 	// maxProducerID is the largest producer ID in Kafka's directories; -1 if there is none.
 	maxProducerID int64
-	// expected are topics that aren't adopted, although their groups' progress is.
+	// expected are the topics that aren't imported, although their committed offsets or share group state are.
 	expected map[string]metadata.ExpectedTopic
 	// notes are messages for the user.
 	notes []string
 	// image is kbroker's metadata before the run.
 	image *metadata.Image
-	// targetEmpty reports that image has no topics.
+	// targetEmpty is true if image has no topics.
 	targetEmpty bool
 	// logs is the number of partitions in each of DataDirs.
 	logs []int
@@ -100,8 +100,8 @@ func (r *run) note(format string, args ...any) {
 
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.o.Out, format, args...) }
 
-// Run adopts partitions. If it fails before the first change, the error contains all problems of the plan. After a
-// later error, or a crash, it can be run again and continues.
+// Run imports partitions. If the plan has problems, Run changes nothing and returns an error that lists all of them.
+// After a later error or a crash, it can be run again and resumes.
 func Run(ctx context.Context, o Options) (Summary, error) {
 	r := &run{o: o}
 	for i, dir := range r.o.DataDirs {
@@ -139,7 +139,7 @@ func (r *run) checkTargetDirs() error {
 		return fmt.Errorf("data-dir: %w", err)
 	}
 	for _, k := range kafkaDirs {
-		started, err := exists(r.o.FS, k.Dir+"/"+stagingDir) // if so, an earlier run may have moved its partitions there
+		started, err := exists(r.o.FS, k.Dir+"/"+stagingDir) // an earlier run may have moved partitions here
 		if err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}
@@ -170,7 +170,7 @@ func (r *run) checkTargetDirs() error {
 	return nil
 }
 
-// checkDirectoriesMatch rejects the directories that a start would reject, unless an earlier run was interrupted.
+// checkDirectoriesMatch rejects directories that broker startup would reject, unless an earlier run was interrupted.
 func (r *run) checkDirectoriesMatch() error {
 	for _, dir := range r.o.DataDirs {
 		if started, err := exists(r.o.FS, dir+"/"+stagingDir); err != nil || started {
@@ -302,8 +302,8 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 	return nil
 }
 
-// adoptClusterConfigs adopts the Kafka cluster's dynamic settings for all brokers and for groups. It is for new
-// clusters, which have no such settings yet.
+// adoptClusterConfigs imports Kafka's dynamic cluster-wide broker configs and group configs. It is only called for a
+// new cluster, which has no such configs yet.
 func (r *run) adoptClusterConfigs(ctx context.Context, node *cluster.Node) error {
 	if r.metadata == nil {
 		return nil

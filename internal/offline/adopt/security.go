@@ -13,13 +13,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// kafkaSecurity is what a Kafka cluster's metadata log holds about users: ACLs, quotas and credentials.
+// kafkaSecurity holds the ACLs, quotas and credentials from a Kafka cluster's metadata log.
 type kafkaSecurity struct {
-	acls map[storage.TopicID]metadata.ACL // by the ID that Kafka gave the entry
-	// quotas has the quotas of each entity by the entity's text.
+	acls map[storage.TopicID]metadata.ACL // by Kafka's ACL ID
+	// quotas has the quotas of each entity, keyed by the entity's string form.
 	quotas map[string]*metadata.QuotaAlteration
 	scrams map[scramUser]metadata.ScramCredential
-	tokens map[string]bool // the IDs of delegation tokens, which aren't adopted
+	tokens map[string]bool // the IDs of delegation tokens, which aren't imported
 }
 
 func newKafkaSecurity() kafkaSecurity {
@@ -90,7 +90,7 @@ func (d *decoder) quota() (q kafkaQuota) {
 	}
 	q.change.Key = d.string()
 	value := math.Float64frombits(uint64(d.Int64()))
-	if d.Int8() == 0 { // else the quota is removed
+	if d.Int8() == 0 { // otherwise the record removes the quota
 		q.change.Value = &value
 	}
 	return q
@@ -134,7 +134,8 @@ func (r *run) noteSecurity() {
 	}
 }
 
-// adoptSecurity adopts ACLs, quotas and SCRAM credentials. Like takeDefaults, it is for new clusters.
+// adoptSecurity imports ACLs, quotas and SCRAM credentials. Like adoptClusterConfigs, it is only called for a new
+// cluster.
 func (r *run) adoptSecurity(ctx context.Context, node *cluster.Node) error {
 	if r.metadata == nil {
 		return nil
@@ -161,8 +162,8 @@ func (r *run) adoptSecurity(ctx context.Context, node *cluster.Node) error {
 	return r.adoptScramCredentials(ctx, node)
 }
 
-// adoptScramCredentials adopts the SCRAM credentials, one mechanism at a time, since an operation may name a user only
-// once.
+// adoptScramCredentials imports the SCRAM credentials, one mechanism at a time, because an operation may contain each
+// user only once.
 func (r *run) adoptScramCredentials(ctx context.Context, node *cluster.Node) error {
 	users := slices.SortedFunc(maps.Keys(r.metadata.scrams), func(a, b scramUser) int {
 		return cmp.Or(cmp.Compare(a.mechanism, b.mechanism), cmp.Compare(a.name, b.name))
@@ -188,7 +189,7 @@ func (r *run) adoptScramCredentials(ctx context.Context, node *cluster.Node) err
 	return nil
 }
 
-// maxPerOperation is how many ACLs, quotas or credentials are adopted per operation.
+// maxPerOperation is the number of ACLs, quotas or credentials that are imported per operation.
 const maxPerOperation = 1000
 
 // applyEntries applies an operation that returns one error or nil per entry, and reports the rejected entries.

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// ErrRunning reports that a running broker uses a data directory.
+// ErrRunning means that a running broker is using a data directory.
 var ErrRunning = errors.New("the directory is in use by a running broker; stop the broker first")
 
 // source is one of Kafka's data directories.

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// stagingDir is the directory in which partitions are built. It is in the data directory where they will stay.
+	// stagingDir is the subdirectory of the target data directory in which partitions are built.
 	stagingDir = "adopting"
 	// sourceSuffix is the suffix of the file with the fingerprint of a partition's source.
 	sourceSuffix = ".source"
@@ -46,8 +46,9 @@ func (r *run) stagedFingerprint(dir string, tp storage.TopicPartition) string {
 	return string(b)
 }
 
-// assignDirs assigns each partition to one of kbroker's data directories: the one with the fewest partitions. A
-// partition whose Kafka files are kept in one of them, or that an earlier run has started there, stays there.
+// assignDirs assigns each partition to the target data directory with the fewest partitions. If a target directory
+// already contains the partition's source files, or an earlier run has started to build the partition there, that
+// directory is used instead.
 func (r *run) assignDirs() error {
 	need := make([]int64, len(r.o.DataDirs))
 	for _, p := range r.partitions() {
@@ -56,8 +57,7 @@ func (r *run) assignDirs() error {
 		}
 		if !p.inPlace {
 			p.dir = ""
-			// A directory that contains Kafka's files, or where an earlier run has started to build the partition,
-			// comes first.
+			// Prefer the directory that contains the source files or an earlier run's work.
 			for _, dir := range r.o.DataDirs {
 				if strings.HasPrefix(p.from.dir, dir+"/") || dir == plannedDir(p.from.dir) || r.stagedFingerprint(dir, p.tp) != "" {
 					p.dir = dir
@@ -110,7 +110,8 @@ func existingParent(fsys vfs.FS, dir string) string {
 	}
 }
 
-// copiedBytes returns how much of a file an interrupted run has copied. These bytes are used again, or removed first.
+// copiedBytes returns how much of a file an interrupted run has copied. These bytes need no additional space, because
+// they are either reused or removed first.
 func (r *run) copiedBytes(p *partition, f sourceFile) int64 {
 	for _, dir := range []string{p.staged(), p.staged() + partialSuffix} {
 		if info, err := r.o.FS.Stat(dir + "/" + f.targetName); err == nil {
@@ -128,8 +129,8 @@ func (r *run) isLinked(p *partition, f sourceFile) bool {
 	return p.sourceFiles.closedBelow(f.base, p.from.recoveryPoint(p.tp))
 }
 
-// adoptsFile reports whether a file is adopted at all. Indexes of segments that must be recovered aren't: they are
-// rebuilt, and after a crash Kafka's are 10 MB of zeros.
+// adoptsFile reports whether a file is imported. The indexes of segments that need recovery are skipped: they are
+// rebuilt anyway, and after a crash Kafka leaves them padded with zeros to 10 MB.
 func (p *partition) adoptsFile(f sourceFile) bool {
 	if p.from.Clean || !strings.HasSuffix(f.targetName, ".index") && !strings.HasSuffix(f.targetName, ".timeindex") {
 		return true
@@ -222,7 +223,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	fsys := r.o.FS
 	staged := r.stagedFingerprint(p.dir, p.tp) == p.sourceFiles.fingerprint
 	if p.inPlace && !staged {
-		// The source has changed since an earlier run moved the partition to its place.
+		// The source has changed since an earlier run moved the partition to its final location.
 		if err := r.manager.Delete(p.tp); err != nil {
 			return err
 		}

@@ -12,10 +12,10 @@ import (
 // remoteMetadataTopic exists in a Kafka cluster that has tiered storage enabled.
 const remoteMetadataTopic = "__remote_log_metadata"
 
-// errTiered reports that some records are only in Kafka's remote storage.
+// errTiered means that some records are only in Kafka's remote storage.
 var errTiered = errors.New("some records are only in tiered storage, which 'kbroker adopt' cannot read")
 
-// checkTiered rejects a plan that would leave records behind in tiered storage, unless the loss is accepted.
+// checkTiered rejects a plan that would omit records that are only in tiered storage, unless AcceptLoss is set.
 func (r *run) checkTiered() error {
 	var remote []string
 	for _, t := range r.topics {

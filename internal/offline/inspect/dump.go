@@ -23,17 +23,17 @@ type DumpOptions struct {
 	JSON bool
 	// Records also shows the records in each batch.
 	Records bool
-	// FromOffset and ToOffset are the first and the last offset to show. -1 for ToOffset means no end.
+	// FromOffset and ToOffset are the first and the last offset to show. A ToOffset of -1 means no limit.
 	FromOffset, ToOffset int64
-	// Limit is how many batches are shown in total, or how many records with Records. For each file without batches, it
-	// limits the number of entries. 0 means no limit.
+	// Limit is the maximum total number of batches to show, or of records if Records is set. For files that don't contain
+	// batches, it limits the entries per file. 0 means no limit.
 	Limit int64
-	// Key, if not nil, shows only the records with that key, without their batches. In internal topics, it shows the
-	// records with a group, topic or transactional ID that contains Key.
+	// Key, if not nil, shows only the records with that key, and no batch headers. In internal topics, it shows the
+	// records whose group, topic or transactional ID contains Key.
 	Key *string
 	// MaxValueBytes is how many bytes of keys, values and headers are shown.
 	MaxValueBytes int
-	// Indexes also shows the index files in a directory. An index file that is named directly is always shown.
+	// Indexes also shows the index files when dumping a directory. An index file that is passed directly is always shown.
 	Indexes bool
 }
 
@@ -43,9 +43,8 @@ const DefaultMaxValueBytes = 1024
 // errLimit ends a dump when Limit is reached.
 var errLimit = errors.New("limit reached")
 
-// Dump writes the contents of a file, a partition's directory or a data directory, whatever their state. It marks
-// corruption with the position and the reason. Corruption is not an error: an error means that something couldn't be
-// read or written.
+// Dump prints the contents of a file, a partition directory or a data directory, even if they are corrupt. It marks
+// corruption in the output with its position and the reason. It returns an error only if reading or writing fails.
 func Dump(ctx context.Context, fsys vfs.FS, name string, w io.Writer, o DumpOptions) error {
 	o.Limits = o.withDefaults()
 	if o.ToOffset < 0 {
@@ -134,7 +133,7 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 	return nil
 }
 
-// skips reports whether a file in a directory is omitted.
+// skips reports whether a file is omitted when its directory is dumped.
 func (d *dumper) skips(name storage.FileName, ends map[int64]int64) bool {
 	switch name.Kind {
 	case storage.FileLog:
@@ -164,8 +163,8 @@ func segmentEnds(entries []fs.DirEntry) map[int64]int64 {
 	return ends
 }
 
-// orderFiles sorts the files that belong to the whole directory before the segments. Each segment's .log comes before
-// its other files.
+// orderFiles sorts the files that don't belong to a segment first, and then the segments by offset. Each segment's .log
+// comes before its other files.
 func orderFiles(entries []fs.DirEntry) []fs.DirEntry {
 	entries = slices.Clone(entries)
 	rank := func(e fs.DirEntry) (int64, int) {
@@ -253,10 +252,10 @@ type fileDump struct {
 	path         string
 	topic        string
 	shownEntries int64
-	head         *item // the line to print before the file's first contents; nil once it is printed
+	head         *item // the file's header line; nil once it has been printed
 }
 
-// begin prints the line about the file itself, once.
+// begin prints the file's header line, unless it has already been printed.
 func (d *fileDump) begin() error {
 	head := d.head
 	d.head = nil

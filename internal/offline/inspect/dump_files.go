@@ -36,7 +36,7 @@ func (d *fileDump) inRange(offset int64) bool {
 	return offset >= d.o.FromOffset && offset <= d.o.ToOffset
 }
 
-// show prints an entry if it is in the range and within the limit, followed by what is wrong with it.
+// show prints an entry if it is in the range and within the limit. If problem isn't empty, it also prints that.
 func (d *fileDump) show(it *item, offset, pos int64, problem string) error {
 	if d.inRange(offset) {
 		if err := d.countEntry(); err != nil {

@@ -138,8 +138,8 @@ func (d *fileDump) batchItem(b *scanned) *item {
 	return it.add("crc", crc, 0)
 }
 
-// lastSequence returns the sequence number of a batch's last record. If the batch has values that no client sends, it
-// returns the base sequence.
+// lastSequence returns the sequence number of a batch's last record. If the base sequence or the last offset delta is
+// negative, it returns the base sequence.
 func lastSequence(h *batch.Header) int32 {
 	if h.BaseSequence < 0 || h.LastOffsetDelta < 0 {
 		return h.BaseSequence

@@ -11,14 +11,14 @@ type Severity string
 const (
 	// Corruption means that records are lost, unreadable or wrong, or would be after a restart.
 	Corruption Severity = "damage"
-	// Repairable means that a file without records, such as an index, is invalid. It is rebuilt at startup or by the next
-	// reader.
+	// Repairable means that a derived file, such as an index, is invalid. The broker rebuilds it at startup or when it
+	// next reads it.
 	Repairable Severity = "mend"
-	// Note means that the finding is worth knowing, but not a problem.
+	// Note is an informational finding that isn't a problem.
 	Note Severity = "note"
 )
 
-// Finding is something that Verify has found.
+// Finding is a problem or observation that Verify reports.
 type Finding struct {
 	Severity Severity
 	// Code identifies the kind of finding. Codes never change.
@@ -27,7 +27,8 @@ type Finding struct {
 	Partition string
 	// File is the path of the affected file or directory.
 	File string
-	// Position is the position in the file, and Offset the log's offset there. Each is -1 if there is none.
+	// Position is the byte position in the file, and Offset is the log offset at that position. Each is -1 if it doesn't
+	// apply.
 	Position, Offset int64
 	Message          string
 }
@@ -61,9 +62,9 @@ type Report struct {
 	Batches, Records          int64
 	Bytes                     int64
 	Running                   bool // a broker was using the directory
-	Clean                     bool // the last broker had closed the directory cleanly
-	// RemoteSegments were checked in tiered storage, and RemoteBytes are those of the intact ones. RemoteUnchecked
-	// counts the segments there that weren't checked.
+	Clean                     bool // the directory was shut down cleanly
+	// RemoteSegments is the number of segments that were checked in tiered storage, and RemoteBytes is the size of the
+	// intact ones. RemoteUnchecked is the number of remote segments that weren't checked.
 	RemoteSegments, RemoteBytes, RemoteUnchecked int64
 }
 
@@ -81,8 +82,8 @@ func (r *Report) Write(w io.Writer, json bool) error {
 	p := &printer{w: w, json: json}
 	it := newItem("checked").add("partitions", r.Partitions, 0).add("segments", r.Segments, 0).add("batches", r.Batches,
 		0).
-		add("records", r.Records, 0).add("bytes", r.Bytes, 0).add("damage", r.Corrupt, 0).add("mend", r.Repairable, 0).add("note",
-		r.Note, 0)
+		add("records", r.Records, 0).add("bytes", r.Bytes, 0).add("damage", r.Corrupt, 0).
+		add("mend", r.Repairable, 0).add("note", r.Note, 0)
 	if r.RemoteSegments > 0 {
 		it.add("remote_segments", r.RemoteSegments, 0).add("remote_bytes", r.RemoteBytes, 0)
 	}

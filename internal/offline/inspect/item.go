@@ -116,7 +116,7 @@ func (p *printer) marshal(v any) {
 	if err := e.Encode(v); err != nil {
 		fmt.Fprintf(&p.buf, "%q\n", "can't be shown: "+err.Error())
 	}
-	p.buf.Truncate(p.buf.Len() - 1) // removes the encoder's line end
+	p.buf.Truncate(p.buf.Len() - 1) // remove the encoder's trailing newline
 }
 
 // kindWidth is the width of the kind in text output.
@@ -193,8 +193,9 @@ func (m millis) String() string {
 	return time.UnixMilli(int64(m)).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// addBytes appends a record's bytes: as text if they are UTF-8, and otherwise in base64, with a suffix on the name. nil
-// is shown as null. If b exceeds the size limit, only its beginning and its length are shown.
+// addBytes appends a record's key, value or header value: as text if it is UTF-8, and otherwise in base64, with the
+// suffix _base64 on the name. nil is shown as null. If b is longer than limit, only its first bytes and its length are
+// shown.
 func (it *item) addBytes(name string, b []byte, limit int) *item {
 	if b == nil {
 		return it.add(name, nil, 0)

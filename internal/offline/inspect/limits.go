@@ -16,8 +16,8 @@ const (
 )
 
 const (
-	// maxTypedBytes is the largest key or value that is decoded as a record of an internal topic. Decoding may take
-	// several hundred times as much memory. Kafka's records are at most as large as max.message.bytes.
+	// maxTypedBytes is the largest key or value of an internal topic that is decoded. Decoding may need several hundred
+	// times that much memory. Kafka's own records don't exceed max.message.bytes.
 	maxTypedBytes = 1 << 20
 	// maxMetadataValue is the same limit for kbroker's metadata records. Decoding them takes memory linear in their
 	// size.
@@ -28,7 +28,8 @@ const (
 	maxSmallFile = 64 << 20
 	// maxResyncBytes limits how far past a corrupt batch the search for the next valid one goes.
 	maxResyncBytes = 1 << 30
-	// maxFindingsPerCode is how many findings of one kind are reported for each file. Further ones are only counted.
+	// maxFindingsPerCode is the number of findings with the same code that are reported for each file. Further ones are
+	// only counted.
 	maxFindingsPerCode = 20
 	// maxOpenTxns limits how many open transactions are tracked in a log.
 	maxOpenTxns = 1 << 20

@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// metadataRecord returns a record of the metadata log in the form that is shown.
+// metadataRecord converts a record of the metadata log for display.
 func metadataRecord(r metadata.Record) object {
 	id := func(id metadata.TopicID) string { return storage.FormatID(id) }
 	switch r := r.(type) {
@@ -137,9 +137,9 @@ func decodeMetadataCheckpoint(b []byte) (voters []uint64, img *metadata.Image, e
 	return voters, img, err
 }
 
-// readMetadata returns the image that results from the metadata log in a directory. If the log can't be read to its
-// end, it returns the image up to there, and the error. It has no access to the quorum, so it also applies entries that
-// were never committed.
+// readMetadata replays the metadata log in a directory and returns the resulting image. If the log can't be read to its
+// end, it returns the image so far together with the error. It has no access to the quorum, so it also applies entries
+// that were never committed.
 func readMetadata(fsys vfs.FS, dir string, limits Limits) (*metadata.Image, error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {

@@ -48,7 +48,7 @@ func (o object) and(name string, value any) object { return append(o, member{nam
 // decoded is the decoded form of a control record, or of a record in an internal topic.
 type decoded struct {
 	kind string
-	// names are the names that --key searches: group, topic and transactional id.
+	// names are the values that --key is matched against: group, topic and transactional ID.
 	names []string
 	key   object
 	value object // nil for a tombstone
@@ -155,8 +155,8 @@ func decodeControl(key, value []byte) *decoded {
 	return d
 }
 
-// groupKey returns the name and the fields of a kind of key in __consumer_offsets, for the kinds other than the classic
-// ones (Kafka's group-coordinator messages). All fields are strings.
+// groupKey returns the name and the key fields of a record type in __consumer_offsets, for the types that aren't part
+// of the classic protocol (see Kafka's group-coordinator message definitions). All key fields are strings.
 func groupKey(kind int16) (name string, fields []string) {
 	group, member := []string{"group"}, []string{"group", "member"}
 	switch kind {
@@ -292,7 +292,7 @@ func decodeClassicGroup(key, value []byte) *decoded {
 	return d
 }
 
-// consumerProtocol decodes what members of the "consumer" protocol send each other, as far as it can be read.
+// consumerProtocol decodes a member's subscription and assignment in the "consumer" protocol, as far as they are valid.
 func consumerProtocol(subscription, assignment []byte) object {
 	var o object
 	var s kmsg.ConsumerMemberMetadata
@@ -322,8 +322,8 @@ func consumerProtocol(subscription, assignment []byte) object {
 	return o.and("assignment_base64", assignment)
 }
 
-// decodeConsumerGroup decodes the values of groups with KIP-848's protocol (version 0, flexible). For other kinds, it
-// returns only the version and the length.
+// decodeConsumerGroup decodes the record values of KIP-848 consumer groups (version 0, flexible). For other record
+// types, it returns only the version and the length.
 func decodeConsumerGroup(kind int16, value []byte) (object, error) {
 	if len(value) < 2 {
 		return nil, fmt.Errorf("%w: the value has only %d bytes", schema.ErrMalformed, len(value))
@@ -357,7 +357,7 @@ func decodeConsumerGroup(kind int16, value []byte) (object, error) {
 	return o, err
 }
 
-// next returns the next field, which one of a schema.Codec's methods reads.
+// next reads one field with the given schema.Codec method and returns its value.
 func next[T any](read func(*T)) (v T) {
 	read(&v)
 	return v

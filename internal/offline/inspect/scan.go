@@ -18,10 +18,10 @@ type logScan struct {
 	// base is the segment's base offset; -1 if unknown. next is the smallest valid offset for the next batch.
 	base, next int64
 	size       int64
-	// searchBudget is the remaining byte budget for searches after corrupt batches. It keeps the work linear in the size of the
-	// file.
+	// searchBudget is the number of bytes that may still be searched after corrupt batches. It keeps the work linear in
+	// the size of the file.
 	searchBudget int64
-	// closed is set if the segment is known not to be the active one, which a broker may have preallocated with zeros.
+	// closed is set if the segment is known to be closed. Only the active segment may end with zero padding.
 	closed bool
 }
 
@@ -29,14 +29,14 @@ type logScan struct {
 type scanned struct {
 	pos    int64
 	header batch.Header
-	// hasHeader is set if the header and size are plausible, so that there is something to show. badCRC is set if the checksum
+	// hasHeader is set if the header and size are plausible, so that the batch can be shown. badCRC is set if the checksum
 	// is wrong.
 	hasHeader, badCRC bool
 	// bad is the reason why recovery would truncate the log here; nil for a good batch.
 	bad error
 	// resume is the position of the next batch after a bad one, or the end of the file if there is none.
 	resume int64
-	// foundBy describes how that position was found.
+	// foundBy describes how the resume position was found.
 	foundBy string
 }
 
@@ -128,8 +128,8 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 	return b.resume, fn(b)
 }
 
-// findNext sets b.resume to the next good batch after a bad one. It tries declared first, which is where the bad batch
-// claims to end; -1 if unknown.
+// findNext sets b.resume to the position of the next valid batch after an invalid one. It first tries declared, which
+// is the end of the invalid batch according to its length field, or -1 if unknown.
 func (s *logScan) findNext(ctx context.Context, b *scanned, declared int64) error {
 	if declared == s.size {
 		b.resume, b.foundBy = s.size, "the end of the file"
@@ -150,7 +150,7 @@ func (s *logScan) findNext(ctx context.Context, b *scanned, declared int64) erro
 	return err
 }
 
-// search finds the next position, from pos on, that has a good batch.
+// search finds the first valid batch at or after pos.
 func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, err error) {
 	const magicAt = 16
 	buf := make([]byte, min(resyncChunk, max(s.size-pos, 0))+batch.HeaderSize)

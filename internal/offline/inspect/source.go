@@ -48,7 +48,7 @@ func readSmall(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 // index.
 const entryBlock = 34 * 8 * 12 * 20
 
-// entryReader reads a file of entries with the same size, block by block.
+// entryReader reads a file of fixed-size entries, block by block.
 type entryReader struct {
 	file  vfs.File
 	entry int
@@ -90,12 +90,11 @@ func (r *entryReader) next() []byte {
 	return b
 }
 
-// directory describes a partition's directory or a data directory, from its name.
+// directory describes a partition directory or a data directory, based on its name.
 type directory struct {
 	path      string
 	partition storage.TopicPartition
-	// isPartition is true if the name is that of a partition directory. aside is the suffix of a directory that is stray
-	// or awaiting deletion.
+	// isPartition is true if the name is that of a partition directory. suffix is -delete, -stray, -future or empty.
 	isPartition bool
 	suffix      string
 }

@@ -34,7 +34,7 @@ func (p *partition) simulateStartup() error {
 		Logger:     slog.New(warnings), OnTruncation: func(c storage.Truncation) { truncations = append(truncations, c) },
 	}
 	if p.tp.Topic == quorum.MetadataTopic && !p.report.Running && p.fitsInMemory() {
-		// TryOpen reports all other errors too.
+		// Other errors are reported by TryOpen below.
 		if err := quorum.FindCorruption(overlay, p.dir, o.Logger); errors.Is(err, quorum.ErrMetadataCorrupt) {
 			return p.reportFile("", Corruption, "start-fails", -1, -1, "startup would fail: %v", err)
 		}
@@ -70,7 +70,8 @@ func (p *partition) simulateStartup() error {
 	return p.reportChanges(overlay, truncations)
 }
 
-// maxSearchedFile is the size of the largest metadata log file that is read into memory. Its segments are 8 MiB.
+// maxSearchedFile is the size of the largest metadata log file that is read into memory. Metadata log segments are 8
+// MiB.
 const maxSearchedFile = 16 << 20
 
 // fitsInMemory reports whether each of the directory's files is small enough to be read into memory.

@@ -33,9 +33,9 @@ type VerifyOptions struct {
 	Store tierobject.Store
 }
 
-// Verify checks a data directory, or the directory of one partition. It checks everything that recovery would check,
-// and more, and reports what a broker would do at startup. It changes nothing. An error means that the check couldn't
-// be made. Problems in the files are in the findings and the report.
+// Verify checks a data directory or a single partition directory. It performs all checks of log recovery and some more,
+// and reports what a broker would do at startup. It changes nothing. It returns an error only if the check itself
+// fails; problems in the files are reported as findings and counted in the report.
 func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Report, error) {
 	o.Limits = o.withDefaults()
 	if o.Found == nil {
@@ -131,7 +131,7 @@ func (v *verifier) onePartition(f directory) error {
 	parent := path.Dir(f.path)
 	entries, err := v.fs.ReadDir(parent)
 	if err != nil {
-		entries = nil // the directory may have been copied to another place
+		entries = nil // the partition directory may have been copied out of its data directory
 	}
 	if err := v.readDir(parent, entries, func(Finding) error { return nil }); err != nil {
 		return err
@@ -190,7 +190,7 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 	return v.checkMissingDirs(dir, seen)
 }
 
-// brokerFiles matches the files that layers above the storage keep in a data directory.
+// brokerFiles matches the files that other broker components keep in a data directory.
 var brokerFiles = regexp.MustCompile(`^((former-)?tls-[a-z-]+\.pem|kbroker-restored|quorum-format\.json)$`)
 
 // dirFile reports files that don't belong in a data directory.

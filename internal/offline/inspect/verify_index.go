@@ -55,7 +55,7 @@ type indexes struct {
 	p           *partition
 	base, size  int64
 	active      bool
-	stopped     bool // true after a bad batch: nothing is compared any more
+	stopped     bool // true after an invalid batch, which ends the comparison
 	files       []vfs.File
 	offsets     *entryReader
 	offset      *storage.OffsetIndexEntry // the next entry
@@ -125,7 +125,7 @@ func (x *indexes) report(kind storage.FileKind, s Severity, pos int64, format st
 	return x.p.reportFile(storage.SegmentFileName(x.base, kind), s, string(kind), pos, -1, format, args...)
 }
 
-// abandon stops comparing one index, because the entry that its reader returned last is wrong.
+// abandon reports the current entry of an index as invalid, and stops comparing that index.
 func (x *indexes) abandon(kind storage.FileKind, r **entryReader, format string, args ...any) error {
 	pos := (*r).pos - int64((*r).entry)
 	if x.p.report.Running && x.active {
@@ -174,7 +174,7 @@ func (x *indexes) nextAborted() {
 	}
 }
 
-// stop ends the comparison. After a bad batch, the entries may be right, but there is nothing to compare them with.
+// stop ends the comparison after an invalid batch. The remaining entries may be correct, but can't be verified.
 func (x *indexes) stop() {
 	x.stopped = true
 	x.offsets, x.times, x.aborted = nil, nil, nil
@@ -255,7 +255,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 	h := &b.header
 	ended := x.p.txns.ended
 	for e := x.abortedTxn; e != nil && e.LastOffset < h.BaseOffset; e = x.abortedTxn {
-		// Compaction removes markers that are no longer needed, so their entries are skipped.
+		// An entry without a marker is normal, because compaction removes markers that are no longer needed.
 		if e.LastOffset <= x.lastAborted || e.LastOffset < x.base || e.FirstOffset > e.LastOffset {
 			err := x.abandon(storage.FileTxnIndex, &x.aborted, "of producer %d with offsets %d to %d is invalid",
 				e.ProducerID, e.FirstOffset, e.LastOffset)

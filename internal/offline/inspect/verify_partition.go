@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// partition is the verification of one partition's directory.
+// partition is the verification state of one partition directory.
 type partition struct {
 	*verifier
 	dir  string
@@ -85,9 +85,9 @@ func (p *partition) reportFile(name string, s Severity, code string, pos, offset
 // crashed reports whether startup would recover the log from the recovery point.
 func (p *partition) crashed() bool { return !p.report.Clean || p.tp.Topic == quorum.MetadataTopic }
 
-// auxiliarySeverity returns the severity of a problem with an index or similar file at an offset. After the recovery
-// point it is only a note, because startup rebuilds that part anyway. The same applies to the active segment of a
-// running broker, which may still have the data in memory.
+// auxiliarySeverity returns the severity of a problem in an index or another derived file at the given offset. After
+// the recovery point the problem is only a note, because startup rebuilds that part anyway. The same applies to the
+// active segment of a running broker, which may not have written the data yet.
 func (p *partition) auxiliarySeverity(offset int64, active bool) Severity {
 	if p.report.Running && active || p.crashed() && offset >= p.recoveryPoint {
 		return Note
@@ -437,7 +437,7 @@ func (p *partition) records(f vfs.File, name string, b *scanned) (*marker, error
 	return m, nil
 }
 
-// checkEnds compares the log's end with the checkpoints of the data directory.
+// checkEnds compares the log end offset with the checkpoints of the data directory.
 func (p *partition) checkEnds() error {
 	if len(p.segments) == 0 || p.report.Running {
 		return nil

@@ -1,9 +1,9 @@
-// Package batchtest makes batches for tests.
+// Package batchtest creates batches for tests.
 package batchtest
 
 import "github.com/kbroker/kbroker/storage/batch"
 
-// Parse is batch.Parse for a batch that the test built itself.
+// Parse is like batch.Parse, but panics on an error.
 func Parse(b []byte) batch.Batch {
 	parsed, err := batch.Parse(b)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Command gen writes the guard's schema table. kmsg has no schema at run time, but its decoders are generated code of a
-// regular shape, so gen reads the schema from their source. It fails on anything that it doesn't recognise, so that no
-// change of kmsg goes unnoticed.
+// Command gen generates the schema table of package guard. kmsg has no schema at run time, but its decoders are
+// generated code with a regular structure, so gen derives the schema from their source. It fails on any construct that
+// it doesn't recognize, so that changes in kmsg can't go unnoticed.
 //
-//	go run ./gen -o schema_gen.go
+// \tgo run ./gen -o schema_gen.go
 package main
 
 import (
@@ -91,7 +91,7 @@ func run(out string) error {
 	if err != nil {
 		return fmt.Errorf("%w in\n%s", err, g.out.Bytes())
 	}
-	if src, err = format.Source(src); err != nil { // formatting once isn't enough for code that was on one line
+	if src, err = format.Source(src); err != nil { // code that was on a single line needs a second formatting pass
 		return err
 	}
 	return os.WriteFile(out, src, 0o644)
@@ -152,7 +152,8 @@ func (g *generator) request(name string, f *ast.FuncDecl) error {
 	return nil
 }
 
-// object writes the fields that these statements of a decoder read: plain ones in order, then tagged ones.
+// object writes the schema of the fields that a list of decoder statements reads: first the regular fields in order,
+// then the tagged fields.
 func (g *generator) object(list []ast.Stmt) error {
 	g.out.WriteString("fields: []field{")
 	var tagged *ast.SwitchStmt
@@ -263,7 +264,7 @@ var (
 		`^if version < (\d+) \{\s+v := new\(string\)\s+readString\([^}]+\} else \{\s+readNullableString\(`)
 )
 
-// scalar writes the field that a statement reads, if it is a number, a string or bytes.
+// scalar writes the schema of the field that a statement reads, if the field is a number, a string or bytes.
 func (g *generator) scalar(statement, versions string) bool {
 	if m := readsFixed.FindStringSubmatch(statement); m != nil && fixed[m[1]+m[2]] > 0 {
 		fmt.Fprintf(&g.out, "{kind: fixed, size: %d, %s},\n", fixed[m[1]+m[2]], versions)
@@ -286,7 +287,7 @@ func (g *generator) scalar(statement, versions string) bool {
 	return true
 }
 
-// field writes the one field that these statements read.
+// field writes the schema of the single field that a list of statements reads.
 func (g *generator) field(list []ast.Stmt, versions string) error {
 	first := g.text(list[0])
 	if len(list) == 1 && g.scalar(first, versions) {
@@ -323,7 +324,7 @@ func (g *generator) field(list []ast.Stmt, versions string) error {
 	return fmt.Errorf("field: %s", first)
 }
 
-// array writes a field of the form "v := s.X; a := v; var l int32; ...".
+// array writes the schema of an array field, whose decoder has the form "v := s.X; a := v; var l int32; ...".
 func (g *generator) array(list []ast.Stmt, versions string) error {
 	nullFrom, elem := "never", ""
 	var loop *ast.RangeStmt
