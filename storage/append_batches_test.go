@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// producing makes batches like clients that send several at once, and now and then one that is rejected or repeated.
+// producing generates batches like a client with several in flight, including occasional invalid and duplicate ones.
 type producing struct {
 	rng  *rand.Rand
 	next map[int64]int32
@@ -45,7 +45,8 @@ func (p *producing) batch(pid int64) []byte {
 	return b.batch()
 }
 
-// TestAppendBatches appends the same batches to two logs, one by one and together. Results and files are the same.
+// TestAppendBatches appends the same batches to two logs, individually and in groups. The results and files must be the
+// same.
 func TestAppendBatches(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -103,7 +104,7 @@ func sameFiles(t *testing.T, a, b string) {
 	}
 }
 
-// TestAppendBatches_fails sends batches again that the disk had no room for.
+// TestAppendBatches_fails retries batches that failed because the disk was full.
 func TestAppendBatches_fails(t *testing.T) {
 	fsys := testDirFS(t).(*vfs.Mem)
 	l := openTest(t, fsys, testConfig(), OpenOptions{})

@@ -176,8 +176,7 @@ func (b *busyLog) note(records []byte) error {
 	return err
 }
 
-// write appends batches of all kinds. Each has a producer of its own, because a truncation would take sequence
-// numbers back.
+// write appends batches of all kinds. Each has its own producer, because a truncation would rewind sequence numbers.
 func (b *busyLog) write(n int) error {
 	for range n {
 		i := b.count.Add(1)

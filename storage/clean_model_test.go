@@ -159,7 +159,7 @@ func (m *cleanModel) aborted() (aborted map[int64]bool, open int64) {
 	return aborted, open
 }
 
-// tinyMap returns a map with room for exactly the given number of keys.
+// tinyMap returns a map with capacity for exactly the given number of keys.
 func tinyMap(keys int) *OffsetMap {
 	return &OffsetMap{seedLow: maphash.MakeSeed(), seedHigh: maphash.MakeSeed(), minSlots: keys + 2, maxSlots: keys + 2,
 		loadFactor: 0.9, max: keys}
@@ -325,8 +325,8 @@ func (m *cleanModel) truncate(t *rapid.T) {
 	m.forgetAll()
 }
 
-// forgetAll clears the history if the log has begun anew: it has no batches left, and doesn't know transactions that
-// began below its start.
+// forgetAll clears the history if the log was reset: it has no batches left, and no state for transactions that began
+// below its log start offset.
 func (m *cleanModel) forgetAll() {
 	if segments, _ := m.raw(); len(flat(segments)) == 0 && len(m.l.Producers()) == 0 {
 		m.history = nil
@@ -354,7 +354,7 @@ func (m *cleanModel) restart(t *rapid.T) {
 		m.fs = m.fs.Crash(o)
 	}
 	m.open()
-	// The end may only be higher than before if the log began anew at its start.
+	// The end may only be higher than before if the log was reset to its log start offset.
 	if got := m.l.LogEndOffset(); got < durable || got > end && got > m.l.LogStartOffset() ||
 		m.l.LogStartOffset() < m.start {
 		t.Fatalf("[%d, %d) after [%d, %d), durable up to %d", m.l.LogStartOffset(), got, m.start, end, durable)
@@ -370,7 +370,7 @@ func (m *cleanModel) restart(t *rapid.T) {
 	m.start = m.l.LogStartOffset()
 	m.cutHistory()
 	if crash && len(a) == 0 && len(m.l.Producers()) == 0 {
-		m.history = nil // everything before the log start was lost, too, so the log began anew there
+		m.history = nil // everything before the log start was lost, too, so the log was reset
 	}
 }
 

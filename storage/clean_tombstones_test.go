@@ -29,7 +29,7 @@ func TestClean_COMPACT_04_tombstones_stay_until_their_horizon(t *testing.T) {
 	l.newSegment()
 	l.compact()
 	l.want("0-1 1:b=1", "2-3 horizon 1000 3:c=1", "5-5 5:x=2")
-	// A tombstone that is replaced by a later one is removed at once. The later one has its own delete horizon.
+	// A tombstone that is replaced by a later one is removed immediately. The later one has its own delete horizon.
 	l.put(kv{"b", ""})
 	l.newSegment()
 	l.put(kv{"b", ""})

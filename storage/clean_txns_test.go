@@ -146,7 +146,7 @@ func TestClean_COMPACT_08_the_last_batch_of_each_producer_stays(t *testing.T) {
 		}
 	}
 	check()
-	// A start without snapshots finds the producers in the batches alone, and so does a follower.
+	// Without snapshots, startup rebuilds the producer state from the batches, and so does a follower.
 	for _, name := range dirOf(t, l.fs, "/data/t-0") {
 		if strings.HasSuffix(name, suffixSnapshot) {
 			testkit.Check(t, l.fs.Remove("/data/t-0/"+name))

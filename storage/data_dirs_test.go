@@ -7,11 +7,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// What a log promises about crashes holds only together with its checkpoints, so many tests keep it in a real
-// dirs.Manager. That package imports this one: the tests here reach it through these declarations, which
-// real_data_dirs_test.go fills in.
+// A log's crash guarantees depend on its checkpoints, so many tests use a real dirs.Manager. Package dirs imports this
+// package, so the tests access it through these declarations, which real_data_dirs_test.go fills in.
 
-// DataDirs is what the tests use of a dirs.Manager.
+// DataDirs is the part of dirs.Manager that the tests use.
 type DataDirs interface {
 	Open(tp TopicPartition, id TopicID, cfg LogConfig) (*Log, error)
 	Delete(tp TopicPartition) error
@@ -22,7 +21,7 @@ type DataDirs interface {
 	CheckpointedHighWatermark(tp TopicPartition) (int64, bool)
 	CleanStart() bool
 	OnDirFailure(fn func(path string, cause error))
-	// Errors says for each directory why it is offline.
+	// Errors returns the error that took each directory offline.
 	Errors() []error
 	Close() error
 }

@@ -24,7 +24,7 @@ func TestFileCache_releases_descriptors_for_other_uses(t *testing.T) {
 		t.Fatalf("%d of %d files were closed", n, before)
 	}
 
-	// The process has more files and connections open than segments may fill up.
+	// The process has more files and connections open than the cache's hard limit.
 	s := cache.open[0]
 	for range 10 {
 		before = len(cache.open)

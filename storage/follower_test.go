@@ -135,7 +135,7 @@ func TestRemoveIdleEpochs_KIP_279(t *testing.T) {
 	if l.LatestEpoch() != 2 {
 		t.Fatal(l.LatestEpoch())
 	}
-	// Even if the idle epoch isn't forgotten, records of the previous epoch may follow.
+	// Even if the idle epoch isn't removed, records of the previous epoch may follow.
 	testkit.Check(t, l.AssignEpoch(3))
 	if _, err := l.AppendAsFollower(testNow, leaderBatch(10, 2, produce{n: 5})); err != nil {
 		t.Fatal(err)
@@ -175,8 +175,8 @@ type followed struct {
 }
 
 // followScript runs a follower's log in a data directory with checkpoints: it replicates, truncates, follows the
-// leader's log start, and begins anew both above its end and below its start. It doesn't compact. It returns the
-// first error.
+// leader's log start, and is reset both above its log end offset and below its log start offset. It doesn't compact. It
+// returns the first error.
 func followScript(fsys vfs.FS, h *followed) error {
 	m, err := openCrashManager(fsys)
 	if err != nil {
@@ -269,9 +269,9 @@ func followScript(fsys vfs.FS, h *followed) error {
 	return nil
 }
 
-// After a crash at any file system operation, a follower still has everything that it had synced, because it has told
-// its leader so. That holds wherever the log was truncated or begun anew before. Truncated records don't come back
-// after newer ones, and the high watermark isn't above the log's end.
+// After a crash at any file system operation, a follower still has everything that it had synced, because it has
+// reported those offsets to its leader. That holds regardless of earlier truncations and resets. Truncated records
+// don't come back after newer ones, and the high watermark isn't above the log's end.
 func TestCrash_REPL_01_03_of_a_follower_at_every_operation(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, followScript(fsys, &followed{}))

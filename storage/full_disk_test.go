@@ -15,8 +15,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// fullAt simulates a disk that is full from operation n on, until as many operations that need room have failed as
-// lasts says. part is how many bytes a failing write still writes.
+// fullAt simulates a disk that is full from operation n on, until the number of failed operations reaches lasts. part
+// is how many bytes a failing write still writes.
 func fullAt(n int64, lasts int64, part int, code error) vfs.Fault {
 	var failed atomic.Int64
 	return func(op vfs.Op) error {
@@ -42,8 +42,8 @@ func fullAt(n int64, lasts int64, part int, code error) vfs.Fault {
 	}
 }
 
-// untilSpace calls do until it doesn't fail for lack of room. It returns the last call's error, and the number of
-// calls that found no room.
+// untilSpace calls do until it doesn't fail for lack of space. It returns the last call's error, and the number of
+// calls that found no space.
 func untilSpace(do func() error) (err error, rejected int) {
 	for rejected = 0; ; rejected++ {
 		if err = do(); !errors.Is(err, ErrNoSpace) || rejected > 100 {
@@ -52,7 +52,7 @@ func untilSpace(do func() error) (err error, rejected int) {
 	}
 }
 
-// fullDiskScript runs every kind of operation on a log, and repeats those that fail for lack of room. It returns the
+// fullDiskScript runs every kind of operation on a log, and repeats those that fail for lack of space. It returns the
 // batches that must be in the log at the end, and the number of failures.
 func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, rejected int) {
 	t.Helper()
@@ -141,7 +141,7 @@ func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, 
 	return acked[10:], l, rejected
 }
 
-// If the disk or a quota is full at any point, operations fail and leave nothing behind. Once there is room they
+// If the disk or a quota is full at any point, operations fail and leave nothing behind. Once there is space they
 // succeed, without a restart, and after a crash the log has exactly what was acknowledged (PROD-34, LOG-02).
 func TestFullDisk_LOG_02_PROD_34_at_every_operation(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
@@ -203,8 +203,7 @@ func TestFullDisk_LOG_02_a_torn_write_is_truncated_before_the_next(t *testing.T)
 		fsys.SetFault(vfs.FailWhere(match, &vfs.PartialWrite{N: 100, Err: syscall.ENOSPC}))
 	}
 
-	// If cutting these bytes off fails, too, nothing is appended until it succeeds, even if there is room for the
-	// write.
+	// If truncating these bytes also fails, nothing is appended until it succeeds, even if there is space for the write.
 	fails(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite || op.Kind == vfs.OpTruncate })
 	refuse := func(want error) {
 		t.Helper()
@@ -234,7 +233,7 @@ func TestFullDisk_LOG_02_a_torn_write_is_truncated_before_the_next(t *testing.T)
 	}
 }
 
-// countless is a file system whose files, like an os.File, don't say how much a failed write has written.
+// countless is a file system whose files, like an os.File, don't report how much a failed write has written.
 type countless struct{ vfs.FS }
 
 type countlessFile struct{ vfs.File }
@@ -270,8 +269,8 @@ func TestFullDisk_a_torn_write_is_truncated_even_if_the_system_doesnt_report_its
 	}
 }
 
-// Shared directories may report a lack of room only at a sync. Then nothing is appended until the log's data has been
-// written again and synced, and the data directory doesn't count as failed.
+// Network file systems may report a lack of space only at a sync. Then nothing is appended until the log's data has
+// been written again and synced, and the data directory doesn't count as failed.
 func TestFullDisk_a_sync_that_finds_no_space(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -332,7 +331,7 @@ func TestFullDisk_a_sync_that_finds_no_space(t *testing.T) {
 	}
 }
 
-// A stop repeats a sync that found no room, so that a log is closed cleanly once there is some.
+// A shutdown retries a sync that ran out of space, so that the log is closed cleanly if space is available by then.
 func TestFullDisk_a_shutdown_retries_a_sync_that_found_no_space(t *testing.T) {
 	for _, file := range []string{suffixLog, leaderEpochFile} {
 		t.Run(file, func(t *testing.T) {
@@ -356,8 +355,8 @@ func TestFullDisk_a_shutdown_retries_a_sync_that_found_no_space(t *testing.T) {
 	}
 }
 
-// With flush.messages=1, a producer that repeats a batch whose sync found no room isn't told that it is stored before
-// it is durable.
+// With flush.messages=1, a producer that repeats a batch whose sync found no space gets no acknowledgement before the
+// batch is durable.
 func TestFullDisk_IDEM_03_a_repeated_batch_waits_for_its_sync(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	cfg := testConfig()
@@ -380,8 +379,8 @@ func TestFullDisk_IDEM_03_a_repeated_batch_waits_for_its_sync(t *testing.T) {
 	}
 }
 
-// What a failed append left isn't cut off beside a sync: if the system then reports a lack of room to the append, the
-// sync succeeds although records are lost.
+// The bytes of a failed append aren't truncated concurrently with a sync: if the system then reports a lack of space to
+// the append, the sync succeeds although records are lost.
 func TestFullDisk_nothing_is_truncated_during_a_sync(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
@@ -418,7 +417,7 @@ func TestFullDisk_DREC_04_05_records_are_deleted_without_space(t *testing.T) {
 	bases := segmentsOf(l)
 	testkit.Check(t, l.Sync())
 	removed := false
-	fsys.SetFault(func(op vfs.Op) error { // there is room again once the first file is removed
+	fsys.SetFault(func(op vfs.Op) error { // there is space again once the first file is removed
 		if op.Kind == vfs.OpRemove && strings.HasSuffix(op.Name, suffixLog+suffixDeleted) {
 			removed = true
 		}

@@ -16,7 +16,7 @@ import (
 
 // damage is one change to a file in a directory.
 type damage struct {
-	// how selects the kind of damage, which selects the file.
+	// how selects the kind of corruption, and which selects the file.
 	how, which byte
 	// at is a position or a size, depending on the kind.
 	at uint16
@@ -31,7 +31,7 @@ func parseCorruption(b []byte) []damage {
 	return list
 }
 
-// The ways to damage a directory.
+// The ways to corrupt a directory.
 const (
 	flipBit = iota
 	cutFile
@@ -137,7 +137,7 @@ func goodPrefix(t testing.TB, fsys vfs.FS, dir string) []batch.Header {
 	return kept
 }
 
-// checkCorruptDir damages a copy of a directory, opens the log, and compares its batches with goodPrefix. Then
+// checkCorruptDir corrupts a copy of a directory, opens the log, and compares its batches with goodPrefix. Then
 // appending to the log, closing it and opening it again must succeed.
 func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoint int64, clean bool) {
 	const dir = "/data/t-0"
@@ -152,11 +152,11 @@ func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoi
 		OnTruncation: func(Truncation) { cut = true }}
 	l, err := OpenLog(fsys, dir, testTP, TopicID{}, testConfig(), o)
 	if errors.Is(err, ErrCorruptMessage) && (clean || recoveryPoint > 0 || !plain) {
-		return // damage in data that should be intact is an error, and isn't cut off
+		return // corruption in data that should be intact is an error, and isn't truncated
 	}
 	testkit.Check(t, err)
 	if clean || recoveryPoint > 0 {
-		// Data that should be intact isn't read at the start. Reading it later must neither panic nor go on forever.
+		// Data that should be intact isn't read at startup. Reading it later must neither panic nor hang.
 		reads := 0
 		for at := l.LogStartOffset(); at < l.LogEndOffset(); {
 			if reads++; reads > 100_000 {
@@ -214,7 +214,7 @@ func builtDir(t testing.TB) (built *vfs.Mem, end int64) {
 	return built, end
 }
 
-// Whatever is damaged in a directory (.log files, indexes, file names, leftovers of a crash), recovery never panics,
+// Whatever is corrupt in a directory (.log files, indexes, file names, leftovers of a crash), recovery never panics,
 // and loses no good batch before the first bad one.
 func FuzzRecovery_LOG_03_LOG_18_corrupt_directory(f *testing.F) {
 	built, end := builtDir(f)
@@ -228,7 +228,7 @@ func FuzzRecovery_LOG_03_LOG_18_corrupt_directory(f *testing.F) {
 	})
 }
 
-// If a crash leaves any of the files huge and sparse, a start still needs little memory.
+// If a crash leaves any of the files huge and sparse, startup still needs little memory.
 func TestRecovery_LOG_03_huge_sparse_files(t *testing.T) {
 	built, _ := builtDir(t)
 	entries, err := built.ReadDir("/data/t-0")

@@ -9,8 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Recovery of damaged files never fails or panics. It leaves a valid log that accepts appends and can be opened
-// again.
+// Recovery of corrupt files never fails or panics. It leaves a valid log that accepts appends and can be opened again.
 func FuzzRecovery_LOG_03(f *testing.F) {
 	build := vfs.NewMem(vfs.MemOptions{})
 	testkit.Check(f, build.MkdirAll("/data"))
@@ -37,7 +36,7 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 		content := slurp(t, fsys, path)
 		pos := int(at) % (len(content) + 1)
 		if which >= 128 {
-			content = content[:pos] // cut the file off here and append b
+			content = content[:pos] // truncate the file here and append b
 		}
 		for i, c := range b {
 			if pos+i < len(content) {
@@ -50,10 +49,10 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 		o := OpenOptions{NowMillis: testNow, CleanShutdown: clean, RecoveryPoint: recoveryPoint}
 		l, err := OpenLog(fsys, "/data/t-0", testTP, TopicID{}, testConfig(), o)
 		if errors.Is(err, ErrCorruptMessage) && (clean || recoveryPoint > 0) {
-			return // damage in data that should be intact is an error, and isn't cut off
+			return // corruption in data that should be intact is an error, and isn't truncated
 		}
 		testkit.Check(t, err)
-		// Batches below the recovery point, or after a clean shutdown, aren't read at the start. Damage there is only found
+		// Batches below the recovery point, or after a clean shutdown, aren't read at startup. Corruption there is only found
 		// when they are read.
 		reads := 0
 		for at := l.LogStartOffset(); at < l.LogEndOffset(); {

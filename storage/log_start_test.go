@@ -115,7 +115,7 @@ func TestLogStart_LOG_10_reads_continue_while_segments_are_deleted(t *testing.T)
 	}
 }
 
-// During any sequence of appends, syncs, checkpoints, retention, deletions, rolls, clean stops and crashes, the log
+// During any sequence of appends, syncs, checkpoints, retention, deletions, rolls, clean shutdowns and crashes, the log
 // start only rises, all acknowledged records from there on can be read, and retention keeps what it has to.
 func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

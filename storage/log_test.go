@@ -45,7 +45,7 @@ func openTest(t testing.TB, fsys vfs.FS, cfg LogConfig, o OpenOptions) *Log {
 	return l
 }
 
-// dataDirWith returns a Home for logs in /data.
+// dataDirWith returns a DataDir for logs in /data.
 func dataDirWith(fsys vfs.FS, files *FileCache) *DataDir {
 	return NewDataDir(fsys, "/data", files, new(atomic.Int64), func(error) {})
 }

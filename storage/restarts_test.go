@@ -71,7 +71,7 @@ func (b *busyLog) step() {
 	op, err := b.during(first.do, second.do, func(string) bool {
 		if i++; i == crash {
 			end = &lifeEnd{how: "a crash", durable: b.l.DurableEndOffset(), start: b.l.LogStartOffset(), had: had}
-			// Copy the disk last: the other operation may be running, so the disk may have more than the fields above say,
+			// Copy the disk last: the other operation may be running, so the disk may have more than the fields above record,
 			// but not less.
 			end.disk = b.mem.Clone()
 			end.highWatermark = max(highWatermark, b.l.HighWatermark())

@@ -149,7 +149,7 @@ func TestRetain_LOG_08_LOG_09_LOG_10_LOG_11_LOG_14(t *testing.T) {
 					l = reopenClean(t, l)
 				}
 				c.change(&cfg)
-				l.SetConfig(cfg) // LOG-15: it applies at once
+				l.SetConfig(cfg) // LOG-15: it applies immediately
 				before := len(segmentsOf(l))
 				n, err := l.ApplyRetention(c.now, c.high)
 				testkit.Check(t, err)

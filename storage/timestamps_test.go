@@ -213,7 +213,7 @@ func TestEpochs_LOFF_13_14(t *testing.T) {
 	}
 }
 
-// If the leader epoch file is missing, the start warns only if the file had been durable: not after a crash before the
+// If the leader epoch file is missing, startup warns only if the file had been durable: not after a crash before the
 // first sync, and not if a follower's log was truncated to its beginning.
 func TestEpochs_a_missing_file_is_reported_where_there_should_be_one(t *testing.T) {
 	fsys := testDirFS(t)
@@ -244,7 +244,7 @@ func TestEpochs_a_missing_file_is_reported_where_there_should_be_one(t *testing.
 }
 
 // A leader has epochs without records between others, with syncs and crashes at any point. The epochs are the same as
-// if each had been written at once.
+// if each had been written immediately.
 func TestEpochs_LOFF_13_idle_epochs_and_crashes(t *testing.T) {
 	for crashes := range 1 << 5 {
 		for syncs := range 1 << 5 {

@@ -305,8 +305,8 @@ func TestIdempotence_IDEM_11_what_100000_producers_take(t *testing.T) {
 	}
 }
 
-// A producer's first batch is refused because its coordinator is still loading, but the second one on the same
-// connection is let through. The log must refuse the second one too: otherwise the first could never be written.
+// A producer's first batch is rejected because its coordinator is still loading, but the second one on the same
+// connection passes. The log must reject the second one too: otherwise the first could never be written.
 func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_rejected_is_not_overtaken(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	first, _ := l.TxnPoint(1, 0, 0) // the coordinator then rejects this batch
@@ -320,7 +320,7 @@ func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_rejected_is_not_over
 	if err := sendTxn(l, txn(1, 0, 1), nil); err != nil {
 		t.Fatalf("the second one again: %v", err)
 	}
-	// A producer whose state was forgotten may continue with any sequence.
+	// A producer whose state was evicted may continue with any sequence.
 	point, _ := l.TxnPoint(2, 5, 70)
 	if err := sendTxn(l, txn(2, 5, 70), &point); err != nil {
 		t.Fatalf("a producer that was forgotten: %v", err)
@@ -341,7 +341,7 @@ func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_rejected_is_not_over
 
 // A producer with a new epoch for each transaction begins each one at sequence 0. If the first sequence is another one,
 // records before it are lost, and committing the rest would leave a hole. Producers of transaction version 1 continue
-// their sequence, even if the log has forgotten them.
+// their sequence, even if the log has evicted them.
 func TestTransactions_IDEM_07_what_follows_lost_records_is_rejected(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	look := func(p produce, fromZero bool) *TxnPoint {
@@ -370,7 +370,7 @@ func TestTransactions_IDEM_07_what_follows_lost_records_is_rejected(t *testing.T
 	}
 }
 
-// The same without a transaction: the first batch is rejected because the disk is full, but there is room for the
+// The same without a transaction: the first batch is rejected because the disk is full, but there is space for the
 // second.
 func TestAppend_IDEM_07_a_first_batch_that_found_no_space_is_not_overtaken(t *testing.T) {
 	mem := vfs.NewMem(vfs.MemOptions{})

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// A crash while damaged transaction indexes are rebuilt loses none of their entries. Below the recovery point these
+// A crash while corrupt transaction indexes are rebuilt loses none of their entries. Below the recovery point these
 // entries are the only record of aborted transactions.
 func TestTxnIndex_TXN_22_rebuilding_survives_a_crash_at_every_step(t *testing.T) {
 	cfg := testConfig()

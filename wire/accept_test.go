@@ -70,7 +70,7 @@ func TestAccept_CFGB_18_listeners_have_their_own_limits(t *testing.T) {
 	now := time.Unix(1000, 0)
 	s.clock = func() time.Time { return now }
 	var a, b creationRate
-	// Ten windows' worth may come at once. A takes its own share out of that of all listeners.
+	// A burst of ten windows' quota is allowed. Listener A's connections also count towards the broker-wide quota.
 	for _, c := range []struct {
 		listener string
 		own      *creationRate
@@ -105,7 +105,7 @@ func TestAccept_CONN_18_connection_creation_is_rate_limited(t *testing.T) {
 	}
 }
 
-// An address that makes too many connections waits for the end of each one (Config.Admit).
+// Connections from an address that exceeds its rate are closed after a delay (Config.Admit).
 func TestAccept_QUOTA_01_connections_above_the_rate_are_closed_after_a_delay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		waits := []time.Duration{0, 800 * time.Millisecond, 0}

@@ -36,8 +36,8 @@ func produceResponse(r *Request) {
 	r.Reply(resp)
 }
 
-// floorServer does the least that any server has to, as kperf's floor does: it reads frames through a buffer, and
-// answers with ready bytes.
+// floorServer does the least that any server has to, as kperf's floor does: it reads frames through a buffer, and sends
+// a precomputed response.
 func floorServer(b *testing.B, responseBytes int) string {
 	l := testkit.Listen(b)
 	b.Cleanup(func() { _ = l.Close() })
@@ -76,7 +76,7 @@ func floorServer(b *testing.B, responseBytes int) string {
 	return l.Addr().String()
 }
 
-// load sends frame b.N times, and has at most inflight requests unanswered. The client costs the same for every server.
+// load sends frame b.N times, and has at most inflight requests in flight. The client costs the same for every server.
 func load(b *testing.B, addr string, frame []byte, inflight int) {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -158,7 +158,7 @@ func BenchmarkFetch1MBFromFile(b *testing.B) {
 	load(b, s.addr, (&client{id: new(string)}).frame(req), 1)
 }
 
-// BenchmarkIdleConnection measures what an idle connection takes that has asked for ApiVersions.
+// BenchmarkIdleConnection measures the memory of an idle connection that has sent an ApiVersions request.
 func BenchmarkIdleConnection(b *testing.B) {
 	s := start(b, DefaultLimits(), nil)
 	const conns = 2000

@@ -194,7 +194,7 @@ func TestBody_CONN_07_a_malformed_body_closes_the_connection(t *testing.T) {
 			c := s.dial()
 			c.send(2, apiVersions())
 			c.write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
-			c.want(c.next) // earlier requests are answered
+			c.want(c.next) // earlier requests get their responses
 			c.wantClosed()
 		})
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// FuzzFrame sends arbitrary bytes over a connection, in two pieces. The server must answer or close, and go on to serve
-// other connections.
+// FuzzFrame sends arbitrary bytes over a connection, in two chunks. The server must respond or close the connection,
+// and continue to serve other connections.
 func FuzzFrame(f *testing.F) {
 	c := &client{id: new(string)}
 	meta := metadata()

@@ -84,9 +84,9 @@ func TestHostile_CONN_22_stalled_frames_release_their_memory_to_waiters(t *testi
 	})
 }
 
-// The same with a fake clock. Many frames wait in line that will all stand still, more than the memory has room for at
-// a time. Whoever comes last must not wait stalledAfter for each group of them. How many groups there are depends on
-// the order in which they get memory, so the test asks that one ends after each minStallTime.
+// The same with a fake clock. Many frames that will all stall are waiting for memory, more than fit into the budget at
+// a time. The last waiter must not wait stalledAfter for each group of them. How many groups there are depends on the
+// order in which they get memory, so the test requires that one ends after each minStallTime.
 func TestHostile_CONN_22_waiters_progress_although_all_earlier_frames_stall(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -330,7 +330,7 @@ func TestQueue_parked_requests_of_a_connection_have_a_bound(t *testing.T) {
 	}
 }
 
-// The reader waits for room in the queue, and then for the peer, too. It must still hear that there is room.
+// The reader waits for space in the queue, and then also for the peer. It must still be notified when there is space.
 func TestQueue_requests_held_back_behind_a_slow_peer_continue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
@@ -348,7 +348,7 @@ func TestQueue_requests_held_back_behind_a_slow_peer_continue(t *testing.T) {
 			respondEmpty(park.next(t))
 			synctest.Wait()
 		}
-		answerNext() // this answer is being written until the peer reads it
+		answerNext() // this response is being written until the peer reads it
 		answerNext() // this one waits for the first
 		c.want(1)
 		c.want(2)

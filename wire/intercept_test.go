@@ -17,12 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// clusterOf reads the cluster ID of a Metadata answer, version 9.
+// clusterOf reads the cluster ID of a Metadata response, version 9.
 func clusterOf(t *testing.T, frame []byte) string {
 	t.Helper()
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.SetVersion(9)
-	if err := resp.ReadFrom(frame[1:]); err != nil { // behind the header's tags
+	if err := resp.ReadFrom(frame[1:]); err != nil { // after the header's tags
 		t.Fatal(err)
 	}
 	if resp.ClusterID == nil {
@@ -31,7 +31,7 @@ func clusterOf(t *testing.T, frame []byte) string {
 	return *resp.ClusterID
 }
 
-// respondTopics answers Metadata with the names of the topics that were asked for as the cluster's ID.
+// respondTopics responds to Metadata with the requested topic names as the cluster ID.
 func respondTopics(r *Request) {
 	resp := kmsg.NewPtrMetadataResponse()
 	var names []string
@@ -300,7 +300,8 @@ func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
 	}
 }
 
-// A response may wait for long behind another one. What an interceptor knows of it mustn't take memory meanwhile.
+// A response may be queued behind another one for a long time. The interceptor's state for it must not be retained
+// during that time.
 func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 	park, responded := newParking(3), make(chan *Request, 1)
 	s := start(t, Limits{}, func(r *Request) {
@@ -323,7 +324,7 @@ func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 	c.want(second)
 }
 
-// fetchBody encodes a Fetch answer as the handler does: the records are ranges of a file.
+// fetchBody encodes a Fetch response as the handler does: the records are ranges of a file.
 func fetchBody(t *testing.T, version int16, records ...[]byte) Body {
 	t.Helper()
 	resp := kmsg.NewPtrFetchResponse()

@@ -25,7 +25,7 @@ func TestListener_REPL_16_brokers_have_their_own_listener(t *testing.T) {
 		go func() {
 			done <- s.Serve(ctx, []Listener{{Name: "PLAINTEXT", Net: clients}, {Name: "BROKERS", Net: brokers, Internal: true}})
 		}()
-		for range 3 { // more at once than clients may have
+		for range 3 { // more concurrent connections than clients may have
 			c := newClient(t, brokers.Dial(t))
 			c.want(c.send(2, apiVersions()))
 		}

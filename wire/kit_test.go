@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// hung is the time after which a test is given up. Tests end much earlier; none may fail because a machine is slow.
+// hung is the timeout of a test. Tests end much earlier; none may fail because a machine is slow.
 const hung = time.Minute
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -43,7 +43,7 @@ type running struct {
 	stop context.CancelFunc
 }
 
-// start runs a server on a loopback port. If handle is nil, every request is answered at once with an empty response.
+// start runs a server on a loopback port. If handle is nil, every request immediately gets an empty response.
 func start(t testing.TB, limits Limits, handle func(*Request)) *running {
 	t.Helper()
 	if handle == nil {
@@ -57,7 +57,7 @@ func startConfig(t testing.TB, cfg Config) *running {
 	return startServer(t, New(cfg))
 }
 
-// startTimeless runs a server whose clock stands still, so that nothing times out.
+// startTimeless runs a server whose clock is frozen, so that nothing times out.
 func startTimeless(t testing.TB, limits Limits) *running {
 	t.Helper()
 	s := New(Config{APIs: table(), Handle: func(r *Request) { respondEmpty(r) }, Limits: limits})
@@ -176,7 +176,7 @@ func (c *client) read() (correlation int32, rest []byte, err error) {
 	return int32(binary.BigEndian.Uint32(b)), b[4:], nil
 }
 
-// want reads a response, and checks that it answers the request with this correlation ID.
+// want reads a response, and checks that it belongs to the request with this correlation ID.
 func (c *client) want(correlation int32) []byte {
 	c.t.Helper()
 	got, rest, err := c.read()
@@ -205,7 +205,7 @@ func apiVersions() kmsg.Request { return kmsg.NewPtrApiVersionsRequest() }
 
 func metadata() *kmsg.MetadataRequest { return kmsg.NewPtrMetadataRequest() }
 
-// parking is a handler that parks the requests of an API, and answers the others at once.
+// parking is a handler that parks the requests of an API, and responds to the others immediately.
 type parking struct {
 	key    int16
 	parked chan *Request

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Small requests behind one that waits take many times their size. Beyond queueMemory, connections go on with short
-// queues, and all of their requests are answered in the end.
+// Small requests behind one that waits take many times their size. Beyond queueMemory, connections continue with short
+// queues, and all of their requests eventually get a response.
 func TestQueue_CONN_22_long_queues_of_all_connections_have_a_bound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const conns, requests = 20, 600
@@ -81,7 +81,8 @@ func TestQueue_CONN_22_connections_that_have_ended_take_no_memory(t *testing.T) 
 	})
 }
 
-// One small request can have a large answer. Once that is known, connections don't make one each.
+// One small request can have a large response. Once the server has seen one, it doesn't let every connection queue such
+// a response.
 func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const conns, responseBytes = 100, 100 << 10

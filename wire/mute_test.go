@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// throttling is a server whose clients pause for d after each response.
+// throttling is a server that throttles its clients for d after each response.
 func throttling(d time.Duration) Config {
 	return charging(func(*Request, int64) time.Duration { return d }, respondEmpty)
 }
@@ -57,7 +57,7 @@ func TestMute_QUOTA_03_encoded_responses_and_requests_without_one(t *testing.T) 
 				r.NoReply()
 				return
 			}
-			r.Throttle(time.Second) // the longest pause counts
+			r.Throttle(time.Second) // the longest throttle time applies
 			if r.CorrelationID == 3 {
 				r.Throttle(5 * time.Second)
 			}
@@ -82,7 +82,7 @@ func TestMute_QUOTA_03_encoded_responses_and_requests_without_one(t *testing.T) 
 	})
 }
 
-// A client may keep to a pause that is longer than the idle timeout.
+// A client may honor a throttle time that is longer than the idle timeout.
 func TestMute_QUOTA_03_a_throttled_client_is_not_idle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pause = time.Hour
@@ -134,7 +134,7 @@ func TestMute_CONN_22_releases_memory_that_others_wait_for(t *testing.T) {
 			synctest.Wait()
 			go func() { _, _, _ = c.read() }()
 		}
-		slow := s.dial() // overdraws the budget, so that nobody else can
+		slow := s.dial() // overdraws the budget, so that no other connection can
 		slow.write(append(binary.BigEndian.AppendUint32(nil, 50<<20), make([]byte, 70<<10)...))
 		slow.trickle(make([]byte, 180<<10), 1000, 100*time.Millisecond)
 		if st := s.Stats(); st.FrameMemoryInUse < st.FrameMemory {

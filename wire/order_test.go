@@ -186,8 +186,7 @@ func TestClose_CONN_19_a_disconnect_cancels_parked_requests(t *testing.T) {
 	}
 }
 
-// The kernel may report bytes and the end of the connection behind them as one event. The end must be noticed all the
-// same.
+// The kernel may report bytes and the subsequent close as one event. The server must still notice the close.
 func TestClose_CONN_19_a_disconnect_right_after_the_request_is_noticed(t *testing.T) {
 	park := newParking(3)
 	s := start(t, Limits{}, park.handle)
@@ -333,8 +332,8 @@ func TestShutdown_returns_when_its_context_is_done(t *testing.T) {
 	eventually(t, "withdrawn", func() bool { return gone.count() == 1 })
 }
 
-// If a connection closes in an orderly way before its first response, clients take it for a refusal, and some fail
-// their records because of it.
+// If a connection closes in an orderly way before its first response, clients take it for an authentication failure,
+// and some fail their records because of it.
 func TestShutdown_resets_connections_without_a_response_yet(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestNextPipelined sends requests at once. A handler that takes those behind it answers them in any order.
+// TestNextPipelined sends several requests in one write. A handler that batches them may respond in any order.
 func TestNextPipelined(t *testing.T) {
 	var taken []int // by each call of the handler
 	handle := func(r *Request) {

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// byName lets everybody in who sends "more" and then a name. A name with a time behind a slash is a credential that
-// ends then. "nobody" is rejected.
+// byName authenticates any client that sends "more" and then a name. A time after a slash in the name is the
+// credential's expiry. "nobody" is rejected.
 type byName string
 
 func (m byName) Name() string { return string(m) }
@@ -40,7 +40,7 @@ func (byName) Next(token []byte, now time.Time) ([]byte, *sasl.Login, error) {
 
 const failureDelay = 100 * time.Millisecond
 
-// saslTest is a server whose clients have to log in, and one client.
+// saslTest is a server whose clients have to authenticate, and one client.
 type saslTest struct {
 	*client
 	logins *sasl.Server
@@ -49,7 +49,7 @@ type saslTest struct {
 	handled chan string
 }
 
-// withSASL runs a test with a server whose clients log in with the mechanisms NAME or OTHER.
+// withSASL runs a test with a server whose clients authenticate with the mechanisms NAME or OTHER.
 func withSASL(t *testing.T, name string, f func(t *testing.T, s *saslTest)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -124,8 +124,8 @@ func (s *saslTest) wantHandled(want string) {
 	}
 }
 
-// wantRefused checks that the connection ends after the delay of failed logins, and without a response.
-func (s *saslTest) wantRefused() {
+// wantRejected checks that the connection ends after the failed authentication delay, and without a response.
+func (s *saslTest) wantRejected() {
 	s.t.Helper()
 	began := time.Now()
 	s.wantClosed()
@@ -142,7 +142,7 @@ func TestSASL_before_authentication(t *testing.T) {
 		s.want(s.send(2, apiVersions()))
 		s.wantHandled("ApiVersions User:ANONYMOUS")
 		s.send(2, apiVersions())
-		s.wantRefused()
+		s.wantRejected()
 	})
 	withSASL(t, "SASL_01 and again where the version is unknown", func(t *testing.T, s *saslTest) {
 		req := apiVersions()
@@ -156,14 +156,14 @@ func TestSASL_before_authentication(t *testing.T) {
 	})
 	withSASL(t, "SASL_01 anything else ends the connection", func(t *testing.T, s *saslTest) {
 		s.send(1, metadata())
-		s.wantRefused()
+		s.wantRejected()
 		if len(s.handled) > 0 {
 			t.Error("the handler saw it")
 		}
 	})
 	withSASL(t, "SASL_01 a token without a handshake, too", func(t *testing.T, s *saslTest) {
 		s.send(2, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("alice")})
-		s.wantRefused()
+		s.wantRejected()
 	})
 	withSASL(t, "SASL_03 an unknown mechanism gets the names of the known ones", func(t *testing.T, s *saslTest) {
 		began := time.Now()
@@ -233,7 +233,7 @@ func TestSASL_SASL_02_tokens(t *testing.T) {
 	withSASL(t, "bare and wrong", func(t *testing.T, s *saslTest) {
 		s.handshake(0, "NAME")
 		bare(s, "nobody")
-		s.wantRefused()
+		s.wantRejected()
 	})
 	withSASL(t, "SASL_04 a failure is told late, then the connection ends", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
@@ -317,6 +317,6 @@ func TestSASL_reauthentication(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 		s.send(2, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("alice")})
-		s.wantRefused()
+		s.wantRejected()
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// trickle sends b with a pause after every each bytes. It starts at once, and ends when b is sent or the connection
+// trickle sends b with a pause after every each bytes. It starts immediately, and ends when b is sent or the connection
 // ends.
 func (c *client) trickle(b []byte, each int, pause time.Duration) {
 	done := make(chan struct{})

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// certified returns a key with a certificate for name that is its own authority.
+// certified returns a key with a certificate for name that is self-signed.
 func certified(name string) (tls.Certificate, *x509.CertPool) {
 	c := testkit.Certify(nil, name, x509.Certificate{DNSNames: []string{name}})
 	pool := x509.NewCertPool()
@@ -50,7 +50,7 @@ func startTLS(t testing.TB, handle func(*Request), change func(*tls.Config, *TLS
 func (s *encrypted) dialTLS(certificates ...tls.Certificate) *client {
 	s.t.Helper()
 	cfg := &tls.Config{RootCAs: s.trusted, ServerName: "broker"}
-	if len(certificates) > 0 { // sent even if the server names other authorities
+	if len(certificates) > 0 { // sent even if the server names other CAs
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &certificates[0], nil
 		}

@@ -70,7 +70,7 @@ func TestWork_CONN_22_a_request_that_needs_too_much_memory_is_rejected(t *testin
 	c.wantClosed()
 }
 
-// Unread answers hold memory. If others wait for it, their connections are closed.
+// Unread responses hold memory. If others wait for it, their connections are closed.
 func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
@@ -109,7 +109,7 @@ func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testin
 			go c.send(7, produceOf(900<<10))
 			c.want(1)
 		}
-		s.dial().send(1, metadata()) // one more answer that nobody reads
+		s.dial().send(1, metadata()) // one more response that the client doesn't read
 		began := time.Now()
 		for s.Stats().FrameMemoryInUse > 0 && time.Since(began) < time.Hour {
 			time.Sleep(time.Second)

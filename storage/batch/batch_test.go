@@ -224,7 +224,7 @@ func TestEachRecord_rejects_malformed_records(t *testing.T) {
 		return finish(append(h.AppendTo(nil), records...))
 	}
 	testkit.Check(t, EachRecord(wrap(good, 1), 1<<20, func(int, Record) error { return nil }))
-	for n := range len(good) { // cut off, with the original length and with a matching one
+	for n := range len(good) { // truncated, with the original length and with a matching one
 		for _, b := range [][]byte{good[:n], append(appendVarint32(nil, int32(n)-1), good[1:max(n, 1)]...)} {
 			if n == 0 && len(b) > 0 {
 				continue

@@ -157,7 +157,7 @@ func TestCodecs_zstd_large_windows(t *testing.T) {
 		var out bytes.Buffer
 		w, err := zstd.NewWriter(&out, zstd.WithWindowSize(window))
 		testkit.Check(t, err)
-		for range 4 { // in pieces, so that the frame doesn't declare its content size
+		for range 4 { // in chunks, so that the frame doesn't declare its content size
 			_, err = w.Write(src)
 			testkit.Check(t, err)
 			testkit.Check(t, w.Flush())

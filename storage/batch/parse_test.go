@@ -24,7 +24,7 @@ func TestParse_PROD_03_one_batch_of_magic_2(t *testing.T) {
 		name string
 		b    []byte
 		want error
-		// first means that a good batch comes first; told, that Kafka tells the client what is wrong.
+		// first means that a good batch comes first; told means that Kafka sends the error message to the client.
 		first, told bool
 	}{
 		{"one", good, nil, true, false},

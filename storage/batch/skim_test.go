@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// checkSkim verifies that skim never contradicts each: if skim accepts records, each accepts them too, with the same
-// max timestamp.
+// checkSkim verifies that skim never contradicts checkEach: if skim accepts records, checkEach accepts them too, with
+// the same max timestamp.
 func checkSkim(t testing.TB, h Header, records []byte, r Rules) (skimmed bool) {
 	t.Helper()
 	c := checker{rules: r, h: h, maxTimestamp: NoTimestamp}

@@ -33,7 +33,7 @@ func timed() []Record {
 	}
 }
 
-// validate is what becomes of a produced batch.
+// validate parses and validates a produced batch.
 func validate(b []byte, r Rules) (Validated, error) {
 	sent, err := Parse(b)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// files makes files in this order, each a second after the one before. A name may be followed by = and the contents.
+// files creates files in this order, each a second after the one before. A name may be followed by = and the contents.
 func files(t *testing.T, names string) vfs.FS {
 	now := time.Unix(1, 0)
 	fsys := vfs.NewMem(vfs.MemOptions{Now: func() time.Time { return now }})

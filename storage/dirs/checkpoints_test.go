@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// The high watermark that a start finds in the checkpoint is never above what was committed, even after truncations,
+// The high watermark that startup finds in the checkpoint is never above what was committed, even after truncations,
 // crashes and moves.
 func TestManager_REPL_01_the_checkpointed_high_watermark_follows_the_log(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})

@@ -61,7 +61,7 @@ func TestDirectories_are_renamed_while_they_are_read(t *testing.T) {
 	}
 }
 
-// If there is no room for another folder, the files are removed at once.
+// If there is no space for another directory, the files are removed immediately.
 func TestDirectories_are_deleted_on_a_full_disk_while_they_are_read(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m, l := openCrashLog(t, fsys, testConfig())
@@ -124,7 +124,7 @@ func TestDirectories_a_crash_while_one_is_renamed_leaves_the_beginning_of_the_lo
 	}
 }
 
-// If a file system can't sync directories, the start succeeds and logs a warning that says what that means.
+// If a file system can't sync directories, startup succeeds and logs a warning that explains the consequences.
 func TestManager_a_file_system_that_cannot_sync_directories(t *testing.T) {
 	for _, code := range []error{syscall.EINVAL, syscall.ENOTSUP} {
 		fsys := vfs.NewMem(vfs.MemOptions{Fault: vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSyncDir },

@@ -47,7 +47,7 @@ func openTwoDirs(t testing.TB, fsys vfs.FS) *Manager {
 	return openTestManager(t, managerConfig(fsys, "/a", "/b"))
 }
 
-// openCrashManager opens one directory, as a node that is alone does.
+// openCrashManager opens one directory, as a standalone broker does.
 func openCrashManager(fsys vfs.FS) (*Manager, error) {
 	cfg := managerConfig(fsys)
 	cfg.LazyDirs = true
@@ -155,7 +155,7 @@ func readAll(t testing.TB, l *storage.Log) (headers []batch.Header) {
 	return headers
 }
 
-// state returns what clients can learn of a log, as text to compare.
+// state returns the state of a log that clients can observe, as text to compare.
 func state(t testing.TB, l *storage.Log) string {
 	t.Helper()
 	aborted, err := l.AbortedTxns(l.LogStartOffset(), l.LogEndOffset())

@@ -122,8 +122,8 @@ func TestManager_LOG_04_DREC_05_restart_after_clean_stop_and_crash(t *testing.T)
 	}
 }
 
-// A topic is deleted while its broker is down, and created again later. The old log is set aside, and its offsets don't
-// apply to the new one.
+// A topic is deleted while its broker is down, and created again later. The old log is renamed to -stray, and its
+// offsets don't apply to the new one.
 func TestManager_a_partition_recreated_after_a_stray_rename_starts_empty(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	for life, id := range []storage.TopicID{{1}, {2}, {2}} {
@@ -343,8 +343,8 @@ func TestManager_fresh_directory_costs_few_operations(t *testing.T) {
 	}
 }
 
-// Partitions that nobody wrote to cause no disk operations after a clean shutdown, and few after a crash, although each
-// start begins a new leader epoch.
+// Partitions without writes cause no disk operations after a clean shutdown, and few after a crash, although each
+// startup begins a new leader epoch.
 func TestManager_idle_partitions_cost_little(t *testing.T) {
 	const partitions, written = 50, 10
 	fsys := vfs.NewMem(vfs.MemOptions{})
@@ -366,7 +366,7 @@ func TestManager_idle_partitions_cost_little(t *testing.T) {
 		crashed := round == 1
 		epoch := int32(0)
 		if crashed {
-			epoch = 1 // after an unclean stop a new epoch begins
+			epoch = 1 // after an unclean shutdown a new epoch begins
 		}
 		m = openTestManager(t, managerConfig(fsys))
 		before := fsys.Ops()
@@ -459,7 +459,7 @@ func BenchmarkManager(b *testing.B) {
 	}
 }
 
-// Opening a log may be given up at any moment of its recovery. The next attempt finds the same log.
+// Opening a log may be canceled at any moment of its recovery. The next attempt finds the same log.
 func TestManager_canceled_open(t *testing.T) {
 	fsys, cfg, tp := vfs.NewMem(vfs.MemOptions{TrackSync: true}), testConfig(), storage.TopicPartition{Topic: "a"}
 	cfg.SegmentBytes = 500

@@ -149,7 +149,7 @@ func TestMove_two_directories_of_a_partition(t *testing.T) {
 		a, b             int
 		markedA, markedB bool
 		want             string
-		aside            string // suffix of the other folder's new name
+		aside            string // suffix of the other directory's new name
 	}{
 		{"a move's end, new folder first", 5, 5, true, false, "/a", deleteSuffix},
 		{"a move's end, new folder last", 5, 5, false, true, "/b", deleteSuffix},
@@ -173,7 +173,7 @@ func TestMove_two_directories_of_a_partition(t *testing.T) {
 			if _, err := fsys.Stat(l.Dir() + "/" + string(storage.FileMoveMark)); err == nil {
 				t.Fatal("the mark is still there")
 			}
-			// The other folder must not come back and be used because it is longer.
+			// The other directory must not come back and be used because it is longer.
 			testkit.Check(t, l.TruncateTo(2))
 			m = openTwoDirs(t, fsys.Crash(vfs.CrashOptions{}))
 			if l, err := m.Open(testTP, testID, testConfig()); err != nil || path.Dir(l.Dir()) != c.want ||
@@ -218,7 +218,7 @@ func TestMove_LOG_16_of_two_directories_only_the_one_on_a_failed_disk_takes_its_
 	}
 }
 
-// A start finds an unfinished copy that belongs to another topic of the same name. The move begins anew.
+// Startup finds an unfinished copy that belongs to another topic of the same name. The move restarts.
 func TestMove_a_copy_that_cant_be_resumed(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	open := func() (*Manager, *storage.Log) {

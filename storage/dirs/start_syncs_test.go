@@ -15,8 +15,8 @@ type disk struct{ *vfs.Mem }
 
 func (disk) OnDisk() bool { return true }
 
-// On a disk, opening a Manager waits for no sync, but opening a log does: after a power loss, the mark of the clean
-// shutdown before must not come back to a log that was written to since.
+// On a disk, opening a Manager waits for no sync, but opening a log does: after a power loss, the previous clean
+// shutdown marker must not reappear once a log has been written to.
 func TestManager_a_log_is_opened_once_the_directory_is_durable(t *testing.T) {
 	for _, failure := range []error{nil, syscall.EIO} {
 		synctest.Test(t, func(t *testing.T) {

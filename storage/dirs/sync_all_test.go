@@ -67,7 +67,7 @@ func TestManager_Close_syncs_many_logs_with_one_call(t *testing.T) {
 	}
 }
 
-// The mark of a clean shutdown is never on a disk that lacks records.
+// The clean shutdown marker is never durable before all records are.
 func TestManager_Close_of_many_logs_is_interrupted_by_a_power_loss(t *testing.T) {
 	clean := 0
 	for moment := int64(1); ; moment += 41 {
@@ -92,7 +92,7 @@ func TestManager_Close_of_many_logs_is_interrupted_by_a_power_loss(t *testing.T)
 	}
 }
 
-// On a disk, the system call does it, or, where the file system can't be trusted to, one sync after the other.
+// On a disk, Close uses syncfs, or syncs each log if the file system doesn't support that reliably.
 func TestManager_Close_of_many_logs_on_a_disk(t *testing.T) {
 	cfg := managerConfig(vfs.OS(), t.TempDir())
 	testkit.Check(t, manyWritten(t, cfg).Close())

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// systems runs test with each implementation that has to behave like the others. dir is an empty folder.
+// systems runs test with each implementation that has to behave like the others. dir is an empty directory.
 func systems(t *testing.T, test func(t *testing.T, fsys FS, dir string)) {
 	t.Run("os", func(t *testing.T) { test(t, OS(), filepath.ToSlash(t.TempDir())) })
 	t.Run("mem", func(t *testing.T) {
@@ -259,7 +259,8 @@ func TestFS_open_modes(t *testing.T) {
 	})
 }
 
-// Open files can be renamed, replaced and removed on all systems. Only their folder may not be renamed: see errInUse.
+// Open files can be renamed, replaced and removed on all systems. Only their directory may not be renamed: see
+// errInUse.
 func TestFS_open_files_are_renamed_replaced_and_removed(t *testing.T) {
 	systems(t, func(t *testing.T, fsys FS, dir string) {
 		testkit.Check(t, fsys.MkdirAll(dir+"/con.orders-0")) // con is a device on Windows

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// Bytes that are written again as they are may be read meanwhile. The race detector says whether they may.
+// Bytes that are written again as they are may be read meanwhile. The race detector verifies this.
 func TestMem_the_same_bytes_may_be_written_while_they_are_read(t *testing.T) {
 	f, err := NewMem(MemOptions{}).Open("/f", os.O_RDWR|os.O_CREATE)
 	testkit.Check(t, err)

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// usual makes the directory of a stopped Kafka with two topics and three partitions of __consumer_offsets.
+// usual creates the directory of a stopped Kafka with two topics and three partitions of __consumer_offsets.
 func usual(t *testing.T, fsys vfs.FS, clean bool) {
 	t.Helper()
 	k := newKafkaDir(t, fsys, "/kafka", 1)
@@ -330,8 +330,8 @@ func wantAdopted(t *testing.T, fsys vfs.FS, source map[string]string) {
 	}
 }
 
-// TestRun_offsets_of_topics_that_come_later_are_kept checks that such offsets are kept until their topic comes, and not
-// longer.
+// TestRun_offsets_of_topics_that_come_later_are_kept checks that such offsets are kept until their topic is imported,
+// and no longer.
 func TestRun_offsets_of_topics_that_come_later_are_kept(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	k := newKafkaDir(t, fsys, "/kafka", 1)
@@ -386,7 +386,7 @@ func TestRun_offsets_of_topics_that_come_later_are_kept(t *testing.T) {
 	}
 }
 
-// recordsOf returns the values of all records with a key in a partition's folder, in order.
+// recordsOf returns the values of all records with a key in a partition's directory, in order.
 func recordsOf(t *testing.T, fsys vfs.FS, dir, key string) (values []string) {
 	t.Helper()
 	eachRecordIn(t, fsys, dir, func(_ int64, r batch.Record) {

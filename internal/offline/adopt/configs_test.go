@@ -16,8 +16,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Without Kafka's metadata, a topic may have been compacted, or kept forever. Only settings that were given or
-// described are known.
+// Without Kafka's metadata, a topic may have been compacted, or kept forever. Only the configs that the user provided
+// are known.
 func TestRun_without_Kafkas_metadata_nothing_is_deleted(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{Now: func() time.Time { return time.UnixMilli(testNow) }})
 	usual(t, fsys, true)
@@ -64,7 +64,8 @@ func TestRun_a_partition_in_a_directory_that_was_omitted(t *testing.T) {
 	}
 }
 
-// TestTopicSettings_reads_what_Kafkas_tools_print uses the output of Kafka 4, and of older tools that asked ZooKeeper.
+// TestTopicSettings_reads_what_Kafkas_tools_print uses the output of Kafka 4, and of older tools that queried
+// ZooKeeper.
 func TestTopicSettings_reads_what_Kafkas_tools_print(t *testing.T) {
 	for _, c := range []struct{ name, text string }{
 		{"kafka-configs", "Dynamic configs for topic orders are:\n" +

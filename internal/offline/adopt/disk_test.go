@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// disk is a file system in which one directory has a disk of its own with little room. All others have plenty.
+// disk is a file system in which one directory is on a separate disk with little free space. All others have plenty.
 type disk struct {
 	*vfs.Mem
 	dir  string
@@ -27,7 +27,7 @@ func (d disk) Usage(name string) (total, free int64) {
 	return 1 << 40, 1 << 39
 }
 
-// sizeOf returns the size of a topic's partitions in a directory of Kafka's.
+// sizeOf returns the size of a topic's partitions in a Kafka log directory.
 func sizeOf(t *testing.T, fsys vfs.FS, dir, topic string, partitions int) (bytes int64) {
 	t.Helper()
 	for n := range partitions {
@@ -72,7 +72,7 @@ func TestRun_files_copied_by_an_interrupted_run_need_no_extra_space(t *testing.T
 }
 
 // TestRun_after_a_full_disk_anywhere_a_second_run_completes_it fills the disk at every operation that changes
-// something. The topics must be there after a power cut, although the second run may find them in metadata that were
+// something. The topics must be there after a power failure, although the second run may find them in metadata that was
 // never synced.
 func TestRun_after_a_full_disk_anywhere_a_second_run_completes_it(t *testing.T) {
 	base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
@@ -84,7 +84,7 @@ func TestRun_after_a_full_disk_anywhere_a_second_run_completes_it(t *testing.T) 
 	source := tree(t, base, "/kafka")
 	for at, done := base.Ops()+1, false; !done; at++ {
 		fsys := base.Clone()
-		ctx, cancel := context.WithCancel(t.Context()) // the controller would wait for room
+		ctx, cancel := context.WithCancel(t.Context()) // the controller would wait for free space
 		fsys.SetFault(func(op vfs.Op) error {
 			if op.N < at {
 				return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// twoDisks makes a stopped Kafka with two data directories.
+// twoDisks creates the files of a stopped Kafka broker with two data directories.
 func twoDisks(t *testing.T, fsys vfs.FS) {
 	t.Helper()
 	a, b := newKafkaDir(t, fsys, "/a", 1), newKafkaDir(t, fsys, "/b", 1)
@@ -109,7 +109,7 @@ func TestInPlace_fails_before_anything_is_changed(t *testing.T) {
 	}
 }
 
-// Each partition stays on its disk, so the others' room is no help.
+// Each partition stays on its disk, so free space on the other disks doesn't help.
 func TestInPlace_a_full_disk_is_found_before_anything_is_changed(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	a, b := newKafkaDir(t, fsys, "/a", 1), newKafkaDir(t, fsys, "/b", 1)

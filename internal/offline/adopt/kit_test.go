@@ -37,7 +37,7 @@ func put(t *testing.T, fsys vfs.FS, name string, b []byte) {
 	testkit.Check(t, errors.Join(f.Sync(), f.Close()))
 }
 
-// theirs builds a data directory of Kafka's.
+// theirs builds a Kafka log directory.
 type theirs struct {
 	t        *testing.T
 	fs       vfs.FS
@@ -69,7 +69,7 @@ func smallSegments() storage.LogConfig {
 	return cfg
 }
 
-// partition makes a partition with n batches of one record each, from the idempotent producer 5. The values are the
+// partition creates a partition with n batches of one record each, from the idempotent producer 5. The values are the
 // partition's name and the offset.
 func (k *theirs) partition(topic string, number int32, n int, more ...[]byte) {
 	k.t.Helper()
@@ -185,7 +185,7 @@ func adoptAll(t testing.TB, fsys vfs.FS, change func(*Options)) (Summary, string
 	return s, out.String(), err
 }
 
-// valuesOf returns the values of the records in a partition of kbroker's, by offset.
+// valuesOf returns the values of the records in a kbroker partition, by offset.
 func valuesOf(t *testing.T, fsys vfs.FS, dir string, tp storage.TopicPartition) map[int64]string {
 	t.Helper()
 	values := map[int64]string{}
@@ -193,7 +193,7 @@ func valuesOf(t *testing.T, fsys vfs.FS, dir string, tp storage.TopicPartition) 
 	return values
 }
 
-// eachRecordIn calls fn with the records in a partition's folder, in order.
+// eachRecordIn calls fn with the records in a partition's directory, in order.
 func eachRecordIn(t *testing.T, fsys vfs.FS, dir string, fn func(offset int64, r batch.Record)) {
 	t.Helper()
 	testkit.Check(t, eachBatchIn(fsys, dir, func(h batch.Header, b []byte) error {
@@ -204,7 +204,7 @@ func eachRecordIn(t *testing.T, fsys vfs.FS, dir string, fn func(offset int64, r
 	}))
 }
 
-// wantPartition checks a partition in kbroker's directory that theirs.partition has made.
+// wantPartition checks a partition in kbroker's directory that theirs.partition has created.
 func wantPartition(t *testing.T, fsys vfs.FS, dir, topic string, number int32, n int) {
 	t.Helper()
 	tp := storage.TopicPartition{Topic: topic, Partition: number}

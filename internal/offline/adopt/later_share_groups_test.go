@@ -28,7 +28,7 @@ func groupKeyOf(kind int16, group string) []byte {
 	return schema.Key(kind, &k)
 }
 
-// readBy is the record that says of which topics a share group has state.
+// readBy is the record that lists the topics for which a share group has state.
 func readBy(group string, topics ...string) []byte {
 	var v sharedTopicsValue
 	for _, t := range topics {
@@ -37,8 +37,8 @@ func readBy(group string, topics ...string) []byte {
 	return recordBatch(groupKeyOf(sharedTopics, group), string(schema.Value(&v)))
 }
 
-// TestRun_share_groups_continue_with_topics_that_come_later takes over two topics in two runs, while share groups go on
-// reading the second one in Kafka.
+// TestRun_share_groups_continue_with_topics_that_come_later imports two topics in two runs, while share groups continue
+// to read the second one in Kafka.
 func TestRun_share_groups_continue_with_topics_that_come_later(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	k := newKafkaDir(t, fsys, "/kafka", 1)
@@ -59,7 +59,7 @@ func TestRun_share_groups_continue_with_topics_that_come_later(t *testing.T) {
 		t.Errorf("payments isn't expected, so its state would be deleted: %+v, %t", e, ok)
 	}
 
-	// In Kafka the group goes on, and another one begins.
+	// In Kafka the group continues, and another one starts.
 	k.partition("__consumer_offsets", 0, 0, recordBatch(groupKeyOf(shareGroup, "new"), "group"), readBy("new", "payments"),
 		recordBatch(groupKeyOf(classicGroup, "classic"), "group"))
 	k.partition("__share_group_state", 0, 0, recordBatch(stateKey(shareSnapshot, "old", "orders"), "orders 2"),

@@ -12,7 +12,7 @@ import (
 )
 
 // realMetadata copies a metadata log of Kafka 4.4.0 into a data directory. It has the topics orders (3 partitions),
-// gone (deleted) and later, settings that were set and removed, a quota, and snapshots. keep selects the files.
+// gone (deleted) and later, configs that were set and removed, a quota, and snapshots. keep selects the files.
 func realMetadata(t *testing.T, fsys vfs.FS, dir string, keep func(name string) bool) {
 	t.Helper()
 	files, err := os.ReadDir("testdata/metadata")

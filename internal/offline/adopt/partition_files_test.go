@@ -90,7 +90,7 @@ func TestRun_segments_after_the_recovery_point_may_have_gaps(t *testing.T) {
 	}
 }
 
-// TestRun_a_torn_end_is_truncated_only_in_the_copy also checks that only data after the recovery point are cut off.
+// TestRun_a_torn_end_is_truncated_only_in_the_copy also checks that only data after the recovery point is truncated.
 func TestRun_a_torn_end_is_truncated_only_in_the_copy(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	k := newKafkaDir(t, fsys, "/kafka", 1)
@@ -119,7 +119,7 @@ func TestRun_a_torn_end_is_truncated_only_in_the_copy(t *testing.T) {
 		t.Error("the source was changed")
 	}
 
-	// Damage below the recovery point isn't cut off, but reported.
+	// Corruption below the recovery point is reported, not truncated.
 	b, err = vfs.ReadFile(fsys, logs[0], 1<<20)
 	testkit.Check(t, err)
 	k.recovery[tp] = 2
@@ -183,7 +183,7 @@ func TestRun_linked_source_segments_are_never_modified(t *testing.T) {
 		}
 	}
 
-	// Truncate the log in the middle of a linked segment, as recovery does after damage. Kafka's segment must keep its
+	// Truncate the log in the middle of a linked segment, as recovery does after corruption. Kafka's segment must keep its
 	// records.
 	tp := storage.TopicPartition{Topic: "orders"}
 	l, err := storage.OpenLog(fsys, ours+"/orders-0", tp, topicID("orders"), smallSegments(),

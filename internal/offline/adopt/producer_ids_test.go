@@ -11,8 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// A producer may continue with its id after the takeover, even if it has written nothing to the topics that are taken
-// over.
+// A producer may continue with its ID after the import, even if it has written nothing to the imported topics.
 func TestRun_producer_ids_continue_above_Kafkas(t *testing.T) {
 	key, value := kmsg.NewTxnMetadataKey(), kmsg.NewTxnMetadataValue()
 	key.TransactionalID, value.ProducerID = "bill-1", 4000

@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// TestRun_imports_ACLs_users_and_quotas takes over the directory of a Kafka 4.4.0 in which some of each were made, and
-// others made and removed again.
+// TestRun_imports_ACLs_users_and_quotas imports the directory of a Kafka 4.4.0 broker in which some of each were
+// created, and others created and deleted.
 func TestRun_imports_ACLs_users_and_quotas(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	source := os.DirFS("testdata/secured")

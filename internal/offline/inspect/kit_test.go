@@ -33,8 +33,8 @@ func smallConfig() storage.LogConfig {
 	return cfg
 }
 
-// dataDir builds /data as a broker leaves it after a clean stop. orders-0 has three segments, all codecs, an idempotent
-// producer, an aborted and a committed transaction, and two leader epochs.
+// dataDir builds /data as a broker leaves it after a clean shutdown. orders-0 has three segments, all codecs, an
+// idempotent producer, an aborted and a committed transaction, and two leader epochs.
 func dataDir(t testing.TB) *vfs.Mem {
 	t.Helper()
 	fsys := vfs.NewMem(vfs.MemOptions{})

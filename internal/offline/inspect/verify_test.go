@@ -195,7 +195,7 @@ func TestVerify_reports_each_kind_of_corruption_with_its_severity(t *testing.T) 
 	}
 }
 
-// opened opens orders-0 as a start would. lost says that records were lost: the log was refused, or it ends earlier.
+// opened opens orders-0 as startup would. lost is true if records were lost: the log failed to open, or is shorter.
 func opened(t testing.TB, fsys vfs.FS, recoveryPoint int64, clean bool) (lost bool, end int64) {
 	t.Helper()
 	o := storage.OpenOptions{NowMillis: now, CleanShutdown: clean, RecoveryPoint: recoveryPoint,
@@ -300,7 +300,7 @@ func TestVerify_accepts_zero_padding(t *testing.T) {
 	name := files[len(files)-1]
 	b := slurp(t, fsys, name)
 	spit(t, fsys, name, append(b, make([]byte, 64<<10-len(b))...))
-	if err := fsys.Remove("/data/.kafka_cleanshutdown"); err != nil { // a clean stop cuts them off
+	if err := fsys.Remove("/data/.kafka_cleanshutdown"); err != nil { // a clean shutdown truncates them
 		t.Fatal(err)
 	}
 	if r, found := verify(t, fsys, "/data"); r.Wrong() {
