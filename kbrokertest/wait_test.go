@@ -212,7 +212,8 @@ func TestWait_reports_unmet_conditions(t *testing.T) {
 		{[]kbrokertest.Condition{kbrokertest.Records("orders", 2), kbrokertest.Group("billing").CaughtUp().Members(1)},
 			"after 1ms: topic orders has 1 of 2 records; group billing has 0 members, not 1; group billing has a lag of 1, not 0"},
 		{[]kbrokertest.Condition{kbrokertest.Records("none", 1)}, "after 1ms: topic none doesn't exist"},
-		{[]kbrokertest.Condition{kbrokertest.Group("none").CaughtUp()}, "after 1ms: group none reads nothing yet"},
+		{[]kbrokertest.Condition{kbrokertest.Group("none").CaughtUp()},
+			"after 1ms: group none has no assignment or offsets yet"},
 		{[]kbrokertest.Condition{kbrokertest.Group("billing")},
 			"no condition for group billing; specify state, members, assigned, lag or committed"},
 		{[]kbrokertest.Condition{kbrokertest.Group("billing").State("Stabel")}, "unknown group state Stabel (valid " +

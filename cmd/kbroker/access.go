@@ -260,7 +260,7 @@ func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
 			if r.ErrorMessage != nil {
 				reason = *r.ErrorMessage
 			}
-			return permanentError{fmt.Errorf("%s rejected the user %s: %s", conn.RemoteAddr(), p.User, reason)}
+			return permanentError{fmt.Errorf("%s rejected the credentials of user %s: %s", conn.RemoteAddr(), p.User, reason)}
 		}
 		challenge = r.SASLAuthBytes
 	}

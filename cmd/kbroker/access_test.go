@@ -36,11 +36,11 @@ func TestClusterSpread_authenticates(t *testing.T) {
 	}{
 		{"as the first user", good, 0, []string{"--user=admin:xyzzy", "--user=nobody:x"}},
 		{"as nobody", "every listener of the cluster requires authentication. Pass --user or --command-config", 1, nil},
-		{"with a wrong password", "rejected the user admin", 1, []string{"--user=admin:xyzzy2"}},
+		{"with a wrong password", "rejected the credentials of user admin", 1, []string{"--user=admin:xyzzy2"}},
 		{"by SCRAM, with the settings of Kafka's tools", good, 0, []string{settings(scram+`password="xyzzy";`, trust,
 			"sasl.mechanism=SCRAM-SHA-512")}},
 		{"by PLAIN, with the settings of Kafka's tools", good, 0, []string{settings(plain+`password="xyzzy";`, trust)}},
-		{"with a wrong password in these", "rejected the user admin", 1,
+		{"with a wrong password in these", "rejected the credentials of user admin", 1,
 			[]string{settings(plain+`password="xyzzy2";`, trust)}},
 		{"to a stranger", "SSL_CERT_FILE", 1, []string{settings(plain + `password="xyzzy";`)}},
 		{"without a password", "password is missing", 2, []string{settings(scram+";", trust)}},

@@ -75,7 +75,7 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 	}
 	switch {
 	case cfg.InMemory():
-		return usageError{errors.New("data-dir: records cannot be adopted into memory. Pass a directory")}
+		return usageError{errors.New("data-dir: cannot import into an in-memory broker. Pass a directory")}
 	case f.link && f.copy:
 		return usageError{errors.New("--link and --copy are mutually exclusive")}
 	case len(f.from) == 0:
@@ -141,7 +141,7 @@ func topicSettings(given []string) (adopt.TopicSettings, error) {
 		}
 		info, err := os.Stat(file)
 		if err == nil && info.Size() > maxTopicConfigFile {
-			err = fmt.Errorf("it is larger than %d bytes", maxTopicConfigFile)
+			err = fmt.Errorf("the file is larger than %d bytes", maxTopicConfigFile)
 		}
 		var b []byte
 		if err == nil {

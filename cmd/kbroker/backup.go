@@ -104,7 +104,7 @@ func openStore(ctx context.Context, location string, s3 objectstore.S3Options) (
 		return nil, usageError{err}
 	}
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
-		return nil, usageError{fmt.Errorf("%s is not a directory. For an archive, use - with a redirection", dir)}
+		return nil, usageError{fmt.Errorf("%s is not a directory. For an archive, pass - as the location and use shell redirection", dir)}
 	}
 	return objectstore.Directory(dir), nil
 }
@@ -113,7 +113,7 @@ func openStore(ctx context.Context, location string, s3 objectstore.S3Options) (
 // encrypted.
 func rejectS3Flags(s3 objectstore.S3Options) error {
 	if s3 != (objectstore.S3Options{}) {
-		return errors.New("the --s3 flags apply only to a location s3://BUCKET/PATH")
+		return errors.New("the --s3 flags apply only if the location is s3://BUCKET/PATH")
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func (p program) reportBackup(out io.Writer, taken backup.Taken, err error) erro
 		fmt.Fprintf(out, "Older backups removed: %d.\n", len(taken.Pruned))
 	}
 	if m != nil && slices.Contains(taken.Pruned, m.Name) {
-		fmt.Fprintln(out, "This backup is among them, because another command made a later one in the meantime.")
+		fmt.Fprintln(out, "This backup was also removed, because a concurrent command created a newer one.")
 	}
 	for _, warning := range taken.Warnings {
 		fmt.Fprintln(p.errOut, "warning:", text.Printable(warning))
@@ -190,7 +190,7 @@ func (p program) reportBackup(out io.Writer, taken backup.Taken, err error) erro
 	case err == nil:
 		return nil
 	case m == nil:
-		return fmt.Errorf("no backup was made: %w", err)
+		return fmt.Errorf("no backup was created: %w", err)
 	}
 	return fmt.Errorf("the backup was stored, but deleting older ones failed: %w", err)
 }

@@ -48,7 +48,8 @@ func (p program) reportVerified(results []backup.Verified) error {
 		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of %s failed the check. A new backup repairs the files whose records the brokers still have",
+		return fmt.Errorf("%d of %s failed the check. A new backup repairs the corrupt files if the brokers still have "+
+			"their records",
 			failed, text.Counted(len(results), "backup"))
 	}
 	return nil

@@ -94,7 +94,7 @@ func fetchClusterStatus(ctx context.Context, cfg *config.Config, broker string) 
 		return status, nil, fmt.Errorf("%s responded with %d: %.200s", url, code, strings.TrimSpace(string(raw)))
 	}
 	if err := json.Unmarshal(raw, &status); err != nil {
-		return status, nil, fmt.Errorf("%s is not a kbroker endpoint: %w", url, err)
+		return status, nil, fmt.Errorf("%s is not a kbroker HTTP listener: %w", url, err)
 	}
 	return status, raw, nil
 }

@@ -37,7 +37,7 @@ func (p program) followCommand() *cobra.Command {
 		p.linkCommand("pause", "Pause mirroring; mirror topics remain readable", http.MethodPost, "/pause", nil),
 		p.linkCommand("resume", "Resume a paused link, and retry topics whose mirroring failed", http.MethodPost, "/resume",
 			nil),
-		p.linkCommand("recover", "Append records that the source received after the promotion", http.MethodPost, "/recover",
+		p.linkCommand("recover", "Copy records produced to the source after the promotion to the promoted topics", http.MethodPost, "/recover",
 			nil),
 		p.followStopCommand())
 	return cmd
@@ -206,7 +206,7 @@ func (p program) followStatusCommand() *cobra.Command {
 			}
 			var out bytes.Buffer
 			if len(all) == 0 {
-				out.WriteString("There is no link. Create one with 'kbroker follow start'.\n")
+				out.WriteString("There are no cluster links. Create one with 'kbroker follow start'.\n")
 			}
 			for i, s := range all {
 				if i > 0 {
@@ -306,7 +306,7 @@ func printLink(out io.Writer, s clusterlink.Status) error {
 	line("link", strings.Join(link, ", "))
 	for _, part := range []string{"topics", "settings", "groups", "acls", "quotas", "users", "schemas"} {
 		if part == "users" && s.UsersWithoutPassword != "" {
-			line(part, "need a password here: "+s.UsersWithoutPassword)
+			line(part, "need a password on this cluster: "+s.UsersWithoutPassword)
 		} else if result, ok := s.Parts[part]; ok {
 			line(part, result)
 		}

@@ -125,7 +125,8 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 func (r *report) ofBroker(s httpapi.BrokerStatus, name string) {
 	warnings := ""
 	if s.Warnings > 0 {
-		warnings = fmt.Sprintf("; kbroker config --running shows %s about its settings", text.Counted(s.Warnings, "warning"))
+		warnings = fmt.Sprintf("; kbroker config --running shows %s about the configuration",
+			text.Counted(s.Warnings, "warning"))
 	}
 	r.fact("process", "%s, up %s, version %s, profile %s%s", name, roughly(s.Now.Sub(s.Started)), s.Version,
 		s.Profile, warnings)
@@ -144,7 +145,7 @@ var clusterAdvice = []struct{ words, advice string }{
 	{"unresponsive", "start it, or check the network"},
 	{"disk of", "producers are rejected; free disk space, delete topics or lower their retention.ms"},
 	{"memory budget", "producers are rejected; delete topics, or restart with a larger --memory-budget"},
-	{"offline", "they cannot be read or written; bring back a broker or disk that kbroker cluster status lists for them"},
+	{"offline", "they cannot be read or written; restore one of their brokers or disks, which kbroker cluster status lists"},
 	{"min.insync", "producers with acks=all are rejected until a missing broker is back"},
 	{"under-replicated", "this resolves when all brokers are running and have caught up"},
 }
@@ -232,10 +233,10 @@ func (r *report) ofTier(s *httpapi.TierStatus) {
 		text.Counted(s.Partitions, "partition"), inUnits(lag))
 	if len(unreadable) > 0 {
 		r.problem("objects of "+text.Some(unreadable, 3)+" are missing or corrupt", "their records cannot be read; "+r.log+
-			" names them. Restore the objects, or delete those records")
+			" lists the objects. Restore the objects, or delete those records")
 	}
 	if s.Error != "" {
-		r.problem("tiered storage fails ("+s.Error+")", "records stay on disk until they are copied; see "+r.log)
+		r.problem("tiered storage is failing ("+s.Error+")", "records stay on disk until they are copied; see "+r.log)
 	} else if len(failing) > 0 {
 		r.problem("copying to tiered storage fails for "+text.Some(failing, 1), "see "+r.log)
 	}
@@ -247,9 +248,9 @@ func (r *report) ofCertificates(s httpapi.BrokerStatus) {
 	}
 	for _, c := range s.Certificates {
 		if left := c.Ends.Sub(s.Now); left <= 0 {
-			r.problem("the certificate of "+c.Listener+" has expired", "replace its file; no restart is needed")
+			r.problem("the certificate of listener "+c.Listener+" has expired", "replace its file; no restart is needed")
 		} else if left < expiryWarning {
-			r.problem("the certificate of "+c.Listener+" expires in "+roughly(left),
+			r.problem("the certificate of listener "+c.Listener+" expires in "+roughly(left),
 				"replace its file; no restart is needed")
 		}
 	}

@@ -28,10 +28,10 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 		"partitions   ":                         func(b *broker, _ *cluster) { *b = broker{} }, // an older version
 		"! /data is 95% full: add capacity":     func(b *broker, _ *cluster) { b.Rooms[0].FreeBytes = 200 << 20 },
 		"! the data directory /data has failed": func(b *broker, _ *cluster) { b.Rooms[0].Failed = true },
-		"! the certificate of SSL expires in 3 days: replace": func(b *broker, _ *cluster) {
+		"! the certificate of listener SSL expires in 3 days: replace": func(b *broker, _ *cluster) {
 			b.Certificates[0].Ends = now.AddDate(0, 0, 3)
 		},
-		"! the certificate of SSL has expired": func(b *broker, _ *cluster) { b.Certificates[0].Ends = now },
+		"! the certificate of listener SSL has expired": func(b *broker, _ *cluster) { b.Certificates[0].Ends = now },
 		"! the broker is not ready, there is no controller: start": func(b *broker, _ *cluster) {
 			b.Ready, b.Waiting = false, "there is no controller"
 		},

@@ -104,7 +104,7 @@ func TestSecuredCluster(t *testing.T) {
 	testkit.Check(t, odd.Begin())
 	proc.StartTogether(t, again.Nodes[1:]...)
 	testkit.Await(t, patience, "the rejection", func() bool { return !odd.Running() })
-	if !strings.Contains(odd.Output(), "this broker has backup "+first) {
+	if !strings.Contains(odd.Output(), "this broker was restored from backup "+first) {
 		t.Fatalf("the rejected broker printed: %s", odd.Output())
 	}
 	odd.Dir = t.TempDir()

@@ -8,16 +8,16 @@ export async function aMoveByALink(open) {
   await post(`${source}/v1/topics/parcels/records`, { value: "before the link" });
   const page = await open(`${here}/#/brokers`);
   await follow(page, "New cluster link");
-  await sees(page, "There is no link");
-  await press(page, "Follow a Kafka");
+  await sees(page, "There are no cluster links");
+  await press(page, "New cluster link");
   await page.getByLabel("Name").fill("a move");
   await page.getByLabel("Source", { exact: true }).fill(env("SOURCE_ADDRESS"));
   await page.getByLabel("Forward writes").check();
-  await press(page, "Follow");
+  await press(page, "Create link");
   await sees(page, "is not a valid link name", "dialog");
   await inspect(page, "new-link");
   await page.getByLabel("Name").fill("move");
-  await confirm(page, "Follow");
+  await confirm(page, "Create link");
   await sees(page, "Following", "tbody");
 
   await press(page, "Edit");
@@ -51,7 +51,7 @@ export async function aMoveByALink(open) {
   await sees(page, "Promoted", "tbody");
   await press(page, "Stop");
   await confirm(page, "Stop");
-  await sees(page, "There is no link");
+  await sees(page, "There are no cluster links");
   await page.goto(`${here}/#/topics/parcels`);
   await sees(page, "while it was paused");
   await page.locator("#views").getByText("Links").waitFor({ state: "detached" });

@@ -110,7 +110,7 @@ func producersMove(t *testing.T, s source) {
 		}
 	}
 	b.follow("stop", "prod")
-	if out := b.follow("status"); !strings.Contains(out, "There is no link") {
+	if out := b.follow("status"); !strings.Contains(out, "There are no cluster links") {
 		t.Error(out)
 	}
 }
@@ -363,7 +363,7 @@ func rightsAreTaken(t *testing.T, s source) {
 	os.WriteFile(file, fmt.Appendf(nil, login, "secret"), 0o600)
 	b.follow(start...)
 	awaitSame(from, here, "guarded")
-	b.awaitStatus("prod", "settings ok", "groups ok", "acls ok", "quotas ok", "need a password here: alice")
+	b.awaitStatus("prod", "settings ok", "groups ok", "acls ok", "quotas ok", "need a password on this cluster: alice")
 	if out := b.follow("status", "--json"); strings.Contains(out, "secret") {
 		t.Errorf("the status shows the password: %s", out)
 	}

@@ -31,7 +31,7 @@ func TestNode(t *testing.T) {
 	for script, summary := range map[string]string{"test:package": "# pass 4\n# fail 1\n",
 		"test:jest": "1 failed, 3 passed", "test:vitest": "1 failed | 3 passed"} {
 		out, _ := sh.with("SHOW_REPORT=1").command("npm", "run", script).CombinedOutput()
-		contains(t, string(out), summary, "after 1ms: group billing reads nothing yet")
+		contains(t, string(out), summary, "after 1ms: group billing has no assignment or offsets yet")
 		_, report, _ := strings.Cut(string(out), "kbroker:")
 		contains(t, report, "NOT_ENOUGH_REPLICAS")
 	}

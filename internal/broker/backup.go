@@ -43,7 +43,7 @@ func (b *Broker) backupHandler(d *door.Door) http.Handler {
 		case !b.cfg.Backups:
 			service.Reject(w, http.StatusForbidden, "backups are disabled. Start the broker with --backups on, or with --user")
 		case b.cfg.Static.ControllerOnly():
-			service.Reject(w, http.StatusForbidden, "this node is a dedicated controller. Pass --http of a broker")
+			service.Reject(w, http.StatusForbidden, "this node is a dedicated controller. Pass a broker's HTTP address as --http")
 		default:
 			routes().ServeHTTP(w, r)
 		}
@@ -79,10 +79,10 @@ func (b *state) confirmRestore(ctx context.Context) error {
 			return own.Write(b.metadataFS, b.metadataDir)
 		case a.Impossible:
 			wake.Sleep(ctx, restoreQueryTimeout) // so that the others get this broker's ID, and don't wait for it
-			return fmt.Errorf("data-dir: this broker has %s, but %s. Restore all brokers from the same backup with the "+
+			return fmt.Errorf("data-dir: this broker was restored from %s, but %s. Restore all brokers from the same backup with the "+
 				"same options. To add this one to a running cluster, start it with empty directories", own.ID, a.Differences)
 		case time.Since(warned) >= restoreWarnInterval:
-			m.log.Warn("waiting for a majority of the brokers to start from the same restore", "restore", own.ID,
+			m.log.Warn("waiting for a majority of the brokers to start with data restored from the same backup", "restore", own.ID,
 				"unreachable", a.Unknown, "different", a.Differences)
 			warned = time.Now()
 		}

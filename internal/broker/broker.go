@@ -118,7 +118,7 @@ func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, options Opti
 	b, err := StartWith(ctx, cfg, log, options)
 	if err != nil {
 		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-			logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root).Info("stopped before it was ready")
+			logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root).Info("broker stopped during startup")
 			return nil
 		}
 		return err
@@ -237,7 +237,7 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 		return err
 	}
 	if err := s.addFirstUsers(ctx); err != nil {
-		return fmt.Errorf("users of kafka-storage format: %w", err)
+		return fmt.Errorf("importing the users added by kafka-storage format: %w", err)
 	}
 	return b.startWire(ctx)
 }

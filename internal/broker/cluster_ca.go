@@ -45,7 +45,7 @@ func (e *encryption) shareAuthority(ctx context.Context, node *cluster.Node) {
 	defer cancel()
 	err := e.agreeOnAuthority(ctx, node)
 	if err != nil && !e.sharingFailed && !errors.Is(ctx.Err(), context.Canceled) {
-		e.log.Warn("cannot share a CA with the other brokers yet; using this broker's own CA",
+		e.log.Warn("the cluster's shared CA isn't available yet; using this broker's own CA",
 			"file", e.generated.CAFile, "error", err)
 	}
 	e.sharingFailed = err != nil

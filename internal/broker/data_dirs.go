@@ -168,7 +168,7 @@ func dataDirProblem(err error) error {
 	case errors.Is(err, dirs.ErrDirLocked):
 		return fmt.Errorf("data-dir: %w; stop the other broker or use another directory", err)
 	case errors.Is(err, dirs.ErrForeignCluster):
-		return fmt.Errorf("data-dir: %w; use an empty directory, or one of the cluster that CLUSTER_ID names", err)
+		return fmt.Errorf("data-dir: %w; use an empty directory, or one whose cluster ID matches CLUSTER_ID", err)
 	case errors.Is(err, dirs.ErrForeignNode):
 		return fmt.Errorf("data-dir: %w; pass the directory's node ID as --node-id, or use another directory", err)
 	}

@@ -39,7 +39,7 @@ func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.T
 	prefix := l.Effective(config.Broker, "errors.deadletterqueue.topic.name.prefix")
 	switch {
 	case name == "":
-		return deadletter.Topic{}, errors.New("the group's dead-letter topic was unset")
+		return deadletter.Topic{}, errors.New("the group no longer has a dead-letter topic configured")
 	case strings.HasPrefix(name, "__"):
 		return deadletter.Topic{}, fmt.Errorf("topic %s is internal", name)
 	case !strings.HasPrefix(name, prefix):

@@ -22,7 +22,7 @@ func (b *state) addFirstUsers(ctx context.Context) error {
 	}
 	for _, u := range users {
 		if _, own := b.cfg.Users()[u.Name]; own {
-			b.log.Warn("user from kafka-storage format is also defined by --user, whose password applies", "user", u.Name)
+			b.log.Warn("user is defined by both kafka-storage format and --user; using the password from --user", "user", u.Name)
 		}
 		if _, exists := b.node.Image().ScramCredential(u.Mechanism, u.Name); exists {
 			continue
@@ -32,7 +32,7 @@ func (b *state) addFirstUsers(ctx context.Context) error {
 			return err
 		}
 	}
-	b.log.Info("imported users from kafka-storage format", "users", len(users))
+	b.log.Info("imported the users added by kafka-storage format", "users", len(users))
 	return firstusers.Remove(b.metadataDir)
 }
 
@@ -43,7 +43,7 @@ func (b *state) addImageUsers(ctx context.Context) error {
 		for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
 			if stored, exists := b.node.Image().ScramCredential(mechanism, user); exists {
 				if !isPassword(mechanism, string(password), stored) {
-					b.log.Warn("existing user keeps its password instead of the one in the environment; change it with kafka-configs",
+					b.log.Warn("user already exists, so the password in the environment is ignored; change it with kafka-configs",
 						"user", user, "mechanism", mechanism)
 				}
 				continue

@@ -47,7 +47,7 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 	if b.cfg.HTTP != "" {
 		listeners, err := listenAll(ctx, b.cfg.HTTP)
 		if err != nil {
-			return listenError("http", b.cfg.HTTP, err, "choose another address, or off")
+			return listenError("http", b.cfg.HTTP, err, "choose another address, or pass --http off")
 		}
 		b.httpAddr = listeners[0].Addr()
 		for _, l := range listeners {

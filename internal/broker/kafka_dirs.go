@@ -38,12 +38,12 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 	case b.cfg.Adopt:
 	case begun:
 		return fmt.Errorf(
-			"data-dir: the adoption of %s from Kafka is incomplete; start with --adopt to resume it",
+			"data-dir: the import of Kafka's data in %s is incomplete; start with --adopt to resume it",
 			strings.Join(b.cfg.DataDirs, ","))
 	default:
 		return kafkaDirsError(theirs, b.cfg.Static)
 	}
-	b.log.Info("adopting Kafka's data directories in place", "dirs", b.dirs)
+	b.log.Info("importing Kafka's data directories in place", "dirs", b.dirs)
 	done, err := adopt.InPlace(ctx, adopt.Options{
 		FS: b.fs, DataDirs: b.dirs, MetadataDir: b.metadataDir, NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID,
 		Static:     b.cfg.Static,
@@ -53,7 +53,7 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 		return fmt.Errorf("adopt: %w", err)
 	}
 	if done {
-		b.log.Info("adopted Kafka's data directories; Kafka's own files remain in a subdirectory of each and can be removed",
+		b.log.Info("imported Kafka's data directories; Kafka's own files remain in a subdirectory of each and can be removed",
 			"dirs", b.dirs, "folder", adopt.KeptDir)
 	}
 	return nil
@@ -91,7 +91,7 @@ func (l *lineLog) Write(p []byte) (int, error) {
 		if !whole {
 			return len(p), nil
 		}
-		l.log.Info("adopting from Kafka", "step", string(line))
+		l.log.Info("importing from Kafka", "step", string(line))
 		l.rest = rest
 	}
 }

@@ -73,7 +73,7 @@ func (b *Broker) serveRegistry(start, serving context.Context) error {
 	serve := func(address string) error {
 		listeners, err := listenAll(start, address)
 		if err != nil {
-			return listenError("registry", address, err, "choose another address, or use on or off")
+			return listenError("registry", address, err, "choose another address, or set --registry to on or off")
 		}
 		if b.registry.addr == nil {
 			b.registry.addr = listeners[0].Addr()

@@ -263,7 +263,7 @@ func (s *swap) Activate() {
 	}
 	b.components.Go(func() error {
 		if err := s.stash.Clean(); err != nil {
-			b.log.Warn("failed to remove the data from before a reset; the next start tries again", "error", err)
+			b.log.Warn("failed to remove the data from before a reset; retrying at the next startup", "error", err)
 		}
 		return nil
 	})
@@ -277,13 +277,13 @@ func (s *swap) removeOldObjects() {
 	case id == "" || b.options.TieredStore == nil:
 	case s.inherited:
 		b.log.Warn("the reset keeps the previous objects in tiered storage, because a copy of the data directory may use "+
-			"them; delete them otherwise", "directory", id)
+			"them; if none does, delete them manually", "directory", id)
 	default:
 		b.components.Go(func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), removeObjectsTimeout)
 			defer cancel()
 			if err := tier.RemoveAll(ctx, b.options.TieredStore, id); err != nil {
-				b.log.Warn("failed to delete the objects from before a reset", "directory", id, "error", err)
+				b.log.Warn("failed to delete the tiered storage objects from before a reset", "directory", id, "error", err)
 			}
 			return nil
 		})

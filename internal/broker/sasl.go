@@ -113,7 +113,7 @@ func (l saslSettings) server() (*sasl.Server, error) {
 		l.log.Warn("skipping an unusable SASL mechanism", "listener", l.listener.Name, "reason", err)
 	}
 	if len(l.cfg.Users()) > 0 && slices.Equal(s.Names(), []string{oauth.Name}) {
-		l.log.Warn("the users of --user can't authenticate: the listener has no password-based SASL mechanism", "listener",
+		l.log.Warn("users defined with --user can't authenticate: the listener has no password-based SASL mechanism", "listener",
 			l.listener.Name)
 	}
 	return s, nil
@@ -203,7 +203,7 @@ func (l saslSettings) plain() (sasl.Mechanism, error) {
 	for _, more := range []map[string]config.Secret{l.cfg.ImageUsers(), l.cfg.Users()} {
 		for user, password := range more {
 			if before, ok := users[user]; ok && before != string(password) {
-				l.log.Warn("user is defined with different passwords; --user overrides the image's environment variables, which "+
+				l.log.Warn("user is defined with different passwords; --user overrides the container's environment variables, which "+
 					"override the JAAS configuration", "user", user, "listener", l.listener.Name)
 			}
 			users[user] = string(password)

@@ -198,7 +198,7 @@ func (b *state) startNode(ctx context.Context) (err error) {
 // controlledShutdown transfers this broker's partition leaderships to other brokers (controlled shutdown).
 func (b *state) controlledShutdown() {
 	if err := b.node.Drain(context.Background()); err != nil {
-		b.log.Warn("failed to hand over partition leadership", "error", err)
+		b.log.Warn("failed to transfer partition leadership", "error", err)
 	}
 }
 

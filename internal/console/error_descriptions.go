@@ -61,7 +61,7 @@ func meaning(code int16) string {
 	case kerr.OutOfOrderSequenceNumber:
 		return "The batch's sequence number does not follow the producer's last one: an earlier batch is missing."
 	case kerr.PolicyViolation:
-		return "The topic's settings do not allow this. Records can only be deleted if cleanup.policy includes delete."
+		return "The topic's configs do not allow this operation. Records can only be deleted if cleanup.policy includes delete."
 	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 		kerr.TransactionalIDAuthorizationFailed:
 		return "No ACL allows this operation for this user."

@@ -110,7 +110,7 @@ func (c *call) moveOffsets() (any, error) {
 		return nil, err
 	}
 	if len(in.Moves) == 0 {
-		return nil, invalid("no offsets were given")
+		return nil, invalid("no offsets were specified")
 	}
 	committed := g.committed()
 	for _, m := range in.Moves {

@@ -25,8 +25,8 @@ const (
 
 // Comeback specifies the groups that a reset or restore waits for.
 type Comeback struct {
-	Await   bool          `json:"await,omitempty" jsonschema:"wait until all groups that had members are stable with as many members"`
-	Groups  []string      `json:"groups,omitempty" jsonschema:"wait for these groups only, and for one member even if they had none"`
+	Await   bool          `json:"await,omitempty" jsonschema:"wait until every group that had members is stable again with the same number of members"`
+	Groups  []string      `json:"groups,omitempty" jsonschema:"wait only for these groups; each must have at least one member, even if it had none before"`
 	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait; 10s by default"`
 }
 

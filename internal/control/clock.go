@@ -13,7 +13,7 @@ import (
 func (c *Control) clockRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/clock", "Returns the brokers' current time.", c.ShowClock),
-		rest.Call("POST", "/clock", "Advances or freezes the time for sessions, transactions, retention, expiration and "+
+		rest.Call("POST", "/clock", "Advances or freezes the clock used for sessions, transactions, retention, expiration and "+
 			"timestamps. Everything that became due has completed when the call returns. Clients' own timers don't move.",
 			c.MoveClock),
 	}
@@ -42,7 +42,7 @@ type ClockState struct {
 
 // ClockDue counts what happened during an advance.
 type ClockDue struct {
-	Summary string `json:"summary" jsonschema:"the counts in words"`
+	Summary string `json:"summary" jsonschema:"a human-readable summary of the counts"`
 	clock.Due
 }
 

@@ -43,7 +43,7 @@ type GroupPartition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Committed int64  `json:"committed" jsonschema:"the committed offset; -1 if there is none"`
-	EndOffset int64  `json:"endOffset" jsonschema:"-1: unknown"`
+	EndOffset int64  `json:"endOffset" jsonschema:"the partition's end offset; -1 if unknown"`
 	Lag       int64  `json:"lag" jsonschema:"records left to consume; -1 if unknown"`
 }
 

@@ -224,7 +224,7 @@ func evict(s *groupcoord.Service, g *Group, m *Member) error {
 // NewOffsets are the offsets to commit for a group.
 type NewOffsets struct {
 	Group   string      `json:"group"`
-	Type    string      `json:"type,omitempty" jsonschema:"share creates a share group if the group doesn't exist; other types need no value"`
+	Type    string      `json:"type,omitempty" jsonschema:"set to share to create a share group if the group doesn't exist; omit it for other group types"`
 	Offsets []NewOffset `json:"offsets" rest:"body"`
 }
 
@@ -254,7 +254,8 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 	case g.State == dead && n.Type != "":
 		g.Type = strings.ToLower(n.Type)
 	case g.State != dead && n.Type != "" && !strings.EqualFold(n.Type, g.Type):
-		return Group{}, &rest.Problem{Status: http.StatusConflict, Text: "group " + n.Group + " has the type " + g.Type}
+		return Group{}, &rest.Problem{Status: http.StatusConflict,
+			Text: "group " + n.Group + " already exists with type " + g.Type}
 	}
 	if b == nil {
 		if err := c.ensureCoordinator(ctx, n.Group); err != nil {

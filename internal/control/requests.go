@@ -14,7 +14,7 @@ func (c *Control) requestRoutes() []rest.Route {
 		rest.WithEvents(rest.Call("GET", "/requests", "Lists recent client requests with their responses, oldest first. "+
 			"With 'Accept: text/event-stream', streams subsequent requests as events named request.",
 			c.ListRequests), c.streamRequests),
-		rest.Call("GET", "/requests/count", "Counts recent client requests, or waits until there are enough.",
+		rest.Call("GET", "/requests/count", "Counts recent client requests, or waits until the count reaches atLeast.",
 			c.CountRequests),
 		rest.Call("DELETE", "/requests",
 			"Clears the recorded requests. Requests with records are counted only after this call.",
@@ -42,7 +42,7 @@ type RequestQuery struct {
 // RequestCount is the result of CountRequests.
 type RequestCount struct {
 	Count int    `json:"count"`
-	Gone  uint64 `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the journal and aren't counted"`
+	Gone  uint64 `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the request log and aren't counted"`
 }
 
 // ListRequests returns the last requests that match.

@@ -66,7 +66,7 @@ type ResetRequest struct {
 	Keep []string `json:"keep,omitempty" jsonschema:"what to keep: clock, faults, schemas; consumers: long-lived consumers keep their topics and needn't rejoin; data: only the clock, faults and request log are reset"`
 	Comeback
 	Snapshot string     `json:"snapshot,omitempty" jsonschema:"the snapshot to return to, instead of the initial state"`
-	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics that exist before clients are served, with at least these partitions and configs"`
+	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics to create before clients are served again, with at least these partitions and configs"`
 }
 
 // ResetResult describes what a reset has removed.

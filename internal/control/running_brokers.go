@@ -95,7 +95,8 @@ func (c *Control) retryTransient(ctx context.Context, do func([]Broker) error) (
 		return !c.isTransient(err), nil
 	})
 	if p := (*rest.Problem)(nil); c.isTransient(err) && !errors.As(err, &p) {
-		return &rest.Problem{Status: http.StatusServiceUnavailable, Text: "no broker has taken over: " + err.Error()}
+		return &rest.Problem{Status: http.StatusServiceUnavailable,
+			Text: "no new leader or coordinator is available: " + err.Error()}
 	}
 	return err
 }

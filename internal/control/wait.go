@@ -201,7 +201,7 @@ func (m *Condition) evaluateTopic(ctx context.Context, brokers []Broker, w *wait
 		now.addUnmet("%s has %d of %d records", what, state.Records, *m.Records)
 	}
 	if m.EndOffset != nil && state.EndOffset < *m.EndOffset {
-		now.addUnmet("%s ends at offset %d, not at %d", what, state.EndOffset, *m.EndOffset)
+		now.addUnmet("%s has end offset %d, expected at least %d", what, state.EndOffset, *m.EndOffset)
 	}
 	return nil
 }
@@ -267,7 +267,7 @@ func (m *Condition) compareOffsets(g *Group, now *Reached) {
 	switch {
 	case m.Lag == nil:
 	case !any:
-		now.addUnmet("group %s reads nothing yet", g.ID)
+		now.addUnmet("group %s has no assignment or offsets yet", g.ID)
 	case unknown != "":
 		now.addUnmet("the lag of group %s in %s isn't known", g.ID, unknown)
 	case lag > *m.Lag:

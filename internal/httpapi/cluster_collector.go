@@ -56,7 +56,7 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 	m.gauge("kbroker_raft_applied_offset", "Offset up to which this node has applied the metadata log.",
 		float64(s.AppliedOffset))
 	m.gauge("kbroker_raft_voters", "Voters of the metadata quorum.", float64(s.Voters))
-	m.gauge("kbroker_raft_observers", "Nodes that follow the metadata log without a vote.", float64(s.Observers))
+	m.gauge("kbroker_raft_observers", "Observers of the metadata quorum: nodes that replicate the metadata log but don't vote.", float64(s.Observers))
 	majority := m.gauges("kbroker_raft_majority_rack",
 		"1 if the loss of this rack would leave the voters without a majority. avoidable is true if the racks of the "+
 			"registered nodes allow a better choice of voters.", "rack", "avoidable")
@@ -67,7 +67,7 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 		s.DiskStall.Seconds())
 	if !s.LastBackup.IsZero() {
 		m.gauge("kbroker_backup_last_success_timestamp_seconds",
-			"Consistent point of the latest complete backup. Absent if none is recorded.",
+			"Point in time of the latest complete backup. Absent if none is recorded.",
 			float64(s.LastBackup.UnixMilli())/1000)
 	}
 	voterLag := m.gauges("kbroker_raft_lag",

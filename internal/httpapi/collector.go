@@ -71,7 +71,7 @@ func (s ConnectionStats) collect(m metricWriter) {
 
 func (s DiskStats) collect(m metricWriter) {
 	m.gauge("kbroker_disk_used_bytes",
-		"Bytes of this broker's logs: batches, indexes, and deleted files that still exist.", float64(s.UsedBytes))
+		"Size of this broker's logs: batches, indexes, and files that are pending deletion.", float64(s.UsedBytes))
 	m.gauge("kbroker_disk_budget_bytes", "Value of --disk-budget; 0 if it is not set.", float64(s.BudgetBytes))
 	m.counter("kbroker_disk_early_dropped_bytes_total",
 		"Bytes that were deleted before their retention time to stay within the budget.", float64(s.EarlyDroppedBytes))
@@ -106,7 +106,7 @@ func (s TransactionStats) collect(m metricWriter) {
 }
 
 func collectBudgets(m metricWriter, budgets []Budget) {
-	inUse := m.gauges("kbroker_memory_budget_used_bytes", "Used part of a memory budget.", "budget")
+	inUse := m.gauges("kbroker_memory_budget_used_bytes", "Bytes in use in a memory budget.", "budget")
 	size := m.gauges("kbroker_memory_budget_bytes", "Size of a memory budget.", "budget")
 	for _, b := range budgets {
 		used, limit := b.State()
@@ -164,7 +164,7 @@ func collectTopics(m metricWriter, topics Topics) {
 // omitted.
 func (c *stateCollector) collectPartitions(m metricWriter, ends map[PartitionID]int64) (left int) {
 	gauges := func(name, help string) sample { return m.gauges(name, help, "topic", "partition") }
-	logEnd := gauges("kbroker_log_end_offset", "Offset after the last record of a partition's log on this broker.")
+	logEnd := gauges("kbroker_log_end_offset", "Log end offset of a partition on this broker.")
 	logSize := gauges("kbroker_log_size_bytes", "Size of a partition's log on this broker.")
 	leader := gauges("kafka_topic_partition_leader", "Leader of a partition; -1 if it has none.")
 	replicas := gauges("kafka_topic_partition_replicas", "Replicas of a partition.")

@@ -83,7 +83,7 @@ func (s *Server) handleSelf(mux *http.ServeMux) {
 	mux.Handle("GET /config", settings)
 }
 
-const noSelf = "there is no broker to describe"
+const noSelf = "broker information is not available"
 
 func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 	status := s.deps.Self.Status()
@@ -101,7 +101,7 @@ func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 func (s *Server) settings(w http.ResponseWriter, r *http.Request) {
 	settings, ok := s.deps.Self.Settings(r.URL.Query().Get("all") == "true")
 	if !ok {
-		writeText(w, http.StatusForbidden, "clients must authenticate or are subject to ACLs, and no --user is set for HTTP")
+		writeText(w, http.StatusForbidden, "the configuration is not available over HTTP: authentication or ACLs are enabled, but no --user is defined")
 		return
 	}
 	document, err := json.MarshalIndent(settings, "", "  ")

@@ -58,16 +58,16 @@ func (s *TierStatus) collect(m metricWriter) {
 		float64(c.DownloadedBytes))
 	m.counter("kbroker_tier_fetched_bytes_total", "Bytes of remote batches that were returned to clients.",
 		float64(c.FetchedBytes))
-	m.gauge("kbroker_tier_delete_lag_bytes", "Bytes of objects that wait to be deleted.", float64(c.DeleteLagBytes))
-	m.gauge("kbroker_tier_delete_lag_segments", "Objects that wait to be deleted.", float64(c.DeleteLagSegments))
+	m.gauge("kbroker_tier_delete_lag_bytes", "Bytes of objects that are pending deletion.", float64(c.DeleteLagBytes))
+	m.gauge("kbroker_tier_delete_lag_segments", "Objects that are pending deletion.", float64(c.DeleteLagSegments))
 	m.gauge("kbroker_tier_cache_bytes", "Memory used by the cache of remote batches.", float64(c.CacheBytes))
-	m.gauge("kbroker_tier_queued_reads", "Downloads that wait for their turn.", float64(c.QueuedReads))
+	m.gauge("kbroker_tier_queued_reads", "Queued downloads from the object store.", float64(c.QueuedReads))
 
 	const led = ", in the partitions that this broker leads."
 	bytes := m.gauges("kbroker_tier_remote_bytes", "Bytes of a topic in the object store"+led, "topic")
 	segments := m.gauges("kbroker_tier_remote_segments", "Segments of a topic in the object store"+led, "topic")
-	lagBytes := m.gauges("kbroker_tier_copy_lag_bytes", "Bytes of a topic that wait to be copied"+led, "topic")
-	lagSegments := m.gauges("kbroker_tier_copy_lag_segments", "Segments of a topic that wait to be copied"+led, "topic")
+	lagBytes := m.gauges("kbroker_tier_copy_lag_bytes", "Bytes of a topic that are not yet copied to the object store"+led, "topic")
+	lagSegments := m.gauges("kbroker_tier_copy_lag_segments", "Segments of a topic that are not yet copied to the object store"+led, "topic")
 	unreadable := m.gauges("kbroker_tier_unreadable_segments",
 		"Remote segments of a topic that this broker has found missing or corrupt.", "topic")
 	for _, t := range s.Topics {

@@ -110,7 +110,7 @@ func TestHost_rejects_invalid_requests(t *testing.T) {
 		t.Fatal(text)
 	}
 	for path, says := range map[string]string{"/clusters/a/brokers/2/stop": `"allowed":["1"]`,
-		"/clusters/a/clusters": "can't start others"} {
+		"/clusters/a/clusters": "can't start other clusters"} {
 		if status, text := a.call("POST", path, ""); status < 400 || !strings.Contains(text, says) {
 			t.Errorf("%s: %d %s", path, status, text)
 		}

@@ -53,7 +53,7 @@ func (c *Cluster) fillSchemas(ctx context.Context, schemas []Schema) error {
 		change := catalog.Change{Kind: catalog.Register, Subject: catalog.Qualify(catalog.DefaultContext, s.Subject),
 			Draft: catalog.Draft{Content: s.Content}}
 		if _, err := b.Registry().Change(ctx, change, registry.Unrestricted); err != nil {
-			return fmt.Errorf("the schema of subject %s: %w", s.Subject, err)
+			return fmt.Errorf("registering the schema of subject %s: %w", s.Subject, err)
 		}
 	}
 	return nil

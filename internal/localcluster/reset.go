@@ -29,7 +29,7 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 		b := c.Broker(m.id)
 		if b == nil {
 			if !m.cfg.InMemory() {
-				return conflict("broker %d: its data is on disk, so it must be running. Start it first", m.id)
+				return conflict("broker %d keeps its data on disk, so it must be running. Start it first", m.id)
 			}
 			stopped = append(stopped, m)
 			continue

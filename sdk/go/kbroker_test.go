@@ -47,7 +47,8 @@ func TestAFailedTestShowsTheBrokersTextAndReport(t *testing.T) {
 		k.Fail(t, Requests{API: "Produce"}, Failure{Error: "NOT_ENOUGH_REPLICAS", Delay: time.Second, Times: Always})
 		k.Within(time.Millisecond).CaughtUp(t, "a/b c")
 	})
-	for _, part := range []string{"kbroker: after 1ms: group a/b c reads nothing yet\n", "NOT_ENOUGH_REPLICAS"} {
+	for _, part := range []string{"kbroker: after 1ms: group a/b c has no assignment or offsets yet\n",
+		"NOT_ENOUGH_REPLICAS"} {
 		if !strings.Contains(got, part) {
 			t.Errorf("%q is missing in\n%s", part, got)
 		}

@@ -81,7 +81,7 @@ func (c *call) produce() error {
 	done := func(_ *kgo.Record, err error) {
 		if err != nil {
 			if failed.Add(1) == 1 {
-				fmt.Fprintf(c.Err, "a record wasn't accepted: %v\n", err)
+				fmt.Fprintf(c.Err, "failed to produce a record: %v\n", err)
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func (c *call) produce() error {
 		return err
 	}
 	if n := failed.Load(); n > 0 {
-		return fmt.Errorf("%d records weren't accepted", n)
+		return fmt.Errorf("failed to produce %d records", n)
 	}
 	return nil
 }

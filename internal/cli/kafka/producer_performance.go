@@ -88,7 +88,7 @@ func (c *call) measureProducer() error {
 			if err != nil {
 				failed++
 				if failed == 1 {
-					fmt.Fprintf(c.Err, "a record wasn't accepted: %v\n", err)
+					fmt.Fprintf(c.Err, "failed to produce a record: %v\n", err)
 				}
 				return
 			}
@@ -109,7 +109,7 @@ func (c *call) measureProducer() error {
 	c.printf("%s, %d ms 50th, %d ms 95th, %d ms 99th, %d ms 99.9th.\n", all.summary(6, 2), all.percentile(50),
 		all.percentile(95), all.percentile(99), all.percentile(99.9))
 	if failed > 0 {
-		return fmt.Errorf("%d records weren't accepted", failed)
+		return fmt.Errorf("failed to produce %d records", failed)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (c *call) describeQuorum() error {
 		return err
 	}
 	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return errors.New("the broker doesn't describe the quorum")
+		return errors.New("the broker's response has no metadata quorum information")
 	}
 	quorum := response.Topics[0].Partitions[0]
 	if err := kafkaclient.ResponseError(quorum.ErrorCode, quorum.ErrorMessage); err != nil {

@@ -131,7 +131,7 @@ func (c *call) topicsToMove() (topics []string, err error) {
 	}
 	for _, t := range file.Topics {
 		if t.Topic == nil {
-			return nil, errors.New("each topic in the file needs the field topic")
+			return nil, errors.New("each topic in the file needs a \"topic\" field")
 		}
 		topics = append(topics, *t.Topic)
 	}

@@ -90,7 +90,7 @@ func (c *call) schemaFormatter(props map[string]string) (formatter, error) {
 			case errors.Is(err, serde.ErrNoSchema):
 				return "", errors.New("Unknown magic byte! The value has no schema ID")
 			case err != nil:
-				return "", fmt.Errorf("its %s: %w", part, err)
+				return "", fmt.Errorf("cannot decode the record's %s: %w", part, err)
 			case isTrue(props["print.schema.ids"]):
 				return fmt.Sprint(string(d.JSON), separator, d.ID), nil
 			}
@@ -132,7 +132,7 @@ func (c *call) schemaReader(props map[string]string) (func(*kgo.Record) error, e
 	return func(r *kgo.Record) (err error) {
 		if r.Key != nil {
 			if r.Key, err = key(r.Key); err != nil {
-				return fmt.Errorf("the key: %w", err)
+				return fmt.Errorf("record key: %w", err)
 			}
 		}
 		if r.Value != nil {

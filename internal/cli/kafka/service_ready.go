@@ -52,7 +52,7 @@ func checkHTTP(ctx context.Context, url string) error {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("it returned %s", response.Status)
+		return fmt.Errorf("the server returned %s", response.Status)
 	}
 	return nil
 }

@@ -21,16 +21,16 @@ import (
 func storageTool() tool {
 	const same = "The same."
 	return tool{"The Kafka storage tool.", []option{{"random-uuid", "", "Print a new cluster ID."},
-		{"format", "", "Store the options below for the node's first start."},
+		{"format", "", "Store the options below, which the node applies at its first startup."},
 		{"info", "", "Has no effect."},
 		{"config", "<FILE>", "The node's configuration file."}, {"c", "<FILE>", same},
 		{"add-scram", "<USER>", "A user to create, as SCRAM-SHA-512=[name=alice,password=secret]."}, {"S", "<USER>", same},
-		{"cluster-id", "<ID>", "The ID of the cluster. A single node ignores it."}, {"t", "<ID>", same},
+		{"cluster-id", "<ID>", "The ID of the cluster. A standalone broker ignores it."}, {"t", "<ID>", same},
 		{"standalone", "", "This node bootstraps the cluster as its only voter."}, {"s", "", same},
 		{"initial-controllers", "<LIST>", "The nodes that bootstrap the cluster, as ID@HOST:PORT:DIRECTORY-ID,..."},
 		{"I", "<LIST>", same},
 		{"no-initial-controllers", "", "This node joins an existing cluster."}, {"N", "", same},
-		{"ignore-formatted", "", "Succeed without changes if the directory has been used."}, {"g", "", same},
+		{"ignore-formatted", "", "Succeed without changes if the directory is already formatted."}, {"g", "", same},
 		{"release-version", "<VERSION>", ignored}, {"r", "<VERSION>", ignored},
 		{"feature", "<NAME=LEVEL>", ignored}, {"f", "<NAME=LEVEL>", ignored},
 	}, func(c *call) error {

@@ -127,7 +127,7 @@ func (s *Session) alterConfigs(ctx context.Context, args []string, set bool) err
 		return err
 	}
 	if len(rest) == 0 {
-		return errors.New("no configs were given")
+		return errors.New("no configs were specified")
 	}
 	var changes []kadm.AlterConfig
 	if set {

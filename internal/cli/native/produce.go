@@ -195,7 +195,7 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 	case rejection != nil:
 		return *rejection
 	case inputErr != nil && n > 0:
-		return fmt.Errorf("%w (produced %s before it)", inputErr, text.Counted(int(n), "record"))
+		return fmt.Errorf("%w (produced %s before the error)", inputErr, text.Counted(int(n), "record"))
 	}
 	return inputErr
 }

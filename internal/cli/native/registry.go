@@ -67,7 +67,7 @@ type recordDecoder struct {
 }
 
 // errNoRegistry means that no registry was found.
-var errNoRegistry = errors.New("there is no registry")
+var errNoRegistry = errors.New("no schema registry is available")
 
 func (s *Session) newDecoder() *recordDecoder {
 	d := &recordDecoder{session: s}

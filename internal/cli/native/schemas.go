@@ -191,7 +191,7 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	if body, ok := catalog.ParseRequestBody(d.Text); ok {
 		encoded, _ := json.Marshal(body) // it was parsed from JSON
 		if err := json.Unmarshal(encoded, &d); err != nil {
-			return d, fmt.Errorf("%s looks like a registry request, but cannot be read: %w", path, err)
+			return d, fmt.Errorf("%s looks like a registry request body, but cannot be parsed: %w", path, err)
 		}
 		if kind != "" && body.Type != "" && !strings.EqualFold(kind, string(body.Type)) {
 			return d, fmt.Errorf("--type is %s, but %s has the schemaType %s", kind, path, body.Type)
@@ -309,7 +309,7 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 	}
 	// Any schema is compatible with a subject that doesn't exist, so point out a possible typo.
 	if _, err := registry.Versions(ctx, subject); errors.Is(err, serde.ErrNotFound) {
-		s.notice("This would be the first version: %v", explainSubject(ctx, registry, subject, err))
+		s.notice("The schema would be the subject's first version: %v", explainSubject(ctx, registry, subject, err))
 	}
 	s.say("The schema is compatible with %s.", subject)
 	if s.asJSON {

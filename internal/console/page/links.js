@@ -35,7 +35,7 @@ const path = (name) => `follow/${encodeURIComponent(name)}`;
 export function show(page) {
   const all = h("div", "stack");
   page.show(
-    { title: "Links", actions: about.writes && button("Follow a Kafka", start, "primary") },
+    { title: "Links", actions: about.writes && button("New cluster link", start, "primary") },
     h("div", "filters", searchField(page, "Search topics and groups")),
     all,
   );
@@ -45,7 +45,7 @@ export function show(page) {
     links &&
     patch(
       all,
-      links.length === 0 && h("div", "card empty", "There is no link. A link mirrors the topics of another Kafka cluster."),
+      links.length === 0 && h("div", "card empty", "There are no cluster links. A link mirrors the topics of another Kafka cluster."),
       links.map((link) => section(page, link)),
     );
   page.load([], async (signal) => {
@@ -72,7 +72,7 @@ function section(page, link) {
   const problems = Object.entries(link.parts ?? {})
     .filter(([, text]) => text !== "ok")
     .map(([part, text]) => `${words(part)}: ${text}`);
-  if (link.usersWithoutPassword) problems.push(`These users need a password here: ${link.usersWithoutPassword}`);
+  if (link.usersWithoutPassword) problems.push(`These users need a password on this cluster: ${link.usersWithoutPassword}`);
   for (const difference of link.accepted ?? []) problems.push(`Accepted difference: ${difference}`);
   return h(
     "section",
@@ -175,11 +175,11 @@ function commands(link) {
   return [
     button("Edit", () => edit(link)),
     link.state !== "paused" &&
-      simple("Pause", "pause", "Mirroring stops, and forwarded producers wait.", "The link is paused."),
+      simple("Pause", "pause", "Mirroring stops, and forwarded produce requests wait.", "The link is paused."),
     (link.state === "paused" || mirrors.some((t) => t.state === "stopped" || t.state === "unverified")) &&
       simple("Resume", "resume", "Mirroring continues. Stopped and unverified topics are retried.", "Link resumed."),
     link.topics.some((t) => t.state === "promoted" && t.trouble) &&
-      simple("Recover", "recover", "The source's late records are appended at new offsets.", "Late records recovered."),
+      simple("Recover", "recover", "Records produced to the source after the promotion are appended at new offsets.", "Late records recovered."),
     mirrors.length > 0 && button("Promote", () => promote(link, mirrors.length)),
     button("Stop", () => stop(link)),
   ];
@@ -194,7 +194,7 @@ function start() {
   const since = input("", { placeholder: "1h" });
   const [shadow, forward] = [checkbox(), checkbox()];
   dialog({
-    title: "Follow a Kafka",
+    title: "New cluster link",
     content: [
       field("Name", name),
       field("Source", from, "For TLS or SASL, use kbroker follow start with --from-config."),
@@ -203,7 +203,7 @@ function start() {
       h("label", "check", shadow, "Topics only: no groups, ACLs or quotas"),
       h("label", "check", forward, "Forward writes to the source"),
     ],
-    confirm: "Follow",
+    confirm: "Create link",
     run: async () => {
       await call("PUT", path(name.value.trim()), {
         from: [from.value.trim()],
@@ -292,14 +292,14 @@ function promote(link, topics) {
         `This makes ${count(topics, "topic")} writable, once no producer writes to the source and the mirrors have `,
         "caught up. Records written here afterwards are not copied back.",
       ),
-      h("label", "check", force, "The source is gone: do not wait, even if records are missing"),
-      h("label", "check", acceptLoss, "Accept differences in topics, settings, groups, ACLs and schemas"),
+      h("label", "check", force, "The source is unavailable: do not wait, even if records are missing"),
+      h("label", "check", acceptLoss, "Accept differences in topics, configs, groups, ACLs and schemas"),
       waiting,
     ],
     confirm: "Promote",
     danger: true,
     run: async () => {
-      patch(waiting, notice("Waiting for the source to be quiet. Closing this does not cancel the promotion.", ""));
+      patch(waiting, notice("Waiting for writes to the source to stop. Closing this dialog does not cancel the promotion.", ""));
       const request = { wait: promotionWait, force: force.checked, acceptLoss: acceptLoss.checked };
       await call("POST", `${path(link.name)}/promote`, request).finally(() => patch(waiting));
       return "The topics accept writes now.";
@@ -319,7 +319,7 @@ function stop(link) {
         "This removes the link. Its topics keep their records and accept writes. ",
         "Topics that were not promoted may be missing records.",
       ),
-      h("label", "check", acceptLoss, "Leave records behind that the source received after the promotion"),
+      h("label", "check", acceptLoss, "Do not recover records that the source received after the promotion"),
     ],
     confirm: "Stop",
     danger: true,

@@ -232,7 +232,7 @@ function advance() {
       content: field(
         "By",
         by,
-        "For example 45s, 1h30m or 7d. Timeouts that fall due take effect: sessions expire and retention deletes records.",
+        "For example 45s, 1h30m or 7d. Timeouts within that period take effect: sessions expire and retention deletes records.",
       ),
     },
     () => ({

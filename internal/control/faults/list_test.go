@@ -173,7 +173,7 @@ func TestRule_errors_list_the_valid_values(t *testing.T) {
 		{`{"api":"Comit","observe":true}`, "unknown Kafka API Comit", "OffsetCommit"},
 		{`{"error":"NOT_A_LEADER"}`, "unknown Kafka error NOT_A_LEADER", "NOT_LEADER_OR_FOLLOWER"},
 		{`{"api":"Produce"}`, "the rule has no action", "noAnswer"},
-		{`{"close":"now"}`, "close can't be now", "after"},
+		{`{"close":"now"}`, "invalid value for close: now", "after"},
 		{`{"close":"after","noAnswer":true}`, "only one of", ""},
 		{`{"close":"after","delay":5}`, "combined with error only", ""},
 		{`{"api":"Heartbeat","topic":"orders","observe":true}`, "Heartbeat has no topic", "group"},

@@ -38,7 +38,7 @@ type Rule struct {
 	Error     string        `json:"error,omitempty" jsonschema:"name or code of a Kafka error, such as NOT_LEADER_OR_FOLLOWER. Only the topics, partitions and groups that the rule names fail; the rest of the request is processed"`
 	Delay     time.Duration `json:"delay,omitempty" jsonschema:"delays the response; the request is processed immediately"`
 	Jitter    time.Duration `json:"jitter,omitempty" jsonschema:"upper bound of an additional random delay"`
-	Bandwidth int64         `json:"bandwidth,omitempty" jsonschema:"bytes per second, shared by all hit requests and their responses"`
+	Bandwidth int64         `json:"bandwidth,omitempty" jsonschema:"bandwidth limit in bytes per second, shared by all affected requests and their responses"`
 	Throttle  time.Duration `json:"throttle,omitempty" jsonschema:"throttle time in the response"`
 	Close     Moment        `json:"close,omitempty" jsonschema:"closes the connection instead of responding: before or after the request is processed"`
 	NoAnswer  bool          `json:"noAnswer,omitempty" jsonschema:"processes the request and never responds"`
@@ -170,10 +170,10 @@ func (r Rule) checkAction() error {
 		return rest.BadRequest("set only one of error, close, noAnswer and observe; delay, jitter, bandwidth and throttle can " +
 			"be combined with error only")
 	case r.Close != "" && r.Close != Before && r.Close != After:
-		return &rest.Problem{Status: 400, Text: "close can't be " + string(r.Close),
+		return &rest.Problem{Status: 400, Text: "invalid value for close: " + string(r.Close),
 			Allowed: []string{string(Before), string(After)}}
 	case r.From != "" && r.From != Clients && r.From != Brokers:
-		return &rest.Problem{Status: 400, Text: "from can't be " + string(r.From),
+		return &rest.Problem{Status: 400, Text: "invalid value for from: " + string(r.From),
 			Allowed: []string{string(Clients), string(Brokers)}}
 	case min(r.Delay, r.Jitter, r.Throttle) < 0 || max(r.Delay, r.Jitter, r.Throttle) > maxDelay:
 		return rest.BadRequest("jitter, delay and throttle must be between 0s and %v", maxDelay)

@@ -61,7 +61,7 @@ func (j *Journal) missed(f *filter) (apis []string) {
 
 // incomplete returns the error for a count that would miss unrecorded requests.
 func incomplete(apis []string) error {
-	return &rest.Problem{Status: http.StatusConflict, Text: "requests of " + strings.Join(apis, ", ") +
-		" are recorded only from now on; clear the requests (DELETE /v1/requests, or ClearRequests) before those that you " +
-		"want to count"}
+	return &rest.Problem{Status: http.StatusConflict, Text: "earlier " + strings.Join(apis, ", ") +
+		" requests were not recorded; clear the request log (DELETE /v1/requests, or ClearRequests) before sending the " +
+		"requests that you want to count"}
 }

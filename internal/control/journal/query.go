@@ -32,7 +32,7 @@ func (j *Journal) names(v View) TopicNames {
 // List is the result of a query for requests.
 type List struct {
 	Requests []Request `json:"requests"`
-	Gone     uint64    `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the journal"`
+	Gone     uint64    `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the request log"`
 	Missed   []string  `json:"missed,omitempty" jsonschema:"APIs that weren't recorded from the start: requests with records are recorded only after the first query"`
 }
 

@@ -144,7 +144,7 @@ func (w *writer) records(b []byte) {
 	w.b = append(w.b, '}')
 }
 
-var errRecordLimit = errors.New("enough records are shown")
+var errRecordLimit = errors.New("record limit reached")
 
 // eachRecord appends up to View.Records records. It stops at the first record that can't be read.
 func (w *writer) eachRecord(batches []byte) {

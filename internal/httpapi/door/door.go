@@ -73,7 +73,7 @@ func (d *Door) Admin(next http.Handler, refuse Refusal) http.Handler {
 	return d.Login(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
 		if c.LoggedIn && !c.MayOnCluster(kmsg.ACLOperationAlter) {
-			refuse(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this needs Alter on the cluster")
+			refuse(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this operation requires Alter on the cluster")
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -23,7 +23,7 @@ func (d *Door) crossSiteReason(r *http.Request) string {
 	// reveals it.
 	host := hostOf(r.Host)
 	if !d.named(host) && !private(host) {
-		return fmt.Sprintf("unknown host name %q; if it is this broker's, start the broker with --http-host %s", host, host)
+		return fmt.Sprintf("unknown host name %q; if the name belongs to this broker, start the broker with --http-host %s", host, host)
 	}
 	if origin := r.Header.Get("Origin"); origin != "" {
 		if d.ownOrigin(origin, r) {

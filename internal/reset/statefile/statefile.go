@@ -135,7 +135,7 @@ func Encode(brokers []Broker, program string) ([]byte, error) {
 		return nil, err
 	}
 	if len(document) >= headerBytes {
-		return nil, fmt.Errorf("the program's version %q is too long", program)
+		return nil, fmt.Errorf("the kbroker version %q is too long for the snapshot header", program)
 	}
 	padded := file[headerBytes:bodyStart]
 	copy(padded, document)

@@ -22,7 +22,8 @@ test("a value is encoded by its schema", async () => {
 
 test("rejected calls are assertion errors with the broker's message", async () => {
   await assert.rejects(kafka.caughtUp("a/b c", { timeout: 1 }), (error) => {
-    return error instanceof AssertionError && error.message === "after 1ms: group a/b c reads nothing yet";
+    const expected = "after 1ms: group a/b c has no assignment or offsets yet";
+    return error instanceof AssertionError && error.message === expected;
   });
   await assert.rejects(kafka.registerSchema("s", "{"), /Invalid schema/);
   await assert.rejects(async () => await startKbroker({ flags: ["--tpic=a"] }), /did you mean --topic/);

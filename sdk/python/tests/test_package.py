@@ -54,7 +54,7 @@ def test_names_stay_names_in_paths(kafka: Kafka) -> None:
 
 
 def test_errors_are_assertion_errors_with_the_brokers_text(kafka: Kafka) -> None:
-    with pytest.raises(AssertionError, match=r"^after 1ms: group nobody reads nothing yet$"):
+    with pytest.raises(AssertionError, match=r"^after 1ms: group nobody has no assignment or offsets yet$"):
         kafka.caught_up("nobody", timeout=0.001)
     with pytest.raises(AssertionError, match=r"unknown group state Happy \(valid values: Stable, "):
         kafka.wait(group="g", state="Happy")

@@ -86,7 +86,7 @@ class KbrokerPackageTest {
   void aFailedTestHasTheBrokersTextAndReport() {
     Throwable failure = run(Failing.class).getFailures().get(0).getException();
     assertEquals(AssertionError.class, failure.getClass());
-    assertEquals("after 1ms: group a/b c reads nothing yet", failure.getMessage());
+    assertEquals("after 1ms: group a/b c has no assignment or offsets yet", failure.getMessage());
     String report = failure.getSuppressed()[0].getMessage();
     assertTrue(report.contains("NOT_ENOUGH_REPLICAS"), report);
   }
