@@ -26,13 +26,13 @@ import (
 
 func clusterClient(t *testing.T, c *kbrokertest.Cluster, opts ...kgo.Opt) *kgo.Client {
 	return testkit.Client(t, append([]kgo.Opt{kgo.SeedBrokers(c.Addrs()...), kgo.MetadataMinAge(50 * time.Millisecond),
-		kgo.Dialer(patientDial)}, opts...)...)
+		kgo.Dialer(retryingDial)}, opts...)...)
 }
 
-// patientDial makes a stopped broker look like a slow one. If the connection for a coordinator lookup is refused, the
+// retryingDial makes a stopped broker look like a slow one. If the connection for a coordinator lookup is refused, the
 // client tries another broker, which may also be stopped, and then fails the transaction. After a timeout it keeps
 // retrying.
-func patientDial(ctx context.Context, network, addr string) (net.Conn, error) {
+func retryingDial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		err = &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}

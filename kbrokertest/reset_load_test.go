@@ -28,7 +28,7 @@ func TestReset_under_load(t *testing.T) {
 // completed when it was acknowledged.
 type loadRecord struct{ sentAfter, ackedBefore int32 }
 
-func testLoad(t *testing.T, b steered, addrs ...string) {
+func testLoad(t *testing.T, b controlled, addrs ...string) {
 	const resets = 30
 	ctx := testkit.Within(t, 2*time.Minute)
 	running, stop := context.WithCancel(ctx)

@@ -17,7 +17,7 @@ func TestReset_removes_users_ACLs_and_quotas(t *testing.T) {
 		kbrokertest.Set("allow.everyone.if.no.acl.found", "true"), kbrokertest.Set("super.users", "User:root"))
 }
 
-func testSettingsGo(t *testing.T, b steered, addrs ...string) {
+func testSettingsGo(t *testing.T, b controlled, addrs ...string) {
 	addr := addrs[0]
 	ctx := testContext(t)
 	cl := testkit.ClientOf(t, addr, kgo.DefaultProduceTopic("orders"))

@@ -83,15 +83,15 @@ func testReset(t *testing.T, opts ...kbrokertest.Option) {
 	}
 }
 
-// steered is a broker or a cluster.
-type steered interface {
+// controlled is a broker or a cluster.
+type controlled interface {
 	Reset(t testing.TB, keep ...string)
 	Snapshot(t testing.TB) []byte
 	Restore(t testing.TB, snapshot []byte)
 }
 
 // onOneAndThree runs a test against a single broker and against a cluster.
-func onOneAndThree(t *testing.T, test func(t *testing.T, b steered, addrs ...string), opts ...kbrokertest.Option) {
+func onOneAndThree(t *testing.T, test func(t *testing.T, b controlled, addrs ...string), opts ...kbrokertest.Option) {
 	t.Run("one broker", func(t *testing.T) {
 		b := kbrokertest.Start(t, opts...)
 		test(t, b, b.Addr())
@@ -108,7 +108,7 @@ func TestReset_clients_continue(t *testing.T) {
 		kbrokertest.Set("group.initial.rebalance.delay.ms", "0"))
 }
 
-func testClientsGoOn(t *testing.T, b steered, addrs ...string) {
+func testClientsGoOn(t *testing.T, b controlled, addrs ...string) {
 	ctx := testContext(t)
 	connect := func(opts ...kgo.Opt) *kgo.Client {
 		return testkit.Client(t, append([]kgo.Opt{kgo.SeedBrokers(addrs...), kgo.DefaultProduceTopic("orders"),

@@ -497,7 +497,7 @@ func TestTopicSettings_that_are_stored_and_shown_CFGT_14_to_23(t *testing.T) {
 	}
 }
 
-func TestTopicSettings_that_are_refused_CFGT_11_24_leave_all_as_it_was(t *testing.T) {
+func TestTopicSettings_CFGT_11_24_rejected_ones_change_nothing(t *testing.T) {
 	k := newSettingsBroker(t)
 	topic := k.topic(t, map[string]string{"max.message.bytes": "500"})
 	for _, c := range []struct{ id, key, value string }{

@@ -74,7 +74,7 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 }
 
 // testSnapshot returns a snapshot that has been put back several times. The topic orders exists.
-func testSnapshot(t *testing.T, b steered, addrs ...string) []byte {
+func testSnapshot(t *testing.T, b controlled, addrs ...string) []byte {
 	t.Helper()
 	ctx := testContext(t)
 	connect := func(opts ...kgo.Opt) *kgo.Client {

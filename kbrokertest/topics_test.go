@@ -120,7 +120,7 @@ func TestRecords_waits_for_records_from_a_client(t *testing.T) {
 	}
 }
 
-func TestTopics_upkeep(t *testing.T) {
+func TestTopics_maintenance(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)
 	b.MakeTopics(t,

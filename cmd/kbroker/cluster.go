@@ -185,13 +185,13 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	}
 	unregistered(s.Quorum.Voters, httpapi.RoleVoter)
 	unregistered(s.Quorum.Observers, httpapi.RoleObserver)
-	if err := w.Flush(); err != nil || len(s.Troubled) == 0 {
+	if err := w.Flush(); err != nil || len(s.Unhealthy) == 0 {
 		return err
 	}
 
 	fmt.Fprintln(w)
 	fmt.Fprintln(w, "TOPIC\tPARTITION\tLEADER\tREPLICAS\tIN SYNC\tPROBLEM")
-	shown := s.Troubled[:min(len(s.Troubled), partitionsShown)]
+	shown := s.Unhealthy[:min(len(s.Unhealthy), partitionsShown)]
 	for _, p := range shown {
 		leader := "none"
 		if p.Leader >= 0 {
@@ -200,7 +200,7 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", text.Printable(p.Topic), p.Partition, leader, kafkaclient.IDs(p.Replicas),
 			orDash(kafkaclient.IDs(p.ISR)), partitionProblems(p))
 	}
-	if left := len(s.Troubled) - len(shown) + s.TroubledLeftOut; left > 0 {
+	if left := len(s.Unhealthy) - len(shown) + s.UnhealthyOmitted; left > 0 {
 		fmt.Fprintf(w, "and %d more\n", left)
 	}
 	return w.Flush()

@@ -97,11 +97,12 @@ func TestClusterStatus_reports_problems_and_fails(t *testing.T) {
 	s := wellCluster()
 	s.Healthy, s.Problems, s.Controller = false, []string{"broker 2 is fenced", "there is no controller"}, -1
 	for i := range int32(partitionsShown + 1) {
-		s.Troubled = append(s.Troubled, httpapi.PartitionStatus{Topic: "t", Partition: i, Leader: -1,
+		s.Unhealthy = append(s.Unhealthy, httpapi.PartitionStatus{Topic: "t", Partition: i, Leader: -1,
 			Replicas: []int32{1, 2}, UnderReplicated: true, UnderMinISR: true, Offline: true})
 	}
-	s.Troubled[1].Leader, s.Troubled[1].ISR, s.Troubled[1].Offline, s.Troubled[1].UnderMinISR = 1, []int32{1}, false, false
-	s.TroubledLeftOut = 5
+	s.Unhealthy[1].Leader, s.Unhealthy[1].ISR = 1, []int32{1}
+	s.Unhealthy[1].Offline, s.Unhealthy[1].UnderMinISR = false, false
+	s.UnhealthyOmitted = 5
 	address := serveCluster(t, http.StatusOK, s)
 	r := execute(t, nil, "cluster", "status", address)
 	if want := "kbroker: the cluster is unhealthy: broker 2 is fenced, there is no controller\n"; r.code != 1 ||

@@ -39,7 +39,7 @@ func TestForTests_ignores_the_variables_of_other_brokers_and_of_the_service(t *t
 	}
 }
 
-func TestForTests_refuses_a_broker_that_tests_could_not_steer(t *testing.T) {
+func TestForTests_rejects_a_broker_without_the_control_API(t *testing.T) {
 	for _, args := range [][]string{{"--http=off"}, {"--control=off"}, {"--tls", "--http-tls"}} {
 		if _, err := configForTests(t, args...); err == nil || !strings.Contains(err.Error(), "plain HTTP") {
 			t.Errorf("%v: %v", args, err)
@@ -47,7 +47,7 @@ func TestForTests_refuses_a_broker_that_tests_could_not_steer(t *testing.T) {
 	}
 }
 
-func TestForTests_names_addresses_that_can_be_dialled_and_the_first_login(t *testing.T) {
+func TestForTests_reports_dialable_addresses_and_the_first_user(t *testing.T) {
 	cfg, err := configForTests(t, "--user=alice:s/cret")
 	testkit.Check(t, err)
 	want := testBrokerInfo{Bootstrap: "127.0.0.1:1", URL: "http://alice:s%2Fcret@[::1]:2"}

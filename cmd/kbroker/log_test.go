@@ -85,7 +85,7 @@ func TestLogDump(t *testing.T) {
 	}
 }
 
-func TestLog_refuses_wrong_command_lines(t *testing.T) {
+func TestLog_rejects_invalid_command_lines(t *testing.T) {
 	for _, args := range [][]string{{"log"}, {"log", "dump"}, {"log", "verify"}, {"log", "verify", "a", "b"},
 		{"log", "dump", "--limit=-1", "."}, {"log", "dump", "--from-offset=-1", "."},
 		{"log", "verify", "--max-batch=0", "."}, {"log", "nope"}} {

@@ -111,7 +111,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 		return
 	}
 	r.ofCluster(cluster)
-	r.ofDisks(self.Rooms)
+	r.ofDisks(self.Capacities)
 	r.ofTier(self.Tier)
 	if !cluster.LastBackup.IsZero() && known {
 		r.fact("backup", "%s ago (%s)", roughly(max(self.Now.Sub(cluster.LastBackup), 0)),
@@ -192,19 +192,22 @@ func (r *report) ofCluster(s httpapi.ClusterStatus) {
 	}
 }
 
-func (r *report) ofDisks(rooms []httpapi.Room) {
-	var fullest *httpapi.Room
-	used := func(room *httpapi.Room) int { return int(100 - 100*float64(room.FreeBytes)/float64(room.TotalBytes)) }
-	for i := range rooms {
-		switch room := &rooms[i]; {
-		case room.Failed:
-			r.problem("the data directory "+room.Name+" has failed", "see "+r.log+"; repair or replace its disk, and restart")
-		case room.TotalBytes > 0 && room.FreeBytes >= 0:
-			if fullest == nil || used(room) > used(fullest) {
-				fullest = room
+func (r *report) ofDisks(capacities []httpapi.Capacity) {
+	var fullest *httpapi.Capacity
+	used := func(capacity *httpapi.Capacity) int {
+		return int(100 - 100*float64(capacity.FreeBytes)/float64(capacity.TotalBytes))
+	}
+	for i := range capacities {
+		switch capacity := &capacities[i]; {
+		case capacity.Failed:
+			r.problem("the data directory "+capacity.Name+" has failed",
+				"see "+r.log+"; repair or replace its disk, and restart")
+		case capacity.TotalBytes > 0 && capacity.FreeBytes >= 0:
+			if fullest == nil || used(capacity) > used(fullest) {
+				fullest = capacity
 			}
-			if used(room) >= nearlyFull {
-				r.problem(fmt.Sprintf("%s is %d%% full", room.Name, used(room)),
+			if used(capacity) >= nearlyFull {
+				r.problem(fmt.Sprintf("%s is %d%% full", capacity.Name, used(capacity)),
 					"add capacity, delete topics or lower their retention.ms")
 			}
 		}

@@ -26,8 +26,8 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 		"up 3 days":                             func(*broker, *cluster) {},
 		"shows 2 warnings":                      func(b *broker, _ *cluster) { b.Warnings = 2 },
 		"partitions   ":                         func(b *broker, _ *cluster) { *b = broker{} }, // an older version
-		"! /data is 95% full: add capacity":     func(b *broker, _ *cluster) { b.Rooms[0].FreeBytes = 200 << 20 },
-		"! the data directory /data has failed": func(b *broker, _ *cluster) { b.Rooms[0].Failed = true },
+		"! /data is 95% full: add capacity":     func(b *broker, _ *cluster) { b.Capacities[0].FreeBytes = 200 << 20 },
+		"! the data directory /data has failed": func(b *broker, _ *cluster) { b.Capacities[0].Failed = true },
 		"! the certificate of listener SSL expires in 3 days: replace": func(b *broker, _ *cluster) {
 			b.Certificates[0].Ends = now.AddDate(0, 0, 3)
 		},
@@ -45,7 +45,7 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			b, c := broker{Ready: true, Started: now.AddDate(0, 0, -3), Now: now, Listeners: []string{"SSL://:9092"},
-				Rooms:        []httpapi.Room{{Name: "/data", TotalBytes: 4 << 30, FreeBytes: 2 << 30}},
+				Capacities:   []httpapi.Capacity{{Name: "/data", TotalBytes: 4 << 30, FreeBytes: 2 << 30}},
 				Certificates: []httpapi.Certificate{{Listener: "SSL", Ends: now.AddDate(1, 0, 0)}}}, wellCluster()
 			change(&b, &c)
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -84,7 +84,7 @@ func told(s httpapi.ClusterStatus, in func(p httpapi.PartitionStatus) bool) (all
 		}
 		return strings.Join(texts, ",")
 	}
-	for _, p := range s.Troubled {
+	for _, p := range s.Unhealthy {
 		if in(p) {
 			leader := strconv.Itoa(int(p.Leader))
 			if p.Leader < 0 {

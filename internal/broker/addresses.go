@@ -61,7 +61,7 @@ func (d *gossipDiscovery) hostIP(ctx context.Context, host string) (netip.Addr, 
 	if resolver == nil {
 		resolver = net.DefaultResolver
 	}
-	for began, told := time.Now(), false; ; told = true {
+	for started, warned := time.Now(), false; ; warned = true {
 		found, err := resolver.LookupIPAddr(ctx, host)
 		if len(found) > 0 {
 			slices.SortStableFunc(found,
@@ -72,10 +72,10 @@ func (d *gossipDiscovery) hostIP(ctx context.Context, host string) (netip.Addr, 
 		if err == nil {
 			err = fmt.Errorf("%s has no address", host)
 		}
-		if time.Since(began) >= nameResolveTimeout {
+		if time.Since(started) >= nameResolveTimeout {
 			return netip.Addr{}, err
 		}
-		if !told {
+		if !warned {
 			d.log.Warn("this broker's host name doesn't resolve yet; retrying", "host", host, "error", err)
 		}
 		select {

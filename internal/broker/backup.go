@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
 const (
@@ -36,8 +36,10 @@ func (b *Broker) backupService() *service.Service {
 }
 
 // backupHandler serves kbroker backup.
-func (b *Broker) backupHandler(d *door.Door) http.Handler {
-	routes := sync.OnceValue(func() http.Handler { return d.Admin(service.Handler(b.backupService), service.Reject) })
+func (b *Broker) backupHandler(guard *httpauth.Guard) http.Handler {
+	routes := sync.OnceValue(func() http.Handler {
+		return guard.RequireAdmin(service.Handler(b.backupService), service.Reject)
+	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case !b.cfg.Backups:

@@ -170,7 +170,7 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 }
 
 func (b *Broker) start(ctx context.Context) (err error) {
-	began := time.Now()
+	startedAt := time.Now()
 	b.logSettings()
 	if err := checkSASL(b.cfg); err != nil {
 		return err
@@ -213,7 +213,8 @@ func (b *Broker) start(ctx context.Context) (err error) {
 		attrs = append(attrs, "registry", url)
 	}
 	b.log.Info("ready", append(attrs, "data", s.dataName(), "profile", b.cfg.Profile, "durability", b.cfg.Durability,
-		"cluster", s.node.Image().ClusterID, "node", b.cfg.NodeID, "took", time.Since(began).Round(100*time.Microsecond))...)
+		"cluster", s.node.Image().ClusterID, "node", b.cfg.NodeID,
+		"took", time.Since(startedAt).Round(100*time.Microsecond))...)
 	if b.options.Ready != nil {
 		b.options.Ready(b)
 	}

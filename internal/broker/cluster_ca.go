@@ -21,11 +21,11 @@ const (
 	shareCATimeout = 10 * time.Second
 )
 
-// sharesAuthority reports whether the broker's certificate is issued by the cluster's shared CA.
-func (e *encryption) sharesAuthority() bool { return e.generated != nil && e.cfg.Cluster != nil }
+// sharesCA reports whether the broker's certificate is issued by the cluster's shared CA.
+func (e *encryption) sharesCA() bool { return e.generated != nil && e.cfg.Cluster != nil }
 
-// awaitAuthority gives the controller time to store its CA.
-func awaitAuthority(ctx context.Context, node *cluster.Node) {
+// awaitControllerCA gives the controller time to store its CA.
+func awaitControllerCA(ctx context.Context, node *cluster.Node) {
 	ctx, cancel := context.WithTimeout(ctx, controllerCAWait)
 	defer cancel()
 	ticker := time.NewTicker(10 * time.Millisecond)
@@ -38,12 +38,12 @@ func awaitAuthority(ctx context.Context, node *cluster.Node) {
 	}
 }
 
-// shareAuthority adopts the cluster's CA, or stores this broker's CA as the cluster's. If that fails, for example
+// shareCA adopts the cluster's CA, or stores this broker's CA as the cluster's. If that fails, for example
 // because the controller runs an older version, the broker keeps its own CA and retries later. Calls must not overlap.
-func (e *encryption) shareAuthority(ctx context.Context, node *cluster.Node) {
+func (e *encryption) shareCA(ctx context.Context, node *cluster.Node) {
 	ctx, cancel := context.WithTimeout(ctx, shareCATimeout)
 	defer cancel()
-	err := e.agreeOnAuthority(ctx, node)
+	err := e.agreeOnCA(ctx, node)
 	if err != nil && !e.sharingFailed && !errors.Is(ctx.Err(), context.Canceled) {
 		e.log.Warn("the cluster's shared CA isn't available yet; using this broker's own CA",
 			"file", e.generated.CAFile, "error", err)
@@ -51,7 +51,7 @@ func (e *encryption) shareAuthority(ctx context.Context, node *cluster.Node) {
 	e.sharingFailed = err != nil
 }
 
-func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) error {
+func (e *encryption) agreeOnCA(ctx context.Context, node *cluster.Node) error {
 	stored := func() (s tlskeys.Shared) {
 		s.Certificate, s.SealedKey = node.Image().Authority()
 		return s
@@ -80,7 +80,7 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 		replaced, err := e.generated.Adopt(restored, clusterKey)
 		switch {
 		case replaced:
-			e.useAdoptedAuthority()
+			e.useClusterCA()
 		case errors.Is(err, tlskeys.ErrSealed) && !e.generated.Has(restored):
 			e.log.Warn("the CA in the backup was encrypted with another cluster key, so the cluster gets a new CA; "+
 				"clients must trust it", "file", e.generated.CAFile)
@@ -105,13 +105,13 @@ func (e *encryption) agreeOnAuthority(ctx context.Context, node *cluster.Node) e
 	}
 	e.shared = shared
 	if replaced {
-		e.useAdoptedAuthority()
+		e.useClusterCA()
 	}
 	return nil
 }
 
-// useAdoptedAuthority replaces the broker's certificate with one issued by the CA that it has just adopted.
-func (e *encryption) useAdoptedAuthority() {
+// useClusterCA replaces the broker's certificate with one issued by the CA that it has just adopted.
+func (e *encryption) useClusterCA() {
 	e.log.Info("switched to the cluster's CA", "file", e.generated.CAFile)
 	e.renewed = time.Time{}
 	e.renew(time.Now())

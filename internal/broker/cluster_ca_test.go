@@ -79,7 +79,7 @@ func TestOwnCertificate_is_renewed_while_the_broker_runs(t *testing.T) {
 		config.Layers{})
 	testkit.Check(t, err)
 	trust := trusting(t, tlskeys.CAFileIn(dir))
-	before := e.keepers["SSL"].Certificate()
+	before := e.reloaders["SSL"].Certificate()
 	for _, c := range []struct {
 		days    int
 		renewed bool
@@ -87,7 +87,7 @@ func TestOwnCertificate_is_renewed_while_the_broker_runs(t *testing.T) {
 		now := time.Now().AddDate(0, 0, c.days)
 		e.renew(now)
 		e.refresh(now)
-		after := e.keepers["SSL"].Certificate()
+		after := e.reloaders["SSL"].Certificate()
 		if after.Equal(before) == c.renewed {
 			t.Errorf("after %d days the certificate ends on %s", c.days, after.NotAfter)
 		}

@@ -57,7 +57,7 @@ func (m statusBuilder) each(fn func(topic string, number int, p *metadata.Partit
 func (m statusBuilder) status() httpapi.ClusterStatus {
 	s := httpapi.ClusterStatus{
 		ClusterID: m.img.ClusterID, Node: m.self, Problems: []string{}, Controller: m.quorum.LeaderID,
-		Nodes: []httpapi.NodeStatus{}, Troubled: []httpapi.PartitionStatus{},
+		Nodes: []httpapi.NodeStatus{}, Unhealthy: []httpapi.PartitionStatus{},
 		Quorum: httpapi.QuorumStatus{
 			LeaderEpoch: m.quorum.LeaderEpoch, HighWatermark: m.quorum.HighWatermark, LogEndOffset: m.quorum.LogEndOffset,
 			AppliedOffset: int64(m.img.Index),
@@ -77,11 +77,11 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 		if state == (partitionState{}) {
 			return
 		}
-		if len(s.Troubled) == m.maxListed {
-			s.TroubledLeftOut++
+		if len(s.Unhealthy) == m.maxListed {
+			s.UnhealthyOmitted++
 			return
 		}
-		s.Troubled = append(s.Troubled, httpapi.PartitionStatus{
+		s.Unhealthy = append(s.Unhealthy, httpapi.PartitionStatus{
 			Topic: topic, Partition: int32(number), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR,
 			UnderReplicated: state.underReplicated, UnderMinISR: state.underMinISR, Offline: state.offline,
 		})

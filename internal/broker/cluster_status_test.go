@@ -122,8 +122,8 @@ func TestClusterStatus_reports_problems(t *testing.T) {
 			if s.Partitions != c.partitions {
 				t.Errorf("partitions %+v, want %+v", s.Partitions, c.partitions)
 			}
-			if n := max(s.Partitions.UnderReplicated, s.Partitions.UnderMinISR, s.Partitions.Offline); len(s.Troubled) < n {
-				t.Errorf("of %d partitions in trouble %d are told", n, len(s.Troubled))
+			if n := max(s.Partitions.UnderReplicated, s.Partitions.UnderMinISR, s.Partitions.Offline); len(s.Unhealthy) < n {
+				t.Errorf("of %d partitions in trouble %d are told", n, len(s.Unhealthy))
 			}
 		})
 	}
@@ -173,8 +173,8 @@ func TestClusterStatus_lists_a_bounded_number_of_partitions(t *testing.T) {
 	})
 	m := statusOf(t, img, goodQuorum())
 	m.maxListed = 2
-	if s := m.status(); len(s.Troubled) != 2 || s.TroubledLeftOut != 1 || s.Partitions.Offline != 3 {
-		t.Errorf("%d told, %d left out of %d", len(s.Troubled), s.TroubledLeftOut, s.Partitions.Offline)
+	if s := m.status(); len(s.Unhealthy) != 2 || s.UnhealthyOmitted != 1 || s.Partitions.Offline != 3 {
+		t.Errorf("%d told, %d left out of %d", len(s.Unhealthy), s.UnhealthyOmitted, s.Partitions.Offline)
 	}
 }
 

@@ -77,9 +77,9 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	})
 	c.queries = b.newPeerClient(interbroker.Config{})
 	var coordinator txncoord.Coordinator = c.transactions
-	if b.past != nil {
-		b.returning = reset.NewReturning(b.past, b.node, c.transactions, b.log)
-		coordinator = b.returning.Transactions()
+	if b.carryover != nil {
+		b.clientHandler = reset.NewClientHandler(b.carryover, b.node, c.transactions, b.log)
+		coordinator = b.clientHandler.Transactions()
 	}
 	c.admission = txncoord.NewAdmission(b.cfg.NodeID, coordinator, func(partition int32) (int32, bool) {
 		return b.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})

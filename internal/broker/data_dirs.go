@@ -29,8 +29,8 @@ const (
 // memoryDir is the data directory in the in-memory file system.
 const memoryDir = "/data"
 
-// placeData determines where the data is stored.
-func (b *state) placeData() error {
+// resolveDataDirs determines where the data is stored.
+func (b *state) resolveDataDirs() error {
 	b.fs = vfs.OS()
 	for _, d := range b.cfg.DataDirs {
 		abs, err := filepath.Abs(d) // clients see the absolute path
@@ -45,11 +45,11 @@ func (b *state) placeData() error {
 		}
 		b.fs, b.dirs = b.memory.fs, []string{memoryDir}
 	}
-	return b.placeMetadata()
+	return b.resolveMetadataDir()
 }
 
-// placeMetadata determines where the metadata log is stored.
-func (b *state) placeMetadata() error {
+// resolveMetadataDir determines where the metadata log is stored.
+func (b *state) resolveMetadataDir() error {
 	if b.cfg.InMemory() {
 		if b.metadataFS == nil {
 			b.metadataFS = b.options.Memory.metadataFS()
@@ -77,7 +77,7 @@ func (b *state) checkDirs() error {
 		return nil
 	}
 	// adoptKafkaDirs resumes the adoption, and reports errors
-	if begun, _ := adopt.Unfinished(b.fs, b.layout().All()); begun {
+	if unfinished, _ := adopt.Unfinished(b.fs, b.layout().All()); unfinished {
 		return nil
 	}
 	role := dirs.Standalone

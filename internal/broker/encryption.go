@@ -31,13 +31,13 @@ const (
 
 // encryption holds the TLS keys of the listeners, and keeps them up to date.
 type encryption struct {
-	cfg     *config.Config
-	own     config.TLS // includes the files that the broker generated
-	temp    string     // their directory, if the data is in memory
-	log     *slog.Logger
-	keepers map[string]*tlskeys.Reloader // by listener name; only for TLS listeners
-	rules   map[string]subject.Rules     // by listener
-	http    *tlskeys.Reloader            // nil if HTTP isn't encrypted
+	cfg       *config.Config
+	own       config.TLS // includes the files that the broker generated
+	temp      string     // their directory, if the data is in memory
+	log       *slog.Logger
+	reloaders map[string]*tlskeys.Reloader // by listener name; only for TLS listeners
+	rules     map[string]subject.Rules     // by listener
+	http      *tlskeys.Reloader            // nil if HTTP isn't encrypted
 
 	// These fields are used by startup, and afterwards only by the run method.
 	generated     *tlskeys.Generated // nil unless the broker generated its certificate
@@ -82,10 +82,10 @@ func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
 		}
 	}
 	b.encryption.applyConfigs(layers)
-	if e := b.encryption; e.sharesAuthority() {
+	if e := b.encryption; e.sharesCA() {
 		e.node = func() *cluster.Node { return b.current.Load().node }
-		awaitAuthority(b.failed, e.node())
-		e.shareAuthority(b.failed, e.node())
+		awaitControllerCA(b.failed, e.node())
+		e.shareCA(b.failed, e.node())
 	}
 	if b.cfg.Cluster != nil { // the keys can be set through other brokers
 		return nil
@@ -97,7 +97,7 @@ func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
 // may have none; their handshakes fail.
 func (e *encryption) reachable() error {
 	for _, l := range e.cfg.Listeners {
-		if k := e.keepers[l.Name]; k == nil || k.Certificate() != nil {
+		if k := e.reloaders[l.Name]; k == nil || k.Certificate() != nil {
 			return nil
 		}
 	}
@@ -108,7 +108,7 @@ func (e *encryption) reachable() error {
 
 // newEncryption reads the keys of all TLS listeners. Its error names the invalid setting and its source.
 func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (*encryption, error) {
-	e := &encryption{cfg: cfg, own: cfg.TLS(), log: log, keepers: map[string]*tlskeys.Reloader{},
+	e := &encryption{cfg: cfg, own: cfg.TLS(), log: log, reloaders: map[string]*tlskeys.Reloader{},
 		rules:  map[string]subject.Rules{},
 		layers: layers, warned: map[string]time.Time{}}
 	if err := e.generateCertificate(); err != nil {
@@ -128,7 +128,7 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 			return nil, cfg.Static.ListenerProblem(l.Name, principalRules, err)
 		}
 		e.rules[l.Name] = rules
-		if e.keepers[l.Name], err = tlskeys.NewReloader(e.settings(l.Name, e.layers)); err != nil {
+		if e.reloaders[l.Name], err = tlskeys.NewReloader(e.settings(l.Name, e.layers)); err != nil {
 			return nil, e.problem(l.Name, err)
 		}
 		if ended := tlskeys.ExpiredCAs(e.settings(l.Name, e.layers), time.Now()); len(ended) > 0 {
@@ -171,11 +171,11 @@ func (e *encryption) problem(listener string, err error) error {
 
 // encrypt wraps the listener in TLS if its protocol requires that.
 func (e *encryption) encrypt(name string, l net.Listener) net.Listener {
-	keeper, encrypted := e.keepers[name]
+	reloader, encrypted := e.reloaders[name]
 	if !encrypted {
 		return l
 	}
-	t := &wire.TLS{Config: keeper.Config}
+	t := &wire.TLS{Config: reloader.Config}
 	if !e.listener(name).Protocol.SASL() { // otherwise SASL determines the principal
 		rules := e.rules[name]
 		t.Principal = func(c *x509.Certificate) (auth.Principal, error) { return principal(rules, c) }

@@ -23,7 +23,7 @@ func (m groupMetrics) EachGroup(fn func(httpapi.Group)) {
 	}
 	img := live.node.Image()
 	var all []httpapi.Group
-	consumed, room := map[httpapi.PartitionID]bool{}, maxUnreadRows
+	consumed, remaining := map[httpapi.PartitionID]bool{}, maxUnreadRows
 	for _, partition := range live.groups.Runtime().Partitions() {
 		var groups []groupcoord.GroupSnapshot
 		var working []control.Group
@@ -42,9 +42,9 @@ func (m groupMetrics) EachGroup(fn func(httpapi.Group)) {
 			slices.Sort(topics)
 			for _, topic := range slices.Compact(topics) {
 				for p := range live.numPartitions(topic) {
-					if id := (httpapi.PartitionID{Topic: topic, Partition: p}); !committed[id] && room > 0 {
+					if id := (httpapi.PartitionID{Topic: topic, Partition: p}); !committed[id] && remaining > 0 {
 						out.Offsets = append(out.Offsets, httpapi.CommittedOffset{Topic: topic, Partition: p, Offset: -1})
-						consumed[id], room = true, room-1
+						consumed[id], remaining = true, remaining-1
 					}
 				}
 			}

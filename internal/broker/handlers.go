@@ -37,7 +37,7 @@ func (b *state) newHandlers() {
 		h.Tokens = b.tokens
 		b.running.Go(func() error { return b.removeExpiredTokens(reqCtx) })
 	}
-	if b.past != nil {
+	if b.carryover != nil {
 		b.resumeClients(h)
 	}
 	h.Init()

@@ -25,12 +25,12 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 			return used, memoryBudget(b.cfg)
 		}})
 	}
-	var steering http.Handler
+	var controlAPI http.Handler
 	if b.cfg.Control {
-		steering = b.Control().Handler()
+		controlAPI = b.Control().Handler()
 	}
-	door := b.newHTTPAuth()
-	b.newRegistry(door)
+	guard := b.newHTTPAuth()
+	b.newRegistry(guard)
 	b.http = httpapi.New(httpapi.Deps{
 		Version: b.cfg.Version, Ready: b.serving, Topics: topicMetrics{b}, Groups: groupMetrics{b},
 		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
@@ -39,8 +39,8 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 		Transactions: transactionMetrics{b}, Cluster: b.view,
 		Budgets: budgets, Advertised: b.endpoints, AdvertisedAtRunTime: b.cfg.AdvertisedAtRunTime,
 		Redpanda: b.redpandaAdmin(),
-		Control:  steering, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Door: door,
-		Links: b.linksForHTTP(door), Backup: b.backupHandler(door), Self: b.self(), Logger: b.loggers.Logger("httpapi"),
+		Control:  controlAPI, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Guard: guard,
+		Links: b.linksForHTTP(guard), Backup: b.backupHandler(guard), Self: b.self(), Logger: b.loggers.Logger("httpapi"),
 	})
 	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopHTTP = stop

@@ -11,19 +11,19 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
 // newHTTPAuth creates the authentication and authorization for all HTTP routes.
-func (b *Broker) newHTTPAuth() *door.Door {
-	cfg := door.Config{Names: browserNames(b.cfg), Password: httpUsers(b.cfg)}
+func (b *Broker) newHTTPAuth() *httpauth.Guard {
+	cfg := httpauth.Config{Names: browserNames(b.cfg), Password: httpUsers(b.cfg)}
 	if b.cfg.Static.Authorizer() != nil {
 		cfg.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 			live := b.live() // until then, the ACLs are unknown
 			return live != nil && live.handlers.Authorizer.Allowed(s, op, kind, name)
 		}
 	}
-	return door.New(cfg)
+	return httpauth.New(cfg)
 }
 
 // browserNames lists this broker's configured host names and the machine's.

@@ -30,7 +30,7 @@ func (e *encryption) encryptHTTP() (err error) {
 		return nil
 	}
 	for _, l := range e.cfg.Listeners {
-		if k := e.keepers[l.Name]; k != nil && k.Certificate() != nil {
+		if k := e.reloaders[l.Name]; k != nil && k.Certificate() != nil {
 			e.http = k
 			break
 		}

@@ -32,7 +32,7 @@ func optionLogins(t *testing.T, text string, args ...string) (map[string]*sasl.S
 	return saslServersOf(cfg, scramUsers{}, slog.New(slog.DiscardHandler))
 }
 
-func TestLogins_SASL_15_users_in_the_JAAS_file_of_KAFKA_OPTS(t *testing.T) {
+func TestAuthentication_SASL_15_users_in_the_JAAS_file_of_KAFKA_OPTS(t *testing.T) {
 	const text = `Client { org.x.Digest required; };
 		KafkaServer { ` + sasl.PlainModule + ` required user_alice="${password}"; ` + sasl.ScramModule + ` required; };
 		b.KafkaServer { ` + sasl.PlainModule + ` required user_bob="xyzzy"; };`
@@ -63,7 +63,7 @@ func TestLogins_SASL_15_users_in_the_JAAS_file_of_KAFKA_OPTS(t *testing.T) {
 	}
 }
 
-func TestLogins_a_JAAS_file_that_is_of_no_use(t *testing.T) {
+func TestAuthentication_unusable_JAAS_file(t *testing.T) {
 	users := `KafkaServer { ` + sasl.PlainModule + ` required user_alice="xyzzy"; }`
 	for _, c := range []struct {
 		name, text, want string

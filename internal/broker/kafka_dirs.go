@@ -19,16 +19,16 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 	if b.cfg.InMemory() {
 		return nil
 	}
-	theirs, err := cluster.FindKafkaDirs(b.fs, b.dirs, b.metadataDir, b.cfg.NodeID)
+	kafkaDirs, err := cluster.FindKafkaDirs(b.fs, b.dirs, b.metadataDir, b.cfg.NodeID)
 	if err != nil {
 		return fmt.Errorf("data-dir: %w", err)
 	}
-	begun, err := adopt.Unfinished(b.fs, append([]string{b.metadataDir}, b.dirs...))
+	unfinished, err := adopt.Unfinished(b.fs, append([]string{b.metadataDir}, b.dirs...))
 	if err != nil {
 		return fmt.Errorf("data-dir: %w", err)
 	}
 	switch {
-	case !begun && len(theirs) == 0:
+	case !unfinished && len(kafkaDirs) == 0:
 		return nil
 	case b.cfg.Adopt && b.cfg.Cluster != nil && b.cfg.Cluster.BootstrapExpect > 0:
 		// Each node would form a cluster from its own directories.
@@ -36,12 +36,12 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 			"adopt: --adopt conflicts with --bootstrap-expect; adopt on one broker, then let the others join it with empty " +
 				"directories")
 	case b.cfg.Adopt:
-	case begun:
+	case unfinished:
 		return fmt.Errorf(
 			"data-dir: the import of Kafka's data in %s is incomplete; start with --adopt to resume it",
 			strings.Join(b.cfg.DataDirs, ","))
 	default:
-		return kafkaDirsError(theirs, b.cfg.Static)
+		return kafkaDirsError(kafkaDirs, b.cfg.Static)
 	}
 	b.log.Info("importing Kafka's data directories in place", "dirs", b.dirs)
 	done, err := adopt.InPlace(ctx, adopt.Options{
@@ -60,7 +60,7 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 }
 
 // kafkaDirsError returns the error that rejects Kafka's directories. It names the command that adopts them.
-func kafkaDirsError(theirs []cluster.KafkaDir, static *config.Static) error {
+func kafkaDirsError(kafkaDirs []cluster.KafkaDir, static *config.Static) error {
 	command, partitions := "kbroker adopt", 0
 	for _, s := range static.Settings() {
 		if s.Origin.Kind == config.FromFile {
@@ -68,14 +68,14 @@ func kafkaDirsError(theirs []cluster.KafkaDir, static *config.Static) error {
 			break
 		}
 	}
-	for _, k := range theirs {
+	for _, k := range kafkaDirs {
 		command += " --from " + k.Dir
 		partitions += len(k.Partitions)
 	}
 	return fmt.Errorf(
 		"data-dir: %s is an Apache Kafka data directory (cluster %s, node %d, %d partitions); nothing was changed. Adopt "+
 			"it into a new directory with: %s --data-dir NEW_DIR; or in place, by starting with --adopt",
-		theirs[0].Dir, theirs[0].ClusterID, theirs[0].NodeID, partitions, command)
+		kafkaDirs[0].Dir, kafkaDirs[0].ClusterID, kafkaDirs[0].NodeID, partitions, command)
 }
 
 // lineLog logs each line that is written to it.

@@ -23,15 +23,15 @@ func (e *encryption) applyConfigs(layers config.Layers) {
 	defer e.mu.Unlock()
 	before := e.layers
 	e.layers = layers
-	for _, listener := range slices.Sorted(maps.Keys(e.keepers)) {
+	for _, listener := range slices.Sorted(maps.Keys(e.reloaders)) {
 		if sameKeys(before, e.layers, listener) {
 			continue
 		}
-		if err := e.keepers[listener].Replace(e.settings(listener, e.layers)); err != nil {
+		if err := e.reloaders[listener].Replace(e.settings(listener, e.layers)); err != nil {
 			e.log.Error("new TLS keys are invalid; keeping the current ones", "listener", listener, "error", err)
 			continue
 		}
-		e.log.Info("TLS keys replaced", "listener", listener, "subject", e.keepers[listener].Certificate().Subject)
+		e.log.Info("TLS keys replaced", "listener", listener, "subject", e.reloaders[listener].Certificate().Subject)
 	}
 }
 
@@ -49,7 +49,7 @@ func isTLSSetting(name string) bool { return len(name) > 4 && name[:4] == "ssl."
 
 // run renews the generated certificate, reloads changed files, and warns about expiring certificates until ctx is done.
 func (e *encryption) run(ctx context.Context) error {
-	if len(e.keepers) == 0 && e.http == nil {
+	if len(e.reloaders) == 0 && e.http == nil {
 		return nil
 	}
 	ticker := time.NewTicker(keyCheckInterval)
@@ -62,8 +62,8 @@ func (e *encryption) run(ctx context.Context) error {
 			return nil
 		case <-ticker.C:
 		}
-		if e.sharesAuthority() {
-			e.shareAuthority(ctx, e.node())
+		if e.sharesCA() {
+			e.shareCA(ctx, e.node())
 		}
 	}
 }
@@ -72,7 +72,7 @@ func (e *encryption) run(ctx context.Context) error {
 func (e *encryption) refresh(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	all := maps.Clone(e.keepers)
+	all := maps.Clone(e.reloaders)
 	if e.http != nil {
 		all["HTTP"] = e.http
 	}

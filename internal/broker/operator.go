@@ -23,8 +23,8 @@ type operator struct {
 
 // outage is the period between stopping one state and starting the next. The replacement waits for wake.
 type outage struct {
-	wake  chan struct{}
-	begun chan error
+	wake      chan struct{}
+	restarted chan error
 }
 
 // ownOperator returns the operator of a broker that has its own Control, or nil for a member of a cluster.
@@ -121,7 +121,7 @@ func (o *operator) end(c *reset.Cluster) error {
 	b.Disturb(false, o.cut || c.Crash)
 	down, ended := &outage{make(chan struct{}), make(chan error, 1)}, make(chan struct{})
 	go func() {
-		down.begun <- c.Restart(context.Background(), func() {
+		down.restarted <- c.Restart(context.Background(), func() {
 			b.ready.Store(false)
 			b.up.Store(false)
 			close(ended)
@@ -132,7 +132,7 @@ func (o *operator) end(c *reset.Cluster) error {
 	case <-ended:
 		o.down = down
 		return nil
-	case err := <-down.begun:
+	case err := <-down.restarted:
 		return err
 	}
 }
@@ -147,7 +147,7 @@ func (o *operator) start() error {
 	}
 	o.down = nil
 	close(down.wake)
-	if err := <-down.begun; err != nil {
+	if err := <-down.restarted; err != nil {
 		return err
 	}
 	o.b.up.Store(true)

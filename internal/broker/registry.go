@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/httpapi"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -31,7 +31,7 @@ type schemaRegistry struct {
 }
 
 // newRegistry creates the schema registry without reading or starting anything.
-func (b *Broker) newRegistry(d *door.Door) {
+func (b *Broker) newRegistry(guard *httpauth.Guard) {
 	r := &b.registry
 	r.topic = b.cfg.Registry.Topic
 	r.cors = httpapi.CORS{Origins: b.cfg.Registry.AllowOrigins, Methods: b.cfg.Registry.AllowMethods}
@@ -39,7 +39,7 @@ func (b *Broker) newRegistry(d *door.Door) {
 		DefaultLevel: catalog.Level(b.cfg.Registry.Level), History: &b.options.History.SchemaIDs})
 	if b.cfg.Registry.On {
 		r.routes = rest.New(rest.Config{Registry: r.service, Permissions: topicsToWrite, Version: b.cfg.Version})
-		r.handler = d.Login(r.routes, r.routes.Reject)
+		r.handler = guard.Authenticate(r.routes, r.routes.Reject)
 	}
 }
 
@@ -64,7 +64,7 @@ func (b *Broker) ingest() ingest.Gate { return ingest.Gate{Schemas: b.registry.s
 func (s controlledState) Ingest() ingest.Gate { return s.ingest() }
 
 func topicsToWrite(r *http.Request) registry.Permissions {
-	caller := door.CallerOf(r.Context())
+	caller := httpauth.CallerOf(r.Context())
 	return func(topic string) bool { return caller.May(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, topic) }
 }
 
@@ -99,11 +99,11 @@ func (r *schemaRegistry) forHTTP() *httpapi.Registry {
 	if r.routes == nil {
 		return &httpapi.Registry{Stats: r.stats}
 	}
-	return &httpapi.Registry{Handler: r.handler, Refuse: r.routes.Reject, Stats: r.stats, CORS: r.cors}
+	return &httpapi.Registry{Handler: r.handler, Reject: r.routes.Reject, Stats: r.stats, CORS: r.cors}
 }
 
 func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {
-	stats := httpapi.RegistryStats{Refusals: map[string]uint64{}}
+	stats := httpapi.RegistryStats{Errors: map[string]uint64{}}
 	for k, n := range r.service.Rejections() {
 		stats.Rejections = append(stats.Rejections, httpapi.RejectedRecords{Topic: k.Topic, Reason: k.Reason, Count: n})
 	}
@@ -111,7 +111,7 @@ func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {
 		return stats
 	}
 	for code, n := range r.routes.ErrorCounts() {
-		stats.Refusals[strconv.Itoa(int(code))] = n
+		stats.Errors[strconv.Itoa(int(code))] = n
 	}
 	if counts, ok := r.service.Counts(ctx); ok {
 		stats.Subjects, stats.Versions, stats.Schemas = counts.Subjects, counts.Versions, map[string]int{}

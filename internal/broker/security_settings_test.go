@@ -54,7 +54,7 @@ func TestEncryption_TLS_02_SASL_clients_need_a_certificate_only_if_their_listene
 		"kafka:listener.name.c.ssl.client.auth": "required"})
 	for listener, want := range map[string]tls.ClientAuthType{"A": tls.RequireAndVerifyClientCert, "B": tls.NoClientCert,
 		"C": tls.RequireAndVerifyClientCert} {
-		if got := b.encryption.keepers[listener].Config().ClientAuth; got != want {
+		if got := b.encryption.reloaders[listener].Config().ClientAuth; got != want {
 			t.Errorf("the listener %s has %v", listener, got)
 		}
 	}

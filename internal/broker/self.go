@@ -21,7 +21,7 @@ func (b *Broker) self() httpapi.Self { return self{b, time.Now()} }
 func (s self) Status() httpapi.BrokerStatus {
 	cfg := s.b.cfg
 	status := httpapi.BrokerStatus{Profile: string(cfg.Profile), Started: s.started, Now: time.Now(),
-		Listeners: []string{}, Rooms: []httpapi.Room{}, Warnings: len(cfg.Warnings)}
+		Listeners: []string{}, Capacities: []httpapi.Capacity{}, Warnings: len(cfg.Warnings)}
 	for _, l := range cfg.Listeners {
 		for _, address := range l.Addresses {
 			status.Listeners = append(status.Listeners, l.Name+"://"+address)
@@ -33,18 +33,19 @@ func (s self) Status() httpapi.BrokerStatus {
 	}
 	status.Tier = tierStatus(live.node)
 	budget := func(name string, used, limit int64) {
-		status.Rooms = append(status.Rooms, httpapi.Room{Name: name, TotalBytes: limit, FreeBytes: max(0, limit-used)})
+		status.Capacities = append(status.Capacities,
+			httpapi.Capacity{Name: name, TotalBytes: limit, FreeBytes: max(0, limit-used)})
 	}
 	if cfg.InMemory() {
-		budget(httpapi.RoomMemoryBudget, live.memory.fs.Used(), memoryBudget(cfg))
+		budget(httpapi.MemoryBudgetName, live.memory.fs.Used(), memoryBudget(cfg))
 		return status
 	}
 	for _, d := range live.logDirs() {
-		status.Rooms = append(status.Rooms, httpapi.Room{Name: d.Path, TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes,
-			Failed: d.Err != nil})
+		status.Capacities = append(status.Capacities, httpapi.Capacity{Name: d.Path, TotalBytes: d.TotalBytes,
+			FreeBytes: d.FreeBytes, Failed: d.Err != nil})
 	}
 	if disk := live.node.DiskStats(); disk.BudgetBytes > 0 {
-		budget(httpapi.RoomDiskBudget, disk.UsedBytes, disk.BudgetBytes)
+		budget(httpapi.DiskBudgetName, disk.UsedBytes, disk.BudgetBytes)
 	}
 	return status
 }
@@ -59,7 +60,7 @@ func (s self) Certificates() []httpapi.Certificate {
 	if !s.b.ready.Load() || s.b.encryption == nil { // startup may still replace it
 		return all
 	}
-	keepers := maps.Clone(s.b.encryption.keepers)
+	keepers := maps.Clone(s.b.encryption.reloaders)
 	if k := s.b.encryption.http; k != nil {
 		keepers["http"] = k // listener names are upper case
 	}

@@ -53,7 +53,7 @@ type state struct {
 func newState(b *Broker) *state {
 	s := &state{Broker: b, stopNode: func() {}, stopBrokers: func() {}, stopReqs: func() {}}
 	s.running, s.broken = errgroup.WithContext(context.Background())
-	s.past = b.options.History.Latest()
+	s.carryover = b.options.History.Latest()
 	return s
 }
 
@@ -71,7 +71,7 @@ func (b *state) propagateFailure() {
 
 // open opens the data and starts the node. In a cluster, it first determines the node's identity.
 func (b *state) open(ctx context.Context) error {
-	if err := b.placeData(); err != nil {
+	if err := b.resolveDataDirs(); err != nil {
 		return err
 	}
 	if err := b.recoverStash(); err != nil {

@@ -21,10 +21,10 @@ var errClusterRestore = errors.New("a member of a cluster can't start from a sna
 
 // succession is what a state inherits from the states that it replaces.
 type succession struct {
-	past      *reset.Past      // nil before the first reset
-	returning *reset.Returning // nil before the first reset
-	replaces  bool             // the broker had another state before
-	resumes   bool             // the state starts with data, so no topics are seeded
+	carryover     *reset.Carryover     // nil before the first reset
+	clientHandler *reset.ClientHandler // nil before the first reset
+	replaces      bool                 // the broker had another state before
+	resumes       bool                 // the state starts with data, so no topics are seeded
 	// restoredAtStart is set if the broker's first state starts from a snapshot.
 	restoredAtStart bool
 	// incarnation identifies the broker in the state's initial metadata, so that it remains the leader. It is zero if the
@@ -56,15 +56,17 @@ func (b *state) takeIncarnation(img *metadata.Image) {
 // nodeSuccession returns the succession for the state's node. In-process brokers start at the same time, or soon hear
 // from their leader.
 func (b *state) nodeSuccession() cluster.Succession {
-	return cluster.Succession{Former: b.past.Metadata(), Incarnation: b.incarnation,
+	return cluster.Succession{Former: b.carryover.Metadata(), Incarnation: b.incarnation,
 		SimultaneousStart: b.options.Cluster != nil}
 }
 
 // clusterID returns the ID that a new cluster gets and that an existing one must have. "" accepts any.
-func (b *state) clusterID() string { return cmp.Or(b.past.ClusterID(), b.cfg.ClusterID) }
+func (b *state) clusterID() string { return cmp.Or(b.carryover.ClusterID(), b.cfg.ClusterID) }
 
 // resumeClients lets the clients of earlier states continue with h.
-func (b *state) resumeClients(h *handlers.Handlers) { b.returning.Install(h, b.groups, b.admission) }
+func (b *state) resumeClients(h *handlers.Handlers) {
+	b.clientHandler.Install(h, b.groups, b.admission)
+}
 
 // requestHandler returns the handler for client requests. It is called once, after the coordinators have started.
 func (b *state) requestHandler() func(*wire.Request) {
@@ -72,8 +74,8 @@ func (b *state) requestHandler() func(*wire.Request) {
 		b.watchShards()
 	}
 	handle := b.handlers.Handle
-	if b.returning != nil {
-		handle = b.returning.Handler()
+	if b.clientHandler != nil {
+		handle = b.clientHandler.Handler()
 	}
 	if b.cfg.Control || b.options.Control != nil { // otherwise there are no resets
 		handle = b.options.History.Track(handle)
@@ -108,7 +110,7 @@ func (b *state) recoverStash() error {
 
 // putContents writes the snapshot that the state starts with, if any, into its directories.
 func (b *state) putContents() error {
-	c := b.past.Take(b.cfg.NodeID)
+	c := b.carryover.Take(b.cfg.NodeID)
 	if c != nil {
 		b.resumes = true
 	} else if !b.replaces {
@@ -154,7 +156,7 @@ func (b *state) startingContents() (*reset.Contents, error) {
 	if b.cfg.Cluster != nil {
 		return nil, fmt.Errorf("--restore %s: %w", name, errClusterRestore)
 	}
-	all, err := SnapshotTarget(b.cfg, 1).InitialContents([]metadata.BrokerInfo{{ID: b.cfg.NodeID}}, b.past)
+	all, err := SnapshotTarget(b.cfg, 1).InitialContents([]metadata.BrokerInfo{{ID: b.cfg.NodeID}}, b.carryover)
 	return all[b.cfg.NodeID], err
 }
 

@@ -27,7 +27,7 @@ type tlsValidatingNode struct {
 // Do sends an operation to the controller (handlers.Metadata).
 func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	alter, ok := op.(metadata.AlterConfigs)
-	if !ok || len(n.keys.keepers) == 0 {
+	if !ok || len(n.keys.reloaders) == 0 {
 		return n.Node.Do(ctx, op)
 	}
 	var named []string // listeners whose key configs the request changes
@@ -39,7 +39,7 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 		layers := n.Image().Layers(n.static, n.nodeID, "")
 		layers.Broker = changedSettings(layers.Broker, r.Changes, alter.Incremental)
 		for _, listener := range n.keys.listenersOf(r.Changes) {
-			if err := n.keys.keepers[listener].Check(n.keys.settings(listener, layers)); err != nil {
+			if err := n.keys.reloaders[listener].Check(n.keys.settings(listener, layers)); err != nil {
 				rejected := make([]*metadata.APIError, len(alter.Resources))
 				copy(rejected, alter.Refused)
 				rejected[i] = metadata.NewAPIError(kerr.InvalidRequest, "%s", n.keys.changeProblem(listener, err))
@@ -78,7 +78,7 @@ func (e *encryption) listenersOf(changes []metadata.ConfigChange) (listeners []s
 	for _, l := range e.cfg.Listeners {
 		for _, c := range changes {
 			listener, base := config.SplitListenerName(c.Key)
-			if strings.EqualFold(listener, l.Name) && isTLSSetting(base) && e.keepers[l.Name] != nil {
+			if strings.EqualFold(listener, l.Name) && isTLSSetting(base) && e.reloaders[l.Name] != nil {
 				listeners = append(listeners, l.Name)
 				break
 			}
@@ -101,7 +101,7 @@ func (e *encryption) reloadKeys(listeners []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, listener := range listeners {
-		if err := e.keepers[listener].Replace(e.settings(listener, e.layers)); err != nil {
+		if err := e.reloaders[listener].Replace(e.settings(listener, e.layers)); err != nil {
 			e.log.Warn("changed TLS keys are invalid; keeping the current ones", "listener", listener, "error", err)
 		}
 	}

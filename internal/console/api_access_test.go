@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/kbroker/kbroker/internal/control/faults"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -84,7 +84,7 @@ func TestChangesNeedAWritableConsoleAndJSON(t *testing.T) {
 			f.t.Errorf("without a content type, the status is %d", w.Code)
 		}
 		f.cfg.Writes = false
-		f.serve(door.Config{})
+		f.serve(httpauth.Config{})
 		f.rejects(http.StatusForbidden, "POST topics", "DELETE topic", "POST topic/settings", "POST topic/partitions",
 			"POST topic/empty", "POST records", "POST group/offsets", "POST group/evict", "DELETE group")
 		f.expect("GET topic?topic=orders", `{}`)
@@ -101,7 +101,7 @@ func TestAboutListsTheAvailableFeatures(t *testing.T) {
 		f.allowOnly("ALTER CLUSTER kafka-cluster")
 		f.expect("GET about", `{"tests": true, "follows": true, "links": false}`)
 		f.cfg.Journal, f.cfg.Registry, f.cfg.Authorizer, f.cfg.Users = nil, nil, false, []string{"alice"}
-		f.serve(door.Config{})
+		f.serve(httpauth.Config{})
 		f.expect("GET about", `{"tests": false, "schemas": false, "follows": true, "security": true}`)
 		f.rejects(http.StatusNotFound, "GET requests", "GET clients")
 	})
@@ -133,7 +133,7 @@ func TestUsersAndACLsAreListed(t *testing.T) {
 		testkit.Must(f.admin.CreateACLs(f.t.Context(), kadm.NewACLs().Allow("User:alice").AllowHosts("*").Topics("orders").
 			Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternLiteral)))
 		f.cfg.Users, f.cfg.Authorizer = []string{"carol"}, true
-		f.serve(door.Config{})
+		f.serve(httpauth.Config{})
 		f.expectColumn("GET users", "name", "bob carol")
 		f.expectColumn("GET users?q=user:c", "name", "carol")
 		f.expect("GET rights", `{"obeyed": true, "rows": [

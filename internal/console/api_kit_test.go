@@ -22,7 +22,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/kbroker/kbroker/internal/console"
 	"github.com/kbroker/kbroker/internal/control/faults"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -77,7 +77,7 @@ func withCluster(t *testing.T, spec localcluster.Spec, topics string, test func(
 		f.cfg = console.Config{Version: "1.2.3", NodeID: 1, Writes: true, Addresses: brokers.Addrs, Go: running.Go,
 			Cluster: func() console.Cluster { return f.view }, Journal: brokers.Control().Journal(),
 			Registry: brokers.Broker(1).Registry(), SchemaTopic: "_schemas"}
-		f.serve(door.Config{})
+		f.serve(httpauth.Config{})
 		f.client = f.newClient()
 		f.admin = kadm.NewClient(f.client)
 		test(f)
@@ -90,15 +90,15 @@ func (f *fixture) newView() {
 }
 
 // serve replaces the console with one that has the current f.cfg.
-func (f *fixture) serve(cfg door.Config) {
-	f.handler = door.New(cfg).Login(console.New(f.cfg), func(w http.ResponseWriter, status int, _ string) {
+func (f *fixture) serve(cfg httpauth.Config) {
+	f.handler = httpauth.New(cfg).Authenticate(console.New(f.cfg), func(w http.ResponseWriter, status int, _ string) {
 		w.WriteHeader(status)
 	})
 }
 
 // allowOnly makes the caller a user with only these permissions, such as "READ TOPIC orders".
 func (f *fixture) allowOnly(permissions ...string) {
-	f.serve(door.Config{Password: func(string, string) bool { return true },
+	f.serve(httpauth.Config{Password: func(string, string) bool { return true },
 		Allowed: func(_ *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 			return slices.Contains(permissions, op.String()+" "+kind.String()+" "+name)
 		}})

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/control/faults"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -236,7 +236,7 @@ func TestRecordsAreEncodedAndDecodedWithTheirSchema(t *testing.T) {
 		f.allowOnly()
 		f.expect("GET subjects", `{"rows": [{"subject": "orders-value", "topic": null}]}`)
 		f.cfg.Registry = nil
-		f.serve(door.Config{})
+		f.serve(httpauth.Config{})
 		f.rejects(http.StatusNotFound, "GET subjects")
 		f.rejects(http.StatusBadRequest, send("orders-value", `{"item": "tea"}`))
 		f.expect("GET record?topic=orders&partition=0&offset=0", `{"value": {"form": "hex", "schema": null}}`)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/control/rest"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
@@ -38,7 +38,7 @@ type call struct {
 	cfg     *Config
 	readers chan struct{}
 	ctx     context.Context
-	caller  door.Caller
+	caller  httpauth.Caller
 	query   url.Values
 	w       http.ResponseWriter
 	r       *http.Request
@@ -79,7 +79,7 @@ func (c *Console) serveJSON(f func(*call) (any, error)) http.Handler {
 		var result any
 		err := errNotReady
 		if s := c.currentSession(); s != nil {
-			result, err = f(&call{session: s, cfg: &c.cfg, readers: c.readers, ctx: ctx, caller: door.CallerOf(ctx),
+			result, err = f(&call{session: s, cfg: &c.cfg, readers: c.readers, ctx: ctx, caller: httpauth.CallerOf(ctx),
 				query: r.URL.Query(), w: w, r: r, codec: c.newCodec()})
 			if err != nil && statusOf(err) == http.StatusBadGateway && s.Context().Err() != nil {
 				// The broker was reset or stopped.

@@ -61,9 +61,9 @@ type progress struct {
 	Lag       int64 `json:"lag"`
 	// Owner is the client ID of a member that is assigned the partition.
 	Owner *string `json:"owner,omitempty"`
-	// StillMillis is how long the group has been stalled in this partition: it has members and lag, but makes no progress.
+	// StalledMillis is how long the group has been stalled in this partition: it has members and lag, but makes no progress.
 	// It is 0 for stalls shorter than stalledAfter.
-	StillMillis int64 `json:"stillMillis,omitempty"`
+	StalledMillis int64 `json:"stillMillis,omitempty"`
 }
 
 // groupsOf lists the groups that a broker coordinates, without members and offsets.

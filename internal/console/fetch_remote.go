@@ -23,7 +23,7 @@ var errSlowTier = errors.New("timed out waiting for tiered storage: the store is
 // tiered storage is also empty while the download runs.
 func (k *kafka) fetchAcrossTiers(ctx context.Context, id partitionID, offset int64, size int32,
 	isolation int8) (*kmsg.FetchResponseTopicPartition, error) {
-	for began := time.Now(); ; {
+	for started := time.Now(); ; {
 		p, err := k.fetch(ctx, id, offset, size, isolation)
 		if err != nil || p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
 			return p, err
@@ -32,7 +32,7 @@ func (k *kafka) fetchAcrossTiers(ctx context.Context, id partitionID, offset int
 		if info == nil || len(info.Remote.From(offset)) == 0 {
 			return p, nil
 		}
-		if time.Since(began) > remoteTimeout || !wake.Sleep(ctx, remoteRetryInterval) {
+		if time.Since(started) > remoteTimeout || !wake.Sleep(ctx, remoteRetryInterval) {
 			return nil, errSlowTier
 		}
 	}

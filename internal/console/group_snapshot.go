@@ -205,7 +205,7 @@ func (s *groupSnapshot) markStalled(g *group, now time.Time) {
 				p.Lag = 0
 			}
 		case len(g.Members) > 0 && now.Sub(w.since) >= stalledAfter:
-			p.StillMillis = now.Sub(w.since).Milliseconds()
+			p.StalledMillis = now.Sub(w.since).Milliseconds()
 		}
 	}
 }

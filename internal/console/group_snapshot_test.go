@@ -33,7 +33,7 @@ func TestGroupSnapshot_DetectsStalledGroups(t *testing.T) {
 			now = now.Add(sampleInterval)
 			s = s.next(now, []*group{g}, func(partitionID, span) bool { return c.markers })
 		}
-		if p := s.groups[0].Progress[0]; p.StillMillis > 0 != c.still || p.Lag != c.lag {
+		if p := s.groups[0].Progress[0]; p.StalledMillis > 0 != c.still || p.Lag != c.lag {
 			t.Errorf("%s: %+v", c.name, p)
 		}
 	}

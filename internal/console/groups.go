@@ -20,12 +20,12 @@ const (
 
 type groupRow struct {
 	*group
-	MemberCount int      `json:"memberCount"`
-	Topics      []string `json:"topics"`
-	TopicCount  int      `json:"topicCount"`
-	Lag         int64    `json:"lag"`
-	StillMillis int64    `json:"stillMillis,omitempty"`
-	Samples     []sample `json:"samples,omitempty"`
+	MemberCount   int      `json:"memberCount"`
+	Topics        []string `json:"topics"`
+	TopicCount    int      `json:"topicCount"`
+	Lag           int64    `json:"lag"`
+	StalledMillis int64    `json:"stillMillis,omitempty"`
+	Samples       []sample `json:"samples,omitempty"`
 	// whole is set if no topic was omitted.
 	whole bool
 }
@@ -42,7 +42,7 @@ func (g *group) row(counts func(topic string) bool) groupRow {
 		}
 		row.whole = row.whole && counted
 		if counted {
-			row.Lag, row.StillMillis = add(row.Lag, p.Lag), max(row.StillMillis, p.StillMillis)
+			row.Lag, row.StalledMillis = add(row.Lag, p.Lag), max(row.StalledMillis, p.StalledMillis)
 		}
 	}
 	row.TopicCount = len(row.Topics)
@@ -58,20 +58,20 @@ func (c *call) listGroups() (any, error) {
 
 type groupPage struct {
 	list[groupRow]
-	// Still counts the stalled groups, whether or not they match the search.
-	Still int `json:"still"`
+	// Stalled counts the stalled groups, whether or not they match the search.
+	Stalled int `json:"still"`
 }
 
 func (c *call) groupList(s *groupSnapshot, groups []*group, counts func(topic string) bool) groupPage {
-	words, still := c.search(), 0
+	words, stalled := c.search(), 0
 	var rows []groupRow
 	for _, g := range groups {
 		if !c.canDescribe(onGroup, g.Name) {
 			continue
 		}
 		row, state := g.row(counts), g.State
-		if row.StillMillis > 0 {
-			state, still = "stalled", still+1
+		if row.StalledMillis > 0 {
+			state, stalled = "stalled", stalled+1
 		} else if strings.HasSuffix(state, "Rebalance") {
 			state = "rebalancing"
 		}
@@ -97,7 +97,7 @@ func (c *call) groupList(s *groupSnapshot, groups []*group, counts func(topic st
 		}
 	}
 	page.Problems = s.problems
-	return groupPage{page, still}
+	return groupPage{page, stalled}
 }
 
 // group returns the group given by the "group" parameter, if the caller may perform op on it.
@@ -125,12 +125,12 @@ func (c *call) showGroup() (any, error) {
 	for _, m := range members {
 		maps.DeleteFunc(m.Partitions, func(topic string, _ []int32) bool { return !c.canDescribeTopic(topic) })
 	}
-	var still, others []progress
+	var stalled, others []progress
 	for _, p := range g.Progress {
 		switch _, seen := slices.BinarySearch(row.Topics, p.Topic); {
 		case !seen:
-		case p.StillMillis > 0:
-			still = append(still, p)
+		case p.StalledMillis > 0:
+			stalled = append(stalled, p)
 		default:
 			others = append(others, p)
 		}
@@ -139,7 +139,7 @@ func (c *call) showGroup() (any, error) {
 		groupRow
 		Members []*member      `json:"members"`
 		List    list[progress] `json:"list"`
-	}{row, members, pageOf(c, append(still, others...))}, nil
+	}{row, members, pageOf(c, append(stalled, others...))}, nil
 }
 
 func (c *call) deleteGroup() (any, error) {

@@ -67,7 +67,7 @@ func sendRequest[R kmsg.Response](ctx context.Context, k *kafka, node int32, ver
 
 // brokerError returns a readable error for an error code, or nil for 0. The second argument is the broker's error
 // message, if any.
-func brokerError(code int16, said *string) error {
+func brokerError(code int16, brokerMessage *string) error {
 	if code == 0 {
 		return nil
 	}
@@ -75,8 +75,8 @@ func brokerError(code int16, said *string) error {
 	if kerr.TypedErrorForCode(code).Retriable {
 		status = http.StatusBadGateway
 	}
-	if said != nil && *said != "" {
-		text = *said
+	if brokerMessage != nil && *brokerMessage != "" {
+		text = *brokerMessage
 	}
 	return statusErrorf(status, "%s (%s)", text, message.ErrorName(code))
 }
@@ -207,10 +207,10 @@ func (s span) clamp(offset int64) int64 { return s.asRange().Clamp(offset) }
 // spans returns the offset ranges of partitions. Partitions whose leader doesn't respond are omitted.
 func (k *kafka) spans(ctx context.Context, ids []partitionID) map[partitionID]span {
 	var starts map[partitionID]int64
-	var asked sync.WaitGroup
-	asked.Go(func() { starts = k.offsetsAt(ctx, ids, earliest) })
+	var wg sync.WaitGroup
+	wg.Go(func() { starts = k.offsetsAt(ctx, ids, earliest) })
 	ends := k.offsetsAt(ctx, ids, latest)
-	asked.Wait()
+	wg.Wait()
 	found := make(map[partitionID]span, len(ids))
 	for id, start := range starts {
 		if end, ok := ends[id]; ok {

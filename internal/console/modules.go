@@ -23,7 +23,7 @@ const exportsOf = `globalThis.kbrokerModules["%s"]`
 
 // joinModules bundles entry with its imports. The last argument is the URL path of the modules that the page loads
 // later.
-func joinModules(read func(name string) string, entry, folder string) joinedModules {
+func joinModules(read func(name string) string, entry, dir string) joinedModules {
 	imports := regexp.MustCompile(`(?m)^import (?:\* as )?(\w+|\{[\w, ]+\}) from "\./(\w+\.js)";$`)
 	exports := regexp.MustCompile(`(?m)^export ((?:const|class|function|async function) (\w+))`)
 	j := joinedModules{script: "globalThis.kbrokerModules = {};\n", stubs: map[string]string{}}
@@ -44,6 +44,6 @@ func joinModules(read func(name string) string, entry, folder string) joinedModu
 		return exports.ReplaceAllString(body, "$1"), exported
 	}
 	body, _ := inline(entry)
-	j.script = strings.ReplaceAll(j.script+body, `import("./`, `import("./`+folder)
+	j.script = strings.ReplaceAll(j.script+body, `import("./`, `import("./`+dir)
 	return j
 }

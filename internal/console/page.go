@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
 //go:embed page
@@ -92,7 +92,7 @@ func (c *Console) initialResponses(r *http.Request) map[string]any {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), initialResponsesTimeout)
 	defer cancel()
-	call := &call{session: s, cfg: &c.cfg, ctx: ctx, caller: door.CallerOf(ctx)}
+	call := &call{session: s, cfg: &c.cfg, ctx: ctx, caller: httpauth.CallerOf(ctx)}
 	responses["about"] = call.features()
 	img := s.Image()
 	if topics := call.topicPage(img, call.findTopics(img), s.groups.latest()); ctx.Err() == nil {

@@ -106,8 +106,8 @@ func TestBrokerZeroIsALeaderAndMinusOneIsNone(t *testing.T) {
 		}
 	}
 	c := &call{session: &session{kafka: k}, cfg: &Config{}}
-	if row := c.summarize(k.Image().Topic("orders"), partitionStats{}); row.Troubled != 1 {
-		t.Errorf("%d partitions are troubled, want 1", row.Troubled)
+	if row := c.summarize(k.Image().Topic("orders"), partitionStats{}); row.Unhealthy != 1 {
+		t.Errorf("%d partitions are troubled, want 1", row.Unhealthy)
 	}
 }
 
@@ -135,13 +135,13 @@ func TestGroupSnapshot_AtItsLimits(t *testing.T) {
 	first := new(groupSnapshot).next(start, lagging(1, 99), nil)
 	for after, stalled := range map[time.Duration]bool{stalledAfter - 1: false, stalledAfter: true, watchTimeout: true,
 		watchTimeout + 1: false} {
-		if p := first.next(start.Add(after), lagging(1, 99), nil).groups[0].Progress[0]; p.StillMillis > 0 != stalled {
+		if p := first.next(start.Add(after), lagging(1, 99), nil).groups[0].Progress[0]; p.StalledMillis > 0 != stalled {
 			t.Errorf("after %v, the partition is %+v", after, p)
 		}
 	}
 }
 
-func TestAddUnbegun_AddsAtMostSoManyPartitions(t *testing.T) {
+func TestAddUnreadPartitions_RespectsTheLimit(t *testing.T) {
 	img := metadatatest.Image(t, 1, metadatatest.TopicRecords("orders", 1, 4)...)
 	for most, want := range map[int]int{0: 0, 2: 2, 9: 3} {
 		g := &group{Progress: []progress{{partitionID: partitionID{"orders", 1}}}}

@@ -39,8 +39,8 @@ type topicRow struct {
 	Internal   bool   `json:"internal,omitempty"`
 	Partitions int    `json:"partitions"`
 	Replicas   int    `json:"replicas"`
-	// Troubled counts the partitions without a leader, or with a replica out of sync.
-	Troubled int `json:"troubled,omitempty"`
+	// Unhealthy counts the partitions without a leader, or with a replica out of sync.
+	Unhealthy int `json:"troubled,omitempty"`
 	// Records counts offsets, including those of markers and of records that compaction has removed.
 	Records int64 `json:"records"`
 	// Bytes is the size on the leaders' disks.
@@ -99,10 +99,10 @@ type partitionStats struct {
 
 func (c *call) measure(topics ...*metadata.TopicInfo) (f partitionStats) {
 	ids := partitionsOf(topics...)
-	var asked sync.WaitGroup
-	asked.Go(func() { f.sizes = c.sizes(c.ctx, ids) })
+	var wg sync.WaitGroup
+	wg.Go(func() { f.sizes = c.sizes(c.ctx, ids) })
 	f.spans = c.spans(c.ctx, ids)
-	asked.Wait()
+	wg.Wait()
 	return f
 }
 
@@ -134,7 +134,7 @@ func (c *call) summarize(t *metadata.TopicInfo, f partitionStats) topicRow {
 		}
 		row.Replicas = max(row.Replicas, len(p.Replicas))
 		if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
-			row.Troubled++
+			row.Unhealthy++
 		}
 	}
 	return row

@@ -178,8 +178,8 @@ func (c *Control) keepSchemas(ctx context.Context, reset func() error) error {
 		return err
 	}
 	err := registry.Keep(ctx, c.registries(), reset)
-	if refused := (*catalog.Error)(nil); errors.As(err, &refused) {
-		return &rest.Problem{Status: http.StatusConflict, Text: "the schemas can't be kept: " + refused.Message}
+	if registryErr := (*catalog.Error)(nil); errors.As(err, &registryErr) {
+		return &rest.Problem{Status: http.StatusConflict, Text: "the schemas can't be kept: " + registryErr.Message}
 	}
 	return err
 }

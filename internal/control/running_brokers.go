@@ -152,15 +152,15 @@ func checkPartition(t *metadata.TopicInfo, partition *int32) error {
 
 // problemFor converts an error into a Problem that tells the caller what was wrong with the request.
 func problemFor(what string, err error) error {
-	var refused *metadata.APIError
+	var apiErr *metadata.APIError
 	var kafka *kerr.Error
 	switch {
 	case errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress),
 		errors.Is(err, kerr.CoordinatorNotAvailable):
 		return leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable,
 			Text: what + ": its coordinator is changing"}}
-	case errors.As(err, &refused) && refused.Message != "":
-		return rest.BadRequest("%s: %s", what, refused.Message)
+	case errors.As(err, &apiErr) && apiErr.Message != "":
+		return rest.BadRequest("%s: %s", what, apiErr.Message)
 	case errors.As(err, &kafka):
 		return rest.BadRequest("%s: %s", what, kafka.Description)
 	case errors.Is(err, replica.ErrShuttingDown): // also while its data is being replaced

@@ -204,7 +204,7 @@ func (s *search) read(ctx context.Context, p *replica.Partition, codec *serde.Co
 	start, _, _ := p.Offsets()
 	from := max(at.next, start)
 	partition, full := p.Name().Partition, false
-	at.next, err = visible(ctx, p, from, func(h batch.Header, b []byte) (bool, error) {
+	at.next, err = scanVisible(ctx, p, from, func(h batch.Header, b []byte) (bool, error) {
 		err := batch.EachRecord(b, maxDecompressedBytes, func(_ int, r batch.Record) error {
 			offset := h.BaseOffset + int64(r.OffsetDelta)
 			full = len(s.lists[partition]) >= s.filter.Limit

@@ -76,15 +76,15 @@ func (c *Control) listSnapshots(context.Context, rest.Nothing) ([]SnapshotInfo, 
 
 // takeSnapshot stores a snapshot of all data under a name. It replaces an earlier snapshot with that name.
 func (c *Control) takeSnapshot(ctx context.Context, r SnapshotName) (SnapshotInfo, error) {
-	began := time.Now()
+	started := time.Now()
 	file, err := c.cfg.States.Snapshot(ctx)
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
-	return c.storeSnapshot(r.Name, file, began)
+	return c.storeSnapshot(r.Name, file, started)
 }
 
-func (c *Control) storeSnapshot(name string, file []byte, began time.Time) (SnapshotInfo, error) {
+func (c *Control) storeSnapshot(name string, file []byte, started time.Time) (SnapshotInfo, error) {
 	s := &c.snapshots
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,15 +103,15 @@ func (c *Control) storeSnapshot(name string, file []byte, began time.Time) (Snap
 	if s.byName == nil {
 		s.byName = map[string]*snapshot{}
 	}
-	s.byName[name] = &snapshot{file, began}
-	info := SnapshotInfo{Name: name, Bytes: len(file), Taken: began}
-	info.Took, info.Millis = since(began)
+	s.byName[name] = &snapshot{file, started}
+	info := SnapshotInfo{Name: name, Bytes: len(file), Taken: started}
+	info.Took, info.Millis = since(started)
 	return info, nil
 }
 
 // since returns how long a call has taken, and the same in milliseconds.
-func since(began time.Time) (took time.Duration, millis float64) {
-	took = time.Since(began).Round(time.Microsecond)
+func since(started time.Time) (took time.Duration, millis float64) {
+	took = time.Since(started).Round(time.Microsecond)
 	return took, float64(took.Microseconds()) / 1000
 }
 
@@ -120,11 +120,11 @@ func (c *Control) putSnapshot(ctx context.Context, in SnapshotName, file []byte)
 	if len(file) == 0 {
 		return c.takeSnapshot(ctx, in)
 	}
-	began := time.Now()
+	started := time.Now()
 	if err := c.cfg.States.CheckSnapshot(file); err != nil {
 		return SnapshotInfo{}, rest.BadRequest("%v", err)
 	}
-	return c.storeSnapshot(in.Name, file, began)
+	return c.storeSnapshot(in.Name, file, started)
 }
 
 func (c *Control) sendSnapshot(w http.ResponseWriter, _ *http.Request, in SnapshotName) error {
@@ -163,7 +163,7 @@ type RestoreRequest struct {
 
 // restoreSnapshot replaces all data with a named snapshot.
 func (c *Control) restoreSnapshot(ctx context.Context, r RestoreRequest) (SnapshotInfo, error) {
-	began := time.Now()
+	started := time.Now()
 	s, err := c.snapshot(r.Name)
 	if err != nil {
 		return SnapshotInfo{}, err
@@ -172,7 +172,7 @@ func (c *Control) restoreSnapshot(ctx context.Context, r RestoreRequest) (Snapsh
 	if info.Awaited, err = c.Restore(ctx, s.file, r.Comeback); err != nil {
 		return SnapshotInfo{}, err
 	}
-	info.Took, info.Millis = since(began)
+	info.Took, info.Millis = since(started)
 	return info, nil
 }
 

@@ -19,9 +19,9 @@ const (
 	maxDecompressedBytes = 256 << 20
 )
 
-// visible calls fn for each batch from an offset on that has records visible to read_committed consumers, until fn
+// scanVisible calls fn for each batch from an offset on that has records visible to read_committed consumers, until fn
 // returns false. The first batch may start before that offset. visible returns the offset at which to continue.
-func visible(ctx context.Context, p *replica.Partition, from int64,
+func scanVisible(ctx context.Context, p *replica.Partition, from int64,
 	fn func(h batch.Header, b []byte) (more bool, err error)) (next int64, err error) {
 	for {
 		r, err := p.ReadWait(ctx, replica.ReadRequest{Offset: from, MaxBytes: readBytes, AtLeastOne: true,
@@ -115,7 +115,7 @@ func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) 
 		return c.records, nil
 	}
 	from := c.next
-	next, err := visible(ctx, p, c.next, func(h batch.Header, b []byte) (bool, error) {
+	next, err := scanVisible(ctx, p, c.next, func(h batch.Header, b []byte) (bool, error) {
 		n, err := recordsFrom(&h, b, from)
 		c.records += n
 		return c.records < enough, err
@@ -140,7 +140,7 @@ func unread(ctx context.Context, p *replica.Partition, committed, enough int64) 
 		return lag, nil
 	}
 	var n int64
-	_, err := visible(ctx, p, from, func(h batch.Header, b []byte) (bool, error) {
+	_, err := scanVisible(ctx, p, from, func(h batch.Header, b []byte) (bool, error) {
 		if h.BaseOffset >= stable { // appended in the meantime
 			return false, nil
 		}

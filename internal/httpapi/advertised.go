@@ -54,7 +54,7 @@ func (s *Server) advertise() http.Handler {
 		return off("the advertised address can be changed at run time only in the dev profile with the control API " +
 			"enabled; use --advertise")
 	}
-	return s.deps.Door.Admin(http.HandlerFunc(s.putAdvertised), writeText)
+	return s.deps.Guard.RequireAdmin(http.HandlerFunc(s.putAdvertised), writeText)
 }
 
 // putAdvertised changes what is advertised. The body is HOST:PORT, auto, or JSON. Test harnesses need it if they learn

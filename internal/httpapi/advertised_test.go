@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
 func TestPutAdvertised_requires_authentication_if_users_exist(t *testing.T) {
 	s := newServer(t, Deps{Advertised: told{"PLAINTEXT": "a:1"}, AdvertisedAtRunTime: true,
-		Door: door.New(door.Config{Password: func(user, password string) bool {
+		Guard: httpauth.New(httpauth.Config{Password: func(user, password string) bool {
 			return user == "alice" && password == "secret"
 		}})})
 	for _, c := range []struct {

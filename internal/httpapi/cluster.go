@@ -37,9 +37,9 @@ type ClusterStatus struct {
 	Quorum     QuorumStatus      `json:"quorum"`
 	Nodes      []NodeStatus      `json:"nodes"`
 	Partitions PartitionsStatus  `json:"partitions"`
-	Troubled   []PartitionStatus `json:"troubledPartitions"`
-	// TroubledLeftOut is the number of unhealthy partitions that Troubled doesn't list.
-	TroubledLeftOut int `json:"troubledPartitionsLeftOut"`
+	Unhealthy  []PartitionStatus `json:"troubledPartitions"`
+	// UnhealthyOmitted is the number of unhealthy partitions that Troubled doesn't list.
+	UnhealthyOmitted int `json:"troubledPartitionsLeftOut"`
 	// Warnings are risks that do not make the cluster unhealthy.
 	Warnings []string `json:"warnings,omitempty"`
 	// LastBackup is the consistency point of the latest complete backup. It is absent if none is recorded.

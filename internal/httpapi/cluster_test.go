@@ -84,7 +84,7 @@ func TestServer_cluster(t *testing.T) {
 			Voters: []QuorumReplica{{ID: 1, Lag: &lag}}, Observers: []QuorumReplica{}},
 		Nodes: []NodeStatus{{ID: 1, State: NodeActive, Role: RoleController, Endpoints: []string{"A://h:1"}, Leaders: 2,
 			Replicas: 3}},
-		Troubled: []PartitionStatus{{Topic: "t", Leader: -1, Replicas: []int32{1, 2}, ISR: []int32{2}, Offline: true}},
+		Unhealthy: []PartitionStatus{{Topic: "t", Leader: -1, Replicas: []int32{1, 2}, ISR: []int32{2}, Offline: true}},
 	}
 	code, body := ask(t, s, http.MethodGet, "/cluster", "")
 	var got ClusterStatus

@@ -9,7 +9,7 @@ func (s *Server) control() http.Handler {
 	if s.deps.Control == nil {
 		return off(controlOff)
 	}
-	return s.deps.Door.Admin(http.StripPrefix("/v1", s.deps.Control), writeText)
+	return s.deps.Guard.RequireAdmin(http.StripPrefix("/v1", s.deps.Control), writeText)
 }
 
 // off returns the handler of a disabled feature.

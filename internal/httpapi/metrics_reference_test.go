@@ -51,7 +51,7 @@ var referenceSections = []struct {
 type fullSelf struct{ Self }
 
 func (fullSelf) Status() BrokerStatus {
-	return BrokerStatus{Rooms: []Room{{Name: "/data", TotalBytes: 2, FreeBytes: 1}},
+	return BrokerStatus{Capacities: []Capacity{{Name: "/data", TotalBytes: 2, FreeBytes: 1}},
 		Tier: &TierStatus{Topics: []TierTopic{{Name: "t"}}}}
 }
 
@@ -68,7 +68,7 @@ func allMetrics(t *testing.T) string {
 			return []FollowedTopic{{Link: "l", Topic: "t", State: "following", Leads: true}}
 		}},
 		Registry: &Registry{Stats: func(context.Context) RegistryStats {
-			return RegistryStats{Schemas: map[string]int{"AVRO": 1}, Refusals: map[string]uint64{"409": 1},
+			return RegistryStats{Schemas: map[string]int{"AVRO": 1}, Errors: map[string]uint64{"409": 1},
 				Rejections: []RejectedRecords{{Topic: "t", Reason: "r"}}}
 		}},
 	})

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
 
@@ -22,8 +22,8 @@ type Registry struct {
 	// Handler receives paths relative to RegistryPath, and authenticates requests itself. It is nil if the registry's API
 	// is disabled.
 	Handler http.Handler
-	// Refuse writes an error in the format that registry clients expect.
-	Refuse door.Refusal
+	// Reject writes an error in the format that registry clients expect.
+	Reject httpauth.RejectFunc
 	Stats  func(context.Context) RegistryStats
 	CORS   CORS
 }
@@ -34,8 +34,8 @@ type RegistryStats struct {
 	// brokers are correct. Subjects and Versions, which exclude deleted ones, are valid only if it is set.
 	Schemas            map[string]int
 	Subjects, Versions int
-	// Refusals counts this broker's error responses by error code.
-	Refusals map[string]uint64
+	// Errors counts this broker's error responses by error code.
+	Errors map[string]uint64
 	// Rejections counts the records that failed schema validation on this broker.
 	Rejections []RejectedRecords
 }
@@ -49,7 +49,7 @@ type RejectedRecords struct {
 // registry returns the handler of the registry's paths, with cross-site protection.
 func (s *Server) registry() http.Handler {
 	if r := s.deps.Registry; r != nil && r.Handler != nil {
-		return r.CORS.wrap(s.deps.Door.Guard(r.Handler, r.Refuse))
+		return r.CORS.wrap(s.deps.Guard.RejectCrossSite(r.Handler, r.Reject))
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -89,8 +89,8 @@ func (stats RegistryStats) collect(page *prom.Page) {
 	}
 	errorCounts := prom.New("kbroker_registry_refusals_total", "Error responses of the schema registry, by error code.",
 		"code")
-	for _, code := range slices.Sorted(maps.Keys(stats.Refusals)) {
-		page.Counter(errorCounts, float64(stats.Refusals[code]), code)
+	for _, code := range slices.Sorted(maps.Keys(stats.Errors)) {
+		page.Counter(errorCounts, float64(stats.Errors[code]), code)
 	}
 	rejected := prom.New("kbroker_schema_validation_rejected_records_total", "Records that failed schema validation.",
 		"topic", "reason")

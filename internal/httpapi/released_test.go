@@ -25,9 +25,9 @@ func TestReleased_cluster_status(t *testing.T) {
 				Endpoints: []string{"PLAINTEXT://broker-1:9092"}, Internal: "broker-1:7946", Leaders: 2, Replicas: 3},
 		},
 		Partitions: PartitionsStatus{Total: 9, UnderReplicated: 3, UnderMinISR: 2, Offline: 1},
-		Troubled: []PartitionStatus{{Topic: "orders", Partition: 2, Leader: -1, Replicas: []int32{1, 2},
+		Unhealthy: []PartitionStatus{{Topic: "orders", Partition: 2, Leader: -1, Replicas: []int32{1, 2},
 			ISR: []int32{2}, UnderReplicated: true, UnderMinISR: true, Offline: true}},
-		TroubledLeftOut: 5,
+		UnhealthyOmitted: 5,
 	}
 	code, body := ask(t, newServer(t, Deps{Cluster: &fakeCluster{status: &want}}), http.MethodGet, "/cluster", "")
 	if code != http.StatusOK {

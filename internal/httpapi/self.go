@@ -33,8 +33,8 @@ type BrokerStatus struct {
 	// Listeners are NAME://HOST:PORT.
 	Listeners   []string `json:"listeners"`
 	Connections int      `json:"connections"`
-	// Rooms lists the disks and budgets that limit how much data the broker can store.
-	Rooms        []Room        `json:"rooms"`
+	// Capacities lists the disks and budgets that limit how much data the broker can store.
+	Capacities   []Capacity    `json:"rooms"`
 	Certificates []Certificate `json:"certificates"`
 	// Warnings counts the warnings about settings.
 	Warnings int `json:"settingsWarnings"`
@@ -42,8 +42,8 @@ type BrokerStatus struct {
 	Tier *TierStatus `json:"tieredStorage,omitempty"`
 }
 
-// Room is the capacity of a data directory's disk, or of a budget.
-type Room struct {
+// Capacity is the capacity of a data directory's disk, or of a budget.
+type Capacity struct {
 	// Name is the directory, RoomDiskBudget or RoomMemoryBudget.
 	Name string `json:"name"`
 	// TotalBytes and FreeBytes are -1 if they aren't known.
@@ -55,8 +55,8 @@ type Room struct {
 
 // The names of the budgets.
 const (
-	RoomDiskBudget   = "--disk-budget"
-	RoomMemoryBudget = "--memory-budget"
+	DiskBudgetName   = "--disk-budget"
+	MemoryBudgetName = "--memory-budget"
 )
 
 // Certificate is a certificate that the broker presents.
@@ -76,7 +76,7 @@ type Settings struct {
 func (s *Server) handleSelf(mux *http.ServeMux) {
 	status, settings := off(noSelf), off(noSelf)
 	if s.deps.Self != nil {
-		status, settings = http.HandlerFunc(s.status), s.deps.Door.Admin(http.HandlerFunc(s.settings), writeText)
+		status, settings = http.HandlerFunc(s.status), s.deps.Guard.RequireAdmin(http.HandlerFunc(s.settings), writeText)
 	}
 	mux.Handle("GET /status", status)
 	mux.HandleFunc("GET /caught-up", s.caughtUp)
@@ -119,8 +119,8 @@ func (s *Server) collectSelf(page *prom.Page) {
 	if status.Tier != nil {
 		status.Tier.collect(metricWriter{page})
 	}
-	for _, r := range status.Rooms {
-		if r.Name != RoomDiskBudget && r.Name != RoomMemoryBudget && r.TotalBytes > 0 && r.FreeBytes >= 0 {
+	for _, r := range status.Capacities {
+		if r.Name != DiskBudgetName && r.Name != MemoryBudgetName && r.TotalBytes > 0 && r.FreeBytes >= 0 {
 			page.Gauge(size, float64(r.TotalBytes), r.Name)
 			page.Gauge(free, float64(r.FreeBytes), r.Name)
 		}

@@ -4,7 +4,7 @@
 // Counting a request takes a few atomic additions. Everything else is looked up only when /metrics is scraped, through
 // the small interfaces in deps.go. Each Server has its own counters, so any number of brokers can run in one process.
 //
-// Package door authenticates and authorizes the requests. By default, the server listens on loopback only.
+// Package httpauth authenticates and authorizes the requests. By default, the server listens on loopback only.
 package httpapi
 
 import (
@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -64,8 +64,8 @@ type Deps struct {
 	Self Self
 	// Backup serves everything below /backup/. It authenticates requests itself.
 	Backup http.Handler
-	// Door authorizes requests. If it is nil, all requests except cross-site ones are allowed.
-	Door   *door.Door
+	// Guard authorizes requests. If it is nil, all requests except cross-site ones are allowed.
+	Guard  *httpauth.Guard
 	Logger *slog.Logger
 }
 
@@ -86,8 +86,8 @@ func New(deps Deps) *Server {
 	if s.deps.Logger == nil {
 		s.deps.Logger = slog.New(slog.DiscardHandler)
 	}
-	if s.deps.Door == nil {
-		s.deps.Door = door.New(door.Config{})
+	if s.deps.Guard == nil {
+		s.deps.Guard = httpauth.New(httpauth.Config{})
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", s.index)
@@ -109,7 +109,7 @@ func New(deps Deps) *Server {
 		mux.Handle("/follow", deps.Links.Handler)
 		mux.Handle("/follow/", deps.Links.Handler)
 	}
-	s.handler = s.withRegistry(s.deps.Door.Guard(mux, writeText))
+	s.handler = s.withRegistry(s.deps.Guard.RejectCrossSite(mux, writeText))
 	return s
 }
 

@@ -7,5 +7,5 @@ func (s *Server) console() http.Handler {
 	if s.deps.Console == nil {
 		return off("the console is disabled; enable it with --ui read or --ui write")
 	}
-	return s.deps.Door.Login(s.deps.Console, writeText)
+	return s.deps.Guard.Authenticate(s.deps.Console, writeText)
 }

@@ -6,12 +6,12 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
 func TestConsole_is_the_default_page_for_browsers_unless_disabled(t *testing.T) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "console at ", r.URL.Path) })
-	locked := door.New(door.Config{Password: func(string, string) bool { return false }})
+	locked := httpauth.New(httpauth.Config{Password: func(string, string) bool { return false }})
 	for _, c := range []struct {
 		name, path, accept string
 		deps               Deps
@@ -20,9 +20,9 @@ func TestConsole_is_the_default_page_for_browsers_unless_disabled(t *testing.T) 
 	}{
 		{"a browser at /", "/", "text/html", Deps{Console: page}, 200, true},
 		{"curl at /", "/", "*/*", Deps{Console: page}, 200, false},
-		{"curl at / needs no user", "/", "*/*", Deps{Console: page, Door: locked}, 200, false},
-		{"a browser at / does", "/", "text/html", Deps{Console: page, Door: locked}, 401, false},
-		{"and at /ui", "/ui", "text/html", Deps{Console: page, Door: locked}, 401, false},
+		{"curl at / needs no user", "/", "*/*", Deps{Console: page, Guard: locked}, 200, false},
+		{"a browser at / does", "/", "text/html", Deps{Console: page, Guard: locked}, 401, false},
+		{"and at /ui", "/ui", "text/html", Deps{Console: page, Guard: locked}, 401, false},
 		{"off, / is the list", "/", "text/html", Deps{}, 200, false},
 		{"off, /ui is refused", "/ui", "text/html", Deps{}, 403, false},
 	} {

@@ -21,7 +21,7 @@ func (s *Security) openRegistryPort(host string, handler http.Handler) (addr *ne
 	if s.registryTLS != nil {
 		l = tls.NewListener(l, s.registryTLS)
 	}
-	server := httpapi.New(httpapi.Deps{Registry: &httpapi.Registry{Handler: handler, Refuse: rejectRegistryRequest}})
+	server := httpapi.New(httpapi.Deps{Registry: &httpapi.Registry{Handler: handler, Reject: rejectRegistryRequest}})
 	ctx, cancel := context.WithCancel(context.Background())
 	var served sync.WaitGroup
 	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // clients will notice a failure

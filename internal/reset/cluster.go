@@ -111,13 +111,13 @@ func (c *Cluster) shared() Shared { return c.Running[0].Shared() }
 
 // Restart ends the states, calls whileDown, and starts new states with the same data.
 func (c *Cluster) Restart(ctx context.Context, whileDown func()) error {
-	return c.replace(ctx, SameData, func(swaps, *Past) error { whileDown(); return nil }, nil)
+	return c.replace(ctx, SameData, func(swaps, *Carryover) error { whileDown(); return nil }, nil)
 }
 
 // replace stops the current states and starts new ones. prepare runs in between, and receives what the new states will
 // inherit. If the new states can't start, the brokers continue with their old data. finish, if not nil, runs before
 // clients are served.
-func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all swaps, next *Past) error,
+func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all swaps, next *Carryover) error,
 	finish func(context.Context) error) error {
 	for _, b := range c.Running {
 		unlock, err := b.Lock(ctx)

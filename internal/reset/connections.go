@@ -37,22 +37,22 @@ type memberKey struct{ group, id string }
 func (cs *connections) observe(r *wire.Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.ApiVersionsRequest, *kmsg.MetadataRequest, *kmsg.FetchRequest, *kmsg.JoinGroupRequest:
-		cs.of(r.Conn)
+		cs.entryOf(r.Conn)
 	case *kmsg.SyncGroupRequest:
-		cs.of(r.Conn).noteMember(req.Group, req.MemberID)
+		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
 	case *kmsg.HeartbeatRequest:
-		cs.of(r.Conn).noteMember(req.Group, req.MemberID)
+		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
 	case *kmsg.ConsumerGroupHeartbeatRequest:
-		cs.of(r.Conn).noteMember(req.Group, req.MemberID)
+		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
 	case *kmsg.ShareGroupHeartbeatRequest:
-		cs.of(r.Conn).noteMember(req.GroupID, req.MemberID)
+		cs.entryOf(r.Conn).noteMember(req.GroupID, req.MemberID)
 	case *kmsg.StreamsGroupHeartbeatRequest:
-		cs.of(r.Conn).noteMember(req.Group, req.MemberID)
+		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
 	}
 }
 
-// of returns the entry of a connection, and adds it if necessary. Only the connection's reader calls it.
-func (cs *connections) of(conn *wire.Conn) *connection {
+// entryOf returns the entry of a connection, and adds it if necessary. Only the connection's reader calls it.
+func (cs *connections) entryOf(conn *wire.Conn) *connection {
 	if c, ok := cs.open.Load(conn); ok {
 		return c.(*connection)
 	}

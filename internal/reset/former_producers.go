@@ -24,21 +24,21 @@ type formerProducer struct {
 // aborted.
 type formerProducers struct {
 	*txncoord.Service
-	past        *Past
+	carryover   *Carryover
 	createTopic func(context.Context, string) error
 }
 
 // adopt re-creates the transactional ID in the coordinator, and then calls then. It calls reject instead if another
 // broker is the coordinator, or if the ID had an open transaction before the reset and aborts is false.
 func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func(code int16)) {
-	f.past.mu.Lock()
-	p := f.past.producers[id]
+	f.carryover.mu.Lock()
+	p := f.carryover.producers[id]
 	switch {
 	case p == nil:
-		f.past.mu.Unlock()
+		f.carryover.mu.Unlock()
 		then()
 	case p.Open && !aborts:
-		f.past.mu.Unlock()
+		f.carryover.mu.Unlock()
 		reject(kerr.TransactionAbortable.Code)
 	case p.adopting:
 		p.waiting = append(p.waiting, func(code int16) {
@@ -48,10 +48,10 @@ func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func
 			}
 			then()
 		})
-		f.past.mu.Unlock()
+		f.carryover.mu.Unlock()
 	default:
 		p.adopting = true
-		f.past.mu.Unlock()
+		f.carryover.mu.Unlock()
 		f.withTopic(func() {
 			f.Adopt(p.Owner, func(code int16) { f.adopted(id, p, code, then, reject) })
 		},
@@ -61,13 +61,13 @@ func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func
 
 // adopted completes an adoption with an error code, and resumes the requests that waited for it.
 func (f *formerProducers) adopted(id string, p *formerProducer, code int16, then func(), reject func(code int16)) {
-	f.past.mu.Lock()
+	f.carryover.mu.Lock()
 	waiting := p.waiting
 	p.adopting, p.waiting = false, nil
 	if code == 0 {
-		delete(f.past.producers, id)
+		delete(f.carryover.producers, id)
 	}
-	f.past.mu.Unlock()
+	f.carryover.mu.Unlock()
 	if code == 0 {
 		then()
 	} else {
@@ -78,8 +78,8 @@ func (f *formerProducers) adopted(id string, p *formerProducer, code int16, then
 	}
 }
 
-// awaits reports whether a transactional ID from before the reset hasn't been used since.
-func (p *Past) awaits(id string) bool {
+// isPending reports whether a transactional ID from before the reset hasn't been used since.
+func (p *Carryover) isPending(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.producers[id] != nil
@@ -105,7 +105,7 @@ func (f *formerProducers) InitProducerID(r txncoord.InitProducerID) {
 // EndTxn implements handlers.Transactions. If a commit is the producer's first request, it belongs to a transaction
 // from before the reset, even if that one had completed and only the response was lost.
 func (f *formerProducers) EndTxn(r txncoord.EndTxn) {
-	if r.Commit && f.past.awaits(r.ID) {
+	if r.Commit && f.carryover.isPending(r.ID) {
 		r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, kerr.TransactionAbortable.Code)
 		return
 	}
@@ -137,17 +137,17 @@ type formerAdmission struct {
 
 // AddPartitions implements handlers.Admission.
 func (f formerAdmission) AddPartitions(r *txncoord.AddPartitions) {
-	f.once(r.ID, func() { f.Admission.AddPartitions(r) }, r.Reply)
+	f.whenCoordinatorKnown(r.ID, func() { f.Admission.AddPartitions(r) }, r.Reply)
 }
 
 // VerifyPartitions implements handlers.Admission.
 func (f formerAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
-	f.once(r.ID, func() { f.Admission.VerifyPartitions(r) }, sameCode(r))
+	f.whenCoordinatorKnown(r.ID, func() { f.Admission.VerifyPartitions(r) }, sameCode(r))
 }
 
-// once calls then as soon as the ID's coordinator can be found.
-func (f formerAdmission) once(id string, then func(), reject func(code int16)) {
-	if !f.producers.past.awaits(id) {
+// whenCoordinatorKnown calls then as soon as the ID's coordinator can be found.
+func (f formerAdmission) whenCoordinatorKnown(id string, then func(), reject func(code int16)) {
+	if !f.producers.carryover.isPending(id) {
 		then()
 		return
 	}

@@ -30,7 +30,7 @@ type History struct {
 	// SchemaIDs has the schema IDs that clients may have cached.
 	SchemaIDs registry.IDHistory
 
-	latest atomic.Pointer[Past]
+	latest atomic.Pointer[Carryover]
 	// groups and producers are what the coordinators have known since the last replacement.
 	groups    unloaded[control.EndedGroup]
 	producers unloaded[txncoord.Owner]
@@ -39,7 +39,7 @@ type History struct {
 }
 
 // Latest returns what a starting state must take into account, or nil if no state was ever replaced.
-func (h *History) Latest() *Past { return h.latest.Load() }
+func (h *History) Latest() *Carryover { return h.latest.Load() }
 
 // Groups lists the groups that had members at the last replacement.
 func (h *History) Groups() []control.Group {
@@ -79,8 +79,8 @@ func (h *History) clearShards() {
 	h.producers.clear()
 }
 
-// Past is what carries over from one generation of states to the next. A nil Past is empty.
-type Past struct {
+// Carryover is what carries over from one generation of states to the next. A nil Past is empty.
+type Carryover struct {
 	history *History
 	// clusterID stays the same. Clients send it with ApiVersions to detect that they have reached the wrong cluster
 	// (KIP-1242).
@@ -105,8 +105,8 @@ type Past struct {
 }
 
 // next returns what the next states must know about those that have ended with img. Their shards must be unloaded.
-func (h *History) next(img *metadata.Image) *Past {
-	p := &Past{history: h, clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
+func (h *History) next(img *metadata.Image) *Carryover {
+	p := &Carryover{history: h, clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
 		topics: map[string]metadata.FormerTopic{}, producers: map[string]*formerProducer{}}
 	for t := range img.Topics() {
 		if len(p.topics) < maxFormerTopics {
@@ -136,7 +136,7 @@ func nextLeaderEpoch(t *metadata.TopicInfo) (epoch int32) {
 }
 
 // ClusterID returns the ID that clients know, or "".
-func (p *Past) ClusterID() string {
+func (p *Carryover) ClusterID() string {
 	if p == nil {
 		return ""
 	}
@@ -144,7 +144,7 @@ func (p *Past) ClusterID() string {
 }
 
 // inherit adds the topics and producers that haven't been re-created since an earlier replacement.
-func (p *Past) inherit(before *Past) {
+func (p *Carryover) inherit(before *Carryover) {
 	before.mu.Lock()
 	defer before.mu.Unlock()
 	p.nextProducerID = max(p.nextProducerID, before.nextProducerID)
@@ -159,28 +159,28 @@ func (p *Past) inherit(before *Past) {
 }
 
 // addProducer adds a transactional ID, or replaces its producer.
-func (p *Past) addProducer(o txncoord.Owner) {
+func (p *Carryover) addProducer(o txncoord.Owner) {
 	if p.producers[o.TransactionalID] != nil || len(p.producers) < maxFormerProducers {
 		p.producers[o.TransactionalID] = &formerProducer{Owner: o}
 	}
 }
 
 // Metadata returns what the new metadata must continue from, or nil.
-func (p *Past) Metadata() *metadata.Former {
+func (p *Carryover) Metadata() *metadata.Former {
 	if p == nil {
 		return nil
 	}
 	return &metadata.Former{NextProducerID: p.nextProducerID, Topic: p.topic}
 }
 
-func (p *Past) topic(name string) metadata.FormerTopic {
+func (p *Carryover) topic(name string) metadata.FormerTopic {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.topics[name]
 }
 
 // dropRecreated drops topics that exist again: if they are deleted and re-created later, they get new IDs, as in Kafka.
-func (p *Past) dropRecreated(d metadata.Delta, _ *metadata.Image) {
+func (p *Carryover) dropRecreated(d metadata.Delta, _ *metadata.Image) {
 	if len(d.CreatedTopics) == 0 {
 		return
 	}
@@ -192,7 +192,7 @@ func (p *Past) dropRecreated(d metadata.Delta, _ *metadata.Image) {
 }
 
 // Take returns the data that a broker starts with, once. nil means empty directories.
-func (p *Past) Take(node int32) *Contents {
+func (p *Carryover) Take(node int32) *Contents {
 	if p == nil {
 		return nil
 	}

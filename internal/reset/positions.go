@@ -34,7 +34,7 @@ func (s *logStarts) offset(topic string, partition int32) int64 {
 }
 
 // topicName returns the name of a topic that a request or response identifies by name or by ID.
-func (rt *Returning) topicName(name string, id [16]byte) string {
+func (rt *ClientHandler) topicName(name string, id [16]byte) string {
 	if name == "" {
 		if t := rt.node.Image().TopicByID(id); t != nil {
 			return t.Name
@@ -44,11 +44,11 @@ func (rt *Returning) topicName(name string, id [16]byte) string {
 }
 
 // adjustFetch corrects the fetch of a consumer whose position is from before the reset.
-func (rt *Returning) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
-	if rt.past.absent.has(r.ClientID) {
+func (rt *ClientHandler) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
+	if rt.carryover.absent.has(r.ClientID) {
 		r.OnCompletion(keepPosition)
 	}
-	oldConn := rt.history.conns.isOld(rt.history.conns.of(r.Conn))
+	oldConn := rt.history.conns.isOld(rt.history.conns.entryOf(r.Conn))
 	// Decide this on arrival: the fetch has the old position even if the member rejoins while the fetch is delayed.
 	if withheld := rt.history.removed.withholding(r.ClientID, oldConn, time.Now()); len(withheld) > 0 {
 		r.OnCompletion(func(a *wire.Completion) { rt.withholdRecords(a, withheld) })
@@ -59,8 +59,8 @@ func (rt *Returning) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 }
 
 // adjustPositions corrects the offsets and leader epochs of a fetch on a connection from before the reset.
-func (rt *Returning) adjustPositions(r *wire.Request, req *kmsg.FetchRequest) {
-	starts, img, fenced := rt.past.starts.Load(), rt.node.Image(), false
+func (rt *ClientHandler) adjustPositions(r *wire.Request, req *kmsg.FetchRequest) {
+	starts, img, fenced := rt.carryover.starts.Load(), rt.node.Image(), false
 	for _, t := range req.Topics {
 		name := rt.topicName(t.Topic, t.TopicID)
 		for i := range t.Partitions {
@@ -85,7 +85,7 @@ func (rt *Returning) adjustPositions(r *wire.Request, req *kmsg.FetchRequest) {
 }
 
 // withholdRecords removes the records of some partitions from a fetch response. The client fetches them again.
-func (rt *Returning) withholdRecords(a *wire.Completion, withheld []map[string][]int32) {
+func (rt *ClientHandler) withholdRecords(a *wire.Completion, withheld []map[string][]int32) {
 	affected := func(t *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		name := rt.topicName(t.Topic, t.TopicID)
 		return len(p.RecordBatches) > 0 &&
@@ -138,7 +138,7 @@ func matching(resp kmsg.Response, match partitionFilter) (rows []*kmsg.FetchResp
 
 // adjustOffsetFetch starts a rejoining member where its partitions began after the reset. With
 // auto.offset.reset=latest, it would miss the records that were produced while it was out of its group.
-func (rt *Returning) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest) {
+func (rt *ClientHandler) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest) {
 	group := req.Group
 	if len(req.Groups) > 0 { // a member fetches the offsets of a single group
 		group = req.Groups[0].Group
@@ -148,7 +148,7 @@ func (rt *Returning) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchReq
 	}
 	start := func(offset *int64, code int16, topic string, partition int32) {
 		if *offset < 0 && code == 0 {
-			*offset = rt.past.starts.Load().offset(topic, partition)
+			*offset = rt.carryover.starts.Load().offset(topic, partition)
 		}
 	}
 	r.OnCompletion(func(a *wire.Completion) {

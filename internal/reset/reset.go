@@ -23,7 +23,7 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 		contents = s.contents
 	}
 	var ended control.EndedState
-	return c.replace(ctx, NoData, func(all swaps, next *Past) (err error) {
+	return c.replace(ctx, NoData, func(all swaps, next *Carryover) (err error) {
 		if next.contents, err = contents(c.brokers(all), next); err != nil {
 			return err
 		}
@@ -37,7 +37,7 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 		return nil
 	}, func(ctx context.Context) error {
 		if r.Snapshot != nil || shared.Config.Restore() != "" {
-			if err := shared.Control.ClearClientState(ctx, shared.History.Latest().awaits); err != nil {
+			if err := shared.Control.ClearClientState(ctx, shared.History.Latest().isPending); err != nil {
 				return err
 			}
 		}
@@ -53,7 +53,7 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 // handOverClients lets the caller carry groups over to the new state, and tracks the members of the others.
 func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, ended control.EndedState) error {
 	h := c.shared().History
-	past, conns := h.Latest(), h.conns.byMember()
+	carryover, conns := h.Latest(), h.conns.byMember()
 	for i, g := range ended.Groups {
 		ended.Groups[i].LongLived = !slices.ContainsFunc(g.Members, func(m control.Member) bool {
 			conn := conns[memberKey{g.ID, m.ID}]
@@ -72,7 +72,7 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 	continued := map[string]int32{}
 	for _, g := range ended.Groups {
 		if slices.Contains(kept, g.ID) {
-			past.absent.drop(&g.Group)
+			carryover.absent.drop(&g.Group)
 			for _, m := range g.Members {
 				for topic := range m.Partitions {
 					continued[topic] = nextLeaderEpoch(ended.Image.Topic(topic))
@@ -92,7 +92,7 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 		}
 	}
 	topics, err := c.shared().Control.ListTopics(ctx, control.TopicFilter{})
-	past.starts.Store(&logStarts{startOffsetsOf(topics), continued})
+	carryover.starts.Store(&logStarts{startOffsetsOf(topics), continued})
 	return err
 }
 

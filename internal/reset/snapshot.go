@@ -92,7 +92,7 @@ func (t Target) read(file []byte) (s snapshot, err error) {
 
 // InitialContents returns each broker's part of the snapshot that --restore names, by node ID, or nil without that
 // flag. p may be nil.
-func (t Target) InitialContents(brokers []metadata.BrokerInfo, p *Past) (map[int32]*Contents, error) {
+func (t Target) InitialContents(brokers []metadata.BrokerInfo, p *Carryover) (map[int32]*Contents, error) {
 	name := t.Config.Restore()
 	if name == "" {
 		return nil, nil
@@ -109,7 +109,7 @@ func (t Target) InitialContents(brokers []metadata.BrokerInfo, p *Past) (map[int
 }
 
 // contents returns each broker's part of the snapshot, by node ID. p may be nil.
-func (s snapshot) contents(brokers []metadata.BrokerInfo, p *Past) (map[int32]*Contents, error) {
+func (s snapshot) contents(brokers []metadata.BrokerInfo, p *Carryover) (map[int32]*Contents, error) {
 	r := metadata.Renewal{ClusterID: s.clusterID, Brokers: brokers, LeaderEpoch: func(string) int32 { return 0 }}
 	if p != nil {
 		r.ClusterID, r.NextProducerID = cmp.Or(p.clusterID, r.ClusterID), p.nextProducerID
@@ -132,7 +132,7 @@ func (s snapshot) contents(brokers []metadata.BrokerInfo, p *Past) (map[int32]*C
 // Snapshot returns all data of the cluster as one file, in the format of package statefile. All brokers must be
 // running.
 func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
-	failed := c.replace(ctx, SameData, func(all swaps, _ *Past) error {
+	failed := c.replace(ctx, SameData, func(all swaps, _ *Carryover) error {
 		file, err = c.encodeSnapshot(all)
 		c.shared().History.conns.era.Add(1)
 		return nil // the brokers continue either way

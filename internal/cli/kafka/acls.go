@@ -35,7 +35,7 @@ func aclsTool() tool {
 		{"idempotent", "", "With --producer, also grant IdempotentWrite, which older brokers require."},
 		{"force", "", "Remove ACLs without confirmation."},
 	}), func(c *call) error {
-		action, err := c.one("add", "remove", "list")
+		action, err := c.oneAction("add", "remove", "list")
 		if err != nil {
 			return err
 		}

@@ -88,7 +88,7 @@ func clusterTool() tool {
 			{"include-fenced-brokers", "", "Include fenced brokers."},
 			{"id", "<ID>", "The broker to unregister."}, {"config", "<FILE>", "Alias of --command-config."}}, connection),
 		func(c *call) error {
-			action, err := c.one("cluster-id", "list-endpoints", "unregister")
+			action, err := c.oneAction("cluster-id", "list-endpoints", "unregister")
 			if err != nil {
 				return err
 			}

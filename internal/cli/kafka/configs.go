@@ -32,7 +32,7 @@ func configsTool() tool {
 			{"add-config-file", "<FILE>", "Like --add-config, from a properties file."},
 			{"delete-config", "<NAME,...>", "Configs to delete. Repeatable."}, {"force", "", ignored},
 		}), func(c *call) error {
-			action, err := c.one("describe", "alter")
+			action, err := c.oneAction("describe", "alter")
 			if err != nil {
 				return err
 			}

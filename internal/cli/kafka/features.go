@@ -25,11 +25,11 @@ func featuresTool() tool {
 		{"unsafe", "", "Downgrade even if metadata may be lost."},
 		{"dry-run", "", "Validate the change without applying it."},
 	}), func(c *call) error {
-		action, err := c.one("describe", "upgrade", "downgrade", "disable", "version-mapping", "feature-dependencies")
+		action, err := c.oneAction("describe", "upgrade", "downgrade", "disable", "version-mapping", "feature-dependencies")
 		if err != nil {
 			return err
 		}
-		if err := c.only(action, nil, map[string][]string{"describe": {"node-id"},
+		if err := c.checkAction(action, nil, map[string][]string{"describe": {"node-id"},
 			"upgrade":   {"feature", "release-version", "metadata", "dry-run"},
 			"downgrade": {"feature", "release-version", "metadata", "dry-run", "unsafe"},
 			"disable":   {"feature", "dry-run", "unsafe"}, "version-mapping": {"release-version"},

@@ -43,7 +43,7 @@ func groupsTool() tool {
 		{"from-file", "<FILE>", "Reset to the offsets in a CSV file of TOPIC,PARTITION,OFFSET."},
 		{"timeout", "<MS>", ignored}, {"new-consumer", "", ignored},
 	}), func(c *call) error {
-		action, err := c.one("list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex")
+		action, err := c.oneAction("list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex")
 		if err != nil {
 			return err
 		}

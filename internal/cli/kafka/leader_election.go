@@ -33,7 +33,7 @@ func (c *call) elect() error {
 	if request.ElectionType = int8(slices.Index([]string{"PREFERRED", "UNCLEAN"}, kind)); request.ElectionType < 0 {
 		return usageErrorf("Cannot parse argument '%s' of option election-type", c.text("election-type"))
 	}
-	scope, err := c.one("topic", "all-topic-partitions", "path-to-json-file")
+	scope, err := c.oneAction("topic", "all-topic-partitions", "path-to-json-file")
 	if err != nil {
 		return err
 	}

@@ -135,9 +135,9 @@ func (a arguments) int32(name string, otherwise int32) (int32, error) {
 	return int32(n), err
 }
 
-// only checks that an action has its required options, and that all other options are either valid for the action or
+// checkAction checks that an action has its required options, and that all other options are either valid for the action or
 // connection options.
-func (a arguments) only(action string, needs, takes []string) error {
+func (a arguments) checkAction(action string, needs, takes []string) error {
 	for _, name := range sortedKeys(a) {
 		if name != stray && name != action && indexOf(connection, name) < 0 && !slices.Contains(needs, name) &&
 			!slices.Contains(takes, name) {
@@ -175,8 +175,8 @@ func (a arguments) unambiguous(known []option) error {
 	return nil
 }
 
-// one returns the action that was given. There must be exactly one.
-func (a arguments) one(actions ...string) (string, error) {
+// oneAction returns the action that was given. There must be exactly one.
+func (a arguments) oneAction(actions ...string) (string, error) {
 	var given []string
 	for _, name := range actions {
 		if a.has(name) {

@@ -26,7 +26,7 @@ func quorumTool() tool {
 		{"d", "<ID>", "Alias of --controller-directory-id."},
 		{"dry-run", "", "Print what would be done, and change nothing."},
 	}), func(c *call) error {
-		switch action, err := c.one("describe", "add-controller", "remove-controller"); action {
+		switch action, err := c.oneAction("describe", "add-controller", "remove-controller"); action {
 		case "describe":
 			return c.describeQuorum()
 		case "add-controller":

@@ -31,7 +31,7 @@ func reassignTool() tool {
 		{"preserve-throttles", "", "Do not modify broker or topic throttles."},
 		{"disallow-replication-factor-change", "", "Reject changes of the replication factor."},
 	}), func(c *call) error {
-		action, err := c.one("generate", "execute", "verify", "cancel", "list")
+		action, err := c.oneAction("generate", "execute", "verify", "cancel", "list")
 		if err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func reassignTool() tool {
 			"cancel": {[]string{file}, []string{"preserve-throttles", "timeout"}, c.cancelMoves},
 			"list":   {do: c.listMoves},
 		}[action]
-		if err := c.only(action, a.needs, a.takes); err != nil {
+		if err := c.checkAction(action, a.needs, a.takes); err != nil {
 			return err
 		}
 		if err := c.connectAdmin(); err != nil {

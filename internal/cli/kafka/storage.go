@@ -34,7 +34,7 @@ func storageTool() tool {
 		{"release-version", "<VERSION>", ignored}, {"r", "<VERSION>", ignored},
 		{"feature", "<NAME=LEVEL>", ignored}, {"f", "<NAME=LEVEL>", ignored},
 	}, func(c *call) error {
-		action, err := c.one("random-uuid", "format", "info")
+		action, err := c.oneAction("random-uuid", "format", "info")
 		switch action {
 		case "random-uuid":
 			c.printf("%s\n", newID())

@@ -24,7 +24,7 @@ func tokensTool() tool {
 			{"expiry-time-period", "<MS>", "Time from now until the token expires; -1 for immediately."},
 			{"hmac", "<BASE64>", "The HMAC of the token."},
 		}), func(c *call) error {
-		action, err := c.one("create", "renew", "expire", "describe")
+		action, err := c.oneAction("create", "renew", "expire", "describe")
 		if err != nil {
 			return err
 		}
@@ -37,7 +37,7 @@ func tokensTool() tool {
 			"expire":   {[]string{"hmac", "expiry-time-period"}, nil, c.expireToken},
 			"describe": {nil, []string{"owner-principal"}, c.describeTokens},
 		}[action]
-		if err := cmp.Or(c.need("command-config"), c.only(action, a.needs, a.takes)); err != nil {
+		if err := cmp.Or(c.need("command-config"), c.checkAction(action, a.needs, a.takes)); err != nil {
 			return err
 		}
 		if err := c.connectAdmin(); err != nil {

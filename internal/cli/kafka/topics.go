@@ -41,7 +41,7 @@ func topicsTool() tool {
 		{"topics-with-overrides", "", "Show only topics with config overrides."},
 		{"partition-size-limit-per-response", "<N>", "Maximum number of partitions per response."},
 	}), func(c *call) error {
-		action, err := c.one("list", "describe", "create", "alter", "delete")
+		action, err := c.oneAction("list", "describe", "create", "alter", "delete")
 		if err != nil {
 			return err
 		}

@@ -35,7 +35,8 @@ func transactionsTool() tool {
 		{"producer-epoch", "<N>", "Producer epoch of the transaction."},
 		{"coordinator-epoch", "<N>", "Epoch of the transaction's coordinator."},
 	}), func(c *call) error {
-		action, err := c.one("list", "describe", "describe-producers", "find-hanging", "abort", "forceTerminateTransaction")
+		action, err := c.oneAction("list", "describe", "describe-producers", "find-hanging", "abort",
+			"forceTerminateTransaction")
 		if err != nil {
 			return err
 		}
@@ -52,7 +53,7 @@ func transactionsTool() tool {
 				c.abortTransaction},
 			"forceTerminateTransaction": {[]string{"transactionalId"}, nil, c.terminateTransaction},
 		}[action]
-		if err := cmp.Or(c.only(action, a.needs, a.takes), c.need("bootstrap-server")); err != nil {
+		if err := cmp.Or(c.checkAction(action, a.needs, a.takes), c.need("bootstrap-server")); err != nil {
 			return err
 		}
 		if err := c.connectAdmin(); err != nil {

@@ -29,7 +29,8 @@ func (s *Session) aclCommand() *cobra.Command {
 	const syntax = "\n\nUSER is a user name or a principal such as User:alice. OPERATION is read, write, create, delete, " +
 		"alter, describe, describe_configs, alter_configs, idempotent_write, cluster_action or all. RESOURCE is " +
 		"topic:NAME, group:NAME, txn:ID, token:ID, user:NAME or cluster. A name that ends with * is a prefix."
-	cmd := &cobra.Command{Use: "acl", Short: "List, create and delete ACLs", Args: cobra.NoArgs, RunE: s.with(s.listACLs),
+	cmd := &cobra.Command{Use: "acl", Short: "List, create and delete ACLs", Args: cobra.NoArgs,
+		RunE:    s.withClient(s.listACLs),
 		Long:    "List, create and delete ACLs. Without a subcommand, list them. The cluster must have an authorizer.",
 		Example: "  kbroker acl\n  kbroker acl allow alice read,write topic:orders"}
 	list := &cobra.Command{Use: "list", Short: "List all ACLs", Example: "  kbroker acl list --json", Args: cobra.NoArgs,
@@ -39,13 +40,15 @@ func (s *Session) aclCommand() *cobra.Command {
 		c := &cobra.Command{Use: permission + arguments, Short: short, Long: short + "." + syntax, Args: cobra.ExactArgs(3),
 			Example: "  kbroker acl " + permission + " alice read,write topic:orders\n" +
 				"  kbroker acl " + permission + " alice read 'group:billing-*'",
-			RunE: s.with(func(ctx context.Context, args []string) error { return s.createACLs(ctx, permission, args, from) })}
+			RunE: s.withClient(func(ctx context.Context, args []string) error {
+				return s.createACLs(ctx, permission, args, from)
+			})}
 		c.Flags().StringVar(&from, "from", "*", "Apply only to clients at this IP `ADDRESS`.")
 		return c
 	}
 	remove := &cobra.Command{Use: "delete" + arguments, Aliases: []string{"remove"}, Short: "Delete ACLs",
 		Long:    "Delete the ACLs that allow or deny these operations, for any client address." + syntax,
-		Example: "  kbroker acl delete alice write topic:orders", Args: cobra.ExactArgs(3), RunE: s.with(s.deleteACLs)}
+		Example: "  kbroker acl delete alice write topic:orders", Args: cobra.ExactArgs(3), RunE: s.withClient(s.deleteACLs)}
 	cmd.AddCommand(list, create("allow", "Create ACLs that allow operations"),
 		create("deny", "Create ACLs that deny operations"), remove)
 	return cmd
@@ -107,7 +110,7 @@ func (s *Session) listACLs(ctx context.Context, _ []string) error {
 		rows = append(rows, []string{r.Who, r.May, r.Operation, r.On, r.From})
 	}
 	if len(all) == 0 && !s.asJSON {
-		s.say("No ACLs.")
+		s.printLine("No ACLs.")
 		return nil
 	}
 	return s.show(all, rows)

@@ -55,8 +55,8 @@ func (s shell) want(input, line string, parts ...string) {
 	}
 }
 
-// refused runs a command, whose error must contain all the given substrings.
-func (s shell) refused(line string, parts ...string) {
+// rejected runs a command, whose error must contain all the given substrings.
+func (s shell) rejected(line string, parts ...string) {
 	s.t.Helper()
 	_, err := s.run("", strings.Fields(line)...)
 	for _, part := range parts {
@@ -124,21 +124,21 @@ func TestProduce_sends_what_the_topic_allows(t *testing.T) {
 
 func TestCommands_errors_suggest_a_fix(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()}
-	s.refused("topic show Orders", "did you mean orders?")
-	s.refused("topic delete nothing", "Run 'kbroker topic' to list the topics")
-	s.refused("topic create orders", "already exists")
-	s.refused("topic grow nothing -p 2", "Run 'kbroker topic' to list the topics")
-	s.refused("topic grow orders", "partitions")
-	s.refused("topic create new -s retention.ms", "NAME=VALUE")
-	s.refused("consume orders --from yesterday", "use start, end")
-	s.refused("consume orders -p 9", "its partitions are 0 to 0")
-	s.refused("group show nobody", "Run 'kbroker group' to list the groups")
-	s.refused("config show pizza", "must be topic NAME")
-	s.refused("config set topic orders no.such.setting=1", "no.such.setting")
+	s.rejected("topic show Orders", "did you mean orders?")
+	s.rejected("topic delete nothing", "Run 'kbroker topic' to list the topics")
+	s.rejected("topic create orders", "already exists")
+	s.rejected("topic grow nothing -p 2", "Run 'kbroker topic' to list the topics")
+	s.rejected("topic grow orders", "partitions")
+	s.rejected("topic create new -s retention.ms", "NAME=VALUE")
+	s.rejected("consume orders --from yesterday", "use start, end")
+	s.rejected("consume orders -p 9", "its partitions are 0 to 0")
+	s.rejected("group show nobody", "Run 'kbroker group' to list the groups")
+	s.rejected("config show pizza", "must be topic NAME")
+	s.rejected("config set topic orders no.such.setting=1", "no.such.setting")
 	for _, line := range []string{"acl", "acl allow alice read topic:a", "acl delete alice read topic:a"} {
-		s.refused(line, "no authorizer", "--set authorizer.class.name=org.apache.kafka", "super.users")
+		s.rejected(line, "no authorizer", "--set authorizer.class.name=org.apache.kafka", "super.users")
 	}
-	s.refused("acl allow alice read orders", "must be topic:NAME")
+	s.rejected("acl allow alice read orders", "must be topic:NAME")
 }
 
 func TestACL_creates_and_deletes_ACLs(t *testing.T) {
@@ -150,5 +150,5 @@ func TestACL_creates_and_deletes_ACLs(t *testing.T) {
 	s.want("", "acl list", "alice  allow       read       topic:orders-*  *",
 		"bob    deny        all        cluster         10.0.0.1")
 	s.want("", "acl remove alice read,write topic:orders-*")
-	s.refused("acl remove alice read topic:orders-*", "no matching ACL")
+	s.rejected("acl remove alice read topic:orders-*", "no matching ACL")
 }

@@ -21,19 +21,19 @@ func (s *Session) configCommands() []*cobra.Command {
 		Short:   "Show the dynamic configs of a topic or broker",
 		Long:    "Show the dynamic configs of a topic or broker." + clusterWide,
 		Example: "  kbroker config describe topic orders\n  kbroker config describe broker 1 --all",
-		RunE:    s.with(func(ctx context.Context, args []string) error { return s.describeConfigs(ctx, args, all) })}
+		RunE:    s.withClient(func(ctx context.Context, args []string) error { return s.describeConfigs(ctx, args, all) })}
 	describe.Flags().BoolVarP(&all, "all", "a", false, "Include static configs and defaults.")
 	set := &cobra.Command{Use: "set " + resource + " CONFIG=VALUE...", Args: cobra.MinimumNArgs(2),
 		Short: "Set dynamic configs of a topic or broker",
 		Long:  "Set dynamic configs of a topic or broker. They persist across restarts." + clusterWide,
 		Example: "  kbroker config set topic orders retention.ms=3600000\n" +
 			"  kbroker config set broker message.max.bytes=2097152",
-		RunE: s.with(func(ctx context.Context, args []string) error { return s.alterConfigs(ctx, args, true) })}
+		RunE: s.withClient(func(ctx context.Context, args []string) error { return s.alterConfigs(ctx, args, true) })}
 	unset := &cobra.Command{Use: "unset " + resource + " CONFIG...", Args: cobra.MinimumNArgs(2),
 		Short:   "Delete dynamic configs of a topic or broker",
 		Long:    "Delete dynamic configs of a topic or broker, so that the defaults apply again." + clusterWide,
 		Example: "  kbroker config unset topic orders retention.ms",
-		RunE:    s.with(func(ctx context.Context, args []string) error { return s.alterConfigs(ctx, args, false) })}
+		RunE:    s.withClient(func(ctx context.Context, args []string) error { return s.alterConfigs(ctx, args, false) })}
 	return []*cobra.Command{describe, set, unset}
 }
 
@@ -115,7 +115,7 @@ func (s *Session) describeConfigs(ctx context.Context, args []string, all bool) 
 		rows = append(rows, []string{c.Key, c.MaybeValue()})
 	}
 	if len(configs) == 0 && !s.asJSON {
-		s.say("No dynamic configs are set. For a topic or a single broker, --all shows the defaults.")
+		s.printLine("No dynamic configs are set. For a topic or a single broker, --all shows the defaults.")
 		return nil
 	}
 	return s.show(values, rows)

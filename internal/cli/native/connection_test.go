@@ -22,7 +22,7 @@ func TestCommands_authenticate_with_Java_client_properties(t *testing.T) {
 	}
 	s.want("", "topic --client-config "+file("PLAIN", "plain.PlainLoginModule", "secret"), "No topics.")
 	s.want("", "topic --client-config "+file("SCRAM-SHA-512", "scram.ScramLoginModule", "secret"), "No topics.")
-	s.refused("topic --client-config "+file("SCRAM-SHA-256", "scram.ScramLoginModule", "wrong"), "invalid credentials")
+	s.rejected("topic --client-config "+file("SCRAM-SHA-256", "scram.ScramLoginModule", "wrong"), "invalid credentials")
 	if _, err := s.run("", "topic"); err == nil || !strings.Contains(err.Error(), "TLS") {
 		t.Errorf("without a login: %v", err)
 	}

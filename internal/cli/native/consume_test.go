@@ -45,12 +45,12 @@ func TestConsume_reports_that_it_did_not_reach_the_end_offsets(t *testing.T) {
 	} {
 		b.Fail(t, kbrokertest.Fault{API: test.api, Topic: "orders", Partition: &second, Error: test.refusal,
 			Times: kbrokertest.Always})
-		s.refused(test.line, test.want)
+		s.rejected(test.line, test.want)
 		s.prints("consume orders -p 0", "a\n")
 		b.RemoveFaults()
 	}
 	b.Fail(t, kbrokertest.Fault{API: "OffsetCommit", Error: "GROUP_AUTHORIZATION_FAILED", Times: kbrokertest.Always})
-	s.refused("consume orders -g billing", "cannot commit the offsets of group billing")
+	s.rejected("consume orders -g billing", "cannot commit the offsets of group billing")
 }
 
 func TestConsume_ends_where_the_last_offsets_have_no_records(t *testing.T) {

@@ -46,14 +46,14 @@ func (s *Session) groupCommand() *cobra.Command {
 		Long: "List, describe and delete consumer groups, and reset their offsets. Without a subcommand, list them.",
 		Example: "  kbroker group\n  kbroker group describe billing\n" +
 			"  kbroker group reset-offsets billing orders --to start",
-		RunE: s.with(s.listGroups)}
+		RunE: s.withClient(s.listGroups)}
 	list := &cobra.Command{Use: "list", Short: "List consumer groups and their lag", Args: cobra.NoArgs,
 		Example: "  kbroker group list --json", RunE: cmd.RunE}
 	describe := &cobra.Command{Use: "describe GROUP", Aliases: []string{"show"}, Args: cobra.ExactArgs(1),
 		Short: "Show a group's committed offsets, lag and members", Example: "  kbroker group describe billing",
-		RunE: s.with(s.showGroup)}
+		RunE: s.withClient(s.showGroup)}
 	remove := &cobra.Command{Use: "delete GROUP...", Short: "Delete inactive consumer groups and their offsets",
-		Example: "  kbroker group delete billing", Args: cobra.MinimumNArgs(1), RunE: s.with(s.deleteGroups)}
+		Example: "  kbroker group delete billing", Args: cobra.MinimumNArgs(1), RunE: s.withClient(s.deleteGroups)}
 	cmd.AddCommand(list, describe, s.resetOffsetsCommand(), remove)
 	return cmd
 }
@@ -79,7 +79,7 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("--to: %w", err)
 			}
-			return s.with(func(ctx context.Context, args []string) error {
+			return s.withClient(func(ctx context.Context, args []string) error {
 				return s.resetOffsets(ctx, args[0], args[1:], at, create)
 			})(cmd, args)
 		}}
@@ -116,7 +116,7 @@ func (s *Session) listGroups(ctx context.Context, _ []string) error {
 		rows = append(rows, []string{g.Name, g.Kind, g.State, strconv.Itoa(g.Members), formatCount(g.Lag)})
 	}
 	if len(all) == 0 && !s.asJSON {
-		s.say("No consumer groups.")
+		s.printLine("No consumer groups.")
 		return nil
 	}
 	return s.show(all, rows)
@@ -158,7 +158,7 @@ func (s *Session) deleteGroups(ctx context.Context, names []string) error {
 		switch {
 		case a.Err == nil:
 			deleted = append(deleted, a.Group)
-			s.say("Deleted group %s.", a.Group)
+			s.printLine("Deleted group %s.", a.Group)
 		case errors.Is(a.Err, kerr.GroupIDNotFound):
 			err = errors.Join(err, s.missingGroup(ctx, a.Group))
 		case errors.Is(a.Err, kerr.NonEmptyGroup):
@@ -211,7 +211,7 @@ func (s *Session) showGroup(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	s.say("Group %s: %s, %s, lag %s.", g.Name, g.State, text.Counted(g.Members, "member"), formatCount(g.Lag))
+	s.printLine("Group %s: %s, %s, lag %s.", g.Name, g.State, text.Counted(g.Members, "member"), formatCount(g.Lag))
 	rows := [][]string{{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "CLIENT", "HOST"}}
 	for _, r := range g.Rows {
 		committed := "-"

@@ -28,7 +28,7 @@ func TestCommands_do_not_count_an_unavailable_partition_as_empty(t *testing.T) {
 	s.want("", "group", "unknown")
 	s.want("", "topic --json", `"records":-1`)
 	s.want("", "topic show orders", "unknown")
-	s.refused("group move billing orders --to end", "cannot list the offsets of partition 1")
+	s.rejected("group move billing orders --to end", "cannot list the offsets of partition 1")
 }
 
 func TestConsume_accepts_days(t *testing.T) {

@@ -110,7 +110,7 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 	}
 	all = slices.DeleteFunc(all, func(one subject) bool { return one.Version == 0 })
 	if len(all) == 0 && !s.asJSON {
-		s.say("There are no schemas at %s.", registry.URL())
+		s.printLine("There are no schemas at %s.", registry.URL())
 		return nil
 	}
 	rows := [][]string{{"SUBJECT", "VERSION", "ID", "TYPE"}}
@@ -153,7 +153,7 @@ func (s *Session) showSchema(ctx context.Context, registry *client.Client, args 
 		return err
 	}
 	for line := range strings.Lines(v.Text) {
-		s.say("%s", strings.TrimRight(line, "\r\n"))
+		s.printLine("%s", strings.TrimRight(line, "\r\n"))
 	}
 	return nil
 }
@@ -287,7 +287,7 @@ func (s *Session) addSchema(ctx context.Context, registry *client.Client, subjec
 	if s.asJSON {
 		return s.printJSON(v)
 	}
-	s.say("Registered %s version %d (%s, ID %d).", subject, v.Version, typeName(d.Type), v.ID)
+	s.printLine("Registered %s version %d (%s, ID %d).", subject, v.Version, typeName(d.Type), v.ID)
 	return nil
 }
 
@@ -311,7 +311,7 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 	if _, err := registry.Versions(ctx, subject); errors.Is(err, serde.ErrNotFound) {
 		s.notice("The schema would be the subject's first version: %v", explainSubject(ctx, registry, subject, err))
 	}
-	s.say("The schema is compatible with %s.", subject)
+	s.printLine("The schema is compatible with %s.", subject)
 	if s.asJSON {
 		return s.printJSON(map[string]any{"compatible": true, "reasons": []string{}})
 	}
@@ -327,7 +327,7 @@ func (s *Session) incompatible(ctx context.Context, registry *client.Client, sub
 			strings.HasPrefix(reason, "{compatibility:")
 	})
 	for _, reason := range reasons {
-		s.say("%s", reason)
+		s.printLine("%s", reason)
 	}
 	if s.asJSON {
 		if err := s.printJSON(map[string]any{"compatible": false, "reasons": reasons}); err != nil {

@@ -48,13 +48,13 @@ func TestSchema_is_added_checked_listed_and_shown(t *testing.T) {
 	s.want("", "schema show --id 4", `"note"`)
 	first, _ := s.run("", "schema", "show", "orders-value", "--version", "1")
 	s.want(first, "schema add orders-value -", "version 1")
-	s.refused("schema show orders", "did you mean orders-value?")
-	s.refused("schema show", "specify one schema")
-	s.refused("schema add x "+needed+" --type xml", "must be avro")
+	s.rejected("schema show orders", "did you mean orders-value?")
+	s.rejected("schema show", "specify one schema")
+	s.rejected("schema add x "+needed+" --type xml", "must be avro")
 	s.want(`{"schema": "\"long\""}`, "schema add curl-value - --json", `"schemaType":"AVRO","schema":"\"long\""`)
 	s.want(`{"schemaType":"JSON","schema":"{\"type\":\"null\"}","metadata":{"properties":{"owner":"me"}}}`,
 		"schema add curl-key - --json", `"schemaType":"JSON"`, `"owner":"me"`)
-	s.refused("schema add data "+testkit.TempFile(t, "order.json", `{"id":1}`), "without any schema keyword")
+	s.rejected("schema add data "+testkit.TempFile(t, "order.json", `{"id":1}`), "without any schema keyword")
 	if got := s.completions("schema show o"); len(got) != 1 || got[0] != "orders-value" {
 		t.Errorf("a shell offers %q", got)
 	}
@@ -68,7 +68,7 @@ func TestRecords_are_encoded_and_decoded_by_schemas(t *testing.T) {
 	} {
 		s.want(test.schema, "schema add "+topic+" -")
 		s.want("{\"id\":7}\n\n", "produce "+topic+" --schema "+topic+test.flags)
-		s.refused("produce "+topic+` {"id":8} {"id":"x"} --schema `+topic+test.flags, "value 2",
+		s.rejected("produce "+topic+` {"id":8} {"id":"x"} --schema `+topic+test.flags, "value 2",
 			"cannot be encoded for subject "+topic)
 		if written := b.Records(t, topic, 1); len(written) != 1 || string(written[0].Value[5:]) != test.payload {
 			t.Errorf("%s has %+v", topic, written)
@@ -78,7 +78,7 @@ func TestRecords_are_encoded_and_decoded_by_schemas(t *testing.T) {
 	s.want(`"string"`, "schema add name -")
 	s.want("", `produce keyed "k"={"id":1} --key-separator = --key-schema name --schema avro`)
 	s.prints("consume keyed", "\"k\"\t{\"id\":1}\n")
-	s.refused("produce avro {} --schema avr0", "did you mean avro?")
+	s.rejected("produce avro {} --schema avr0", "did you mean avro?")
 
 	// A copy has the same bytes, unless it is given a schema of its own.
 	records, _ := s.run("", "consume", "avro", "--json")
@@ -100,7 +100,7 @@ func TestConsume_shows_bytes_with_the_reason_where_a_schema_does_not_fit(t *test
 
 func TestConsume_does_not_take_the_schemas_of_another_cluster(t *testing.T) {
 	local, b := withRegistry(t, kbrokertest.Flag("user", "alice:secret"))
-	local.refused("schema", "requires credentials")
+	local.rejected("schema", "requires credentials")
 	local.want(orderAvro, "schema add orders-value - --user alice:secret")
 	local.want("", `produce orders {"id":64} --schema orders-value --user alice:secret`)
 	local.prints("consume orders --user alice:secret", `{"id":64}`+"\n")
@@ -112,5 +112,5 @@ func TestConsume_does_not_take_the_schemas_of_another_cluster(t *testing.T) {
 	open, _ := withRegistry(t)
 	open.want(orderAvro, "schema add orders-value -")
 	s.prints("consume orders", "base64:AAAAAAGAAQ==\n")
-	s.refused("produce orders {} --schema orders-value", "another cluster", "--registry-url")
+	s.rejected("produce orders {} --schema orders-value", "another cluster", "--registry-url")
 }

@@ -56,8 +56,8 @@ func Commands(in io.Reader, out io.Writer) (commands []*cobra.Command, ofConfig 
 	return commands, ofConfig
 }
 
-// with returns a RunE function that calls do while the session is connected.
-func (s *Session) with(do func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
+// withClient returns a RunE function that calls do while the session is connected.
+func (s *Session) withClient(do func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := s.connect(cmd.Context()); err != nil {
 			return err
@@ -109,8 +109,8 @@ func (s *Session) printJSON(value any) error {
 	return err
 }
 
-// say prints a line of output, except with --json.
-func (s *Session) say(format string, args ...any) {
+// printLine prints a line of output, except with --json.
+func (s *Session) printLine(format string, args ...any) {
 	if !s.asJSON {
 		fmt.Fprintln(s.Out, text.Printable(fmt.Sprintf(format, args...)))
 	}

@@ -46,18 +46,18 @@ func (s *Session) topicCommand() *cobra.Command {
 	var internal bool
 	list := &cobra.Command{Use: "list", Short: "List topics", Args: cobra.NoArgs,
 		Example: "  kbroker topic list --all --json",
-		RunE:    s.with(func(ctx context.Context, _ []string) error { return s.listTopics(ctx, internal) })}
+		RunE:    s.withClient(func(ctx context.Context, _ []string) error { return s.listTopics(ctx, internal) })}
 	for _, c := range []*cobra.Command{cmd, list} {
 		c.Flags().BoolVarP(&internal, "all", "a", false, "Include internal topics.")
 	}
 	cmd.RunE = list.RunE
 	describe := &cobra.Command{Use: "describe TOPIC", Aliases: []string{"show"}, Args: cobra.ExactArgs(1),
 		Short: "Show a topic's partitions, offsets and configs", Example: "  kbroker topic describe orders",
-		RunE: s.with(s.describeTopic)}
+		RunE: s.withClient(s.describeTopic)}
 	var t newTopic
 	create := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
 		Example: "  kbroker topic create orders -p 3 -s retention.ms=86400000",
-		RunE:    s.with(func(ctx context.Context, args []string) error { return s.createTopics(ctx, args, t) })}
+		RunE:    s.withClient(func(ctx context.Context, args []string) error { return s.createTopics(ctx, args, t) })}
 	f := create.Flags()
 	f.Int32VarP(&t.partitions, "partitions", "p", -1, "Number of partitions. The default is the broker's num.partitions.")
 	f.Int16VarP(&t.replicas, "replicas", "r", -1,
@@ -67,14 +67,14 @@ func (s *Session) topicCommand() *cobra.Command {
 	var ifExists bool
 	remove := &cobra.Command{Use: "delete TOPIC...", Short: "Delete topics and their records",
 		Example: "  kbroker topic delete orders payments --if-exists", Args: cobra.MinimumNArgs(1),
-		RunE: s.with(func(ctx context.Context, args []string) error { return s.deleteTopics(ctx, args, ifExists) })}
+		RunE: s.withClient(func(ctx context.Context, args []string) error { return s.deleteTopics(ctx, args, ifExists) })}
 	remove.Flags().BoolVar(&ifExists, "if-exists", false, "Skip topics that don't exist.")
 	var total int
 	grow := &cobra.Command{Use: "alter TOPIC", Aliases: []string{"grow"}, Args: cobra.ExactArgs(1),
 		Short:   "Increase a topic's number of partitions",
 		Long:    "Increase a topic's number of partitions. To change its configs, use kbroker config set.",
 		Example: "  kbroker topic alter orders --partitions 12",
-		RunE:    s.with(func(ctx context.Context, args []string) error { return s.addPartitions(ctx, args[0], total) })}
+		RunE:    s.withClient(func(ctx context.Context, args []string) error { return s.addPartitions(ctx, args[0], total) })}
 	grow.Flags().IntVarP(&total, "partitions", "p", 0, "New total number of partitions. Required.")
 	_ = grow.MarkFlagRequired("partitions") // it fails only for an unknown flag
 	cmd.AddCommand(list, describe, create, remove, grow)
@@ -116,7 +116,7 @@ func (s *Session) listTopics(ctx context.Context, internal bool) error {
 			formatCount(shown.Records)})
 	}
 	if len(all) == 0 && !s.asJSON {
-		s.say("No topics.")
+		s.printLine("No topics.")
 		return nil
 	}
 	return s.show(all, rows)
@@ -184,7 +184,7 @@ func (s *Session) describeTopic(ctx context.Context, args []string) error {
 		return err
 	}
 	for _, c := range own {
-		s.say("%s=%s", c.Key, c.MaybeValue())
+		s.printLine("%s=%s", c.Key, c.MaybeValue())
 	}
 	return nil
 }
@@ -231,9 +231,9 @@ func (s *Session) createTopics(ctx context.Context, names []string, t newTopic) 
 		switch {
 		case a.Err == nil:
 			created = append(created, a.Topic)
-			s.say("Created topic %s with %s.", a.Topic, text.Counted(int(a.NumPartitions), "partition"))
+			s.printLine("Created topic %s with %s.", a.Topic, text.Counted(int(a.NumPartitions), "partition"))
 		case t.ifNotExists && errors.Is(a.Err, kerr.TopicAlreadyExists):
-			s.say("Topic %s already exists.", a.Topic)
+			s.printLine("Topic %s already exists.", a.Topic)
 		default:
 			err = errors.Join(err, withMessage(a.Err, a.ErrMessage))
 		}
@@ -262,7 +262,7 @@ func (s *Session) deleteTopics(ctx context.Context, names []string, ifExists boo
 		a := responses[name]
 		if a.Err == nil {
 			deleted = append(deleted, a.Topic)
-			s.say("Deleted topic %s.", a.Topic)
+			s.printLine("Deleted topic %s.", a.Topic)
 		} else if !errors.Is(a.Err, kerr.UnknownTopicOrPartition) {
 			err = errors.Join(err, withMessage(a.Err, a.ErrMessage))
 		}

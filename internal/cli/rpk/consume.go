@@ -147,8 +147,8 @@ func (r *consumeRun) check(fetches kgo.Fetches) error {
 	return nil
 }
 
-// reach records that a partition has no more records before an offset.
-func (r *consumeRun) reach(at topicPartition, offset int64) {
+// advance records that a partition has no more records before an offset.
+func (r *consumeRun) advance(at topicPartition, offset int64) {
 	if s := r.left[at]; s != nil {
 		s.at = offset
 		if s.at >= s.end {
@@ -167,7 +167,7 @@ func (r *consumeRun) skipGaps(topics []string) {
 	for at, s := range r.left {
 		if t := found[at.topic]; len(t.Partitions) > 0 {
 			next, _ := kafkaclient.NextRecord(r.ctx, r.client, t, at.partition, s.at, r.committed)
-			r.reach(at, next)
+			r.advance(at, next)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (r *consumeRun) write(fetches kgo.Fetches) error {
 				r.count++
 			}
 			read = append(read, record)
-			r.reach(at, record.Offset+1)
+			r.advance(at, record.Offset+1)
 		}
 	})
 	if _, err := r.out.Write(out); err != nil {

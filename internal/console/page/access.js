@@ -8,12 +8,12 @@ import { href } from "./page.js";
 
 /**
  * @typedef {{principal: string, allowed: boolean, operation: string, resource: string, name: string, prefixed: boolean,
- *   host: string}} Right
+ *   host: string}} ACL
  */
 
 /** @param {import("./page.js").Page} page */
 export function show(page) {
-  const rights = page.get("tab") === "rights";
+  const acls = page.get("tab") === "rights";
   const list = h("div", "card");
   page.show(
     { title: "Access" },
@@ -21,14 +21,14 @@ export function show(page) {
       ["", "Users"],
       ["rights", "ACLs"],
     ]),
-    h("div", "filters", searchField(page, rights ? "Search ACLs" : "Search users")),
+    h("div", "filters", searchField(page, acls ? "Search ACLs" : "Search users")),
     list,
   );
   page.load(
     ["q", "skip"],
     async (signal) => {
-      const found = await get(rights ? "rights" : "users", page.pick("q", "skip"), signal);
-      patch(list, rights ? rightTable(page, found) : userTable(page, found));
+      const found = await get(acls ? "rights" : "users", page.pick("q", "skip"), signal);
+      patch(list, acls ? aclTable(page, found) : userTable(page, found));
     },
     5000,
   );
@@ -51,8 +51,8 @@ const userTable = (page, found) =>
     found,
   );
 
-/** @param {import("./page.js").Page} page @param {import("./api.js").List<Right> & {obeyed: boolean}} found */
-const rightTable = (page, found) => [
+/** @param {import("./page.js").Page} page @param {import("./api.js").List<ACL> & {obeyed: boolean}} found */
+const aclTable = (page, found) => [
   !found.obeyed && notice("No authorizer is enabled, so ACLs are not enforced.", "warn"),
   ...pagedTable(
     page,

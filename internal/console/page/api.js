@@ -22,7 +22,7 @@ export function reason(problem) {
 }
 
 /** @param {unknown} problem */
-export const isAway = (problem) => problem instanceof Failure && problem.status === 0;
+export const isUnavailable = (problem) => problem instanceof Failure && problem.status === 0;
 
 /** Appends the parameters that have a value. @param {string} path @param {Query} query */
 export function withQuery(path, query) {
@@ -36,30 +36,31 @@ export const address = (path) => new URL(path, location.origin + location.pathna
 /**
  * @param {string} method @param {string} path From the broker's root. @param {unknown} [body]
  * @param {{signal?: AbortSignal, parse?: (text: string) => unknown}} options
- * @returns {Promise<any>} The answer's JSON; the caller says of which type.
+ * @returns {Promise<any>} The response's JSON; the caller says of which type.
  */
 export async function call(method, path, body, { signal, parse = JSON.parse } = {}) {
-  let answer, text;
+  let response, text;
   try {
-    answer = await fetch(address(path), {
+    response = await fetch(address(path), {
       method,
       body: body === undefined ? undefined : JSON.stringify(body),
       headers: method === "GET" ? {} : { "Content-Type": "application/json" },
       signal: AbortSignal.any([AbortSignal.timeout(callMillis), ...(signal ? [signal] : [])]),
     });
-    text = await answer.text();
+    text = await response.text();
   } catch {
     throw new Failure("the broker is not responding", 0);
   }
-  if (answer.ok) return text ? parse(text) : {};
-  let away = answer.status === 503;
+  if (response.ok) return text ? parse(text) : {};
+  let unavailable = response.status === 503;
   try {
-    const said = JSON.parse(text);
-    text = said.error ?? said.message ?? text;
+    const problem = JSON.parse(text);
+    text = problem.error ?? problem.message ?? text;
   } catch {
-    away ||= answer.status === 502 || answer.status === 504; // this text comes from a proxy; any other text is the reason
+    // A body that isn't JSON is the error message itself, except with the statuses that a proxy sends.
+    unavailable ||= response.status === 502 || response.status === 504;
   }
-  throw new Failure(text.trim().slice(0, 2000) || answer.statusText, away ? 0 : answer.status);
+  throw new Failure(text.trim().slice(0, 2000) || response.statusText, unavailable ? 0 : response.status);
 }
 
 /** @param {string} path Below /ui/api. @param {Query} query @param {AbortSignal} [signal] */

@@ -1,8 +1,8 @@
 // The frame of the console: routing, the broker's features, its connection state, and keyboard shortcuts.
 
-import { get, isAway, reason } from "./api.js";
+import { get, isUnavailable, reason } from "./api.js";
 import { badge, button, byId, find, h, icon, notice, patch } from "./dom.js";
-import { about, firstAnswers, href, Page, painted, refresh } from "./page.js";
+import { about, initialResponses, href, Page, painted, refresh } from "./page.js";
 import * as topics from "./topics.js";
 
 /** @typedef {() => Promise<{show: (page: Page) => void}>} Module */
@@ -25,14 +25,14 @@ const views = [
 ];
 
 /** Polling intervals: while the broker is up, while it is down, and in a hidden tab. */
-const beatMillis = { here: 3000, away: 500, hidden: 30_000 };
+const pollMillis = { up: 3000, down: 500, hidden: 30_000 };
 
 /** @type {Page | undefined} */
 let page;
-let away = false;
+let down = false;
 /** The number of consecutive failed polls. A single one may be caused by a reset. */
-let misses = 0;
-let beat = 0;
+let failures = 0;
+let pollTimer = 0;
 
 /** @param {string} text */
 function decoded(text) {
@@ -54,24 +54,24 @@ async function route() {
   }
   const before = page;
   before?.end();
-  const mine = (page = new Page(byId("view"), view.id, name, params));
+  const current = (page = new Page(byId("view"), view.id, name, params));
   const { scrolled = 0, row = "" } = history.state ?? {};
   paintFrame();
   const module = await ((name !== undefined && view.one) || view.all)();
-  if (mine !== page) return;
-  module.show(mine);
-  delete firstAnswers.topics; // it is too old for a later view
+  if (current !== page) return;
+  module.show(current);
+  delete initialResponses.topics; // it is too old for a later view
   const tab = before?.view === view.id && before.name === name && find(".tabs [aria-current]");
   if (before && !find(".panel")) (tab || find("h1"))?.focus({ preventScroll: true });
-  await mine.settled();
-  if (mine !== page) return;
+  await current.settled();
+  if (current !== page) return;
   scrollTo(0, scrolled);
   if (row && document.activeElement?.matches("h1, body"))
     find(`tbody .open[href="${CSS.escape(row)}"]`)?.focus({ preventScroll: true });
 }
 
 /** Saves the position in the history entry, for Back and for a reload. */
-function keepPlace() {
+function savePosition() {
   history.replaceState({ scrolled: scrollY, row: document.activeElement?.getAttribute("href") }, "");
 }
 
@@ -95,7 +95,7 @@ function paintFrame() {
       "div",
       {},
       about.session && [
-        h("div", {}, h("span", away ? "dot bad" : "dot"), `Broker ${about.node}`, about.user && ` · ${about.user}`),
+        h("div", {}, h("span", down ? "dot bad" : "dot"), `Broker ${about.node}`, about.user && ` · ${about.user}`),
         h("div", "version", `Version ${about.version}`, !about.writes && badge("read only")),
       ],
     ),
@@ -103,20 +103,20 @@ function paintFrame() {
   );
 }
 
-async function askBroker() {
-  clearTimeout(beat);
-  const before = { ...about, away };
+async function pollBroker() {
+  clearTimeout(pollTimer);
+  const before = { ...about, down };
   try {
     Object.assign(about, await get("about", {}, AbortSignal.timeout(10_000)));
-    [away, misses] = [false, 0];
+    [down, failures] = [false, 0];
     patch(byId("offline"));
   } catch (problem) {
-    away = true;
+    down = true;
     const text = "The broker is not responding. Showing the last known state until it is back.";
-    if (++misses > 1) patch(byId("offline"), notice(isAway(problem) ? text : reason(problem), "warn"));
+    if (++failures > 1) patch(byId("offline"), notice(isUnavailable(problem) ? text : reason(problem), "warn"));
   }
-  clearTimeout(beat);
-  beat = setTimeout(askBroker, beatMillis[document.hidden ? "hidden" : away ? "away" : "here"]);
+  clearTimeout(pollTimer);
+  pollTimer = setTimeout(pollBroker, pollMillis[document.hidden ? "hidden" : down ? "down" : "up"]);
   if (before.version && before.version !== about.version && !find("dialog[open]")) location.reload();
   paintFrame();
   if ((about.session && before.writes !== about.writes) || !page) {
@@ -124,7 +124,7 @@ async function askBroker() {
     page?.end();
     page = undefined;
     await route();
-  } else if (!away && (before.away || before.session !== about.session)) {
+  } else if (!down && (before.down || before.session !== about.session)) {
     refresh();
   }
 }
@@ -187,14 +187,14 @@ try {
 }
 history.scrollRestoration = "manual";
 addEventListener("hashchange", route);
-addEventListener("click", (event) => event.target instanceof Element && event.target.closest("a") && keepPlace(), true);
-addEventListener("beforeunload", keepPlace);
-document.addEventListener("visibilitychange", () => document.hidden || askBroker().then(refresh));
+addEventListener("click", ({ target }) => target instanceof Element && target.closest("a") && savePosition(), true);
+addEventListener("beforeunload", savePosition);
+document.addEventListener("visibilitychange", () => document.hidden || pollBroker().then(refresh));
 addEventListener("keydown", pressKey);
 if (about.session) {
   route();
   await painted();
 }
-await askBroker();
+await pollBroker();
 // The other views are fetched now, so that they open immediately, even while the broker is down.
 setTimeout(() => Promise.allSettled(views.flatMap((v) => [v.all(), v.one?.()])), 200);

@@ -12,19 +12,19 @@ import { about, href } from "./page.js";
  */
 /**
  * @typedef {{topic: string, partition: number, leader: number, replicas: number[], isr: number[] | null,
- *   underMinIsr: boolean, offline: boolean}} Troubled
+ *   underMinIsr: boolean, offline: boolean}} UnhealthyPartition
  */
 /**
  * @typedef {{clusterId: string, healthy: boolean, problems: string[], controller: number, nodes: Node[],
- *   troubledPartitions: Troubled[], troubledPartitionsLeftOut: number, partitions: {total: number, underReplicated:
- *   number, offline: number}}} Status
+ *   troubledPartitions: UnhealthyPartition[], troubledPartitionsLeftOut: number,
+ *   partitions: {total: number, underReplicated: number, offline: number}}} Status
  */
 /**
  * @typedef {{broker: number, path: string, bytes: number, total: number, free: number, partitions: number, problem?:
  *   string}} Disk
  */
 
-const shownTroubled = 50;
+const shownUnhealthy = 50;
 
 /** @param {import("./page.js").Page} page */
 export function show(page) {
@@ -37,7 +37,7 @@ export function show(page) {
   page.load([], async (signal) => {
     /** @type {Status} */
     const s = await call("GET", "cluster", undefined, { signal });
-    const troubled = s.troubledPartitions.length + s.troubledPartitionsLeftOut;
+    const unhealthy = s.troubledPartitions.length + s.troubledPartitionsLeftOut;
     patch(
       summary,
       s.healthy ? badge("Healthy", "good") : badge("Unhealthy", "bad"),
@@ -96,7 +96,7 @@ export function show(page) {
           s.nodes,
         ),
       ),
-      troubled > 0 &&
+      unhealthy > 0 &&
         h(
           "section",
           {},
@@ -137,9 +137,10 @@ export function show(page) {
                   },
                 ],
               },
-              s.troubledPartitions.slice(0, shownTroubled),
+              s.troubledPartitions.slice(0, shownUnhealthy),
             ),
-            troubled > shownTroubled && h("div", "foot", `and ${count(troubled - shownTroubled, "more partition")}`),
+            unhealthy > shownUnhealthy &&
+              h("div", "foot", `and ${count(unhealthy - shownUnhealthy, "more partition")}`),
           ),
         ),
     );

@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { h, patch } from "./dom.js";
 import { field, input, select, suggest } from "./forms.js";
-import { durationField, goDuration, literal, steer } from "./steering.js";
+import { durationField, goDuration, literal, controlDialog } from "./control.js";
 
 /** @typedef {{name: string, meaning: string, retriable: boolean}} KafkaError */
 /**
@@ -72,7 +72,7 @@ export function addFault(given = {}) {
     explain();
     return words;
   });
-  steer(
+  controlDialog(
     {
       title: "Inject a fault",
       confirm: "Inject fault",

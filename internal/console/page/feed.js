@@ -8,7 +8,7 @@ import { table } from "./lists.js";
 /**
  * The new rows. take advances the source past them.
  * @template T
- * @typedef {{rows: T[], take: () => void, gap?: boolean, outdated?: boolean}} News
+ * @typedef {{rows: T[], take: () => void, gap?: boolean, outdated?: boolean}} Update
  */
 /**
  * @template T
@@ -16,7 +16,7 @@ import { table } from "./lists.js";
  * @property {boolean} newestFirst
  * @property {() => boolean} hasMore
  * @property {(signal: AbortSignal) => Promise<T[]>} more
- * @property {(signal: AbortSignal) => Promise<News<T>>} news
+ * @property {(signal: AbortSignal) => Promise<Update<T>>} poll
  * @property {(rows: T[]) => void} dropped Receives rows dropped from the end, so that more() returns them again.
  * @property {(row: T) => boolean} [exists]
  * @property {(shown: number, searching: boolean) => import("./dom.js").Child} status
@@ -103,20 +103,20 @@ export function feed(page, filters, noun, shape, newSource, opened) {
 
   /** @param {AbortSignal} signal */
   async function follow(signal) {
-    const news = await source.news(signal);
-    if (news.outdated) return restart();
-    if (source.newestFirst && news.rows.length > 0 && rows.length > 0 && reading()) {
+    const update = await source.poll(signal);
+    if (update.outdated) return restart();
+    if (source.newestFirst && update.rows.length > 0 && rows.length > 0 && reading()) {
       waiting = true;
       return;
     }
-    news.take();
+    update.take();
     waiting = false;
     rows = rows.filter((row) => source.exists?.(row) ?? true);
-    if (!source.newestFirst) return append(news.rows);
-    rows = news.gap ? news.rows : [...news.rows, ...rows];
-    if (news.rows.length > 0 && rows.length > Math.max(liveRows, wanted))
+    if (!source.newestFirst) return append(update.rows);
+    rows = update.gap ? update.rows : [...update.rows, ...rows];
+    if (update.rows.length > 0 && rows.length > Math.max(liveRows, wanted))
       source.dropped(rows.splice(Math.max(liveRows, wanted)));
-    if (news.gap) wanted = pageRows;
+    if (update.gap) wanted = pageRows;
   }
 
   /** @param {T[]} more */

@@ -42,17 +42,17 @@ export function show(page) {
   page.load(["skip"], async (signal) => {
     /** @type {Group} */
     const g = await get("group", { group, skip: page.get("skip") }, signal);
-    const still = g.list.rows.find((p) => p.stillMillis);
-    if (still && blocking.at !== nextRecord(still)) {
+    const stalled = g.list.rows.find((p) => p.stillMillis);
+    if (stalled && blocking.at !== nextRecord(stalled)) {
       const found = await post(
         "records/search",
-        { topic: still.topic, partition: still.partition, from: still.next },
-        { rest: { [still.partition]: [still.next, still.next + 8] } },
+        { topic: stalled.topic, partition: stalled.partition, from: stalled.next },
+        { rest: { [stalled.partition]: [stalled.next, stalled.next + 8] } },
         signal,
       ).catch(() => null); // the caller may not read the topic
       signal.throwIfAborted();
       blocking = {
-        at: nextRecord(still),
+        at: nextRecord(stalled),
         record: found?.rows.find((/** @type {import("./records.js").Row} */ r) => r.transaction !== "aborted"),
       };
     }
@@ -79,7 +79,7 @@ export function show(page) {
     );
     patch(
       body,
-      still && standstill(g, still, blocking.record),
+      stalled && stallNotice(g, stalled, blocking.record),
       h("section", { "data-key": "lag", class: "card padded" }, h("h2", {}, "Lag"), lagChart(g.samples, g.lag)),
       h("section", { "data-key": "partitions" }, h("h2", {}, "Partitions"), h("div", "card", partitionTable(page, g))),
       h(
@@ -102,11 +102,11 @@ export function show(page) {
  * @param {Progress} p
  * @param {import("./records.js").Row} [r] The record that the group would read next.
  */
-function standstill(g, p, r) {
+function stallNotice(g, p, r) {
   const next = r?.offset ?? p.next;
   return h(
     "section",
-    { "data-key": "still", class: "notice bad standstill" },
+    { "data-key": "stalled", class: "notice bad stall" },
     h("h2", {}, `No progress for ${duration(p.stillMillis ?? 0)} in partition ${p.partition} of ${p.topic}`),
     h(
       "p",

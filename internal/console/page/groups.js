@@ -55,10 +55,10 @@ export const groupTable = (page, list, empty) =>
 export function show(page) {
   const total = h("span", { class: "total", role: "status" });
   const list = h("div", "card");
-  const still = h("div");
+  const stalled = h("div");
   page.show(
     { title: "Groups", beside: total },
-    h("div", "filters", searchField(page, "Search by name, topic, type or state"), still),
+    h("div", "filters", searchField(page, "Search by name, topic, type or state"), stalled),
     list,
   );
   const params = ["q", "sort", "skip"];
@@ -67,7 +67,7 @@ export function show(page) {
     const found = await get("groups", page.pick(...params), signal);
     patch(total, page.get("q") ? `${number(found.total)} found` : number(found.total));
     patch(
-      still,
+      stalled,
       found.still > 0 &&
         h(
           "a",

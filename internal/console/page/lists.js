@@ -1,6 +1,6 @@
 // Tables and their controls: filters, tabs, pages, and the panel of an opened row.
 
-import { isAway, reason } from "./api.js";
+import { isUnavailable, reason } from "./api.js";
 import { button, find, h, icon, notice, patch } from "./dom.js";
 import { number } from "./format.js";
 import { href } from "./page.js";
@@ -198,7 +198,7 @@ export function withPanel(page, param, list, title, load) {
         patch(body, await load(id));
       } catch (problem) {
         patch(body, notice(reason(problem)));
-        if (isAway(problem))
+        if (isUnavailable(problem))
           addEventListener("refresh", () => panel.isConnected && fill(), { once: true, signal: page.signal });
       }
     };

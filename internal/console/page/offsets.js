@@ -80,10 +80,10 @@ function planDialog(g, title, confirm, fields, query) {
   const view = h("div", { class: "stack", "aria-live": "polite" });
   /** @type {Plan | undefined} What is shown. */
   let plan;
-  let asking = new AbortController();
+  let request = new AbortController();
   const look = async () => {
-    asking.abort();
-    const { signal } = (asking = new AbortController());
+    request.abort();
+    const { signal } = (request = new AbortController());
     plan = undefined;
     try {
       /** @type {Plan} */

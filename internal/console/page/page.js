@@ -1,13 +1,13 @@
 // A Page is one view while it is shown. All navigation state is in the URL fragment.
 
-import { isAway, reason, withQuery } from "./api.js";
+import { isUnavailable, reason, withQuery } from "./api.js";
 import { byId, h, notice, patch } from "./dom.js";
 
 /** @typedef {import("./api.js").Query} Query */
 /** @typedef {import("./dom.js").Child} Child */
 
 /** The responses that were inlined in the page, by call. The broker omits those that are slow. */
-export const firstAnswers = JSON.parse(byId("answers")?.textContent || "{}");
+export const initialResponses = JSON.parse(byId("answers")?.textContent || "{}");
 
 /** A frame takes about this long from the page to the screen, on a busy machine. */
 const frameMillis = 50;
@@ -30,7 +30,7 @@ export const about = {
   follows: false,
   links: false,
 };
-Object.assign(about, firstAnswers.about);
+Object.assign(about, initialResponses.about);
 
 /** The URL of a view, or of an item in it. @param {string} view @param {string} [name] @param {Query} query */
 export const href = (view, name, query = {}) =>
@@ -51,7 +51,7 @@ export class Page {
   /** Where Escape leads. */
   up = "";
   /** Multiplies the refresh interval for views that are expensive for the broker. */
-  patience = 1;
+  refreshFactor = 1;
   signal = this.#end.signal;
 
   /** @param {HTMLElement} root @param {string} view @param {string | undefined} name @param {URLSearchParams} params */
@@ -145,7 +145,7 @@ export class Page {
       await running;
       this.#problems.delete(owner);
     } catch (problem) {
-      if (!signal.aborted && !isAway(problem)) this.#problems.set(owner, reason(problem));
+      if (!signal.aborted && !isUnavailable(problem)) this.#problems.set(owner, reason(problem));
     }
     this.#pending.delete(running);
     patch(
@@ -173,7 +173,7 @@ export class Page {
       if (this.signal.aborted) return;
       const { signal } = (current = new AbortController());
       await this.attempt(work, signal, () => work(signal));
-      if (!signal.aborted) timer = setTimeout(() => document.hidden || run(), everyMillis * this.patience);
+      if (!signal.aborted) timer = setTimeout(() => document.hidden || run(), everyMillis * this.refreshFactor);
     };
     this.watch(names, run);
     addEventListener("refresh", run, { signal: this.signal });

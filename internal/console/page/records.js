@@ -206,7 +206,7 @@ function source(page, topic, problems) {
       rest = found.rest;
       return found.rows;
     },
-    async news(signal) {
+    async poll(signal) {
       const found = await search({ after: ranges }, signal);
       const gap = newestFirst && found.left > 0;
       const returned = Object.keys(found.ranges).some((p) => !ranges[p]); // its older records were never searched

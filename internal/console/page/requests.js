@@ -129,7 +129,7 @@ function source(page) {
   const query = page.pick(...filters);
   let [before, newest, more, session] = [0, 0, false, ""];
   /** @param {Found} found */
-  const goOnBehind = (found) => {
+  const continueAfter = (found) => {
     more = found.more;
     before = found.rows.at(-1)?.number ?? before;
   };
@@ -141,10 +141,10 @@ function source(page) {
       /** @type {Found} */
       const found = await get("requests", { ...query, before }, signal);
       if (!session) ({ newest, session } = found);
-      goOnBehind(found);
+      continueAfter(found);
       return found.rows;
     },
-    async news(signal) {
+    async poll(signal) {
       /** @type {Found} */
       const found = await get("requests", { ...query, after: newest }, signal);
       return {
@@ -153,7 +153,7 @@ function source(page) {
         outdated: found.session !== session,
         take() {
           newest = found.newest;
-          if (found.more) goOnBehind(found);
+          if (found.more) continueAfter(found);
         },
       };
     },

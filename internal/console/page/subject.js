@@ -31,16 +31,17 @@ export function show(page) {
     ["version", "changes"],
     async (signal) => {
       /** @param {string} path */
-      const ask = (path) => call("GET", path, undefined, { signal });
+      const fetchJSON = (path) => call("GET", path, undefined, { signal });
       /** @type {[number[], Version, {compatibilityLevel?: string}]} */
       const [all, v, config] = await Promise.all([
-        ask(versionsOf(subject)),
-        ask(`${versionsOf(subject)}/${Number(page.get("version")) || "latest"}`),
-        ask(`registry/config/${encodeURIComponent(subject)}?defaultToGlobal=true`).catch(() => ({})),
+        fetchJSON(versionsOf(subject)),
+        fetchJSON(`${versionsOf(subject)}/${Number(page.get("version")) || "latest"}`),
+        fetchJSON(`registry/config/${encodeURIComponent(subject)}?defaultToGlobal=true`).catch(() => ({})),
       ]);
       const at = all.indexOf(v.version);
       /** @type {Version | undefined} */
-      const before = at > 0 && page.get("changes") ? await ask(`${versionsOf(subject)}/${all[at - 1]}`) : undefined;
+      const before =
+        at > 0 && page.get("changes") ? await fetchJSON(`${versionsOf(subject)}/${all[at - 1]}`) : undefined;
       const from = Math.max(0, Math.min(at - shownVersions / 2, all.length - shownVersions));
       patch(
         summary,

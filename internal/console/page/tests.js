@@ -7,7 +7,7 @@ import { bytes, count, duration, moment, number, time } from "./format.js";
 import { field, input } from "./forms.js";
 import { table } from "./lists.js";
 import { about } from "./page.js";
-import { durationField, goDuration, steer } from "./steering.js";
+import { durationField, goDuration, controlDialog } from "./control.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /**
@@ -35,13 +35,13 @@ const section = (title, text, actions, content) =>
  * An action without fields.
  * @param {string} title
  * @param {string} text
- * @param {import("./steering.js").Step} step
+ * @param {import("./control.js").Step} step
  * @param {string} done
  */
 const simple =
   (title, text, step, done, danger = false) =>
   () =>
-    steer(
+    controlDialog(
       { title, confirm: title, danger, content: h("p", {}, text) },
       () => step,
       () => done,
@@ -65,9 +65,13 @@ export function show(page) {
     [],
     async (signal) => {
       /** @param {string} path */
-      const ask = (path) => call("GET", `v1/${path}`, undefined, { signal });
+      const fetchJSON = (path) => call("GET", `v1/${path}`, undefined, { signal });
       /** @type {[Fault[], Clock, Snapshot[]]} */
-      const [faults, clock, snapshots] = await Promise.all([ask("faults"), ask("clock"), ask("snapshots")]);
+      const [faults, clock, snapshots] = await Promise.all([
+        fetchJSON("faults"),
+        fetchJSON("clock"),
+        fetchJSON("snapshots"),
+      ]);
       patch(
         body,
         faultSection(page, faults),
@@ -225,7 +229,7 @@ function clockSection(clock) {
 
 function advance() {
   const by = input("1h", durationField);
-  steer(
+  controlDialog(
     {
       title: "Advance the clock",
       confirm: "Advance",
@@ -251,7 +255,7 @@ function snapshotSection(page, snapshots) {
   const path = (name) => `snapshots/${encodeURIComponent(name)}`;
   const take = () => {
     const name = input("filled", { required: true });
-    steer(
+    controlDialog(
       {
         title: "Take a snapshot",
         confirm: "Take snapshot",

@@ -4,7 +4,7 @@ import { get, post } from "./api.js";
 import { badge, button, h, muted, patch } from "./dom.js";
 import { bytes, count, number } from "./format.js";
 import { filterBox, pagedTable, searchField } from "./lists.js";
-import { about, firstAnswers, href, painted } from "./page.js";
+import { about, initialResponses, href, painted } from "./page.js";
 
 /** @typedef {{records: number, bytes: number}} Remote What is in tiered storage. */
 /**
@@ -79,14 +79,14 @@ export function show(page) {
   };
   const params = ["q", "internal", "sort", "skip"];
   /** @type {import("./api.js").List<Topic> | undefined} */
-  const first = params.some((name) => page.get(name)) ? undefined : firstAnswers.topics;
+  const first = params.some((name) => page.get(name)) ? undefined : initialResponses.topics;
   if (first) paint({ ...first, rows: first.rows.slice(0, Math.ceil(screen.height / rowPixels)) });
-  const begun = first && painted();
+  const firstPaint = first && painted();
   page.load(params, async (signal) => {
-    await begun;
+    await firstPaint;
     /** @type {import("./api.js").List<Topic>} */
     const found = await get("topics", page.pick(...params), signal);
-    page.patience = page.get("sort") && found.total > manyTopics ? 5 : 1; // sorting measures them all
+    page.refreshFactor = page.get("sort") && found.total > manyTopics ? 5 : 1; // sorting measures them all
     paint(found);
   });
 }

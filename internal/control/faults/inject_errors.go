@@ -42,15 +42,16 @@ func codes(errs ...*kerr.Error) map[int16]bool {
 var topLevelError = map[int16]*kerr.Error{int16(kmsg.Metadata): kerr.RebootstrapRequired,
 	int16(kmsg.AddPartitionsToTxn): kerr.ClusterAuthorizationFailed}
 
-// refusal returns the rule's error for requests of an API.
-func (c *checkedRule) refusal(q *request) message.Refusal {
+// rejection returns the rule's error for requests of an API.
+func (c *checkedRule) rejection(q *request) message.Rejection {
 	topLevel := c.Topic == "" && c.only == nil && !rowLevelErrors[c.code]
 	if only := topLevelError[q.api]; only != nil {
 		topLevel = only.Code == c.code
 	}
-	return message.Refusal{Code: c.code, Message: injectedErrorMessage, Whole: topLevel, Match: func(r message.Row) bool {
-		return c.matchesRow(withTopicName(r, q.topics))
-	}}
+	return message.Rejection{Code: c.code, Message: injectedErrorMessage, Whole: topLevel,
+		Match: func(r message.Row) bool {
+			return c.matchesRow(withTopicName(r, q.topics))
+		}}
 }
 
 // placement is the method by which an error is inserted into a response.
@@ -71,7 +72,7 @@ func (c *checkedRule) placement(q *request) placement {
 	if q.body == nil {
 		return nowhere
 	}
-	f := c.refusal(q)
+	f := c.rejection(q)
 	dirs := q.api == int16(kmsg.DescribeLogDirs) // the response always lists all directories
 	switch {
 	case isFetch(q.api) && !f.Whole:
@@ -82,7 +83,7 @@ func (c *checkedRule) placement(q *request) placement {
 		if q.all || dirs || slices.ContainsFunc(q.rows, func(r message.Row) bool { return r.Topic != "" }) {
 			return marked
 		}
-	case f.Answer(q.body) != nil:
+	case f.Response(q.body) != nil:
 		return taken
 	case dirs || respondsWithAll[q.api] && q.all:
 		return marked
@@ -94,7 +95,7 @@ func isFetch(api int16) bool { return api == int16(kmsg.Fetch) || api == int16(k
 
 // injectError responds with the rule's error for the selected rows, and passes the rest of the request to the handler.
 func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire.Request)) {
-	f := c.refusal(q)
+	f := c.rejection(q)
 	change := func(do func(kmsg.Response)) {
 		r.OnCompletion(func(a *wire.Completion) {
 			if a.Outcome != wire.Replied {
@@ -139,7 +140,7 @@ func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire
 		}
 		change(f.Mark)
 	case added:
-		rejected := f.Answer(c.failingFetch(q))
+		rejected := f.Response(c.failingFetch(q))
 		change(func(resp kmsg.Response) {
 			if !failed(resp) {
 				message.Merge(resp, rejected)

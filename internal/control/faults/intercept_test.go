@@ -33,7 +33,7 @@ func serve(t *testing.T, handle func(*wire.Request)) *failing {
 	t.Helper()
 	if handle == nil {
 		handle = func(r *wire.Request) {
-			resp := message.Refusal{Match: func(message.Row) bool { return true }}.Answer(r.Body)
+			resp := message.Rejection{Match: func(message.Row) bool { return true }}.Response(r.Body)
 			if resp == nil {
 				resp = r.Body.ResponseKind()
 			}

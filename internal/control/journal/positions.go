@@ -71,11 +71,11 @@ func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 
 // notePositions inspects an arriving request.
 func (j *Journal) notePositions(p *Positions, r *wire.Request) {
-	var asked []ClientPartition
+	var requested []ClientPartition
 	now := shown{time: r.Received}
 	note := func() {
 		p.mu.Lock()
-		for _, q := range asked {
+		for _, q := range requested {
 			if _, known := p.known[q][r.Conn]; !known && p.n >= maxTrackedPartitions {
 				continue
 			} else if !known {
@@ -96,14 +96,14 @@ func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 		now.fetch, now.sessionless = true, req.Version < 7 || req.SessionEpoch < 0
 		for _, t := range req.Topics {
 			for _, row := range t.Partitions {
-				asked = append(asked, ClientPartition{r.ClientID, strings.Clone(t.Topic), t.TopicID, row.Partition})
+				requested = append(requested, ClientPartition{r.ClientID, strings.Clone(t.Topic), t.TopicID, row.Partition})
 			}
 		}
 		note()
 	case *kmsg.ListOffsetsRequest:
 		for _, t := range req.Topics {
 			for _, row := range t.Partitions {
-				asked = append(asked, ClientPartition{ClientID: r.ClientID, Topic: strings.Clone(t.Topic),
+				requested = append(requested, ClientPartition{ClientID: r.ClientID, Topic: strings.Clone(t.Topic),
 					Partition: row.Partition})
 			}
 		}

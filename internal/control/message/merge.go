@@ -7,8 +7,8 @@ import (
 )
 
 // Merge adds the rows of a rejection to the response for the rest of the request, replacing existing ones.
-func Merge(answer, refused kmsg.Response) {
-	merge(reflect.ValueOf(answer).Elem(), reflect.ValueOf(refused).Elem())
+func Merge(response, rejected kmsg.Response) {
+	merge(reflect.ValueOf(response).Elem(), reflect.ValueOf(rejected).Elem())
 }
 
 func merge(to, from reflect.Value) {
@@ -74,11 +74,11 @@ var kept = map[string]bool{"IsInternal": true, "Replicas": true, "ISR": true, "O
 	"EligibleLeaderReplicas": true, "LastKnownELR": true}
 
 // Mark turns the response rows for a matching topic, partition or directory into errors.
-func (f Refusal) Mark(answer kmsg.Response) {
-	f.mark(reflect.ValueOf(answer).Elem(), Row{Partition: -1})
+func (f Rejection) Mark(response kmsg.Response) {
+	f.mark(reflect.ValueOf(response).Elem(), Row{Partition: -1})
 }
 
-func (f Refusal) mark(v reflect.Value, in Row) {
+func (f Rejection) mark(v reflect.Value, in Row) {
 	fields := fieldsOf(v.Type())
 	hasCode := false
 	for _, one := range fields {

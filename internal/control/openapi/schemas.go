@@ -115,11 +115,11 @@ func flat(t reflect.Type) reflect.Type {
 }
 
 // unnamed returns an inline schema for a type. Nested structs are referenced by name.
-func (c *components) unnamed(t reflect.Type, answer bool) (*jsonschema.Schema, error) {
+func (c *components) unnamed(t reflect.Type, isResponse bool) (*jsonschema.Schema, error) {
 	known := maps.Clone(simple)
 	for _, inner := range structsIn(t) {
 		var err error
-		if known[inner], err = c.named(inner, answer); err != nil {
+		if known[inner], err = c.named(inner, isResponse); err != nil {
 			return nil, err
 		}
 	}
@@ -135,20 +135,20 @@ func (c *components) unnamed(t reflect.Type, answer bool) (*jsonschema.Schema, e
 }
 
 // named is like unnamed, but also references t itself by name if it is a struct.
-func (c *components) named(t reflect.Type, answer bool) (*jsonschema.Schema, error) {
+func (c *components) named(t reflect.Type, isResponse bool) (*jsonschema.Schema, error) {
 	if t.Kind() != reflect.Struct {
-		return c.unnamed(t, answer)
+		return c.unnamed(t, isResponse)
 	}
 	name := nameOf(t)
-	if c.types[name] == t && (c.inResponses[name] || !answer) {
+	if c.types[name] == t && (c.inResponses[name] || !isResponse) {
 		return ref(name), nil
 	}
-	s, err := c.unnamed(t, answer)
+	s, err := c.unnamed(t, isResponse)
 	if err != nil {
 		return nil, err
 	}
-	c.inResponses[name] = answer
-	if answer {
+	c.inResponses[name] = isResponse
+	if isResponse {
 		addDurations(s)
 	}
 	return c.add(name, t, s)

@@ -94,7 +94,7 @@ func coerceObject(given json.RawMessage, t reflect.Type, at string) (any, error)
 		} else if f, err = fieldByName(t, name); err != nil {
 			return nil, err
 		}
-		if fitting[f.name], err = coerce(value, f.of, inside(at, name)); err != nil {
+		if fitting[f.name], err = coerce(value, f.of, fieldPath(at, name)); err != nil {
 			return nil, err
 		}
 	}
@@ -139,8 +139,8 @@ func coerceText(s string, t reflect.Type, at string) (any, error) {
 	return s, nil
 }
 
-// inside returns the path of a field of the value at the path at.
-func inside(at, name string) string {
+// fieldPath returns the path of a field of the value at the path at.
+func fieldPath(at, name string) string {
 	if at == "" {
 		return name
 	}

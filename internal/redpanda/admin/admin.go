@@ -160,8 +160,8 @@ func (a *API) PutConfig(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusServiceUnavailable, "%v", err)
 		return
 	}
-	if refusal := result.([]*metadata.APIError)[0]; refusal != nil {
-		fail(w, http.StatusBadRequest, "%s", refusal.Message)
+	if apiErr := result.([]*metadata.APIError)[0]; apiErr != nil {
+		fail(w, http.StatusBadRequest, "%s", apiErr.Message)
 		return
 	}
 	respond(w, http.StatusOK, redpanda.ConfigResult{Version: node.Image().Index, Ignored: ignored})

@@ -53,8 +53,8 @@ func TestDecode_returns_what_was_encoded(t *testing.T) {
 	}
 }
 
-// TestDecode_refuses: every cut and every changed byte is noticed, but for padding that nobody reads.
-func TestDecode_refuses(t *testing.T) {
+// TestDecode_rejects: every cut and every changed byte is noticed, but for padding that nobody reads.
+func TestDecode_rejects(t *testing.T) {
 	_, file := example(t)
 	for n := range len(file) {
 		if _, err := statefile.Decode(file[:n]); err == nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Refusal is an error for a request or for a part of it.
-type Refusal struct {
+// Rejection is an error for a request or for a part of it.
+type Rejection struct {
 	Code int16
 	// Message accompanies the code where responses have an error message.
 	Message string
@@ -36,19 +36,19 @@ var identity = map[string]bool{
 	"Entity":  true, "ProducerID": true,
 }
 
-// Answer returns a response with only the rejected rows, or nil if none match. The request isn't changed.
-func (f Refusal) Answer(req kmsg.Request) kmsg.Response {
+// Response returns a response with only the rejected rows, or nil if none match. The request isn't changed.
+func (f Rejection) Response(req kmsg.Request) kmsg.Response {
 	resp, _ := f.divide(req, false)
 	return resp
 }
 
 // Take is like Answer, but also removes the rejected rows from the request. rest reports whether other rows remain.
-func (f Refusal) Take(req kmsg.Request) (resp kmsg.Response, rest bool) { return f.divide(req, true) }
+func (f Rejection) Take(req kmsg.Request) (resp kmsg.Response, rest bool) { return f.divide(req, true) }
 
-func (f Refusal) divide(req kmsg.Request, remove bool) (kmsg.Response, bool) {
+func (f Rejection) divide(req kmsg.Request, remove bool) (kmsg.Response, bool) {
 	resp := req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
-	d := division{Refusal: f, remove: remove, requestFields: versionFieldsOf(req), responseFields: versionFieldsOf(resp)}
+	d := division{Rejection: f, remove: remove, requestFields: versionFieldsOf(req), responseFields: versionFieldsOf(resp)}
 	hit, rest := d.part(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), Row{Partition: -1})
 	if !hit {
 		return nil, rest
@@ -58,7 +58,7 @@ func (f Refusal) divide(req kmsg.Request, remove bool) (kmsg.Response, bool) {
 
 // division splits one request into its rejected and its remaining rows.
 type division struct {
-	Refusal
+	Rejection
 	remove                        bool
 	requestFields, responseFields versionFields // the fields of this request and response version
 }
@@ -137,25 +137,25 @@ func (d *division) list(req, resp reflect.Value, l list, in Row) (hit, rest bool
 	from := req.Field(l.index)
 	left := reflect.MakeSlice(from.Type(), 0, from.Len())
 	for i := range from.Len() {
-		one, row, answer := from.Index(i), in, resp
+		one, row, response := from.Index(i), in, resp
 		if l.to != "" {
-			answer = reflect.New(resp.FieldByName(l.to).Type().Elem()).Elem()
-			setDefaults(answer)
-			identify(answer, one)
+			response = reflect.New(resp.FieldByName(l.to).Type().Elem()).Elem()
+			setDefaults(response)
+			identify(response, one)
 		}
 		var h, r bool
 		if one.Kind() == reflect.Struct {
-			h, r = d.part(one, answer, row)
+			h, r = d.part(one, response, row)
 		} else {
 			row.set(l.role, one, req)
 			if h = d.Match(row); h {
-				d.fail(answer)
+				d.fail(response)
 			}
 			r = !h
 		}
 		if h && l.to != "" {
 			to := resp.FieldByName(l.to)
-			to.Set(reflect.Append(to, answer))
+			to.Set(reflect.Append(to, response))
 		}
 		if r {
 			left = reflect.Append(left, one)
@@ -175,22 +175,22 @@ func setDefaults(v reflect.Value) {
 }
 
 // identify copies the identity of a request row, which may be just a name or number, to a response row.
-func identify(answer, asked reflect.Value) {
-	for _, f := range fieldsOf(answer.Type()) {
+func identify(response, requested reflect.Value) {
+	for _, f := range fieldsOf(response.Type()) {
 		if !identity[f.name] {
 			continue
 		}
-		from := asked
-		if asked.Kind() == reflect.Struct {
+		from := requested
+		if requested.Kind() == reflect.Struct {
 			name := f.name
 			if name == "User" {
 				name = "Name"
 			}
-			if from = asked.FieldByName(name); !from.IsValid() {
+			if from = requested.FieldByName(name); !from.IsValid() {
 				continue
 			}
 		}
-		assign(answer.Field(f.index), from)
+		assign(response.Field(f.index), from)
 	}
 }
 
@@ -221,7 +221,7 @@ var unknown = map[string]bool{
 }
 
 // fail puts the error into a new response row, or into a whole new response.
-func (f Refusal) fail(v reflect.Value) {
+func (f Rejection) fail(v reflect.Value) {
 	_, whole := v.Addr().Interface().(kmsg.Response)
 	if whole {
 		version := v.FieldByName("Version").Int()

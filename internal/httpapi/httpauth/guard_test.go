@@ -1,4 +1,4 @@
-package door
+package httpauth
 
 import (
 	"net/http"
@@ -53,7 +53,7 @@ func TestGuard(t *testing.T) {
 			r.Header.Set(name, value)
 		}
 		w := httptest.NewRecorder()
-		d.Guard(served, refuse).ServeHTTP(w, r)
+		d.RejectCrossSite(served, refuse).ServeHTTP(w, r)
 		if w.Code != c.want {
 			t.Errorf("%s: %d %s", c.name, w.Code, w.Body)
 		}
@@ -85,12 +85,12 @@ func TestAdmin(t *testing.T) {
 			r.SetBasicAuth(c.user, c.password)
 		}
 		w := httptest.NewRecorder()
-		New(c.cfg).Admin(served, refuse).ServeHTTP(w, r)
+		New(c.cfg).RequireAdmin(served, refuse).ServeHTTP(w, r)
 		if w.Code != c.want {
 			t.Errorf("%s: %d %s", c.name, w.Code, w.Body)
 		}
 	}
 	if CallerOf(t.Context()).MayOnCluster(kmsg.ACLOperationDescribe) {
-		t.Error("a request that passed no door has rights")
+		t.Error("an unauthenticated request has permissions")
 	}
 }

@@ -24,10 +24,10 @@ const (
 	fastHeartbeatMillis = 100
 )
 
-// Returning handles the requests for one state in such a way that clients of earlier states can continue.
-type Returning struct {
+// ClientHandler handles the requests for one state in such a way that clients of earlier states can continue.
+type ClientHandler struct {
 	history   *History
-	past      *Past
+	carryover *Carryover
 	node      *cluster.Node
 	handlers  *handlers.Handlers
 	log       *slog.Logger
@@ -35,34 +35,35 @@ type Returning struct {
 	loaded    loadedCoordinators
 }
 
-// NewReturning returns the Returning for a state that starts with p. Install must be called before it handles requests.
-func NewReturning(p *Past, node *cluster.Node, transactions *txncoord.Service, log *slog.Logger) *Returning {
-	rt := &Returning{history: p.history, past: p, node: node, log: log,
+// NewClientHandler returns the Returning for a state that starts with p. Install must be called before it handles requests.
+func NewClientHandler(p *Carryover, node *cluster.Node, transactions *txncoord.Service,
+	log *slog.Logger) *ClientHandler {
+	rt := &ClientHandler{history: p.history, carryover: p, node: node, log: log,
 		loaded: loadedCoordinators{groupcoord.OffsetsTopic: make(chan struct{}), txncoord.StateTopic: make(chan struct{})}}
-	rt.producers = &formerProducers{Service: transactions, past: p, createTopic: rt.createCoordinator}
+	rt.producers = &formerProducers{Service: transactions, carryover: p, createTopic: rt.createCoordinator}
 	return rt
 }
 
 // Transactions returns the transaction coordinator that re-creates earlier transactional IDs on demand.
-func (rt *Returning) Transactions() txncoord.Coordinator { return rt.producers }
+func (rt *ClientHandler) Transactions() txncoord.Coordinator { return rt.producers }
 
 // Install wraps the coordinators of h.
-func (rt *Returning) Install(h *handlers.Handlers, groups *groupcoord.Service, admission *txncoord.Admission) {
+func (rt *ClientHandler) Install(h *handlers.Handlers, groups *groupcoord.Service, admission *txncoord.Admission) {
 	rt.handlers = h
-	rt.node.Subscribe(rt.past.dropRecreated)
+	rt.node.Subscribe(rt.carryover.dropRecreated)
 	members := formerMembers{groups}
 	h.Groups, h.ConsumerGroups, h.ShareGroups, h.StreamsGroups = members, members, members, members
 	h.Transactions, h.Admission = rt.producers, formerAdmission{rt.producers, admission}
 }
 
 // Handler returns the request handler. It must be called once, after the coordinators have started.
-func (rt *Returning) Handler() func(*wire.Request) {
+func (rt *ClientHandler) Handler() func(*wire.Request) {
 	rt.node.Subscribe(rt.loaded.note) // after the coordinators' subscriptions
 	return rt.handle
 }
 
-func (rt *Returning) handle(r *wire.Request) {
-	absent := rt.past.absent
+func (rt *ClientHandler) handle(r *wire.Request) {
+	absent := rt.carryover.absent
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		rt.adjustFetch(r, req)
@@ -122,28 +123,28 @@ func acknowledgeOldCommit(a *wire.Completion) {
 }
 
 // memberRequest records a request whose response tells a removed member to rejoin.
-func (rt *Returning) memberRequest(r *wire.Request, group string) {
+func (rt *ClientHandler) memberRequest(r *wire.Request, group string) {
 	rt.keepCoordinator(r)
-	c := rt.history.conns.of(r.Conn)
+	c := rt.history.conns.entryOf(r.Conn)
 	rt.history.removed.contacted(c, rt.history.conns.isOld(c), group, r.ClientID, time.Now())
 }
 
-func (rt *Returning) noteRejoined(r *wire.Request, group, member string) {
+func (rt *ClientHandler) noteRejoined(r *wire.Request, group, member string) {
 	client := r.ClientID
-	if !rt.past.absent.has(client) {
+	if !rt.carryover.absent.has(client) {
 		return
 	}
 	r.OnCompletion(func(a *wire.Completion) {
 		resp, _ := a.Response()
 		if synced, ok := resp.(*kmsg.SyncGroupResponse); ok && synced.ErrorCode == 0 {
-			rt.past.absent.rejoined(client, group, member)
+			rt.carryover.absent.rejoined(client, group, member)
 		}
 	})
 }
 
-func (rt *Returning) modernHeartbeat(r *wire.Request, group string) {
+func (rt *ClientHandler) modernHeartbeat(r *wire.Request, group string) {
 	rt.memberRequest(r, group)
-	if conns := &rt.history.conns; !conns.isOld(conns.of(r.Conn)) {
+	if conns := &rt.history.conns; !conns.isOld(conns.entryOf(r.Conn)) {
 		return
 	}
 	r.OnCompletion(func(a *wire.Completion) {
@@ -159,8 +160,8 @@ func (rt *Returning) modernHeartbeat(r *wire.Request, group string) {
 
 // keepCoordinator re-creates __consumer_offsets for a client that has cached its coordinator. It would otherwise get
 // NOT_COORDINATOR, after which librdkafka can wait forever for the result of a commit.
-func (rt *Returning) keepCoordinator(r *wire.Request) {
-	if !rt.past.hadGroups || rt.loaded.has(groupcoord.OffsetsTopic) {
+func (rt *ClientHandler) keepCoordinator(r *wire.Request) {
+	if !rt.carryover.hadGroups || rt.loaded.has(groupcoord.OffsetsTopic) {
 		return
 	}
 	r.FlushResponses()
@@ -170,7 +171,7 @@ func (rt *Returning) keepCoordinator(r *wire.Request) {
 }
 
 // createCoordinator creates a coordinator's topic if necessary, and waits until its partitions are loaded.
-func (rt *Returning) createCoordinator(ctx context.Context, topic string) error {
+func (rt *ClientHandler) createCoordinator(ctx context.Context, topic string) error {
 	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
 	if err := rt.handlers.EnsureInternalTopic(ctx, topic); err != nil {

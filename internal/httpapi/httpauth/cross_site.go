@@ -1,4 +1,4 @@
-package door
+package httpauth
 
 import (
 	"fmt"
@@ -15,18 +15,18 @@ const otherSite = "cross-site requests are not allowed"
 var privateDomains = []string{".localhost", ".local", ".internal", ".localdomain", ".home.arpa", ".test", ".svc"}
 
 // crossSiteReason returns why a request counts as cross-site, or "" if it does not.
-func (d *Door) crossSiteReason(r *http.Request) string {
+func (g *Guard) crossSiteReason(r *http.Request) string {
 	if !fromBrowser(r.Header) {
 		return ""
 	}
 	// DNS rebinding: a site can point its own name at this broker. Its pages then have the same origin, and only Host
 	// reveals it.
 	host := hostOf(r.Host)
-	if !d.named(host) && !private(host) {
+	if !g.named(host) && !private(host) {
 		return fmt.Sprintf("unknown host name %q; if the name belongs to this broker, start the broker with --http-host %s", host, host)
 	}
 	if origin := r.Header.Get("Origin"); origin != "" {
-		if d.ownOrigin(origin, r) {
+		if g.ownOrigin(origin, r) {
 			return ""
 		}
 		return otherSite
@@ -40,7 +40,7 @@ func (d *Door) crossSiteReason(r *http.Request) string {
 }
 
 // ownOrigin reports whether a page is the broker's own, or one that a developer serves from localhost.
-func (d *Door) ownOrigin(origin string, r *http.Request) bool {
+func (g *Guard) ownOrigin(origin string, r *http.Request) bool {
 	u, err := url.Parse(origin)
 	switch {
 	case err != nil || u.Host == "":
@@ -69,8 +69,8 @@ func hostOf(address string) string {
 }
 
 // named reports whether host is one of the configured names. "*.example.com" matches all names under example.com.
-func (d *Door) named(host string) bool {
-	return slices.ContainsFunc(d.cfg.Names, func(name string) bool {
+func (g *Guard) named(host string) bool {
+	return slices.ContainsFunc(g.cfg.Names, func(name string) bool {
 		if domain, wild := strings.CutPrefix(name, "*"); wild {
 			return strings.HasSuffix(host, strings.ToLower(domain))
 		}

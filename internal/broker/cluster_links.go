@@ -19,7 +19,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/httpapi"
-	"github.com/kbroker/kbroker/internal/httpapi/door"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -149,22 +149,24 @@ func (b *state) startLinks(ctx context.Context) error {
 			return fmt.Errorf("--follow-config: %w", err)
 		}
 	}
-	var refusal *metadata.APIError
-	if err = b.links.Keep(ctx, shadowLink, start); errors.As(err, &refusal) {
-		return errors.New("--follow: " + refusal.Message)
+	var apiErr *metadata.APIError
+	if err = b.links.Keep(ctx, shadowLink, start); errors.As(err, &apiErr) {
+		return errors.New("--follow: " + apiErr.Message)
 	}
 	return err
 }
 
 // linksForHTTP returns the HTTP API and metrics of links.
-func (b *Broker) linksForHTTP(d *door.Door) *httpapi.Links {
+func (b *Broker) linksForHTTP(guard *httpauth.Guard) *httpapi.Links {
 	service := func() *clusterlink.Service {
 		if live := b.live(); live != nil {
 			return live.links
 		}
 		return nil
 	}
-	calls := sync.OnceValue(func() http.Handler { return d.Admin(clusterlink.Handler(service), clusterlink.Refuse) })
+	calls := sync.OnceValue(func() http.Handler {
+		return guard.RequireAdmin(clusterlink.Handler(service), clusterlink.Refuse)
+	})
 	links := &httpapi.Links{Topics: func() (all []httpapi.FollowedTopic) {
 		if s := service(); s != nil {
 			for _, m := range s.Measures() {

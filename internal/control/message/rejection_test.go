@@ -100,7 +100,7 @@ func codesIn(v reflect.Value, at string) (found []string) {
 	return found
 }
 
-func TestRefusal_sets_the_error_at_the_right_level_in_every_version(t *testing.T) {
+func TestRejection_sets_the_error_at_the_right_level_in_every_version(t *testing.T) {
 	var got strings.Builder
 	got.WriteByte('\n')
 	for _, api := range handlers.APIs() {
@@ -111,7 +111,7 @@ func TestRefusal_sets_the_error_at_the_right_level_in_every_version(t *testing.T
 			req.SetVersion(version)
 			line := ""
 			for _, whole := range []bool{true, false} {
-				resp := Refusal{Code: 99, Whole: whole, Match: func(Row) bool { return true }}.Answer(sent(t, req))
+				resp := Rejection{Code: 99, Whole: whole, Match: func(Row) bool { return true }}.Response(sent(t, req))
 				if resp == nil {
 					line += " none"
 					continue
@@ -154,7 +154,7 @@ func double(v reflect.Value) {
 	}
 }
 
-func TestRefusal_removes_single_partitions_from_every_request(t *testing.T) {
+func TestRejection_removes_single_partitions_from_every_request(t *testing.T) {
 	tested := 0
 	for _, api := range handlers.APIs() {
 		if api.Key == kmsg.Fetch || api.Key == kmsg.ShareFetch {
@@ -166,7 +166,7 @@ func TestRefusal_removes_single_partitions_from_every_request(t *testing.T) {
 			double(reflect.ValueOf(req).Elem())
 			req.SetVersion(version)
 			req = sent(t, req)
-			f := Refusal{Code: 99, Match: func(r Row) bool { return r.Partition == 5 }}
+			f := Rejection{Code: 99, Match: func(r Row) bool { return r.Partition == 5 }}
 			refused, rest := f.Take(req)
 			if refused == nil || !rest {
 				continue // its response has no partitions
@@ -176,7 +176,7 @@ func TestRefusal_removes_single_partitions_from_every_request(t *testing.T) {
 			if left := Rows(req); slices.ContainsFunc(left, f.Match) {
 				t.Errorf("%s: the request still has %+v", name, left)
 			}
-			answer := Refusal{Match: func(Row) bool { return true }}.Answer(req) // a successful response
+			answer := Rejection{Match: func(Row) bool { return true }}.Response(req) // a successful response
 			Merge(answer, refused)
 			answer = sent(t, answer)
 			for _, r := range Rows(answer) {

@@ -1,9 +1,9 @@
-// Package door implements access control for a broker's HTTP server: cross-site protection, authentication and
+// Package httpauth implements access control for a broker's HTTP server: cross-site protection, authentication and
 // authorization. docs/running/security.md describes the rules for users.
 //
 // Guard wraps every path and rejects cross-site browser requests. Login wraps the paths that show records or change
 // something. In their handlers, CallerOf returns the authenticated caller, and Caller.May checks the cluster's ACLs.
-package door
+package httpauth
 
 import (
 	"context"
@@ -25,39 +25,39 @@ type Config struct {
 	Allowed func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
 }
 
-// Door authorizes requests. It is safe for concurrent use.
-type Door struct{ cfg Config }
+// Guard authorizes requests. It is safe for concurrent use.
+type Guard struct{ cfg Config }
 
 // New returns a Door.
-func New(cfg Config) *Door { return &Door{cfg: cfg} }
+func New(cfg Config) *Guard { return &Guard{cfg: cfg} }
 
-// Refusal writes the response to a rejected request, in the error format of its path.
-type Refusal func(w http.ResponseWriter, status int, reason string)
+// RejectFunc writes the response to a rejected request, in the error format of its path.
+type RejectFunc func(w http.ResponseWriter, status int, reason string)
 
-// Guard rejects cross-site browser requests, and passes on all others.
-func (d *Door) Guard(next http.Handler, refuse Refusal) http.Handler {
+// RejectCrossSite rejects cross-site browser requests, and passes on all others.
+func (g *Guard) RejectCrossSite(next http.Handler, reject RejectFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if reason := d.crossSiteReason(r); reason != "" {
-			refuse(w, http.StatusForbidden, reason)
+		if reason := g.crossSiteReason(r); reason != "" {
+			reject(w, http.StatusForbidden, reason)
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// Login requires basic authentication as one of the broker's users, unless the broker has none. It attaches a Caller to
+// Authenticate requires basic authentication as one of the broker's users, unless the broker has none. It attaches a Caller to
 // each request.
-func (d *Door) Login(next http.Handler, refuse Refusal) http.Handler {
+func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil}, door: d}
+		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil}, guard: g}
 		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			c.Session.Host = from.Addr().Unmap()
 		}
-		if d.cfg.Password != nil {
+		if g.cfg.Password != nil {
 			user, password, _ := r.BasicAuth()
-			if !d.cfg.Password(user, password) {
+			if !g.cfg.Password(user, password) {
 				w.Header().Set("WWW-Authenticate", `Basic realm="kbroker", charset="UTF-8"`)
-				refuse(w, http.StatusUnauthorized, "authentication required; pass one of the broker's users: curl --user "+
+				reject(w, http.StatusUnauthorized, "authentication required; pass one of the broker's users: curl --user "+
 					"NAME:PASSWORD")
 				return
 			}
@@ -67,17 +67,17 @@ func (d *Door) Login(next http.Handler, refuse Refusal) http.Handler {
 	})
 }
 
-// Admin is like Login, for paths that bypass all ACLs, such as the control API. The user needs Alter on the cluster,
+// RequireAdmin is like Login, for paths that bypass all ACLs, such as the control API. The user needs Alter on the cluster,
 // which would let them grant themselves any other permission too.
-func (d *Door) Admin(next http.Handler, refuse Refusal) http.Handler {
-	return d.Login(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler {
+	return g.Authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
 		if c.LoggedIn && !c.MayOnCluster(kmsg.ACLOperationAlter) {
-			refuse(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this operation requires Alter on the cluster")
+			reject(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this operation requires Alter on the cluster")
 			return
 		}
 		next.ServeHTTP(w, r)
-	}), refuse)
+	}), reject)
 }
 
 // Caller is the sender of a request.
@@ -86,7 +86,7 @@ type Caller struct {
 	Session auth.Session
 	// LoggedIn is false for the anonymous callers of a broker without users.
 	LoggedIn bool
-	door     *Door
+	guard    *Guard
 }
 
 type callerKey struct{}
@@ -99,7 +99,7 @@ func CallerOf(ctx context.Context) Caller {
 
 // May reports whether the caller may perform op on a resource.
 func (c Caller) May(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
-	return c.door != nil && (c.door.cfg.Allowed == nil || c.door.cfg.Allowed(&c.Session, op, kind, name))
+	return c.guard != nil && (c.guard.cfg.Allowed == nil || c.guard.cfg.Allowed(&c.Session, op, kind, name))
 }
 
 // MayOnCluster is like May, for the cluster resource.

@@ -47,9 +47,9 @@ export const goDuration = (text) =>
 /**
  * @param {{title: string, confirm: string, content: Child, danger?: boolean}} look
  * @param {() => Step} step Is asked again when a field changes.
- * @param {(answer: any) => string} said What has happened.
+ * @param {(response: any) => string} describe What has happened.
  */
-export function steer({ content, ...look }, step, said) {
+export function controlDialog({ content, ...look }, step, describe) {
   const same = h("div", "same");
   /** @param {string} label @param {string} text */
   const line = (label, text) =>
@@ -74,7 +74,7 @@ export function steer({ content, ...look }, step, said) {
     },
     run() {
       const { method, path, body } = step();
-      return call(method, `v1/${path}`, body).then(said);
+      return call(method, `v1/${path}`, body).then(describe);
     },
   });
 }
