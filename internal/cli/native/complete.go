@@ -10,7 +10,7 @@ import (
 )
 
 // completionTimeout is how long shell completion waits for a broker. After that, it offers no names.
-const completionTimeout = 500 * time.Millisecond
+var completionTimeout = 500 * time.Millisecond
 
 // complete registers shell completion of topic, group and subject names for a command and its subcommands. The kind of
 // each argument comes from the usage line, such as "reset-offsets GROUP TOPIC...".

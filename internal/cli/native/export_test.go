@@ -1,0 +1,6 @@
+package native
+
+import "time"
+
+// The tests must not depend on the speed of the machine.
+func init() { completionTimeout = time.Minute }
