@@ -18,14 +18,14 @@ import (
 // rejoins if the advance exceeds its session timeout.
 type Clock struct{ c *control.Control }
 
-// Due counts what happened during an advance.
+// Due counts the events that occurred during an advance.
 type Due = clock.Due
 
 // Clock returns the clock that all brokers of a cluster share.
 func (c *Control) Clock() *Clock { return &Clock{c.c} }
 
-// Advance moves the time forward by d. It returns when everything that became due has happened: a transaction that
-// timed out is aborted, and old segments are deleted.
+// Advance moves the clock forward by d. It returns when all tasks that became due have run: for example, timed-out
+// transactions are aborted and expired segments are deleted.
 func (c *Clock) Advance(t testing.TB, d time.Duration) Due {
 	t.Helper()
 	if s := c.move(t, control.ClockMove{Advance: &d}); s.Due != nil {

@@ -102,8 +102,8 @@ func (c *Cluster) Start(id int) *Broker {
 	return c.Broker(id)
 }
 
-// Stop stops a broker as SIGTERM does: the others first take over the partitions that it leads. Stopping it again does
-// nothing.
+// Stop stops a broker as SIGTERM does: the leadership of its partitions first moves to other brokers. Stopping it again
+// does nothing.
 func (c *Cluster) Stop(id int) {
 	c.t.Helper()
 	c.do("stopping", id, c.c.Stop)
@@ -116,8 +116,8 @@ func (c *Cluster) Kill(id int) {
 	c.do("killing", id, c.c.Kill)
 }
 
-// Pause stops a broker as SIGSTOP does: it doesn't respond, and its connections stay open. The others take over from it
-// after broker.session.timeout.ms.
+// Pause suspends a broker as SIGSTOP does: it doesn't respond, and its connections stay open. Its partitions get new
+// leaders after broker.session.timeout.ms.
 func (c *Cluster) Pause(id int) {
 	c.t.Helper()
 	c.do("pausing", id, c.c.Pause)

@@ -24,7 +24,8 @@ type Fault struct {
 	Broker          *int32 `json:"broker,omitempty"` // node ID of the broker that receives the request
 	From            Sender `json:"from,omitempty"`   // FromClients (the default) or FromBrokers
 
-	// These match Produce requests by their records. The whole batch of a matching record fails.
+	// Key, Value, Contains and Headers match Produce requests by their records. The whole batch of a matching record
+	// fails.
 	Key      Data     `json:"key,omitempty"`
 	Value    Data     `json:"value,omitempty"`
 	Contains string   `json:"contains,omitempty"` // a substring of the value
@@ -97,7 +98,7 @@ type Failure struct {
 	hits   atomic.Int64
 }
 
-// Fail makes new requests fail until the test ends:
+// Fail injects a fault that applies to subsequent requests, until the test ends:
 //
 //	b.Fail(t, kbrokertest.Fault{API: "OffsetCommit", Group: "billing", Error: "COORDINATOR_NOT_AVAILABLE", Times: 2})
 func (c *Control) Fail(t testing.TB, f Fault) *Failure {

@@ -59,8 +59,8 @@ func Set(property, value string) Option {
 	return func(o *options) { o.given.Kafka[property] = value }
 }
 
-// Flag sets one of kbroker's own settings, by the name of its flag without dashes. A later Flag overrides an earlier
-// one. For topics use Topic, and for Kafka's properties Set.
+// Flag sets one of kbroker's own settings, by the name of its flag without the leading dashes. A later Flag overrides
+// an earlier one. Use Topic for topics, and Set for Kafka's properties.
 func Flag(name string, values ...string) Option {
 	return func(o *options) { o.given.Own[name] = values }
 }
@@ -82,8 +82,8 @@ func TieredStorage() Option { return Flag("tiered-storage", config.MemoryDataDir
 // Port makes the broker listen on this port of 127.0.0.1, so that it can be restarted at the same address.
 func Port(port int) Option { return Flag("listen", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))) }
 
-// NoPort makes the broker listen in memory only: clients need its Dial function. Nothing then waits for anything
-// outside the process, so a testing/synctest bubble can hold the broker and its clients.
+// NoPort makes the broker listen in memory only, so clients must use its Dial method. No goroutine then blocks on
+// anything outside the process, so the broker and its clients can run in a testing/synctest bubble.
 func NoPort() Option { return func(o *options) { o.noPort = true } }
 
 // Logger makes the broker log to log, at every level that log accepts, unless Flag("log-level") restricts it. Without
@@ -124,7 +124,7 @@ func start(t testing.TB, opts ...Option) (*Broker, error) {
 // warnings selects the log levels that are shown by default.
 var warnings = &slog.HandlerOptions{Level: slog.LevelWarn}
 
-// specOf converts options to a Spec. Logs go to lines unless a Logger option is set.
+// specOf converts options to a Spec. Log output goes to the given handler unless the Logger option is set.
 func specOf(lines slog.Handler, opts []Option) localcluster.Spec {
 	o := options{given: config.Given{Own: map[string][]string{}, Kafka: map[string]string{}}, log: slog.New(lines)}
 	for _, opt := range opts {
@@ -178,8 +178,8 @@ func (b *Broker) Restart(t testing.TB) {
 	check(t, b.in.Start(ctx, b.id))
 }
 
-// Pause stops the broker as SIGSTOP does, until Resume or the end of the test: it doesn't respond, and its connections
-// stay open.
+// Pause suspends the broker as SIGSTOP does, until Resume or the end of the test: it doesn't respond, and its
+// connections stay open.
 func (b *Broker) Pause(t testing.TB) {
 	t.Helper()
 	check(t, b.in.Pause(b.id))

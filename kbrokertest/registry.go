@@ -14,8 +14,8 @@ import (
 )
 
 // RegistryURL returns the URL of the schema registry, for schema.registry.url. The first call opens a free port of
-// 127.0.0.1 for it. In a cluster, it responds while a majority of the brokers is running. RegistryURL panics if the
-// registry is off.
+// 127.0.0.1 for it. In a cluster, the registry is available as long as a majority of the brokers is running.
+// RegistryURL panics if the registry is disabled.
 func (c *Control) RegistryURL() string {
 	url, err := c.in.RegistryURL()
 	if err != nil {
@@ -33,7 +33,7 @@ type SchemaReference struct{ Name, Subject string }
 // Schemas are registered in the order of the options, so IDs count from 1 in that order, and a referenced schema must
 // come first. The content may also be a request body of the registry's API, {"schema": "..."}.
 func Schema(subject, content string, references ...SchemaReference) Option {
-	if decoded, err := text.Decode([]byte(content)); err == nil { // it may be an embedded file
+	if decoded, err := text.Decode([]byte(content)); err == nil { // an embedded file may have a BOM, or be UTF-16
 		content = decoded
 	}
 	s := localcluster.Schema{Subject: subject}

@@ -13,8 +13,8 @@ func (c *Control) Report() string {
 	return r.Text
 }
 
-// ReportOnFailure adds the Report to the test's log if the test fails. A test gets that automatically if it starts the
-// broker, resets it, or restores a snapshot.
+// ReportOnFailure adds the Report to the test's log if the test fails. This happens automatically for a test that
+// starts the broker, resets it, or restores a snapshot.
 func (c *Control) ReportOnFailure(t testing.TB) {
 	if _, already := c.reporting.LoadOrStore(t.Name(), true); already {
 		return

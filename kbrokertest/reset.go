@@ -10,26 +10,27 @@ import (
 const (
 	KeepClock  = control.KeepClock
 	KeepFaults = control.KeepFaults
-	// KeepSchemas keeps the registry's subjects. Schema IDs stay valid even without it.
+	// KeepSchemas keeps the registry's subjects. Schema IDs that clients have cached stay valid even without this option.
 	KeepSchemas = control.KeepSchemas
-	// KeepConsumers is for ResetWith; Reset always does this. Long-lived consumers keep their topics, and those of classic
-	// groups need not rejoin: their partitions are emptied, but continue at their old end offsets.
+	// KeepConsumers is an option for ResetWith; Reset always applies it. The topics of long-lived consumers are kept, and
+	// members of classic groups need not rejoin. Their partitions are emptied, but continue at their old end offsets.
 	KeepConsumers = control.KeepConsumers
 )
 
 // Reset returns the broker or cluster to its initial state, or to the current Baseline, within milliseconds. Records,
 // topics, groups, transactions, users, ACLs, quotas and dynamic configs are replaced, and brokers that were stopped,
-// paused or cut off run again. keep names what to keep.
+// paused or cut off run again. keep lists the kinds of state to keep.
 //
-// Clients stay connected. A consumer that outlives the reset gets each new record once; see KeepConsumers.
+// Clients stay connected. A consumer that keeps running across the reset receives each new record once; see
+// KeepConsumers.
 func (c *Control) Reset(t testing.TB, keep ...string) {
 	t.Helper()
 	c.ResetWith(t, ResetRequest{Keep: append([]string{KeepConsumers}, keep...)})
 }
 
 // ResetAndWait resets the broker and waits until groups have rejoined and are ready for records. Offsets start at 0
-// again. Without names, it waits for all groups that had members. For a named group, it waits for at least one member,
-// so the service under test may still be starting. The test fails after 10 seconds.
+// again. If no groups are given, it waits for all groups that had members. For a given group, it waits for at least one
+// member, so the service under test may still be starting. The test fails after 10 seconds.
 func (c *Control) ResetAndWait(t testing.TB, groups ...string) {
 	t.Helper()
 	c.ResetWith(t, ResetRequest{Comeback: Comeback{Await: true, Groups: groups}})
@@ -38,7 +39,8 @@ func (c *Control) ResetAndWait(t testing.TB, groups ...string) {
 type (
 	// ResetRequest describes a reset: what to Keep, which Topics to create, and which groups to wait for (Comeback).
 	ResetRequest = control.ResetRequest
-	// Comeback specifies the Groups that a reset waits for, or all of them with Await, and the Timeout.
+	// Comeback specifies which groups a reset waits for: those in Groups or, if Await is set, all that had members.
+	// Timeout limits the wait.
 	Comeback = control.Comeback
 )
 

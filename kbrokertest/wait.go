@@ -18,7 +18,7 @@ import (
 type Control struct {
 	c  *control.Control
 	in *localcluster.Cluster
-	// reporting has the names of the tests that get a report if they fail.
+	// reporting holds the names of the tests that get a report if they fail.
 	reporting *sync.Map // a pointer keeps Control comparable
 	// baseline is the snapshot that resets return to, or nil.
 	baseline *atomic.Pointer[[]byte]
@@ -79,7 +79,7 @@ func Connected(clientID string) Condition { return Condition{of: control.Conditi
 // Within sets the timeout of Wait, which is 10 seconds by default. With 0, the conditions must already hold.
 func Within(d time.Duration) Condition { return Condition{within: max(d, rest.AtOnce)} }
 
-// Reached is the state of the topics, groups and faults that a wait named, at the moment that it completed.
+// Reached is the state of the topics, groups and faults in a wait's conditions, at the moment when the wait completed.
 type Reached struct {
 	Topics  []TopicState `json:"topics,omitempty"`
 	Groups  []GroupInfo  `json:"groups,omitempty"`

@@ -21,7 +21,7 @@ version=${version#v}
 
 fail() { echo "sdk/build.sh: $*" >&2; exit 1; }
 
-# names SYSTEM sets the platform's names for the release archives, pip, npm and Maven. The binary is
+# names SYSTEM sets the names of a platform for the release archives, pip, npm and Maven. The binary is
 # static, so one wheel fits every Linux.
 names() {
   os=${1%/*} arch=${1#*/} file=kbroker

@@ -40,7 +40,8 @@ type access struct {
 	tls         func(address string) *tls.Config
 }
 
-// newAccess uses the Kafka client properties in file, or else the first user of --user and --user-file.
+// newAccess builds the connection settings from the Kafka client properties in file. Without a file, it uses the first
+// user of --user and --user-file.
 func newAccess(cfg *config.Config, file string) (access, error) {
 	a := access{listeners: cfg.Listeners, listenersUnknown: isDefault(cfg, "listen") && !isDefault(cfg, "http"),
 		tls: func(address string) *tls.Config { return clientTLS(cfg, address) }}
@@ -64,7 +65,7 @@ func isDefault(cfg *config.Config, name string) bool {
 	})
 }
 
-// read reads a file of Kafka client properties. It ignores properties that are unrelated to security.
+// read loads a file of Kafka client properties. It ignores properties that are unrelated to security.
 func (a *access) read(file string) error {
 	values, err := kafkaclient.ReadProperties(file)
 	if err != nil {
@@ -152,7 +153,8 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	return nil, errors.New("every listener of the cluster requires authentication. Pass --user or --command-config")
 }
 
-// protocolOf returns the protocol of a listener: from the command's configuration, or else from its name.
+// protocolOf returns the security protocol of a listener. It uses the command's configuration if that defines the
+// listener, and otherwise derives the protocol from the listener's name.
 func (a access) protocolOf(listener string) config.Protocol {
 	for _, l := range a.listeners {
 		if l.Name == listener {

@@ -121,10 +121,10 @@ func adoptLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level}))
 }
 
-// maxTopicConfigFile bounds the size of a file with topic settings, in bytes.
+// maxTopicConfigFile is the maximum size of a topic config file, in bytes.
 const maxTopicConfigFile = 4 << 20
 
-// topicSettings reads settings of topics. Each argument is NAME:KEY=VALUE, or a file in the format of
+// topicSettings parses the --topic-config arguments. Each is NAME:KEY=VALUE, or a file in the format of
 // adopt.TopicSettings.
 func topicSettings(given []string) (adopt.TopicSettings, error) {
 	var all adopt.TopicSettings

@@ -109,8 +109,8 @@ func openStore(ctx context.Context, location string, s3 objectstore.S3Options) (
 	return objectstore.Directory(dir), nil
 }
 
-// rejectS3Flags rejects the S3 flags for other locations, so that users don't assume that a directory or a stream is
-// encrypted.
+// rejectS3Flags returns an error if an S3 flag is set for a location that isn't in S3, so that users don't assume that
+// a directory or a stream is encrypted.
 func rejectS3Flags(s3 objectstore.S3Options) error {
 	if s3 != (objectstore.S3Options{}) {
 		return errors.New("the --s3 flags apply only if the location is s3://BUCKET/PATH")
@@ -202,7 +202,7 @@ func (p program) printDifferences(err error) {
 	}
 }
 
-// printList prints a heading and indented lines, unless there are none.
+// printList prints a heading followed by the indented lines. It prints nothing if there are no lines.
 func printList(out io.Writer, heading string, lines []string) {
 	if len(lines) > 0 {
 		fmt.Fprintln(out, heading)
@@ -212,7 +212,7 @@ func printList(out io.Writer, heading string, lines []string) {
 	}
 }
 
-// newBackupClient returns a client for the broker at --http, with the first user of --user.
+// newBackupClient returns a client for the broker at --http. It authenticates as the first user given with --user.
 func newBackupClient(cfg *config.Config, wait time.Duration) (*backup.Client, error) {
 	address, err := brokerURL(cfg, nil)
 	if err != nil {

@@ -82,7 +82,7 @@ func (p program) clusterStatusCommand() *cobra.Command {
 	return cmd
 }
 
-// fetchClusterStatus requests the status of a broker's cluster. It also returns the response's JSON.
+// fetchClusterStatus requests the cluster status from a broker. It also returns the raw JSON response.
 func fetchClusterStatus(ctx context.Context, cfg *config.Config, broker string) (
 	status httpapi.ClusterStatus, raw []byte, err error) {
 	url := broker + "/cluster"

@@ -36,9 +36,9 @@ func (s sharedFlags) with(usage map[string]string) sharedFlags {
 	return sharedFlags{s.title, usage}
 }
 
-// sharedFlagsByCommand lists the commands that read a broker's configuration. They accept the broker's whole command
-// line, so that a script can pass the same one to both, but help and completion offer only the relevant flags. All
-// other commands reject the broker's flags. A * stands for any subcommand.
+// sharedFlagsByCommand lists the commands that read a broker's configuration. They accept all broker flags, so that a
+// script can pass the same flags to the broker and to the command, but help and completion offer only the relevant
+// ones. All other commands reject the broker's flags. A * stands for any subcommand.
 func sharedFlagsByCommand() map[string]sharedFlags {
 	overHTTP := sharedFlags{connectionFlagsTitle, map[string]string{
 		"http":     "`HOST:PORT` of the broker's HTTP listener.",
@@ -75,8 +75,8 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 	}
 }
 
-// shareBrokerFlags adds the broker's flags to the commands at and below cmd that read them. A command's own flag takes
-// precedence over a broker flag with the same name.
+// shareBrokerFlags adds the broker's flags to cmd and its subcommands, if byCommand lists them. A command's own flag
+// takes precedence over a broker flag with the same name.
 func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[string]sharedFlags) {
 	for _, c := range cmd.Commands() {
 		shareBrokerFlags(c, broker, byCommand)
@@ -92,7 +92,8 @@ func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[s
 		if cmd.Flags().Lookup(f.Name) == nil {
 			cmd.Flags().AddFlag(shared.describe(*f))
 		}
-		// The parent must know boolean flags, or it would parse the subcommand as their value, as in "cluster --tls status".
+		// Boolean flags must also be registered on the parent command. Otherwise it would parse the subcommand as the flag's
+		// value, as in "cluster --tls status".
 		if parent := cmd.Parent().Flags(); f.NoOptDefVal != "" && parent.Lookup(f.Name) == nil {
 			hidden := *f
 			hidden.Hidden = true

@@ -55,8 +55,8 @@ const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbro
   kbroker produce orders hello
   kbroker consume orders`
 
-// commandFor returns the command tree that args need. Building the subcommands allocates enough to cause a garbage
-// collection during startup, so a command line that only runs the broker gets none.
+// commandFor returns the command tree that is needed to run args. Building the subcommands allocates enough to cause a
+// garbage collection during startup, so they are omitted if the command line only runs the broker.
 func (p program) commandFor(args []string) *cobra.Command {
 	flags := brokerFlags()
 	flags.SetOutput(io.Discard)
@@ -141,7 +141,8 @@ func (p program) serve(ctx context.Context, cmd *cobra.Command) error {
 // for stacks and the page cache.
 const heapTenths = 9
 
-// limitMemory makes the Go runtime stay below the memory of the container or machine, unless GOMEMLIMIT is set.
+// limitMemory sets the Go runtime's memory limit based on the memory of the container or machine, unless GOMEMLIMIT is
+// set.
 func limitMemory() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return

@@ -212,7 +212,7 @@ func (p program) followStatusCommand() *cobra.Command {
 				if i > 0 {
 					out.WriteString("\n")
 				}
-				_ = printLink(&out, s) // a buffer does not fail
+				_ = printLink(&out, s) // writing to a buffer cannot fail
 				if !s.Healthy {
 					err = fmt.Errorf("link %s is not healthy", s.Name)
 				}
@@ -228,7 +228,8 @@ func (p program) followStatusCommand() *cobra.Command {
 	return cmd
 }
 
-// callFollow sends a request to the broker at --http, as the first user of --user. It also returns the response's JSON.
+// callFollow sends a cluster link request to the broker at --http, authenticated as the first user given with --user.
+// It also returns the raw JSON response.
 func callFollow(cmd *cobra.Command, method, path string, argument, result any) ([]byte, error) {
 	cfg, err := config.Load(cmd.Flags())
 	if err != nil {

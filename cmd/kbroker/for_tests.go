@@ -37,8 +37,8 @@ type testBrokerInfo struct {
 	Error    string            `json:"error,omitempty"`
 }
 
-// forTestsCommand runs a broker as the child of a test run. Every operating system closes a pipe when its writer dies,
-// so EOF on in means that the parent has exited.
+// forTestsCommand returns the command that runs a broker as a child process of a test run. Every operating system
+// closes a pipe when its writer dies, so EOF on the reader in means that the parent process has exited.
 func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "for-tests", Short: "Run a temporary broker for tests until standard input closes",
@@ -102,7 +102,7 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		select {
 		case <-ctx.Done():
 			if cfg.InMemory() {
-				return nil // there is nothing to save, and an orderly stop would wait for clients
+				return nil // there is no data to save, and a graceful shutdown would wait for clients
 			}
 		case <-b.Failed():
 		}
@@ -111,8 +111,8 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	return cmd
 }
 
-// testConfig returns the configuration of a test broker. Its defaults replace the environment variables, so flags
-// override them.
+// testConfig returns the configuration of a test broker. The test defaults are passed in place of the environment
+// variables, so flags override them.
 func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 	var errs []error
 	for _, entry := range os.Environ() {
@@ -128,7 +128,7 @@ func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 		"data-dir": config.MemoryDataDir, "log-level": "warn"} {
 		errs = append(errs, os.Setenv(config.Environment(flag), value))
 	}
-	// Members learn of a reset with their next heartbeat, so the default interval of 5 seconds is shortened.
+	// Group members detect a reset at their next heartbeat, so shorten the default interval of 5 seconds.
 	for _, group := range []string{"CONSUMER", "SHARE", "STREAMS"} {
 		errs = append(errs, os.Setenv("KAFKA_GROUP_"+group+"_HEARTBEAT_INTERVAL_MS", "100"),
 			os.Setenv("KAFKA_GROUP_"+group+"_MIN_HEARTBEAT_INTERVAL_MS", "1"))
@@ -171,8 +171,8 @@ func secureTestConfig(cfg *config.Config, flags *pflag.FlagSet) (*config.Config,
 	return cfg, security, nil
 }
 
-// quietHandler drops all warnings except those about closed connections, which a client sees only as EOF. The others
-// would report what tests do on purpose, such as killing brokers.
+// quietHandler drops all warnings except those about closed connections, for which a client sees only EOF. Other
+// warnings would report events that tests cause on purpose, such as killed brokers.
 type quietHandler struct{ slog.Handler }
 
 func (h quietHandler) Handle(ctx context.Context, r slog.Record) error {
@@ -189,9 +189,10 @@ func (h quietHandler) WithGroup(name string) slog.Handler {
 	return quietHandler{h.Handler.WithGroup(name)}
 }
 
-// whileOpen returns a context that is canceled when in reaches EOF. Ctrl-C goes to a terminal's whole process group. If
-// in is a pipe, the signal is left to the parent, whose tests still need the broker while they clean up or pause in a
-// debugger.
+// whileOpen returns a context that is canceled when the reader reaches EOF.
+//
+// Ctrl-C is delivered to a terminal's whole process group. If the reader is a pipe, the signal is ignored and left to
+// the parent process, because its tests still need the broker while they clean up or pause in a debugger.
 func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.CancelFunc) {
 	if file, ok := in.(*os.File); ok {
 		if info, err := file.Stat(); err == nil && info.Mode()&os.ModeCharDevice == 0 {

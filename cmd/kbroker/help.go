@@ -195,8 +195,8 @@ func flagSections(cmd *cobra.Command) (sections []helpSection) {
 	return sections
 }
 
-// placeholders replace the names of Go types that pflag shows for a flag whose description has no backquoted
-// placeholder.
+// placeholders maps Go type names to help placeholders. pflag shows the type name if a flag's description has no
+// backquoted placeholder.
 var placeholders = map[string]string{"string": "TEXT", "strings": "LIST", "stringArray": "TEXT", "int": "N",
 	"int16": "N", "int32": "N", "int32Slice": "N,...", "duration": "DURATION"}
 

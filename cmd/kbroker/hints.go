@@ -145,7 +145,7 @@ func flagHint(cmd *cobra.Command, name string) string {
 		return fmt.Sprintf("it is a flag of %s, so use kbroker %s", tool, tool)
 	case near != "":
 		return fmt.Sprintf("did you mean --%s?", near)
-	case cmd.Flags().Lookup("data-dir") != nil: // it has the broker's flags
+	case cmd.Flags().Lookup("data-dir") != nil: // the command accepts the broker's flags
 		return config.FlagHint(name)
 	}
 	return ""

@@ -9,12 +9,12 @@ import (
 const (
 	// idleInterval is how often a broker in a cluster checks whether it was idle.
 	idleInterval = 20 * time.Second
-	// idleShare is the fraction of one CPU below which a broker counts as idle. Heartbeats alone use 20% to 50% of this
-	// amount.
+	// idleShare is the CPU usage, as a fraction of one core, below which a broker counts as idle. Heartbeats alone use 20%
+	// to 50% of this threshold.
 	idleShare = 0.02
 )
 
-// whenIdle calls f whenever the broker was idle for idleInterval, until ctx is canceled.
+// whenIdle calls f after each idleInterval during which the broker was idle, until ctx is canceled.
 func whenIdle(ctx context.Context, f func()) {
 	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()

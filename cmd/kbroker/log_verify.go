@@ -79,7 +79,8 @@ func (p program) logVerifyCommand() *cobra.Command {
 	return cmd
 }
 
-// openExistingStore is openStore for a directory that has to exist: in another one, every object would count as lost.
+// openExistingStore is like openStore, but fails if the directory doesn't exist. Otherwise a mistyped path would cause
+// every object to be reported as lost.
 func openExistingStore(ctx context.Context, location string, s3 objectstore.S3Options) (objectstore.Store, error) {
 	if !objectstore.IsS3URL(location) {
 		dir, err := config.Path(location)
@@ -95,7 +96,7 @@ func openExistingStore(ctx context.Context, location string, s3 objectstore.S3Op
 
 // logBytes returns the size of the .log files in a directory and its subdirectories, ignoring errors.
 func logBytes(dir string) (n int64) {
-	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error { // the check reports errors
+	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error { // Verify reports errors
 		switch {
 		case err != nil:
 		case e.IsDir() && path.Dir(name) != ".":

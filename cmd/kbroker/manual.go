@@ -89,7 +89,7 @@ func roff(s string) string {
 		switch {
 		case line == "":
 			lines[i] = ".PP"
-		case line[0] == '.' || line[0] == '\'': // roff would read it as a request
+		case line[0] == '.' || line[0] == '\'': // roff would interpret the line as a command
 			lines[i] = `\&` + line
 		}
 	}

@@ -30,8 +30,9 @@ func announceReady(cfg *config.Config, at addresses, log *slog.Logger, out io.Wr
 // clusterStartTimeout is how long a broker delays its systemd notification while it waits for the rest of its cluster.
 const clusterStartTimeout = 10 * time.Second
 
-// notifySystemdAfter notifies systemd after a delay that the broker has started, even if it isn't ready. Otherwise an
-// operator who starts the brokers of a new cluster one by one would be blocked on the first broker forever.
+// notifySystemdAfter notifies systemd that the broker has started once delay has passed, even if the broker isn't
+// ready. Otherwise an operator who starts the brokers of a new cluster one by one would be blocked on the first broker
+// forever.
 func notifySystemdAfter(log *slog.Logger, delay time.Duration) (cancel func() bool) {
 	return time.AfterFunc(delay, func() { notifySystemd(log) }).Stop
 }

@@ -61,7 +61,7 @@ func (p program) restoreCommand() *cobra.Command {
 	return cmd
 }
 
-// parse checks the flags, and returns the options that follow from them.
+// parse validates the flags and converts them to restore options.
 func (f restoreFlags) parse(cmd *cobra.Command) (o backup.RestoreOptions, err error) {
 	o = f.options
 	if cmd.Flags().Changed("until") {
@@ -163,7 +163,7 @@ func (p program) listBackups(ctx context.Context, s objectstore.Store) (err erro
 	for _, name := range names {
 		m, loadErr := backup.Load(ctx, s, name)
 		if loadErr != nil {
-			if !errors.Is(loadErr, objectstore.ErrNotFound) { // or else it was pruned in the meantime
+			if !errors.Is(loadErr, objectstore.ErrNotFound) { // not found means that the backup was pruned concurrently
 				err = errors.Join(err, loadErr)
 			}
 			continue

@@ -81,7 +81,7 @@ func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi
 	}
 	code, body, err := get(ctx, cfg, u.String(), maxStatusBytes)
 	if user, password := cfg.FirstUser(); err == nil && code == http.StatusUnauthorized && user != "" {
-		u.User = url.UserPassword(user, string(password)) // net/http omits it from errors
+		u.User = url.UserPassword(user, string(password)) // net/http omits the password from errors
 		code, body, err = get(ctx, cfg, u.String(), maxStatusBytes)
 	}
 	switch {

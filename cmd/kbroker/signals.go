@@ -14,9 +14,9 @@ import (
 // machine the duplicate may be late.
 const duplicateSignalWindow = time.Second
 
-// signalContext returns a context that SIGINT or SIGTERM cancels. A second signal after duplicateSignalWindow exits the
-// process immediately. reexec calls reexecWithTimerSlack, which executes the program again, so it must be called
-// before the program has started anything.
+// signalContext returns a context that is canceled by SIGINT or SIGTERM. A second signal after duplicateSignalWindow
+// exits the process immediately. The returned reexec function calls reexecWithTimerSlack, which re-executes the
+// program, so it must be called before the program has started anything.
 func signalContext() (ctx context.Context, reexec func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 2)
@@ -26,8 +26,8 @@ func signalContext() (ctx context.Context, reexec func()) {
 		select {
 		case <-signals:
 		case <-reexecs:
-			// Only this goroutine handles signals, so none is lost in the restart. A signal that arrives while no handler is
-			// installed terminates the process.
+			// Only this goroutine handles signals, so no signal is lost during the re-exec. A signal that arrives while no
+			// handler is installed terminates the process.
 			signal.Stop(signals)
 			if len(signals) == 0 {
 				reexecWithTimerSlack()

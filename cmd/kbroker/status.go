@@ -135,7 +135,7 @@ func (r *report) ofBroker(s httpapi.BrokerStatus, name string) {
 	}
 }
 
-// clusterAdvice has the remedy for each cluster problem that contains these words.
+// clusterAdvice maps a substring of a cluster problem's message to the suggested remedy.
 var clusterAdvice = []struct{ words, advice string }{
 	{"no controller", "start a majority of the voters; kbroker cluster status lists them"},
 	{"not a member", "keep the data of one node, and restart the others with empty directories"},

@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore/s3store"
 )
 
-// openTieredBucket returns the bucket of --tiered-storage, or nil if the location is none. It sends no request, so a
-// broker starts and serves its local data while the store is down.
+// openTieredBucket returns the bucket of --tiered-storage, or nil if the location is not a bucket. It sends no request,
+// so a broker can start and serve its local data while the object store is down.
 func openTieredBucket(ctx context.Context, cfg *config.Config) (objectstore.Store, error) {
 	t := cfg.TieredStorage
 	if !t.IsS3() {

@@ -13,16 +13,16 @@ import (
 // timerSlack is how much the kernel may delay sleeps and timeouts of this process, so that it wakes up less often.
 const timerSlack = 4 * time.Millisecond
 
-// reexecWithTimerSlack restarts the program with a longer timer slack.
+// reexecWithTimerSlack re-executes the program with a larger timer slack.
 //
-// A broker in a cluster switches between idle and busy thousands of times a second, as records and followers' fetches
-// arrive. Each time, a thread of Go's runtime starts to check every 20 microseconds whether other threads are stuck.
-// With the default slack, that takes 20% of the broker's CPU time. The longer slack doesn't slow down fsync: three
-// brokers with fsync durability even had 20% more throughput.
+// A broker in a cluster switches between idle and busy thousands of times a second, as records and follower fetches
+// arrive. Each time, the Go runtime's monitor thread (sysmon) wakes up and polls every 20 microseconds for blocked
+// threads. With the default slack, this polling takes 20% of the broker's CPU time. The larger slack doesn't slow down
+// fsync: three brokers with fsync durability even had 20% more throughput.
 //
-// A thread inherits its slack from the thread that created it, and Go's runtime creates its monitor thread before any
-// code of this program runs. So the program executes itself again, in the same process, with the slack set. If that
-// fails, it continues unchanged.
+// A thread inherits its slack from the thread that created it, and the Go runtime creates the monitor thread before any
+// code of this program runs. The program therefore sets the slack and executes itself again in the same process. If
+// that fails, it continues with the default slack.
 func reexecWithTimerSlack() {
 	runtime.LockOSThread() // Exec keeps the slack of the thread that calls it
 	defer runtime.UnlockOSThread()

@@ -17,8 +17,8 @@ import (
 const (
 	// routeLookupTimeout limits the lookup of the local address that routes to the other brokers.
 	routeLookupTimeout = time.Second
-	// nameResolveTimeout is how long a broker waits for its own host name to resolve. Under orchestrators, DNS names often
-	// appear later than the machines.
+	// nameResolveTimeout is how long a broker waits for its own host name to resolve. With an orchestrator such as
+	// Kubernetes, the DNS record is often created after the container has started.
 	nameResolveTimeout = time.Minute
 	// nameLookupBackoff is the backoff between two lookups.
 	nameLookupBackoff = 500 * time.Millisecond
@@ -86,7 +86,7 @@ func (d *gossipDiscovery) hostIP(ctx context.Context, host string) (netip.Addr, 
 	}
 }
 
-// shortIP returns an IPv4 address in four bytes, and other addresses unchanged.
+// shortIP returns the 4-byte form of an IPv4 address. Other addresses are returned unchanged.
 func shortIP(ip net.IP) net.IP {
 	if v4 := ip.To4(); v4 != nil {
 		return v4
@@ -94,8 +94,8 @@ func shortIP(ip net.IP) net.IP {
 	return ip
 }
 
-// ownAddress returns the local address that routes to the --join addresses. If there is none, it returns the first
-// address of an interface that isn't loopback, or else loopback.
+// ownAddress returns the local address that routes to the --join addresses. It falls back to the first address of a
+// non-loopback interface, and finally to the loopback address.
 func ownAddress(ctx context.Context, join []string) netip.Addr {
 	ctx, cancel := context.WithTimeout(ctx, routeLookupTimeout)
 	defer cancel()
@@ -169,7 +169,7 @@ func (b *Broker) boundPort(l config.Listener) int {
 			return bound
 		}
 	}
-	for _, open := range b.listeners { // the broker is running, and only its state is replaced
+	for _, open := range b.listeners { // the broker is already listening, and only its state is being replaced
 		if at, err := netip.ParseAddrPort(open.Net.Addr().String()); err == nil && open.Name == l.Name {
 			return int(at.Port())
 		}

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// rebalanceCheckInterval is how often a broker checks for new brokers. A rebalance starts when two checks find the
-	// same ones, so that brokers that are added together are rebalanced together.
+	// rebalanceCheckInterval is how often a broker checks for new brokers. A rebalance starts when two consecutive checks
+	// find the same brokers, so that brokers that are added at about the same time cause only one rebalance.
 	rebalanceCheckInterval = 5 * time.Second
 	// rebalanceBackoff is the backoff after a rebalance that failed.
 	rebalanceBackoff = 30 * time.Second
 )
 
 // startAutoRebalance rebalances the cluster whenever a broker has joined, if --auto-rebalance is set. The broker with
-// the lowest ID runs the rebalance. The metadata records which brokers are done, so a restart of that broker resumes
-// the work.
+// the lowest ID runs the rebalance. The metadata records which brokers a completed rebalance has included, so the work
+// resumes if that broker restarts.
 func (b *state) startAutoRebalance() {
 	if b.cfg.Cluster == nil || !b.cfg.Cluster.AutoRebalance || b.cfg.Static.ControllerOnly() {
 		return

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// restoreQueryInterval is how often a restored broker asks the others for their restore ID, and restoreQueryTimeout
-	// how long it waits for each.
+	// restoreQueryInterval is how often a restored broker queries the other brokers for their restore IDs.
+	// restoreQueryTimeout is the timeout of each query.
 	restoreQueryInterval = 100 * time.Millisecond
 	restoreQueryTimeout  = time.Second
-	// restoreWarnInterval is how often it logs that it is still waiting.
+	// restoreWarnInterval is how often a restored broker logs that it is still waiting for the others.
 	restoreWarnInterval = 10 * time.Second
 )
 
@@ -52,7 +52,7 @@ func (b *Broker) backupHandler(guard *httpauth.Guard) http.Handler {
 	})
 }
 
-// checkRestored rejects directories that have only part of a backup.
+// checkRestored returns an error if a restore into the data directories was interrupted.
 func (b *state) checkRestored() error {
 	if b.replaces || !restored.Unfinished(b.metadataFS, b.metadataDir) {
 		return nil
@@ -80,7 +80,7 @@ func (b *state) confirmRestore(ctx context.Context) error {
 			own.Confirmed = true
 			return own.Write(b.metadataFS, b.metadataDir)
 		case a.Impossible:
-			wake.Sleep(ctx, restoreQueryTimeout) // so that the others get this broker's ID, and don't wait for it
+			wake.Sleep(ctx, restoreQueryTimeout) // give the other brokers time to fetch this one's restore ID
 			return fmt.Errorf("data-dir: this broker was restored from %s, but %s. Restore all brokers from the same backup with the "+
 				"same options. To add this one to a running cluster, start it with empty directories", own.ID, a.Differences)
 		case time.Since(warned) >= restoreWarnInterval:
@@ -116,7 +116,7 @@ func (m *membership) queryRestoreIDs(ctx context.Context, brokers []int32, ids m
 	queries.Wait()
 }
 
-// backupCalls handles other brokers' requests about backups and restores, and passes all others on.
+// backupCalls handles other brokers' requests about backups and restores, and delegates all other requests.
 type backupCalls struct {
 	registryCalls
 	broker *Broker

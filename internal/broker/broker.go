@@ -67,7 +67,7 @@ type Broker struct {
 	endpoints   *endpoints
 	server      *wire.Server
 	http        *httpapi.Server
-	reserved    []reservation // bound addresses, until the Kafka port opens
+	reserved    []reservation // bound, but not listening until the Kafka port opens
 	listeners   []wire.Listener
 	saslServers map[string]*sasl.Server // by listener name; only for SASL listeners
 	encryption  *encryption
@@ -78,10 +78,10 @@ type Broker struct {
 	control     *control.Control
 	operator    *operator // nil unless the broker is standalone and has its own Control
 	current     atomic.Pointer[state]
-	// handler handles client requests. It is the current state's handler, or one that holds requests back while the state
-	// is replaced.
+	// handler handles client requests. It is the current state's handler, or one that blocks requests while the state is
+	// being replaced.
 	handler atomic.Pointer[func(*wire.Request)]
-	// stateLock is a lock that is held while the state is replaced or stopped.
+	// stateLock is held while the state is being replaced or stopped.
 	stateLock chan struct{}
 	up        atomic.Bool // all components exist, so metrics may read them
 	ready     atomic.Bool
@@ -243,7 +243,7 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 	return b.startWire(ctx)
 }
 
-// live returns the current state, or nil until all of its components exist.
+// live returns the current state, or nil until all of the state's components have been created.
 func (b *Broker) live() *state {
 	if !b.up.Load() {
 		return nil
@@ -254,7 +254,7 @@ func (b *Broker) live() *state {
 // handle handles a client request.
 func (b *Broker) handle(r *wire.Request) { (*b.handler.Load())(r) }
 
-// use directs client requests to s.
+// use routes client requests to s.
 func (b *Broker) use(s *state) {
 	b.current.Store(s)
 	handler := s.requestHandler()
@@ -304,7 +304,7 @@ func (b *Broker) Stop() error {
 func (b *Broker) stop() error {
 	b.operator.leave()
 	b.ready.Store(false)
-	b.stateLock <- struct{}{} // never released: the state is no longer replaced
+	b.stateLock <- struct{}{} // never released, so the state cannot be replaced again
 	release(b.reserved)
 	s := b.current.Load()
 	if b.server != nil && b.failed.Err() == nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// brokerCertificates returns a check that a certificate signed by the CA of --internal-ca belongs to a broker, or nil
-// without that flag. A CA usually also signs client certificates, and a broker has all permissions.
+// brokerCertificates returns a function that checks whether a certificate signed by --internal-ca belongs to a broker.
+// It returns nil if that flag is not set. The check is needed because the CA usually also signs client certificates,
+// and brokers have all permissions.
 func brokerCertificates(cfg *config.Config, log *slog.Logger) (func(own, peer *x509.Certificate) error, error) {
 	if cfg.Cluster == nil || cfg.Cluster.CertFile == "" {
 		return nil, nil
@@ -38,7 +39,7 @@ func brokerCertificates(cfg *config.Config, log *slog.Logger) (func(own, peer *x
 	return brokers.Check, nil
 }
 
-// joinHosts returns the broker hosts that the configuration names.
+// joinHosts returns the broker hosts that are listed in the configuration.
 func joinHosts(c *config.Cluster) (hosts []string) {
 	for _, address := range c.Join {
 		host, _, _ := net.SplitHostPort(address)
@@ -48,13 +49,13 @@ func joinHosts(c *config.Cluster) (hosts []string) {
 		}
 	}
 	if len(hosts) == 0 {
-		return []string{""} // no certificate matches it
+		return []string{""} // a host that matches no certificate
 	}
 	return hosts
 }
 
-// sharedWithClients reports whether clients may present certificates from the CA that signed this broker's. A dedicated
-// controller has no listeners, but often has the brokers' configuration.
+// sharedWithClients reports whether clients may present certificates from the CA that signed this broker's certificate.
+// A dedicated controller has no client listeners, but often uses the same configuration as the brokers.
 func sharedWithClients(cfg *config.Config, chain []*x509.Certificate) bool {
 	listeners := cfg.Listeners
 	if len(listeners) == 0 {
@@ -65,7 +66,7 @@ func sharedWithClients(cfg *config.Config, chain []*x509.Certificate) bool {
 		if !l.Protocol.TLS() || layers.ClientAuth(l) == "none" {
 			continue
 		}
-		// An unreadable trust store admits no client, and is reported with the listener's keys.
+		// If the trust store is unreadable, no client is accepted. The error is reported when the listener's keys are loaded.
 		if trusted, _ := tlskeys.Trusts(func(name string) string { return layers.OfListener(l.Name, name) }, chain); trusted {
 			return true
 		}

@@ -11,11 +11,12 @@ import (
 )
 
 // Each broker with --tls generates a CA before it joins its cluster. The first CA that is stored in the metadata
-// becomes the cluster's CA, and the other brokers adopt it before clients can connect.
+// becomes the cluster's CA, and the other brokers switch to it before clients can connect.
 
 const (
-	// controllerCAWait is how long a broker waits for the controller's CA before it offers its own. When a single broker
-	// grows into a cluster, it is the controller, and existing clients already trust its CA.
+	// controllerCAWait is how long a broker waits for the controller to store its CA before the broker proposes its own.
+	// The controller's CA is preferred because a single broker that grows into a cluster is the controller, and existing
+	// clients already trust its CA.
 	controllerCAWait = 3 * time.Second
 	// shareCATimeout is the timeout for the controller's response.
 	shareCATimeout = 10 * time.Second
@@ -38,8 +39,9 @@ func awaitControllerCA(ctx context.Context, node *cluster.Node) {
 	}
 }
 
-// shareCA adopts the cluster's CA, or stores this broker's CA as the cluster's. If that fails, for example
-// because the controller runs an older version, the broker keeps its own CA and retries later. Calls must not overlap.
+// shareCA switches to the cluster's CA or, if there is none, stores this broker's CA as the cluster's. If that fails,
+// for example because the controller runs an older version, the broker keeps its own CA and retries later. It must not
+// be called concurrently.
 func (e *encryption) shareCA(ctx context.Context, node *cluster.Node) {
 	ctx, cancel := context.WithTimeout(ctx, shareCATimeout)
 	defer cancel()
@@ -75,7 +77,8 @@ func (e *encryption) agreeOnCA(ctx context.Context, node *cluster.Node) error {
 		}
 	}
 	if restored := stored(); node.Image().AuthorityRestored() {
-		// Keep the backup's CA if this broker can use it. Otherwise the first broker to get here replaces it.
+		// Keep the CA from the backup if this broker can use it. Otherwise the first broker that reaches this point replaces
+		// it.
 		certificate := restored.Certificate
 		replaced, err := e.generated.Adopt(restored, clusterKey)
 		switch {
@@ -110,7 +113,7 @@ func (e *encryption) agreeOnCA(ctx context.Context, node *cluster.Node) error {
 	return nil
 }
 
-// useClusterCA replaces the broker's certificate with one issued by the CA that it has just adopted.
+// useClusterCA replaces the broker's certificate with one issued by the cluster's CA.
 func (e *encryption) useClusterCA() {
 	e.log.Info("switched to the cluster's CA", "file", e.generated.CAFile)
 	e.renewed = time.Time{}

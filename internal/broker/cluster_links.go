@@ -40,7 +40,7 @@ const (
 	linksAddress = "127.0.0.1:9092"
 )
 
-// newLinks creates the cluster link service. It connects only once there is a link.
+// newLinks creates the cluster link service. The service opens no connections until a link exists.
 func (b *state) newLinks(ctx context.Context) {
 	own := sync.OnceValues(func() (*memnet.Network, error) { return b.serveOwnLinks(ctx) })
 	brokers := interbroker.New(interbroker.Config{ClientID: "follow", Timeout: linkRequestTimeout,

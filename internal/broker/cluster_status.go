@@ -24,10 +24,10 @@ type statusBuilder struct {
 	quorum quorum.Quorum
 	static *config.Static
 	self   int32
-	// full is true if this broker's disk is full. The metadata records that only for brokers that can hand over their
-	// partitions.
+	// full is true if this broker's disk is full. The metadata records a full disk only for brokers that can transfer
+	// their partitions to another broker.
 	full bool
-	// memorySpent is like full, for the memory budget of an in-memory broker.
+	// memorySpent is true if this in-memory broker has exhausted its memory budget.
 	memorySpent bool
 	nowMillis   int64
 	// maxListed is the maximum number of unhealthy partitions to list.
@@ -187,8 +187,9 @@ func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
 	return all
 }
 
-// behind returns why this node has not caught up, or "" if it has: every replica that it should have is in sync, and it
-// votes unless the quorum is complete without it. A replica that a reassignment adds or removes does not count.
+// behind returns the reason why this node has not caught up, or "" if it has. A node has caught up when all of its
+// replicas are in sync, and it is either a voter or the quorum already has enough voters. Replicas that a reassignment
+// is adding or removing are ignored.
 func (m statusBuilder) behind() string {
 	if m.quorum.LeaderID < 0 {
 		return noController
@@ -228,7 +229,7 @@ func (m statusBuilder) nonMembers() []int32 {
 	})
 }
 
-// lastBackup returns the consistent point of the latest backup, or the zero time.
+// lastBackup returns the point in time of the latest backup, or the zero time if there is none.
 func (m statusBuilder) lastBackup() time.Time {
 	if millis, ok := m.img.LastBackupMillis(); ok {
 		return time.UnixMilli(millis).UTC()
@@ -243,8 +244,9 @@ func kindOf(n httpapi.NodeStatus) string {
 	return "broker"
 }
 
-// wantedVoters returns how many voters the nodes that are up should have. A node that came back without its data
-// becomes a voter again only after a while. Until then, the quorum may lose its majority if one more node fails.
+// wantedVoters returns how many voters the quorum should have, given the nodes that are up. A node that restarted
+// without its data becomes a voter again only after a delay. Until then, the quorum may lose its majority if one more
+// node fails.
 func (m statusBuilder) wantedVoters(nodes []httpapi.NodeStatus) int {
 	var up []int32
 	for _, n := range nodes {
@@ -267,7 +269,7 @@ func (m statusBuilder) role(id int32) string {
 	return httpapi.RoleNone
 }
 
-// members describes nodes of the quorum. Only the controller knows how far behind each one is.
+// members describes the given nodes of the quorum. Their lag is available only from the controller.
 func (m statusBuilder) members(ids []int32) []httpapi.QuorumReplica {
 	all := make([]httpapi.QuorumReplica, 0, len(ids))
 	for _, id := range slices.Sorted(slices.Values(ids)) {
@@ -323,8 +325,8 @@ func (m statusBuilder) stats() httpapi.ClusterStats {
 	return s
 }
 
-// hasSeveralRacks reports whether the brokers are in more than one rack. Otherwise no choice of voters would help them
-// survive the loss of one.
+// hasSeveralRacks reports whether the brokers are in more than one rack. If they are not, no choice of voters can
+// survive the loss of a rack.
 func (m statusBuilder) hasSeveralRacks() bool {
 	racks := map[string]bool{}
 	for _, b := range m.img.Brokers() {

@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// describeQuorumTimeout is the timeout for fetching the controller's view of the quorum. After it, the broker reports
-// its own view.
+// describeQuorumTimeout is the timeout for fetching the controller's view of the quorum. If it expires, the broker
+// reports its own view.
 const describeQuorumTimeout = time.Second
 
 // clusterView provides the cluster state for the HTTP API, from the latest metadata and from the controller.
@@ -30,8 +30,7 @@ type clusterView struct {
 	formation atomic.Pointer[formation.Formation]
 }
 
-// Waiting returns what a broker that is not ready is waiting for in the cluster, or "" if it isn't waiting for the
-// cluster.
+// Waiting describes the cluster condition that keeps this broker from becoming ready, or returns "" if there is none.
 func (v *clusterView) Waiting() string {
 	if f := v.formation.Load(); f != nil {
 		if what := f.Waiting(); what != "" {
@@ -57,12 +56,12 @@ func (v *clusterView) diskStall() time.Duration {
 	return 0
 }
 
-// serving reports whether the broker has started and its disks respond, which is what GET /ready means.
+// serving reports whether the broker has started and its disks are responsive. GET /ready reports this.
 func (b *Broker) serving() bool { return b.ready.Load() && b.view.diskStall() == 0 }
 
 const noController = "there is no controller"
 
-// known returns the node. The second result is false until the node knows its cluster.
+// known returns the node. The second result is false until the node has joined its cluster.
 func (v *clusterView) known() (*cluster.Node, bool) {
 	n := v.node.Load()
 	return n, n != nil && n.Image().ClusterID != ""
@@ -98,10 +97,11 @@ func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStat
 			s.quorum = q
 		}
 	}
-	if v.diskStall() > 0 && !slices.Contains(s.quorum.StalledDisks, s.self) { // a single broker reports to no controller
+	// A standalone broker has no controller to report its stalled disk to.
+	if v.diskStall() > 0 && !slices.Contains(s.quorum.StalledDisks, s.self) {
 		s.quorum.StalledDisks = append(slices.Clone(s.quorum.StalledDisks), s.self)
 	}
-	s.img = n.Image() // read after the quorum, so that it is at least as new
+	s.img = n.Image() // read after the quorum state, so that the image is at least as recent
 	if versions := v.versions.Load(); versions != nil {
 		s.versions = (*versions)()
 	}
@@ -141,7 +141,7 @@ func (v *clusterView) Stats(ctx context.Context) (httpapi.ClusterStats, bool) {
 	return stats, true
 }
 
-// addLags adds the lags of a partition's followers to all, by broker.
+// addLags adds the lag of each follower of a partition to the per-broker totals in the map.
 func addLags(all map[int32]httpapi.FollowerLag, of []replica.FollowerLag) {
 	for _, f := range of {
 		lag := all[f.ID]

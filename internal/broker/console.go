@@ -52,7 +52,8 @@ func (c consoleCluster) Image() *metadata.Image   { return c.s.node.Image() }
 func (c consoleCluster) Context() context.Context { return c.s.handlers.Context }
 func (c consoleCluster) NowMillis() int64         { return c.s.options.Clock.NowMillis() }
 
-// Connect serves the state's handlers in memory until they stop. Other brokers are reached at their internal ports.
+// Connect returns a dial function for the console. It connects to this broker's handlers in memory, until they stop,
+// and to other brokers at their internal ports.
 func (c consoleCluster) Connect() func(context.Context, int32) (net.Conn, error) {
 	var network memnet.Network
 	l, err := network.Listen("127.0.0.1:0")

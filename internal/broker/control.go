@@ -14,7 +14,7 @@ import (
 // Control returns the control API for tests.
 func (b *Broker) Control() *control.Control { return b.control }
 
-// controlledBrokers returns the brokers under the control API: this one, once it is up.
+// controlledBrokers returns the brokers that the control API manages: only this broker, once it has started.
 func (b *Broker) controlledBrokers() []control.Broker {
 	if live := b.live(); live != nil {
 		return []control.Broker{controlledState{live}}

@@ -18,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// coordinators holds both coordinators and their connections to other brokers.
+// coordinators holds the group and transaction coordinators, and their connections to other brokers.
 type coordinators struct {
 	groups       *groupcoord.Service
 	transactions *txncoord.Service
@@ -26,7 +26,7 @@ type coordinators struct {
 	markers txncoord.MarkersWriter
 	// local writes markers only into partitions that this broker leads.
 	local *txncoord.LocalMarkers
-	// admission contacts a transaction's coordinator, on whichever broker it is.
+	// admission sends requests to a transaction's coordinator, which may be on another broker.
 	admission *txncoord.Admission
 	// queries sends the requests that other brokers respond to immediately, without waiting for a commit.
 	queries interbroker.Requester
@@ -34,7 +34,7 @@ type coordinators struct {
 	dial func(ctx context.Context, node int32) (net.Conn, error)
 	// clients holds the clients that newPeerClient has created.
 	clients []*interbroker.Client
-	// tokenRounds schedules the removal of expired delegation tokens.
+	// tokenRounds schedules the periodic removal of expired delegation tokens.
 	tokenRounds *clock.Rounds
 	// maxBatchBytes is max.message.bytes, for the coordinators' topics.
 	maxBatchBytes *metadata.TopicSetting[int]
@@ -63,8 +63,8 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}
 	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.newPeerClient(interbroker.Config{}))
 	var own txncoord.OwnMarkers
-	// The first released version can't recover the records that a killed coordinator has omitted. Without fsync, omitting
-	// them saves little, so data on disk has all records.
+	// The transaction coordinator can skip writing some state records, but the first released version can't reconstruct
+	// them after a crash. Without fsync, skipping them saves little, so in that case all records are written to disk.
 	if dial == nil && (b.cfg.InMemory() || b.cfg.Durability == config.DurabilityFsync) {
 		own = c.local
 	}
@@ -98,8 +98,8 @@ func (b *state) newPeerClient(cfg interbroker.Config) interbroker.Requester {
 	return client
 }
 
-// leaderOf returns the broker that leads a partition, or -1 if it has no leader. ok is false if the partition doesn't
-// exist. A partition that the node knows but the image doesn't have yet is reported as leaderless.
+// leaderOf returns the leader of a partition, or -1 if it has none. ok is false if the partition doesn't exist. A
+// partition that exists on this node but not yet in the metadata image is reported as leaderless.
 func (b *state) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
 	p := b.node.Image().Partition(tp.Topic, tp.Partition)
 	if p == nil {
@@ -163,8 +163,8 @@ func (c *coordinators) deleteOffsetsOfDeletedTopics(d metadata.Delta) {
 	}
 }
 
-// close unloads all shards. Transactions go first, because their markers are written through the group coordinator.
-// Requests that are waiting for other brokers are completed.
+// close unloads all shards. The transaction coordinator is unloaded first, because its markers are written through the
+// group coordinator. Requests that are waiting for other brokers are completed.
 func (c *coordinators) close() {
 	if c.groups == nil {
 		return

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// idleFileShare limits segment files that stay open without being used to 1/idleFileShare of the file descriptors.
+	// Open but idle segment files may use at most 1/idleFileShare of the file descriptors.
 	idleFileShare = 8
-	// freeFileShare reserves 1/freeFileShare of the file descriptors, which segment files never use. Segment files may use
-	// all other descriptors that connections leave, because a write to a file that isn't open costs twice as much.
+	// Segment files never use the last 1/freeFileShare of the file descriptors. They may use all other descriptors that
+	// connections don't need, because a write costs twice as much if the file must be opened first.
 	freeFileShare = 4
-	// maxIdleFiles is the absolute limit on unused segment files that stay open.
+	// maxIdleFiles is the absolute limit on open but idle segment files.
 	maxIdleFiles = 1024
 )
 
@@ -73,10 +73,10 @@ func (b *state) layout() dirs.Layout {
 
 // checkDirs rejects directories that don't match the metadata, before anything is written.
 func (b *state) checkDirs() error {
-	if b.cfg.InMemory() || b.replaces { // the same directories, which a reset may have emptied
+	if b.cfg.InMemory() || b.replaces { // a replaced state reuses the directories, possibly emptied
 		return nil
 	}
-	// adoptKafkaDirs resumes the adoption, and reports errors
+	// adoptKafkaDirs resumes an interrupted import, and reports any errors.
 	if unfinished, _ := adopt.Unfinished(b.fs, b.layout().All()); unfinished {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (b *state) checkDirs() error {
 	return nil
 }
 
-// countStart records in the directories that they were used together.
+// countStart records this startup in all data directories, so that an outdated copy of one can be detected later.
 func (b *state) countStart() {
 	if b.replaces {
 		return

@@ -22,7 +22,7 @@ import (
 // deadLetterTopics finds the dead-letter topics of share groups and appends to them (deadletter.Cluster).
 type deadLetterTopics struct {
 	b *state
-	// peers is used only for dead letters, because its responses wait until the records are committed.
+	// peers is a dedicated client for dead letters, because their responses are delayed until the records are committed.
 	peers interbroker.Requester
 }
 
@@ -131,7 +131,7 @@ func (t deadLetterTopics) Append(ctx context.Context, topic string, partition in
 	}
 }
 
-// markRetriable marks the errors of a leader change as retriable.
+// markRetriable marks errors that are caused by a leader change as retriable.
 func markRetriable(err error) error {
 	if errors.Is(err, replica.ErrNotLeader) || errors.Is(err, kerr.NotLeaderForPartition) ||
 		errors.Is(err, replica.ErrNotEnoughReplicas) || errors.Is(err, kerr.NotEnoughReplicas) {
@@ -143,8 +143,8 @@ func markRetriable(err error) error {
 // produceVersion is the Produce version that is sent. Later versions add nothing that is needed.
 const produceVersion = 9
 
-// deadLetterCommitTimeout is how long another broker may take to commit dead letters. It is much longer than fencing a
-// dead follower takes, because a retry can duplicate them.
+// deadLetterCommitTimeout is how long another broker may take to commit dead letters. It is much longer than the time
+// needed to fence a failed follower, because a retry can duplicate the records.
 const deadLetterCommitTimeout = 30 * time.Second
 
 func produceOf(topic string, partition int32, raw []byte) *kmsg.ProduceRequest {

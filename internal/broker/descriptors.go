@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// When only 1/scarceFileShare of the file descriptors are free, segment files are closed to free some for connections.
+// When only 1/scarceFileShare of the file descriptors are free, segment files are closed to make room for connections.
 const scarceFileShare = 8
 
 // shareDescriptors makes the client listeners close segment files when file descriptors run low.

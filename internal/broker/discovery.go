@@ -19,7 +19,7 @@ const loadInterval = 10 * time.Second
 
 // discovery is how the brokers of a cluster find each other: gossipDiscovery or staticDiscovery.
 type discovery interface {
-	// locate adds to c this broker's internal address, and any preconfigured information about the other brokers.
+	// locate fills in c with this broker's internal address and any preconfigured information about the other brokers.
 	locate(ctx context.Context, c *formation.Config) error
 	// start announces this broker to the others until ctx is done.
 	start(ctx context.Context, b *state)
@@ -27,7 +27,7 @@ type discovery interface {
 	form(ctx context.Context, b *state) (*formation.Formed, error)
 	// members returns what the other live brokers report about themselves.
 	members() []gossip.Member
-	// reportLoad reports how many partitions this broker leads until ctx is done.
+	// reportLoad periodically publishes the number of partitions that this broker leads, until ctx is done.
 	reportLoad(ctx context.Context, n *cluster.Node) error
 	// skipLeaveBroadcast makes this broker leave without notifying the others.
 	skipLeaveBroadcast()
@@ -152,4 +152,4 @@ func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error
 
 func (d *gossipDiscovery) members() []gossip.Member { return d.gossip.Members() }
 func (d *gossipDiscovery) skipLeaveBroadcast()      { d.gossip.SkipLeaveBroadcast() }
-func (d *gossipDiscovery) close()                   { _ = d.sockets.Close() } // gossip has closed them if it ran
+func (d *gossipDiscovery) close()                   { _ = d.sockets.Close() } // already closed if gossip was started

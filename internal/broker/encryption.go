@@ -33,16 +33,16 @@ const (
 type encryption struct {
 	cfg       *config.Config
 	own       config.TLS // includes the files that the broker generated
-	temp      string     // their directory, if the data is in memory
+	temp      string     // directory of the generated files, for an in-memory broker
 	log       *slog.Logger
 	reloaders map[string]*tlskeys.Reloader // by listener name; only for TLS listeners
 	rules     map[string]subject.Rules     // by listener
 	http      *tlskeys.Reloader            // nil if HTTP isn't encrypted
 
-	// These fields are used by startup, and afterwards only by the run method.
+	// These fields are accessed during startup, and afterwards only by the run method.
 	generated     *tlskeys.Generated // nil unless the broker generated its certificate
-	renewed       time.Time          // when it was last checked for renewal
-	shared        tlskeys.Shared     // the cluster's CA, once it is adopted
+	renewed       time.Time          // when the generated certificate was last checked for renewal
+	shared        tlskeys.Shared     // the cluster's CA, once this broker uses it
 	sharingFailed bool
 	node          func() *cluster.Node
 
@@ -51,8 +51,8 @@ type encryption struct {
 	warned map[string]time.Time // when each listener's expiry warning was last logged
 }
 
-// startEncryption reads the keys before anything is written. If they are unusable but this broker has run before, they
-// are tried again later, since dynamic configs may specify other keys.
+// startEncryption loads the TLS keys before anything is written to disk. If they are unusable but this broker has run
+// before, loading is deferred to finishEncryption, because dynamic configs may specify other keys.
 func (b *Broker) startEncryption() (err error) {
 	b.encryption, err = newEncryption(b.cfg, b.log, config.Layers{Static: b.cfg.Static})
 	first := b.cfg.InMemory()
@@ -70,7 +70,7 @@ func (b *Broker) startEncryption() (err error) {
 	return err
 }
 
-// metadataLog is the directory that exists once a broker has run.
+// metadataLog is the directory of the metadata log. It exists if the broker has run before.
 const metadataLog = "__cluster_metadata-0"
 
 // finishEncryption loads the keys that startEncryption has deferred.
@@ -87,14 +87,14 @@ func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
 		awaitControllerCA(b.failed, e.node())
 		e.shareCA(b.failed, e.node())
 	}
-	if b.cfg.Cluster != nil { // the keys can be set through other brokers
+	if b.cfg.Cluster != nil { // the keys can still be configured through another broker
 		return nil
 	}
 	return b.encryption.reachable()
 }
 
-// reachable returns an error if no client can connect because no listener has a key. As in Kafka, individual listeners
-// may have none; their handshakes fail.
+// reachable returns an error if no client can connect because no listener has a key. As in Kafka, it is not an error if
+// only some listeners have no key; TLS handshakes on those listeners fail.
 func (e *encryption) reachable() error {
 	for _, l := range e.cfg.Listeners {
 		if k := e.reloaders[l.Name]; k == nil || k.Certificate() != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// remoteEndOffsets queries other brokers for the end offsets of partitions that they lead, as consumers see them, to
-// compute the lag of this broker's groups. Partitions whose leader doesn't respond in time are omitted.
+// remoteEndOffsets queries other brokers for the high watermarks of the partitions that they lead, in order to compute
+// the lag of this broker's groups. Partitions whose leader doesn't respond in time are omitted.
 func (b *state) remoteEndOffsets(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
 	return b.remoteOffsets(partitions, atEnd)
 }

@@ -27,7 +27,8 @@ type hostPort struct {
 // different addresses for it from different brokers, which KafkaJS interprets as a replaced broker.
 type endpoints struct {
 	nodeID int32
-	// container is called when the first client comes from another machine or container.
+	// container detects the container network. It is first called when a client connects from another machine or
+	// container.
 	container func() containerNetwork
 	// hasPeers reports whether other brokers are registered. It may be nil.
 	hasPeers  func() bool

@@ -2,5 +2,5 @@
 
 package broker
 
-// maxOpenFiles returns how many files the process may have open. known is false: the system has no such limit.
+// maxOpenFiles returns the process's limit on open files. known is always false, because this system has no such limit.
 func maxOpenFiles() (n int, known bool) { return 0, false }

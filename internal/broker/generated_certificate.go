@@ -44,7 +44,7 @@ func (e *encryption) generateCertificate() error {
 // renewalCheckInterval is how often the generated certificate is checked for expiry and for missing host names.
 const renewalCheckInterval = time.Hour
 
-// renew generates a new certificate if one is needed. refresh then loads it.
+// renew generates a new certificate if one is needed. The next call of refresh loads it.
 func (e *encryption) renew(now time.Time) {
 	if e.generated == nil || now.Sub(e.renewed) < renewalCheckInterval {
 		return
@@ -55,7 +55,7 @@ func (e *encryption) renew(now time.Time) {
 	}
 }
 
-// hasStore reports whether a listener has a key store, which HTTP can use as well.
+// hasStore reports whether any listener has a key store. The HTTP listener can then use it too.
 func (e *encryption) hasStore() bool {
 	return slices.ContainsFunc(e.cfg.Listeners, func(l config.Listener) bool {
 		return l.Protocol.TLS() &&
@@ -101,7 +101,7 @@ func ownNames(cfg *config.Config) []string {
 
 // machineAddresses returns the addresses of this machine that others may reach.
 func machineAddresses() (names []string) {
-	addresses, _ := net.InterfaceAddrs() // without them, the certificate has the machine's name only
+	addresses, _ := net.InterfaceAddrs() // on error, the certificate has only the host name
 	for _, a := range addresses {
 		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
 			names = append(names, p.Addr().WithZone("").String())

@@ -11,7 +11,8 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// maxUnreadRows limits the total number of partitions without a committed offset in the metrics of all groups.
+// maxUnreadRows limits how many partitions without a committed offset are reported in the group metrics, across all
+// groups.
 const maxUnreadRows = 100_000
 
 type groupMetrics struct{ b *Broker }
@@ -59,7 +60,8 @@ func (m groupMetrics) EachGroup(fn func(httpapi.Group)) {
 	}
 }
 
-// assignedTopics returns the topics that members read, by group. Share groups commit no offsets, and are omitted.
+// assignedTopics returns the topics that are assigned to each group's members. Share groups commit no offsets, and are
+// omitted.
 func assignedTopics(groups []control.Group) map[string][]string {
 	topics := map[string][]string{}
 	for _, g := range groups {

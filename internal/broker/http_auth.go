@@ -19,14 +19,14 @@ func (b *Broker) newHTTPAuth() *httpauth.Guard {
 	cfg := httpauth.Config{Names: browserNames(b.cfg), Password: httpUsers(b.cfg)}
 	if b.cfg.Static.Authorizer() != nil {
 		cfg.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
-			live := b.live() // until then, the ACLs are unknown
+			live := b.live() // the ACLs are unknown until the state exists
 			return live != nil && live.handlers.Authorizer.Allowed(s, op, kind, name)
 		}
 	}
 	return httpauth.New(cfg)
 }
 
-// browserNames lists this broker's configured host names and the machine's.
+// browserNames lists the host names that browsers may use for this broker: the configured ones and the machine's.
 func browserNames(cfg *config.Config) []string {
 	names := slices.Clone(cfg.HTTPHosts)
 	addresses := []string{cfg.HTTP, cfg.Registry.Address}

@@ -13,12 +13,13 @@ import (
 // jaasSection is the JAAS file's section for all listeners. A listener's own section is prefixed with its name.
 const jaasSection = "KafkaServer"
 
-// loginModules are the Java classes of the mechanisms.
+// loginModules maps each SASL mechanism to the class name of its JAAS login module.
 var loginModules = map[string]string{sasl.PLAIN: sasl.PlainModule, sasl.ScramSHA256: sasl.ScramModule,
 	sasl.ScramSHA512: sasl.ScramModule, oauth.Name: sasl.OAuthModule}
 
-// jaas returns the login module of one mechanism: from the listener's config, or else from the JAAS file in the Java
-// options. found is false if neither has one. Errors include the location, but no secrets.
+// jaas returns the login module of a mechanism. It uses the listener's config if that has one, and otherwise the JAAS
+// file that is specified in the Java options. found is false if neither has one. Errors include the location, but no
+// secrets.
 func (l saslSettings) jaas(mechanism string) (entry sasl.JAAS, found bool, err error) {
 	module := loginModules[mechanism]
 	if value, set := l.own(mechanism, jaasSetting); set {
@@ -51,7 +52,7 @@ func (l saslSettings) jaas(mechanism string) (entry sasl.JAAS, found bool, err e
 func (l saslSettings) fileEntries() ([]sasl.JAAS, error) {
 	file := l.cfg.JAAS()
 	if errors.Is(file.Err, fs.ErrNotExist) && len(l.cfg.ImageUsers()) > 0 {
-		return nil, nil // Bitnami's image would have written it
+		return nil, nil // Bitnami's image generates this file, so it may not exist
 	}
 	if file.Place == "" || file.Err != nil {
 		return nil, file.Err
@@ -76,7 +77,7 @@ func (l saslSettings) fileEntries() ([]sasl.JAAS, error) {
 // has other mechanisms.
 type unusableMechanismError struct{ error }
 
-// noUsers reports that no client could authenticate with PLAIN.
+// noUsers returns the error for a PLAIN mechanism that has no users.
 func (l saslSettings) noUsers() error {
 	if place := l.cfg.JAAS().Place; place != "" {
 		return fmt.Errorf(`%s: no section %s or %s.%s defines PLAIN users; add %s required user_NAME="PASSWORD";`, place,

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/offline/adopt"
 )
 
-// adoptKafkaDirs handles data directories that Apache Kafka wrote, before anything is written to them. It adopts them
+// adoptKafkaDirs handles data directories that Apache Kafka wrote, before anything is written to them. It imports them
 // if --adopt is set, and rejects them otherwise.
 func (b *state) adoptKafkaDirs(ctx context.Context) error {
 	if b.cfg.InMemory() {
@@ -59,7 +59,7 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 	return nil
 }
 
-// kafkaDirsError returns the error that rejects Kafka's directories. It names the command that adopts them.
+// kafkaDirsError returns the error for Kafka's data directories. The message includes the command that imports them.
 func kafkaDirsError(kafkaDirs []cluster.KafkaDir, static *config.Static) error {
 	command, partitions := "kbroker adopt", 0
 	for _, s := range static.Settings() {

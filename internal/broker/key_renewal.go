@@ -35,7 +35,7 @@ func (e *encryption) applyConfigs(layers config.Layers) {
 	}
 }
 
-// sameKeys reports whether a listener's keys come from the same settings in two layers.
+// sameKeys reports whether a listener's TLS key configs are the same in a and b.
 func sameKeys(a, b config.Layers, listener string) bool {
 	for _, k := range config.Keys(config.Broker) {
 		if isTLSSetting(k.Name) && a.OfListener(listener, k.Name) != b.OfListener(listener, k.Name) {

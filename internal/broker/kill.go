@@ -19,7 +19,7 @@ func (b *Broker) Kill() error {
 func (b *Broker) kill() {
 	b.operator.leave()
 	b.ready.Store(false)
-	b.stateLock <- struct{}{} // never released: the state is no longer replaced
+	b.stateLock <- struct{}{} // never released, so the state cannot be replaced again
 	release(b.reserved)
 	s := b.current.Load()
 	b.stopWire()
@@ -39,7 +39,7 @@ func (b *state) abandon() {
 		b.manager.Abandon()
 	}
 	if b.metadata != nil {
-		_ = b.metadata.Close() // a lock, which the process's exit releases anyway
+		_ = b.metadata.Close() // only releases a lock, as a process exit would
 	}
 }
 

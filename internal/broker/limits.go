@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// clientFileShare limits clients' connections to 1/clientFileShare of the process's file descriptors. The rest is
-	// for the logs, whose active segments stay open. So connections can't make writes fail.
+	// Client connections may use at most 1/clientFileShare of the process's file descriptors. The rest is reserved for the
+	// logs, whose active segments stay open, so that connections can't cause writes to fail.
 	clientFileShare = 2
-	// frameMemoryShare limits the frames of requests to 1/frameMemoryShare of the memory budget. A single frame may
-	// exceed that, so that the largest request gets through even on the smallest machine.
+	// Request frames may use at most 1/frameMemoryShare of the memory budget. A single frame may exceed this limit, so
+	// that the largest valid request can be handled even on the smallest machine.
 	frameMemoryShare = 4
 	// hostLookupTimeout limits the lookup of one host in max.connections.per.ip.overrides.
 	hostLookupTimeout = time.Second
@@ -85,8 +85,8 @@ func count(n int) int {
 	return n
 }
 
-// connectionOverrides reads max.connections.per.ip.overrides. It looks up each host once, and limits each of its
-// addresses. If it returns an error, the limits that it could read are valid.
+// connectionOverrides parses max.connections.per.ip.overrides. It resolves each host once, and applies the limit to
+// each of the host's addresses. If it returns an error, the returned limits are incomplete but valid.
 func connectionOverrides(ctx context.Context, value string) (map[netip.Addr]int, error) {
 	set, err := config.NewStatic(config.Setting{Name: "max.connections.per.ip.overrides", Value: value})
 	if err != nil {

@@ -51,7 +51,7 @@ type reservation struct {
 	listenerSpec
 	address string
 	socket  boundSocket
-	// given is the listener that Surroundings.Listen opened instead of a socket. Clients that connect early wait.
+	// given is the listener from Surroundings.Listen, which replaces the socket. Clients that connect early are queued.
 	given net.Listener
 	// shared, if set, is called when segment files must release descriptors for connections.
 	shared func()
@@ -107,8 +107,8 @@ const (
 )
 
 // bindAll binds HOST:PORT on all local IPv4 and IPv6 addresses of the host, with the same port. As in Java, 0.0.0.0
-// means both families, unless sharedPort reports that another listener has the same port. It returns the sockets that
-// it has bound even with an error.
+// means both address families, unless sharedPort is set because another listener has the same port. On error, it also
+// returns the sockets that it has already bound.
 func bindAll(ctx context.Context, address string, sharedPort bool) ([]boundSocket, error) {
 	host, service, err := net.SplitHostPort(address)
 	if err != nil {
@@ -170,7 +170,7 @@ func addressesOf(ctx context.Context, host string) ([]netip.Addr, error) {
 	return found[:min(len(found), maxNameAddresses)], nil
 }
 
-// bindEach binds one port at all addresses that belong to this machine. It fails if none does.
+// bindEach binds the same port on each of the addresses that belongs to this machine. It fails if none of them does.
 func bindEach(addrs []netip.Addr, port int) (sockets []boundSocket, err error) {
 	for range portTries {
 		if sockets, err = bindOnce(addrs, port); port != 0 || !addressInUse(err) {

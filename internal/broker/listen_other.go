@@ -10,11 +10,11 @@ import (
 	"syscall"
 )
 
-// boundSocket is an address to listen on later. It was free when it was checked, but another program may take it
-// meanwhile: on these systems, Go can't bind a socket without listening.
+// boundSocket is an address to listen on later. On these systems, Go can't bind a socket without listening on it, so
+// the address is only checked, and another program may take it before the broker listens.
 type boundSocket struct{ address netip.AddrPort }
 
-// winsockInUse is Windows' WSAEADDRINUSE. On Windows, syscall.EADDRINUSE is a number that only Go uses.
+// winsockInUse is WSAEADDRINUSE. On Windows, syscall.EADDRINUSE is a placeholder that the system never returns.
 const winsockInUse = syscall.Errno(10048)
 
 // addressInUse reports whether the error means that another socket has the address.

@@ -85,7 +85,7 @@ func bindFamily(a netip.Addr, port int, dual bool) (s boundSocket, err error) {
 	return boundSocket{fd: fd, name: netip.AddrPortFrom(a, uint16(port)).String()}, nil
 }
 
-// zoneIndex returns the index of the interface that a link-local address names.
+// zoneIndex returns the interface index for the zone of a link-local address.
 func zoneIndex(zone string) (uint32, error) {
 	if zone == "" {
 		return 0, nil

@@ -27,17 +27,17 @@ const (
 	nodeWait = time.Second
 )
 
-// membership manages this broker's cluster membership: discovery, the internal port, and its identity. It starts before
-// the data directories are opened, because they record the node ID and cluster ID. It stops after the node: discovery
-// first, then the connections.
+// membership manages this broker's cluster membership: discovery, the internal port, and the node's identity. It starts
+// before the data directories are opened, because they record the node ID and cluster ID. It stops after the node:
+// discovery first, then the connections.
 //
-// membership receives requests from other brokers and passes them to formation or to the node. Until the node exists,
-// requests for it get an empty response, and Raft messages wait briefly.
+// membership receives requests from other brokers and dispatches them to cluster formation or to the node. Until the
+// node exists, requests for the node get an empty response, and Raft messages wait for up to nodeWait.
 type membership struct {
 	cfg       *config.Cluster
 	log       *slog.Logger
 	discovery discovery
-	internal  net.Listener // nil once peers serves it
+	internal  net.Listener // nil once the peers server has taken it over
 	dial      func(ctx context.Context, network, address string) (net.Conn, error)
 	// host is the host at which other brokers reach this one.
 	// address is host with the internal port.
@@ -51,10 +51,10 @@ type membership struct {
 
 	stopDiscovery context.CancelFunc
 	stopPeers     context.CancelFunc
-	served        chan struct{} // closed when peers has stopped serving
+	served        chan struct{} // closed when the peers server has stopped
 }
 
-// bindMembership binds the ports for other brokers. Without a cluster it does nothing.
+// bindMembership binds the gossip and internal ports. It does nothing for a standalone broker.
 func (b *state) bindMembership(ctx context.Context) error {
 	if b.cfg.Cluster == nil {
 		return nil
@@ -150,8 +150,8 @@ func (b *state) startMembership(ctx context.Context) error {
 	return nil
 }
 
-// serveMembership starts discovery and peers. They must outlive the components that use them, so they have their own
-// contexts.
+// serveMembership starts discovery and the peers server. They must outlive the components that use them, so they have
+// their own contexts.
 func (b *state) serveMembership(ctx context.Context) {
 	m := b.membership
 	discoveryCtx, stopDiscovery := context.WithCancel(context.WithoutCancel(ctx))
@@ -167,8 +167,8 @@ func (b *state) serveMembership(ctx context.Context) {
 			failed <- err
 		}
 	}()
-	// The broker fails if the port fails. But it doesn't wait for the port to close: the node still sends its last
-	// messages over it.
+	// If the internal port fails, the broker fails. On shutdown, however, the broker doesn't wait here for the port to
+	// close, because the node still sends its last messages over it.
 	b.running.Go(func() error {
 		select {
 		case err := <-failed:
@@ -194,7 +194,7 @@ func (m *membership) configure(b *state, c *cluster.Config) {
 	c.Endpoints = b.registeredEndpoints()
 }
 
-// setNode passes other brokers' requests to the node from now on.
+// setNode starts routing other brokers' requests to the node.
 func (m *membership) setNode(n *cluster.Node) {
 	if m == nil {
 		return
@@ -246,9 +246,9 @@ func (m *membership) stop() {
 	}
 }
 
-// Raft passes another broker's Raft message to the node, waiting briefly for the node to start. When brokers start at
-// the same time, the first one that is up campaigns immediately. If the others dropped its vote request, the election
-// would have to wait for an election timeout.
+// Raft delivers another broker's Raft message to the node, waiting briefly for the node to start. When brokers start at
+// the same time, the first one that is up starts an election immediately. If the others dropped its vote request, the
+// election would be delayed by a full election timeout.
 func (m *membership) Raft(from int32, message []byte) {
 	select {
 	case <-m.started:
@@ -325,9 +325,9 @@ func (m *membership) replaced(node int32, directory [16]byte) bool {
 	return info != nil && !info.Fenced && info.Directory != (metadata.TopicID{}) && info.Directory != directory
 }
 
-// memberOf returns the gossip member with a node ID. There may be two: a process that was replaced may still run, for
-// example after a pause. In that case it returns the registered one. If no active broker is registered, it returns the
-// most recently started process, which is about to register.
+// memberOf returns the gossip member with the given node ID. There may be two, because a process that was replaced may
+// still be running, for example after a pause. In that case memberOf returns the registered one. If no active broker is
+// registered, it returns the most recently started process, which is about to register.
 func memberOf(members []gossip.Member, node int32, registered *metadata.BrokerInfo) (found gossip.Member) {
 	for _, m := range members {
 		switch {

@@ -19,10 +19,10 @@ const (
 	unknownMachineBudget = 1 << 30
 	// freeMemoryInterval is the minimum interval between two attempts to free memory.
 	freeMemoryInterval = 50 * time.Millisecond
-	// memoryRecoveryTime is how long no write may be rejected before the budget counts as available again.
+	// memoryRecoveryTime is how long there must be no rejected writes before the budget counts as available again.
 	memoryRecoveryTime = time.Second
-	// recoveryThresholdPercent is the percentage of the budget that usage must also be below for the budget to count as
-	// available again.
+	// recoveryThresholdPercent is the second condition for the budget to count as available again: usage must be below
+	// this percentage of the budget.
 	recoveryThresholdPercent = 95
 )
 
@@ -34,14 +34,15 @@ func memoryBudget(cfg *config.Config) int64 {
 	return unknownMachineBudget
 }
 
-// memoryMonitor enforces the memory budget when records are kept in memory. When a write exceeds it, it logs that once,
-// and applies retention repeatedly until memory is available. Deleted files are removed immediately:
-// file.delete.delay.ms exists for programs that still have a file open on disk.
+// memoryMonitor enforces the memory budget of an in-memory broker. When a write exceeds the budget, the monitor logs
+// one warning and applies retention repeatedly until memory is available. Deleted files are removed immediately,
+// because file.delete.delay.ms only matters for files on disk that a program may still have open.
 type memoryMonitor struct {
 	fs       *vfs.Mem
 	budget   int64
 	rejected chan struct{} // signals a rejected write; buffers one signal
-	// exhausted is set from a rejected write until memory is available again. The monitors of one file system share it.
+	// exhausted is set when a write is rejected, and cleared when memory is available again. It is shared by all monitors
+	// of the same file system.
 	exhausted *atomic.Bool
 	log       *slog.Logger
 }
@@ -61,7 +62,7 @@ func (b *Broker) memoryExhausted() bool {
 	return live != nil && live.memory != nil && live.memory.exhausted.Load()
 }
 
-// run frees memory after each rejected write until ctx ends.
+// run frees memory after each rejected write, until ctx is done.
 func (k *memoryMonitor) run(ctx context.Context, node *cluster.Node, manager *dirs.Manager) error {
 	for {
 		select {
@@ -82,8 +83,8 @@ func (k *memoryMonitor) run(ctx context.Context, node *cluster.Node, manager *di
 	}
 }
 
-// freeUntilAvailable frees memory, immediately and after each rejected write, until memory is available and no write
-// was rejected for memoryRecoveryTime. It returns false if ctx ends.
+// freeUntilAvailable frees memory immediately and again after each rejected write. It returns true once memory is
+// available and no write has been rejected for memoryRecoveryTime, or false if ctx is done first.
 func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.Node, manager *dirs.Manager) bool {
 	quiet := time.NewTimer(memoryRecoveryTime)
 	pause := time.NewTimer(0)

@@ -49,7 +49,7 @@ func (m topicMetrics) EachPartition(fn func(httpapi.Partition)) {
 
 func (m topicMetrics) Brokers() []httpapi.Broker {
 	node, known := m.b.view.known()
-	if !known || m.b.live() == nil && len(m.b.cfg.Listeners) > 0 { // a dedicated controller never serves
+	if !known || m.b.live() == nil && len(m.b.cfg.Listeners) > 0 { // a dedicated controller has no live state
 		return nil
 	}
 	var all []httpapi.Broker

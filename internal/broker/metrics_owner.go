@@ -4,8 +4,9 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// metricsOwner decides which broker exports a partition's metrics, so that sums over all brokers count it once. That is
-// its leader or, if it has none, the first active broker. Brokers agree on it if they have the same metadata.
+// metricsOwner decides which broker exports a partition's metrics, so that a sum over all brokers counts the partition
+// once. The owner is the partition's leader or, if there is no leader, the first active broker. Brokers that have the
+// same metadata agree on the owner.
 type metricsOwner struct {
 	img         *metadata.Image
 	self, first int32

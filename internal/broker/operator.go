@@ -10,8 +10,9 @@ import (
 	"github.com/kbroker/kbroker/internal/reset"
 )
 
-// operator stops, kills, pauses and isolates a standalone broker. The process and HTTP keep running, so that a test can
-// start it again. Its ports stay bound, and new client connections are reset.
+// operator stops, kills, pauses and isolates a standalone broker for the control API. The process and its HTTP server
+// keep running, so that a test can start the broker again. While the broker is down, its ports stay bound and new
+// client connections are reset.
 type operator struct {
 	b *Broker
 
@@ -21,7 +22,7 @@ type operator struct {
 	exiting     bool    // the process is exiting
 }
 
-// outage is the period between stopping one state and starting the next. The replacement waits for wake.
+// outage is the period between stopping one state and starting the next. The next state starts when wake is signaled.
 type outage struct {
 	wake      chan struct{}
 	restarted chan error
@@ -36,10 +37,10 @@ func (b *Broker) ownOperator() control.Operator {
 	return b.operator
 }
 
-// Disturb makes a ready broker stop responding to clients (paused), or reset their connections (cut). Passing false
-// undoes each.
+// Disturb makes a ready broker stop responding to clients if paused is true, and reset their connections if cut is
+// true. Passing false reverts the respective effect.
 func (b *Broker) Disturb(paused, cut bool) {
-	if b.server != nil { // a dedicated controller has none
+	if b.server != nil { // a dedicated controller has no client server
 		b.server.SetIsolated(cut)
 		b.server.SetSuspended(paused)
 	}
@@ -109,7 +110,7 @@ func (o *operator) Kill(int) error {
 	return o.change(func() error { return o.end(&reset.Cluster{SkipCommitWait: true, Crash: true}) })
 }
 
-// end stops the broker's state, and delays the next one until start is called.
+// end stops the broker's state. The next state doesn't start until start is called.
 func (o *operator) end(c *reset.Cluster) error {
 	if o.down != nil {
 		return nil

@@ -10,9 +10,9 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// serveBrokers serves other brokers with the Kafka protocol: follower fetches, transaction markers and coordinator
-// requests. It has its own server, which starts before the clients' server and stops after it: while Stop waits for the
-// last commits, client requests are no longer read, but followers must still fetch.
+// serveBrokers serves Kafka protocol requests from other brokers: follower fetches, transaction markers and coordinator
+// requests. It uses a separate server, which starts before the client server and stops after it. While Stop waits for
+// the last commits, client requests are no longer read, but followers must still be able to fetch.
 func (b *state) serveBrokers(ctx context.Context) error {
 	listeners := b.membership.listener()
 	if len(listeners) == 0 {

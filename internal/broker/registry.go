@@ -18,10 +18,10 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// schemaRegistry is the broker's schema registry. It survives resets, and detects by itself that its topic was
-// replaced.
+// schemaRegistry is the broker's schema registry. It survives resets, and detects when a reset has replaced its topic.
 type schemaRegistry struct {
-	// service exists even if the registry is disabled, because this broker may lead the topic for others.
+	// service exists even if the registry is disabled, because this broker may be the leader of the schemas topic and then
+	// serves the registries of other brokers.
 	service *registry.Registry
 	topic   string
 	cors    httpapi.CORS
@@ -167,7 +167,8 @@ func (b *Broker) urlOf(bound net.Addr, set string) string {
 	return "http://" + net.JoinHostPort(host, port)
 }
 
-// registryCalls passes other brokers' requests for the schema registry to it, and everything else to the membership.
+// registryCalls routes other brokers' schema registry requests to the registry, and all other requests to the
+// membership.
 type registryCalls struct {
 	*membership
 	service *registry.Registry

@@ -8,16 +8,16 @@ import (
 )
 
 // keepAddresses prevents other programs from taking reserved addresses. On Linux, a program that sets SO_REUSEADDR, as
-// most servers do, can bind an address that is already bound, as long as no socket listens there. Whichever listens
-// first gets it. That is no longer possible once a socket has listened and doesn't have the option any more.
+// most servers do, can bind an address that is already bound, as long as no socket listens on it. The first socket to
+// listen gets the address. This is no longer possible once a socket has listened and has cleared SO_REUSEADDR.
 //
-// So each reserved socket listens for a moment. Meanwhile a filter drops all packets: a client's TCP stack retransmits
-// them, and its connection is then refused.
+// Each reserved socket therefore listens briefly. During that time a socket filter drops all packets. A client's TCP
+// stack retransmits them, and its connection is then refused.
 func keepAddresses(reserved []reservation) error {
 	for _, r := range reserved {
 		if _, port, err := net.SplitHostPort(r.address); err != nil || port == "0" || r.given != nil {
-			// A port that the kernel chose would be lost once the socket has listened. No other program expects that port
-			// anyway.
+			// A port that the kernel chose would be released when the socket stops listening. No other program expects to use
+			// that port anyway.
 			continue
 		}
 		if err := keepAddress(r.socket.fd); err != nil {

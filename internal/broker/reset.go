@@ -19,7 +19,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// removeObjectsTimeout limits the deletion of a replaced state's objects, which a shutdown waits for.
+// removeObjectsTimeout limits the time for deleting a replaced state's objects from tiered storage. A shutdown waits
+// for the deletion.
 const removeObjectsTimeout = 20 * time.Second
 
 var (
@@ -30,7 +31,8 @@ var (
 			"an in-process cluster (POST /v1/clusters)"})
 )
 
-// standalone returns the broker as a cluster of one. A stopped, paused or disconnected broker is resumed first.
+// standalone describes the broker to package reset as a single-node cluster. A stopped, paused or disconnected broker
+// is resumed first.
 func (b *Broker) standalone() (*reset.Cluster, error) {
 	if b.cfg.Cluster != nil {
 		return nil, errSeveralProcesses
@@ -38,7 +40,7 @@ func (b *Broker) standalone() (*reset.Cluster, error) {
 	return &reset.Cluster{Running: []reset.Broker{b.Resettable()}}, b.operator.restore()
 }
 
-// Reset is part of control.States.
+// Reset implements control.States.
 func (b *Broker) Reset(ctx context.Context, r control.Replacement) error {
 	c, err := b.standalone()
 	if err != nil {
@@ -47,10 +49,10 @@ func (b *Broker) Reset(ctx context.Context, r control.Replacement) error {
 	return c.Reset(ctx, r)
 }
 
-// FormerGroups is part of control.States.
+// FormerGroups implements control.States.
 func (b *Broker) FormerGroups() []control.Group { return b.options.History.Groups() }
 
-// Closures is part of control.States.
+// Closures implements control.States.
 func (b *Broker) Closures() []wire.Closure {
 	if b.live() == nil {
 		return nil
@@ -58,14 +60,14 @@ func (b *Broker) Closures() []wire.Closure {
 	return b.server.Closures()
 }
 
-// ClearClosures is part of control.States.
+// ClearClosures implements control.States.
 func (b *Broker) ClearClosures() {
 	if b.live() != nil {
 		b.server.ClearClosures()
 	}
 }
 
-// Snapshot is part of control.States.
+// Snapshot implements control.States.
 func (b *Broker) Snapshot(ctx context.Context) ([]byte, error) {
 	if b.operator.disturbed() {
 		return nil, errDisturbed
@@ -77,7 +79,7 @@ func (b *Broker) Snapshot(ctx context.Context) ([]byte, error) {
 	return c.Snapshot(ctx)
 }
 
-// CheckSnapshot is part of control.States.
+// CheckSnapshot implements control.States.
 func (b *Broker) CheckSnapshot(file []byte) error {
 	if b.cfg.Cluster != nil {
 		return errSeveralProcesses
@@ -85,7 +87,7 @@ func (b *Broker) CheckSnapshot(file []byte) error {
 	return SnapshotTarget(b.cfg, 1).Check(file)
 }
 
-// SnapshotTarget describes a cluster of brokers with this configuration.
+// SnapshotTarget describes a cluster of brokers with this configuration, as the target for restoring a snapshot.
 func SnapshotTarget(cfg *config.Config, brokers int) reset.Target {
 	t := reset.Target{Config: cfg, Brokers: brokers}
 	if cfg.InMemory() {
@@ -151,7 +153,8 @@ type swap struct {
 	old, next  *state
 	endOffsets map[storage.TopicPartition]int64
 	stash      reset.Stash // holds the old state's files while the new one starts in empty directories
-	// inherited is reset.History.Inherited for the old state. emptied is set if the new state doesn't have its data.
+	// inherited is the old state's reset.History.Inherited. emptied is set if the new state starts without the old state's
+	// data.
 	inherited, emptied bool
 }
 
@@ -196,7 +199,8 @@ func (s *swap) ReadFiles(maxBytes int64) ([]dirs.StoredFile, error) {
 	return dirs.ReadContents(s.old.fs, s.old.dirs, maxBytes)
 }
 
-// ResetLoggers undoes changes of log levels, which belong to the process and not to the state.
+// ResetLoggers reverts dynamic log level changes. Log levels belong to the process, so replacing the state doesn't
+// reset them.
 func (s *swap) ResetLoggers() {
 	for _, name := range s.b.loggers.Names() {
 		s.b.loggers.Unset(name)

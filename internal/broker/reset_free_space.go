@@ -16,7 +16,7 @@ const (
 	bytesPerLog = 24 << 10
 )
 
-// checkFreeSpace rejects a replacement if the disk is too full for a rollback to start the old state again.
+// checkFreeSpace rejects a reset or restore if the disk is so full that a rollback could not restart the old state.
 func (b *state) checkFreeSpace() error {
 	if b.cfg.InMemory() {
 		return nil

@@ -23,7 +23,7 @@ const (
 	maxReceiveSetting = "sasl.server.max.receive.size"
 )
 
-// knownMechanisms are those that a listener may have.
+// knownMechanisms lists the supported SASL mechanisms.
 var knownMechanisms = []string{sasl.PLAIN, sasl.ScramSHA256, sasl.ScramSHA512, oauth.Name}
 
 // saslSettings reads the SASL configuration of one listener.
@@ -61,7 +61,8 @@ func checkSASL(cfg *config.Config) error {
 	return err
 }
 
-// saslServersOf creates the SASL servers of all listeners. Unsupported settings are errors, which contain no secrets.
+// saslServersOf creates the SASL servers of all listeners. It returns an error for unsupported settings. Errors contain
+// no secrets.
 func saslServersOf(cfg *config.Config, c sasl.Credentials, log *slog.Logger) (map[string]*sasl.Server, error) {
 	logins := map[string]*sasl.Server{}
 	for _, l := range cfg.Listeners {
@@ -119,8 +120,8 @@ func (l saslSettings) server() (*sasl.Server, error) {
 	return s, nil
 }
 
-// mechanisms lists the listener's SASL mechanisms. Kafka's default is GSSAPI only, which isn't supported. So by
-// default, the listener has the mechanisms for which users or keys are configured.
+// mechanisms lists the listener's SASL mechanisms. Kafka's default is GSSAPI only, which isn't supported. kbroker
+// instead defaults to the mechanisms for which users or keys are configured.
 func (l saslSettings) mechanisms() ([]string, error) {
 	layers := config.Layers{Static: l.cfg.Static}
 	setting := config.ListenerName(l.listener.Name, mechanismsSetting)
@@ -190,7 +191,8 @@ func (l saslSettings) maxSession(mechanism string) time.Duration {
 	return milliseconds(layers.OfListener(l.listener.Name, name))
 }
 
-// plain creates the PLAIN mechanism with the users from the listener's JAAS entry, an image's variables and --user.
+// plain creates the PLAIN mechanism with the users from the listener's JAAS entry, the container's environment
+// variables and --user.
 func (l saslSettings) plain() (sasl.Mechanism, error) {
 	entry, found, err := l.jaas(sasl.PLAIN)
 	if err != nil {
@@ -221,7 +223,7 @@ func (l saslSettings) scram(name string) (sasl.Mechanism, error) {
 	return sasl.NewScram(name, l.credentials), nil
 }
 
-// onlyEntry reads a JAAS configuration that must have one entry, for this module.
+// onlyEntry parses a JAAS configuration that must have exactly one entry, for the given login module.
 func onlyEntry(value, module string) (sasl.JAAS, error) {
 	entries, err := sasl.ParseJAAS(value)
 	switch {

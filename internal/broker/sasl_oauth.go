@@ -22,8 +22,8 @@ const (
 	issuerSetting   = "sasl.oauthbearer.expected.issuer"
 )
 
-// Kafka's server callback handlers for OAUTHBEARER. One validates signatures and also has an older name. The other
-// accepts unsigned tokens.
+// Class names of Kafka's server callback handlers for OAUTHBEARER. One handler validates signatures, and has both a
+// current and an older name. The other accepts unsigned tokens.
 var (
 	signedHandlers = []string{"org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
 		"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler"}

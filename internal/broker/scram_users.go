@@ -48,7 +48,8 @@ func (u scramUsers) Token(mechanism, id string) (c sasl.Credential, l sasl.Login
 	return c, l, err == nil
 }
 
-// SaltKey returns the key from which the salts of unknown users are derived. It is the same as for the --user users.
+// SaltKey returns the key from which the salts of unknown users are derived. The same key is used for the users defined
+// with --user.
 func (u scramUsers) SaltKey() []byte {
 	if u.static != nil {
 		return u.static.current(u.image()).key

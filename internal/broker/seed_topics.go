@@ -14,12 +14,12 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// seedBrokersTimeout is how long an almost ready broker waits for others that start at the same time.
+// seedBrokersTimeout is how long a starting broker waits for other brokers that are starting at the same time.
 const seedBrokersTimeout = 10 * time.Second
 
-// awaitSeedBrokers waits, before a cluster's first topics are created, until there are enough brokers for their
-// replicas. In a new cluster it waits for all brokers that form it, since clients may create topics as soon as one of
-// them is ready. In an existing cluster it waits for as many brokers as seeded topics should have replicas.
+// awaitSeedBrokers waits until there are enough brokers for the replicas of the cluster's first topics. In a new
+// cluster, it waits for all bootstrap brokers, because clients may create topics as soon as one of them is ready. In an
+// existing cluster, it waits until the number of brokers reaches the replication factor of the --topic topics.
 func (b *state) awaitSeedBrokers(ctx context.Context) {
 	if b.membership == nil {
 		return

@@ -57,7 +57,7 @@ func (s self) Certificates() []httpapi.Certificate {
 			all = append(all, httpapi.Certificate{Listener: "internal", Ends: chain[0].NotAfter})
 		}
 	}
-	if !s.b.ready.Load() || s.b.encryption == nil { // startup may still replace it
+	if !s.b.ready.Load() || s.b.encryption == nil { // startup may still replace b.encryption
 		return all
 	}
 	keepers := maps.Clone(s.b.encryption.reloaders)

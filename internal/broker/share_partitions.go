@@ -62,7 +62,7 @@ func (b *state) shareSettings(group string) *share.Settings {
 	return s
 }
 
-// startSharePartitions subscribes to config changes. Leader changes wake the partitions directly.
+// startSharePartitions subscribes to config changes. Share partitions are notified of leader changes directly.
 func (b *state) startSharePartitions() {
 	service := b.sharePartitions.service
 	b.node.Settings().OnChange(func(config.Layers) { service.SettingsChanged("") })

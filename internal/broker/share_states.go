@@ -19,7 +19,7 @@ import (
 
 // shareStates holds the share coordinator, and routes requests to the share coordinators on other brokers.
 type shareStates struct {
-	// Requests serves every share partition, whichever broker coordinates it.
+	// Requests handles requests for any share partition, by routing them to its coordinator.
 	sharecoord.Requests
 	coordinator *sharecoord.Service
 	router      *sharecoord.Router
@@ -49,7 +49,7 @@ func (b *state) newShareStates() {
 	s.Requests = sharecoord.Requests{Do: s.router.Do}
 }
 
-// served handles other brokers' requests for the share partitions that this broker coordinates.
+// served returns the handler for other brokers' requests for the share partitions that this broker coordinates.
 func (s *shareStates) served() sharecoord.Requests {
 	return sharecoord.Requests{Do: sharecoord.WithTimeout(sharecoord.RemoteTimeout, coord.Host{}, s.coordinator.Do)}
 }
@@ -60,7 +60,7 @@ type shareCluster struct {
 	// ctx is canceled when the broker stops.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// creation is the goroutine that creates the state topic. None starts after ctx is done.
+	// creation tracks the goroutine that creates the state topic. No such goroutine is started after ctx is done.
 	creation sync.WaitGroup
 
 	mu sync.Mutex

@@ -19,8 +19,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// state is everything that clients can change: data and metadata, and the coordinators and handlers that work on them.
-// A reset replaces it, while the Broker around it keeps its connections.
+// state is everything that clients can change: data and metadata, and the coordinators and handlers that operate on
+// them. A reset replaces the state, while the enclosing Broker keeps its client connections.
 type state struct {
 	*Broker
 	succession
@@ -42,7 +42,7 @@ type state struct {
 	links           *clusterlink.Service
 
 	running  *errgroup.Group    // all running components of the state
-	broken   context.Context    // canceled when the first of them fails
+	broken   context.Context    // canceled when the first running component fails
 	stopNode context.CancelFunc // stops the controller
 	// stopBrokers stops serving other brokers.
 	stopBrokers context.CancelFunc
@@ -57,8 +57,8 @@ func newState(b *Broker) *state {
 	return s
 }
 
-// propagateFailure makes the Broker fail if a component of the state fails. For a replacement state, it is called only
-// after a successful start.
+// propagateFailure makes the Broker fail if a component of the state fails. For a state that replaces another, it is
+// called only after the new state has started successfully.
 func (b *state) propagateFailure() {
 	b.components.Go(func() error {
 		<-b.broken.Done()
@@ -98,7 +98,7 @@ func (b *state) open(ctx context.Context) error {
 	return b.startNode(ctx)
 }
 
-// serve starts the coordinators. It returns when this broker may lead and the seeded topics exist.
+// serve starts the coordinators. It returns when this broker is unfenced and the --topic topics exist.
 func (b *state) serve(ctx context.Context) error {
 	b.handlers.Metadata = tlsValidatingNode{b.node, b.encryption, b.cfg.Static, b.cfg.NodeID}
 	b.serveShareGroups()
@@ -136,7 +136,7 @@ func (b *state) awaitUnfenced(ctx context.Context) error {
 }
 
 func (b *state) startNode(ctx context.Context) (err error) {
-	if !slices.Contains(b.dirs, b.metadataDir) { // otherwise the Manager has locked it
+	if !slices.Contains(b.dirs, b.metadataDir) { // otherwise the directory Manager holds the lock
 		if b.metadata, err = b.lockMetadata(); err != nil {
 			return err
 		}
@@ -195,15 +195,16 @@ func (b *state) startNode(ctx context.Context) (err error) {
 	return nil
 }
 
-// controlledShutdown transfers this broker's partition leaderships to other brokers (controlled shutdown).
+// controlledShutdown transfers the leadership of this broker's partitions to other brokers.
 func (b *state) controlledShutdown() {
 	if err := b.node.Drain(context.Background()); err != nil {
 		b.log.Warn("failed to transfer partition leadership", "error", err)
 	}
 }
 
-// awaitCommits waits until all appended records are committed, or ctx ends, so that waiting producers get their
-// results. If the whole cluster shuts down, followers may be gone, and it waits for at most clusterStopCommitTimeout.
+// awaitCommits waits until all appended records are committed or ctx is done, so that waiting producers get their
+// responses. If the whole cluster is shutting down, followers may already have stopped, so the wait is limited to
+// clusterStopCommitTimeout.
 func (b *state) awaitCommits(ctx context.Context) {
 	if b.node.AllBrokersStopping() {
 		var cancel context.CancelFunc
@@ -237,7 +238,7 @@ func (b *state) completeParked() {
 	b.shareStates.close()
 }
 
-// end stops everything that is still running, and waits for it. The Broker reports the errors.
+// end stops all components that are still running, and waits for them to exit. The Broker reports their errors.
 func (b *state) end() {
 	if b.node != nil && b.cfg.Static.ControllerOnly() {
 		b.controlledShutdown()

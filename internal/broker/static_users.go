@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// saltKey returns the key from which the SCRAM salts of unknown users and of the --user users are derived. It is
-// derived from a directory ID of the broker with the lowest node ID. All brokers know it, clients can't read it, and it
-// is stable while that broker keeps its data.
+// saltKey returns the key from which the SCRAM salts of unknown users and of the users defined with --user are derived.
+// The key is derived from a directory ID of the broker with the lowest node ID. All brokers know that ID, clients can't
+// read it, and it is stable as long as that broker keeps its data.
 func saltKey(img *metadata.Image) []byte {
 	var id metadata.TopicID
 	if brokers := img.Brokers(); len(brokers) > 0 {

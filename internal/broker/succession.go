@@ -23,19 +23,19 @@ var errClusterRestore = errors.New("a member of a cluster can't start from a sna
 type succession struct {
 	carryover     *reset.Carryover     // nil before the first reset
 	clientHandler *reset.ClientHandler // nil before the first reset
-	replaces      bool                 // the broker had another state before
+	replaces      bool                 // this state replaces an earlier one
 	resumes       bool                 // the state starts with data, so no topics are seeded
 	// restoredAtStart is set if the broker's first state starts from a snapshot.
 	restoredAtStart bool
-	// incarnation identifies the broker in the state's initial metadata, so that it remains the leader. It is zero if the
-	// broker registers again or is standalone.
+	// incarnation is the broker's incarnation ID in the state's initial metadata, so that the broker keeps its
+	// leaderships. It is zero if the broker registers again or is standalone.
 	incarnation metadata.TopicID
 	// retired is set when the state is being replaced.
 	retired atomic.Bool
 }
 
-// failsBroker reports whether the error that stopped the state's components is a failure of the broker. Errors of a
-// retired state are not: the next one recovers the logs, or doesn't need them.
+// failsBroker reports whether the error that stopped the state's components should fail the broker. Errors of a retired
+// state don't, because the next state either recovers the logs or discards them.
 func (b *state) failsBroker(cause error) bool {
 	// Canceled means that all components exited without an error.
 	return !errors.Is(cause, context.Canceled) && !b.retired.Load()
@@ -53,17 +53,18 @@ func (b *state) takeIncarnation(img *metadata.Image) {
 	}
 }
 
-// nodeSuccession returns the succession for the state's node. In-process brokers start at the same time, or soon hear
-// from their leader.
+// nodeSuccession returns the cluster.Succession for the state's node. In-process brokers either start at the same time,
+// or receive a message from the Raft leader shortly after they start.
 func (b *state) nodeSuccession() cluster.Succession {
 	return cluster.Succession{Former: b.carryover.Metadata(), Incarnation: b.incarnation,
 		SimultaneousStart: b.options.Cluster != nil}
 }
 
-// clusterID returns the ID that a new cluster gets and that an existing one must have. "" accepts any.
+// clusterID returns the ID that a new cluster gets and that an existing one must have. "" means that any ID is
+// accepted.
 func (b *state) clusterID() string { return cmp.Or(b.carryover.ClusterID(), b.cfg.ClusterID) }
 
-// resumeClients lets the clients of earlier states continue with h.
+// resumeClients sets up h to handle clients that were connected before the reset.
 func (b *state) resumeClients(h *handlers.Handlers) {
 	b.clientHandler.Install(h, b.groups, b.admission)
 }
@@ -77,7 +78,7 @@ func (b *state) requestHandler() func(*wire.Request) {
 	if b.clientHandler != nil {
 		handle = b.clientHandler.Handler()
 	}
-	if b.cfg.Control || b.options.Control != nil { // otherwise there are no resets
+	if b.cfg.Control || b.options.Control != nil { // otherwise resets are not possible
 		handle = b.options.History.Track(handle)
 	}
 	return handle
@@ -91,7 +92,7 @@ func (b *state) newStash(sync bool) reset.Stash {
 
 // recoverStash completes or rolls back a reset that a crash of the previous process interrupted.
 func (b *state) recoverStash() error {
-	if b.cfg.InMemory() || b.replaces { // within this process, swap does that
+	if b.cfg.InMemory() || b.replaces { // within a running process, swap handles this
 		return nil
 	}
 	s, err := b.newStash(true).Readable()

@@ -12,20 +12,20 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Surroundings replaces the machine's network and disk for a broker in an in-process cluster (package localcluster).
-// The zero value uses the real ones.
+// Surroundings replaces the machine's network and disk for a broker in an in-process cluster (package localcluster). The
+// zero value uses the real network and disk.
 type Surroundings struct {
 	// Listen opens a client listener, given its name and configured address. nil means the machine's network.
 	Listen func(name, address string) (net.Listener, error)
 	// Memory holds the data of an in-memory broker across restarts. If nil, the data is lost when the broker stops.
 	Memory *Memory
-	// History is the state that clients may still have cached from before a reset. All brokers of a cluster share it, and
-	// it outlives them. If nil, the broker has its own.
+	// History records the state that clients may still have cached from before a reset. It is shared by all brokers of a
+	// cluster, and outlives them. If nil, the broker creates its own.
 	History *reset.History
 	// Cluster is the broker's in-process cluster. If nil, the configuration determines how it finds other brokers.
 	Cluster *Cluster
-	// Control is the control API of the whole cluster. ControlledBrokers returns this broker's part of it. If nil, the
-	// broker has its own.
+	// Control is the control API of the whole cluster, which reaches this broker through ControlledBrokers. If nil, the
+	// broker creates its own.
 	Control *control.Control
 	// TieredStore is the store of config.TieredStorage. If nil, the broker calls OpenTieredStore.
 	TieredStore objectstore.Store
@@ -58,10 +58,10 @@ func (s *Surroundings) reserve(ctx context.Context, specs []listenerSpec) (reser
 // has its own Cluster value.
 type Cluster struct {
 	ID string
-	// Founders are all brokers, with their addresses in the network of Listener and Dial.
+	// Founders lists all brokers of the cluster, with their addresses in the network that Listener and Dial use.
 	Founders []formation.Founder
-	// Listener accepts the other brokers' connections. A reset closes it, and must provide a new one before the next state
-	// starts (reset.Cluster.Reconnect).
+	// Listener accepts connections from the other brokers. A reset closes it, so reset.Cluster.Reconnect must provide a
+	// new one before the next state starts.
 	Listener net.Listener
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -76,14 +76,15 @@ type Memory struct {
 // Clear discards all data. No broker may be using it.
 func (m *Memory) Clear() { m.replace(nil, nil) }
 
-// replace sets the data for the next startup; nil means none. A nil Memory keeps nothing.
+// replace sets the data for the next startup; nil means no data. It does nothing if m is nil.
 func (m *Memory) replace(records *memoryMonitor, metadata *vfs.Mem) {
 	if m != nil {
 		m.records, m.metadata = records, metadata
 	}
 }
 
-// monitor returns the monitor of the records' file system. A nil Memory returns a new, empty one each time.
+// monitor returns the monitor of the file system that holds the records. If m is nil, each call returns a new monitor
+// with an empty file system.
 func (m *Memory) monitor(budget int64, log *slog.Logger) *memoryMonitor {
 	if m == nil {
 		return newMemoryMonitor(budget, log)
@@ -97,7 +98,7 @@ func (m *Memory) monitor(budget int64, log *slog.Logger) *memoryMonitor {
 }
 
 // metadataFS returns the file system for metadata. It is separate, so that metadata writes don't fail when records have
-// exhausted the memory budget. A nil Memory returns a new, empty one each time.
+// exhausted the memory budget. If m is nil, each call returns a new, empty file system.
 func (m *Memory) metadataFS() *vfs.Mem {
 	if m == nil {
 		return vfs.NewMem(vfs.MemOptions{})

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// tierStatus returns nil if the node has no tiered storage.
+// tierStatus returns the node's tiered storage status, or nil if the node has no tiered storage.
 func tierStatus(node *cluster.Node) *httpapi.TierStatus {
 	s, ok := node.TierStatus()
 	if !ok {
@@ -50,7 +50,7 @@ func summarizeTier(img *metadata.Image, s tier.Status, reads object.Stats) *http
 			tp := storage.TopicPartition{Topic: name, Partition: int32(n)}
 			p := replicas[tp]
 			status.Bytes += info.Remote.Bytes
-			// The sweeper and a reader may have found the same segments.
+			// The background check and a fetch may have found the same segments, so don't add the two counts.
 			t.UnreadableSegments += max(unreadable[tp], s.Missing[tp])
 			if p.Leader {
 				t.RemoteBytes, t.RemoteSegments = t.RemoteBytes+p.RemoteBytes, t.RemoteSegments+p.RemoteSegments

@@ -9,8 +9,9 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// OpenTieredStore returns the directory or memory store that cfg names, or nil if there is no tiered storage. It can't
-// open a bucket, because kbrokertest must not link the AWS SDK: cmd/kbroker passes that in Surroundings.TieredStore.
+// OpenTieredStore returns the directory or in-memory store that cfg specifies, or nil if there is no tiered storage. It
+// can't open an S3 bucket, because kbrokertest must not link the AWS SDK. cmd/kbroker opens the bucket and passes it in
+// Surroundings.TieredStore.
 func OpenTieredStore(cfg *config.Config) (objectstore.Store, error) {
 	switch location := cfg.TieredStorage.Location; {
 	case location == "":

@@ -87,7 +87,7 @@ func (e *encryption) listenersOf(changes []metadata.ConfigChange) (listeners []s
 	return listeners
 }
 
-// changeProblem explains to the requesting client why the configs are unusable.
+// changeProblem returns the error message that tells the client why the new configs are unusable.
 func (e *encryption) changeProblem(listener string, err error) string {
 	if at := (*tlskeys.SettingError)(nil); errors.As(err, &at) {
 		return config.ListenerName(listener, at.Setting) + ": " + at.Err.Error()
@@ -95,8 +95,8 @@ func (e *encryption) changeProblem(listener string, err error) string {
 	return err.Error()
 }
 
-// reloadKeys reloads the keys of listeners whose configs were sent. Setting the same value means that the file has
-// changed.
+// reloadKeys reloads the keys of the listeners whose configs were altered. As in Kafka, setting a config to its current
+// value signals that the file has changed.
 func (e *encryption) reloadKeys(listeners []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 
 type userRow struct {
 	Name string `json:"name"`
-	// Logins describes where the user's password is stored.
+	// Logins lists the kinds of credentials that the user has.
 	Logins []string `json:"logins"`
 }
 

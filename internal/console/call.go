@@ -27,7 +27,7 @@ const (
 	maxBodyBytes = 16 << 20
 	// pageRows is the number of rows per page of a list.
 	pageRows = 50
-	// maxReaders bounds the calls that read records concurrently. Others wait up to readerWait.
+	// maxReaders limits the number of calls that read records concurrently. Further calls wait for up to readerWait.
 	maxReaders = 8
 	readerWait = 5 * time.Second
 )
@@ -169,7 +169,7 @@ func (c *call) number(name string, bits int) (int64, error) {
 // list is one page of rows.
 type list[T any] struct {
 	Rows []T `json:"rows"`
-	// Total is how many rows match, Skip how many of them come before Rows.
+	// Total is the number of matching rows. Skip is the number of matching rows before this page.
 	Total int `json:"total"`
 	Skip  int `json:"skip"`
 	// Problems describe what is missing because a broker did not respond.

@@ -4,11 +4,10 @@
 //
 // The console reads its broker's metadata, and requests everything else through the Kafka protocol, over inter-broker
 // connections. It therefore sees the whole cluster from any broker, and its requests bypass faults, quotas and the
-// request journal. Brokers do not authorize such requests, so each call here first checks its caller's ACLs, as Kafka
-// would.
+// request log. Brokers do not authorize such requests, so each API call first checks its caller's ACLs, as Kafka would.
 //
-// Lists are searched, sorted and paginated here. Nothing runs until the first call, and consumer lag is sampled only
-// while the page is open.
+// Lists are searched, sorted and paginated on the server. Nothing runs until the first call, and consumer lag is
+// sampled only while the page is open.
 package console
 
 import (
@@ -38,7 +37,7 @@ type Cluster interface {
 	NowMillis() int64
 }
 
-// Config is what a Console needs.
+// Config configures a Console.
 type Config struct {
 	Version string
 	NodeID  int32
@@ -46,7 +45,7 @@ type Config struct {
 	Writes bool
 	// Cluster returns the cluster, or nil while the broker is not running.
 	Cluster func() Cluster
-	// Addresses returns where the broker listens for clients.
+	// Addresses returns the addresses of the broker's client listeners.
 	Addresses func() []string
 	// Journal is the request log, or nil if the control API is disabled.
 	Journal *journal.Journal
@@ -161,7 +160,8 @@ func (c *Console) currentSession() *session {
 	return c.session
 }
 
-// about is polled by the page, which tells the console that the page is still open.
+// about returns information about the broker and the caller. The page polls it, so a call also indicates that the page
+// is still open.
 func (c *call) about() (any, error) {
 	c.groups.keepWatching()
 	return c.features(), nil

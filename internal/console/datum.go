@@ -32,7 +32,8 @@ type datum struct {
 	Schema *schemaRef `json:"schema,omitempty"`
 	// Problem explains why data that looks like JSON or has a schema ID cannot be decoded.
 	Problem string `json:"problem,omitempty"`
-	// Note explains that the bytes appear to start with an unknown schema ID, as many binary numbers do.
+	// Note is set if the bytes appear to start with an unknown schema ID. This is not an error, because many binary
+	// numbers look like that.
 	Note string `json:"note,omitempty"`
 }
 
@@ -48,7 +49,8 @@ type content struct {
 	raw []byte
 	// decoded is nil if there is no schema. The other fields are as in datum.
 	decoded []byte
-	// partial is what could be decoded in spite of the problem. It is shown, but never replaces the bytes in a download.
+	// partial is the part that could be decoded before the error. It is displayed, but never replaces the raw bytes in a
+	// download.
 	partial       []byte
 	schema        *schemaRef
 	problem, note string
@@ -62,7 +64,7 @@ func (c content) readable() []byte {
 	return c.partial
 }
 
-// show returns at most limit bytes of text.
+// show converts the content to a datum with at most limit bytes of text.
 func (c content) show(limit int) datum {
 	d := datum{Bytes: len(c.raw), Schema: c.schema, Problem: c.problem, Note: c.note}
 	text := c.raw

@@ -61,8 +61,8 @@ type progress struct {
 	Lag       int64 `json:"lag"`
 	// Owner is the client ID of a member that is assigned the partition.
 	Owner *string `json:"owner,omitempty"`
-	// StalledMillis is how long the group has been stalled in this partition: it has members and lag, but makes no progress.
-	// It is 0 for stalls shorter than stalledAfter.
+	// StalledMillis is how long the group has been stalled in this partition: it has members and lag, but makes no
+	// progress. It is 0 for stalls shorter than stalledAfter.
 	StalledMillis int64 `json:"stillMillis,omitempty"`
 }
 
@@ -377,7 +377,7 @@ func (g *group) addAssigned(img *metadata.Image) {
 // offset. It returns the number of partitions added.
 func (g *group) addUnreadPartitions(img *metadata.Image, most int) (added int) {
 	if g.Type == shareGroup {
-		return 0 // its start offset depends on share.auto.offset.reset
+		return 0 // the start offset depends on share.auto.offset.reset
 	}
 	has, topics := make(map[partitionID]bool, len(g.Progress)), map[string]bool{}
 	for _, p := range g.Progress {

@@ -43,11 +43,11 @@ type record struct {
 // errStopScan ends a scan early, without an error.
 var errStopScan = errors.New("enough records")
 
-// scan calls each with the records that a partition has in s, in order, without transaction markers.
+// scan calls each for every record of a partition in the offset range s, in order. It skips transaction markers.
 func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*record) error) error {
 	for size := int32(firstFetchBytes); s.start < s.end; size = min(2*size, maxFetchBytes) {
 		p, err := k.fetchAcrossTiers(ctx, id, s.start, size, readCommitted)
-		if err == nil && p.ErrorCode == kerr.OffsetOutOfRange.Code { // retention deleted the records first
+		if err == nil && p.ErrorCode == kerr.OffsetOutOfRange.Code { // retention deleted the records in the meantime
 			if start := k.offsetsAt(ctx, []partitionID{id}, earliest)[id]; start > s.start {
 				s.start = start
 				continue
@@ -106,8 +106,8 @@ func (k *kafka) fetch(ctx context.Context, id partitionID, offset int64, size in
 	return &resp.Topics[0].Partitions[0], nil
 }
 
-// eachRecord calls each with the records of a response that are in s, and returns the offset after its last batch.
-// stable means that the response lists the aborted transactions.
+// eachRecord calls each for every record of a fetch response in the offset range s, and returns the offset after the
+// last batch. stable means that the response lists the aborted transactions.
 func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, stable bool,
 	each func(*record) error) (next int64, err error) {
 	coming := p.AbortedTransactions
@@ -158,7 +158,7 @@ func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, sta
 	return next, nil
 }
 
-// first returns the first record that a partition has in s; nil if there is none.
+// first returns the first record of a partition in the offset range s, or nil if there is none.
 func (k *kafka) first(ctx context.Context, id partitionID, s span,
 	wanted func(*record) bool) (found *record, err error) {
 	err = k.scan(ctx, id, s, func(r *record) error {

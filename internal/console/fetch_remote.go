@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// remoteRetryInterval is the pause before an empty fetch from tiered storage is repeated.
+	// remoteRetryInterval is the backoff before an empty fetch from tiered storage is retried.
 	remoteRetryInterval = 100 * time.Millisecond
-	// remoteTimeout limits the repetitions for calls that have no timeout of their own.
+	// remoteTimeout limits the retries for calls that have no timeout of their own.
 	remoteTimeout = 2 * time.Minute
 )
 
 var errSlowTier = errors.New("timed out waiting for tiered storage: the store is slow, or its fetch quota is exceeded")
 
-// fetchAcrossTiers is fetch, except that an empty response always means that there are no records. A single fetch from
-// tiered storage is also empty while the download runs.
+// fetchAcrossTiers is like fetch, but an empty response always means that there are no records. It retries because a
+// fetch from tiered storage also returns nothing while the download is in progress.
 func (k *kafka) fetchAcrossTiers(ctx context.Context, id partitionID, offset int64, size int32,
 	isolation int8) (*kmsg.FetchResponseTopicPartition, error) {
 	for started := time.Now(); ; {

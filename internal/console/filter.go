@@ -9,7 +9,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/jsontext"
 )
 
-// searchTerm is a case-insensitive search text. "0x00ff" also matches those bytes.
+// searchTerm is a case-insensitive search text. A hexadecimal text such as "0x00ff" also matches the corresponding
+// bytes.
 type searchTerm struct {
 	// forms are the text in lower case, with and without a space after the colons of JSON.
 	forms  [][]byte

@@ -11,15 +11,16 @@ import (
 const (
 	// snapshotMaxAge is how long lists reuse the same snapshot.
 	snapshotMaxAge = 1500 * time.Millisecond
-	// Lag is sampled every sampleInterval, until watchTimeout after the page's last request. Each group keeps maxSamples.
+	// Lag is sampled every sampleInterval, until watchTimeout has passed since the page's last request. At most maxSamples
+	// samples are kept per group.
 	sampleInterval = 5 * time.Second
 	watchTimeout   = 5 * time.Minute
 	maxSamples     = 120
 	// stalledAfter is how long a group must stay at one offset to count as stalled. By default, clients commit every 5
 	// seconds.
 	stalledAfter = 12 * time.Second
-	// A lag of up to maxMarkers may consist only of transaction markers. A snapshot inspects up to maxPeeks such
-	// partitions.
+	// A lag of up to maxMarkers offsets may consist only of transaction markers. Each snapshot checks up to maxPeeks
+	// partitions with such a lag.
 	maxMarkers = 8
 	maxPeeks   = 50
 )
@@ -46,11 +47,11 @@ type groupPartition struct {
 // stall is a period during which a group has unread records and does not advance.
 type stall struct {
 	next, end int64
-	// firstEnd is the partition's end offset when the wait started.
+	// firstEnd is the partition's end offset when the stall started.
 	firstEnd int64
 	since    time.Time
-	// peeked is set once the offsets from next to end have been inspected. nothing is set if none of them is visible to
-	// consumers.
+	// peeked is set once the offsets from next to end have been inspected. noVisibleRecords is set if none of them is
+	// visible to consumers.
 	peeked, noVisibleRecords bool
 }
 
@@ -62,7 +63,7 @@ type groupSampler struct {
 	mu       sync.Mutex
 	last     *groupSnapshot
 	next     chan struct{} // closed when last is replaced
-	outdated time.Time     // snapshots started before this miss the console's last change
+	outdated time.Time     // snapshots started before this time don't reflect the console's last change
 	watched  time.Time
 }
 
@@ -146,7 +147,7 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 	}
 }
 
-// next returns the snapshot after s. nothingIn reports whether an offset range has no records visible to
+// next computes the snapshot that follows s. nothingIn reports whether an offset range has no records visible to
 // consumers.
 func (s *groupSnapshot) next(now time.Time, groups []*group,
 	nothingIn func(partitionID, span) bool) *groupSnapshot {

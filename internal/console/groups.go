@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// trendSamples is the number of lag samples per group in a list, and rowTopics the number of its topics.
+	// In the group list, each row shows at most trendSamples lag samples and rowTopics topics.
 	trendSamples = 36
 	rowTopics    = 3
 	// maxMembers is how many members of a group are shown.

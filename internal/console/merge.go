@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// A lane reads firstWindow offsets, then doubles that while a window has less than windowBytes.
+	// A lane first reads a window of firstWindow offsets. The window doubles as long as it holds less than windowBytes.
 	firstWindow = 4
 	windowBytes = 4 << 20
-	// recordOverhead is the size that a record counts towards a window in addition to its key and value.
+	// recordOverhead is added to the size of each record's key and value when a window's size is computed.
 	recordOverhead = 16
 	// laneReaders is how many partitions are read concurrently when a merge starts.
 	laneReaders = 4
 )
 
-// scanner is kafka.scan.
+// scanner has the signature of kafka.scan, so that tests can replace it.
 type scanner func(ctx context.Context, id partitionID, s span, each func(*record) error) error
 
 // merge orders the records of several partitions by timestamp. Each partition keeps its own order.
@@ -31,19 +31,21 @@ type merge struct {
 	lanes    []*lane
 }
 
-// lane is one partition of a merge.
+// lane is the read state of one partition in a merge.
 type lane struct {
 	id partitionID
-	// left is the range that the merge has not consumed yet. unread is the part of it that has not been read into steps.
+	// left is the offset range that the merge has not consumed yet. unread is the part of that range that has not been
+	// fetched into steps yet.
 	left, unread span
 	steps        []step
 	window       int64
 }
 
-// step is a matching record or the end of a window. The latter keeps the other lanes from running ahead.
+// step is either a matching record or a marker for the end of a window. The marker keeps the other lanes from running
+// ahead of this one.
 type step struct {
 	millis int64
-	// edge is where the rest of the lane starts after this step.
+	// edge is the offset at which the lane continues after this step.
 	edge int64
 	row  *recordRow
 }
@@ -52,7 +54,8 @@ func newLane(id partitionID, s span) *lane {
 	return &lane{id: id, left: s, unread: s, window: firstWindow}
 }
 
-// run returns the next rows. Once it has made progress, it stops at the deadline; the lanes record what remains.
+// run returns the next rows. It stops at the deadline, provided that it has made some progress. The lanes record the
+// offsets that remain.
 func (m *merge) run(ctx context.Context, deadline time.Time) ([]*recordRow, error) {
 	var first errgroup.Group
 	first.SetLimit(laneReaders)
@@ -104,7 +107,7 @@ func (m *merge) pass(s *span, edge int64) {
 	}
 }
 
-// fill reads until a lane has steps, or is at its end.
+// fill reads until the lane has at least one step or has reached its end.
 func (m *merge) fill(ctx context.Context, l *lane) (err error) {
 	for err == nil && len(l.steps) == 0 && l.unread.start < l.unread.end {
 		if m.backward {
@@ -145,7 +148,8 @@ func (m *merge) readForward(ctx context.Context, l *lane) error {
 	return err
 }
 
-// readBackward reads the last offsets of a lane. Logs can only be read forward, so it must estimate how many.
+// readBackward reads the highest unread offsets of a lane. Logs can only be read forward, so it has to estimate the
+// start offset.
 func (m *merge) readBackward(ctx context.Context, l *lane) error {
 	window := span{max(l.unread.start, l.unread.end-l.window), l.unread.end}
 	var found []step

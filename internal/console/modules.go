@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// joinedModules is a module and all its imports, bundled into one inline script. That saves a first visit one request
-// for each module of the first view.
+// joinedModules is a module and all its imports, bundled into one inline script. On a first visit, this saves one
+// request for each module of the first view.
 //
-// Each module becomes a function that returns its exports. That works for the forms of import and export below, without
-// renaming ("a as b") and without import cycles.
+// Each module becomes a function that returns its exports. Only the import and export forms that joinModules matches
+// are supported. Renaming ("a as b") and import cycles are not.
 type joinedModules struct {
 	script string
 	// stubs are stub modules that are served in place of the bundled files, so that other modules share the page's
@@ -18,7 +18,7 @@ type joinedModules struct {
 	stubs map[string]string
 }
 
-// exportsOf is where the script keeps a module's exports.
+// exportsOf is the JavaScript expression that holds a module's exports in the bundled script.
 const exportsOf = `globalThis.kbrokerModules["%s"]`
 
 // joinModules bundles entry with its imports. The last argument is the URL path of the modules that the page loads

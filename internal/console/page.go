@@ -28,17 +28,17 @@ type page struct {
 	// html inlines the style sheet and the first view's modules, and references the other files under ui/<tag>/.
 	html    string
 	modules joinedModules
-	// tag changes with any file, so that browsers may cache the files indefinitely.
+	// tag is a hash of all files, so that browsers may cache the files indefinitely.
 	tag string
-	// policy lets the page load its own files and call this server, and nothing else. With Trusted Types, browsers
-	// reject every way of creating HTML from a string.
+	// policy is the Content-Security-Policy. It only allows the page to load its own files and call this server. It
+	// requires Trusted Types, so browsers reject every way of creating HTML from a string.
 	policy string
 }
 
 func newPage() *page {
 	read := func(name string) string {
-		content, _ := files.ReadFile("page/" + name)             // it is embedded
-		return strings.ReplaceAll(string(content), "\r\n", "\n") // as browsers do before they hash an element
+		content, _ := files.ReadFile("page/" + name)             // embedded files can always be read
+		return strings.ReplaceAll(string(content), "\r\n", "\n") // browsers do this before hashing an element
 	}
 	all := sha256.New()
 	entries, _ := files.ReadDir("page")
@@ -69,10 +69,10 @@ func hashSource(text string) string {
 func (c *Console) servePage(mux *http.ServeMux, p *page) {
 	mux.HandleFunc("GET /ui", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		// Writing fails only if the browser has disconnected. It parses the page while the responses are computed.
+		// Writing fails only if the browser has disconnected. The browser parses the page while the responses are computed.
 		fmt.Fprint(w, p.html)
 		_ = http.NewResponseController(w).Flush()
-		responses, _ := json.Marshal(c.initialResponses(r)) // it escapes <, so no text can close the element
+		responses, _ := json.Marshal(c.initialResponses(r)) // Marshal escapes <, so no text can close the element
 		fmt.Fprintf(w, "<script type=\"application/json\" id=\"answers\">%s</script>\n", responses)
 	})
 	mux.HandleFunc("GET /ui/{$}", func(w http.ResponseWriter, _ *http.Request) {
@@ -82,8 +82,8 @@ func (c *Console) servePage(mux *http.ServeMux, p *page) {
 	mux.HandleFunc("GET /ui/{tag}/{file}", p.serveFile)
 }
 
-// initialResponses runs the calls of the first view, which saves two round trips. They do not sample the groups,
-// because on a small machine that would take CPU from the browser.
+// initialResponses runs the API calls of the first view, which saves two round trips. These calls do not sample the
+// groups, because on a small machine that would take CPU time from the browser.
 func (c *Console) initialResponses(r *http.Request) map[string]any {
 	responses := map[string]any{}
 	s := c.currentSession()

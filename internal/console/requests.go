@@ -20,8 +20,8 @@ const (
 	rowNames = 5
 )
 
-// mayInspect returns an error unless the control API is enabled and the caller may use it. Requests reveal what all
-// clients do.
+// mayInspect returns an error unless the control API is enabled and the caller may use it. This permission is required
+// because the request log shows the activity of all clients.
 func (c *call) mayInspect() error {
 	if c.cfg.Journal == nil {
 		return statusErrorf(http.StatusNotFound, "requests are only recorded if the control API is enabled (--control=on)")

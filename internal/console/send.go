@@ -132,7 +132,7 @@ func (in *newRecord) headers(before *record) (headers []batch.RecordHeader, err 
 		}
 		headers = append(headers, batch.RecordHeader{Key: h.Name, Value: value})
 	}
-	return append(headers, had[min(len(had), maxHeaders):]...), nil // the page does not show these
+	return append(headers, had[min(len(had), maxHeaders):]...), nil // keep the headers that the page does not show
 }
 
 // produce appends a batch, and returns its offset once it is committed.

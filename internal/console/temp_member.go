@@ -26,15 +26,15 @@ func (g *group) cooperative() bool {
 
 // tempMember is a temporary member with which the console joins a cooperative group after evicting its members.
 //
-// An evicted member may rejoin as if it still owned its partitions. If it is assigned them again, it never fetches the
-// committed offsets, and overwrites them with its own position. franz-go does that if a commit detects the eviction
-// before a heartbeat does. The temporary member therefore leads the group and assigns nothing until all members have
-// released their partitions.
+// An evicted member may rejoin as if it still owned its partitions. If it gets the same partitions again, it never
+// fetches the committed offsets, and overwrites them with its own position. franz-go does this if a commit detects the
+// eviction before a heartbeat does. The temporary member therefore becomes the group leader, and assigns no partitions
+// until all members have released theirs.
 type tempMember struct {
 	*call
 	group *group
 	id    string
-	// generation is the last generation that it led, or noGeneration before the first.
+	// generation is the last generation in which this member was the group leader, or noGeneration before the first.
 	generation int32
 }
 
@@ -53,8 +53,8 @@ func (c *call) commitAsTempMember(g *group, moves []move) (code int16, absent in
 	return code, absent, err
 }
 
-// takePartitions leads the group until all members have rejoined without partitions, or until rejoinTimeout has
-// elapsed. It returns how many have not.
+// takePartitions acts as the group leader until all members have rejoined without partitions, or until rejoinTimeout
+// has elapsed. It returns the number of members that have not rejoined.
 func (s *tempMember) takePartitions() (absent int) {
 	wait, cancel := context.WithTimeout(s.ctx, rejoinTimeout)
 	defer cancel()

@@ -14,7 +14,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// groupsWait is how long the topic list waits for the first snapshot of groups. Otherwise its next refresh shows them.
+// groupsWait is how long the topic list waits for the first snapshot of groups. If it takes longer, the groups appear
+// at the list's next refresh.
 const groupsWait = 10 * time.Millisecond
 
 // maxNameBytes is Kafka's limit for the name of a topic.
@@ -41,13 +42,13 @@ type topicRow struct {
 	Replicas   int    `json:"replicas"`
 	// Unhealthy counts the partitions without a leader, or with a replica out of sync.
 	Unhealthy int `json:"troubled,omitempty"`
-	// Records counts offsets, including those of markers and of records that compaction has removed.
+	// Records is the number of offsets, including those of transaction markers and of records that compaction has removed.
 	Records int64 `json:"records"`
 	// Bytes is the size on the leaders' disks.
 	Bytes int64 `json:"bytes"`
 	// Remote is nil unless the topic is tiered.
 	Remote *remotePart `json:"remote,omitempty"`
-	// Readers counts the groups that read the topic, and Lag is that of the slowest.
+	// Readers is the number of groups that consume the topic. Lag is the largest lag among them.
 	Readers int   `json:"readers"`
 	Lag     int64 `json:"lag"`
 }
@@ -65,13 +66,14 @@ type partitionRow struct {
 	LocalStart *int64      `json:"localStart,omitempty"`
 }
 
-// remotePart is what a topic or a partition has in tiered storage. Some of it may also be on disk.
+// remotePart describes the data of a topic or partition in tiered storage. Some of that data may also be on the local
+// disk.
 type remotePart struct {
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`
 }
 
-// remotePartOf returns nil for a partition that isn't tiered.
+// remotePartOf describes a partition's remote log. It returns nil if the partition isn't tiered.
 func remotePartOf(log *metadata.RemoteLog) *remotePart {
 	if !log.Active() {
 		return nil
@@ -83,7 +85,7 @@ func remotePartOf(log *metadata.RemoteLog) *remotePart {
 	return part
 }
 
-// totalBytes is what the topic list shows as the size, and sorts by.
+// totalBytes returns the size that the topic list shows and sorts by.
 func (r topicRow) totalBytes() int64 {
 	if r.Remote == nil {
 		return r.Bytes
@@ -360,7 +362,7 @@ type settingRow struct {
 	Doc string `json:"doc"`
 }
 
-// rank puts a topic's overrides first, then the most commonly used settings.
+// rank returns the sort key of a config. A topic's overrides come first, then the most commonly used configs.
 func (s settingRow) rank() int {
 	if s.Own {
 		return 0
@@ -402,7 +404,7 @@ func orEmpty(s *string) string {
 	return *s
 }
 
-// changeSetting sets a topic setting. Without a value, it restores the default.
+// changeSetting sets a topic config. Without a value, it restores the default.
 func (c *call) changeSetting() (any, error) {
 	t, err := c.topic(kmsg.ACLOperationAlterConfigs)
 	if err != nil {

@@ -19,7 +19,8 @@ const (
 	// positionTimeout limits the wait for members that have rejoined but neither fetch nor list offsets, for example
 	// because they have paused their partitions.
 	positionTimeout = 2 * time.Second
-	// shareRejoinTimeout limits the wait for share groups that weren't named. It exceeds their default heartbeat interval.
+	// shareRejoinTimeout limits the wait for share groups that the caller didn't list. It exceeds their default heartbeat
+	// interval.
 	shareRejoinTimeout = 7 * time.Second
 )
 
@@ -45,8 +46,8 @@ func (b Comeback) check() error {
 // BrokerDisconnected records that a broker's connections were closed. Its clients may still be running.
 func (c *Control) BrokerDisconnected() { c.disconnected.Store(true) }
 
-// expectedMembers returns how many members each awaited group will have, and the same for the other share groups. A
-// member whose client isn't connected was killed, and isn't counted.
+// expectedMembers returns the expected number of members of each awaited group, and separately of each other share
+// group. Members whose clients are no longer connected are assumed to have been killed, and aren't counted.
 func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 	connected := c.cfg.Journal.ClientIDs()
 	if c.disconnected.Swap(false) {
@@ -70,8 +71,9 @@ func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 	return awaited, share
 }
 
-// replaceAndAwait calls replace and waits for the groups of b. With shareGroups, it also gives all share groups time to
-// rejoin, since they start at the end of a partition. done describes what replace did, for an error message.
+// replaceAndAwait calls replace and then waits for the groups that b specifies. If shareGroups is set, it also gives
+// all share groups time to rejoin, because they start at the end of a partition. done describes the replacement, for
+// error messages.
 func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups bool, done string,
 	replace func() error) ([]Group, error) {
 	var positions *journal.Positions
@@ -102,7 +104,7 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 	limited, cancel := context.WithTimeout(ctx, timeoutOf(timeout))
 	defer cancel()
 	var now Reached
-	changing := map[string]time.Time{} // when each group was last seen without its members
+	changing := map[string]time.Time{} // when each group was last seen with members missing
 	back, _ := c.await(limited, func(_ *waiter, brokers []Broker) (bool, error) {
 		now = Reached{}
 		for _, id := range ids {

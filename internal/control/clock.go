@@ -40,7 +40,7 @@ type ClockState struct {
 	Due *ClockDue `json:"due,omitempty" jsonschema:"the tasks that became due and ran"`
 }
 
-// ClockDue counts what happened during an advance.
+// ClockDue counts the events that occurred during an advance.
 type ClockDue struct {
 	Summary string `json:"summary" jsonschema:"a human-readable summary of the counts"`
 	clock.Due
@@ -60,7 +60,7 @@ func clockState(k *clock.Clock) ClockState {
 	return ClockState{Now: s.Now, Ahead: s.Ahead, Frozen: s.Frozen}
 }
 
-// MoveClock moves or stops the clock. An advance returns when everything that became due has happened.
+// MoveClock advances, freezes, resumes or resets the clock. An advance returns when all tasks that became due have run.
 func (c *Control) MoveClock(ctx context.Context, m ClockMove) (ClockState, error) {
 	k, err := c.clock()
 	switch {

@@ -17,7 +17,7 @@ type Clusters interface {
 	List() []ClusterInfo
 	// Close stops a cluster and discards its data.
 	Close(id string) error
-	// CloseWith waits until a cluster stops, and stops it if ctx ends first.
+	// CloseWith blocks until a cluster stops. If ctx is done first, it stops the cluster.
 	CloseWith(ctx context.Context, id string)
 	// Handler returns the control API of a cluster, or nil for an unknown ID.
 	Handler(id string) http.Handler
@@ -57,7 +57,7 @@ type ClusterInfo struct {
 	Security  *Security `json:"security,omitempty" jsonschema:"how clients connect; omitted for PLAINTEXT"`
 }
 
-// Security has what clients need to connect to a test broker with TLS or SASL.
+// Security holds what clients need to connect to a test broker with TLS or SASL.
 type Security struct {
 	Protocol  string `json:"protocol" jsonschema:"security.protocol"`
 	CAFile    string `json:"caFile,omitempty" jsonschema:"the path of the CA certificate on the broker's machine"`
@@ -65,7 +65,7 @@ type Security struct {
 	Mechanism string `json:"mechanism,omitempty" jsonschema:"sasl.mechanism"`
 	Username  string `json:"username,omitempty"`
 	Password  string `json:"password,omitempty"`
-	// RegistryPort is 0 in kbrokertest, where RegistryURL opens the port.
+	// RegistryPort is 0 in kbrokertest, which opens the port only when RegistryURL is called.
 	RegistryPort int `json:"registryPort,omitempty" jsonschema:"with TLS, the HTTPS port of the schema registry on the brokers' host"`
 }
 
@@ -82,7 +82,7 @@ func (c *Control) createCluster(ctx context.Context, r ClusterRequest) (ClusterI
 	return c.cfg.Clusters.Make(ctx, r)
 }
 
-// listClusters lists the clusters that makeCluster has started.
+// listClusters lists the clusters that createCluster has started.
 func (c *Control) listClusters(context.Context, rest.Nothing) ([]ClusterInfo, error) {
 	if c.cfg.Clusters == nil {
 		return []ClusterInfo{}, nil
@@ -123,7 +123,7 @@ func (c *Control) holdCluster(w http.ResponseWriter, r *http.Request, in Cluster
 	}
 	w.Header().Set("Content-Type", "text/plain")
 	_, _ = io.WriteString(w, "held\n")
-	_ = http.NewResponseController(w).Flush() // if that fails, the caller is gone
+	_ = http.NewResponseController(w).Flush() // this fails only if the caller has disconnected
 	c.cfg.Clusters.CloseWith(r.Context(), in.ID)
 	return nil
 }

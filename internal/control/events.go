@@ -12,33 +12,34 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// events wakes waiting calls whenever something that they can wait for may have changed. Brokers are watched only while
-// a call is waiting.
+// events wakes waiting calls whenever a condition that they can wait for may have changed. Brokers are watched only
+// while a call is waiting.
 type events struct {
 	// waiters is replaced whenever one is added or removed. It is nil if there are none.
 	waiters atomic.Pointer[[]*waiter]
 
 	mu sync.Mutex // guards the fields below and updates of waiters; wakeAll doesn't take it
-	// nodes has the brokers that were last watched.
+	// nodes holds the most recently watched brokers.
 	nodes map[*cluster.Node]*watched
 }
 
 // watched is a broker whose changes are being watched.
 type watched struct {
-	// groups has the functions that stop watching its groups. It is nil while no call is waiting.
+	// groups holds the functions that cancel the watches on the broker's groups. It is nil while no call is waiting.
 	groups []func()
 }
 
-// waiter is one waiting call. It watches the partitions that it depends on itself.
+// waiter is one waiting call. Each waiter watches the partitions that its conditions depend on.
 type waiter struct {
 	woken      chan struct{} // buffers one signal
 	partitions map[*replica.Partition]struct{}
 	counts     map[*replica.Partition]*recordCount
-	// others has the waiter's other subscriptions, each with its cancel function.
+	// others holds the cancel functions of the waiter's other subscriptions.
 	others map[string]func()
 }
 
-// subscribe subscribes the waiter to another source of events, once. watch subscribes and returns the cancel function.
+// subscribe subscribes the waiter to an additional event source, unless it is already subscribed. watch creates the
+// subscription and returns its cancel function.
 func (w *waiter) subscribe(what string, watch func() (stop func())) {
 	if w.others[what] == nil {
 		w.others[what] = watch()
@@ -123,13 +124,13 @@ func (e *events) watchBrokers(brokers []Broker) {
 			}
 			n = &watched{}
 			e.nodes[b.Node()] = n
-			b.Node().Subscribe(func(metadata.Delta, *metadata.Image) { e.wakeAll() }) // never cancelled: it costs almost nothing
+			b.Node().Subscribe(func(metadata.Delta, *metadata.Image) { e.wakeAll() }) // cheap, so never canceled
 			b.Node().OnServing(e.wakeAll)
 		}
 		if n.groups == nil {
 			n.groups = []func(){
 				b.Groups().Runtime().Watch(func(bool) { e.wakeAll() }),
-				b.ShareStates().Runtime().Watch(func(wrote bool) { // a group's lag also depends on these
+				b.ShareStates().Runtime().Watch(func(wrote bool) { // share group lag depends on this state
 					if wrote {
 						e.wakeAll()
 					}
@@ -140,7 +141,7 @@ func (e *events) watchBrokers(brokers []Broker) {
 	}
 }
 
-// await calls holds immediately and after each change, until it returns true or an error, or ctx ends. It reports
+// await calls holds immediately and after each change, until holds returns true or an error, or ctx is done. It reports
 // whether holds returned true.
 func (c *Control) await(ctx context.Context, holds func(w *waiter, brokers []Broker) (bool, error)) (bool, error) {
 	w := c.events.join()

@@ -49,12 +49,12 @@ type GroupPartition struct {
 
 const (
 	dead, stable = "Dead", "Stable"
-	// unknown is the state of a group whose coordinator is unavailable: it is changing, or in another process.
+	// unknown is the state of a group whose coordinator is unavailable, because it is moving or runs in another process.
 	unknown = "Unknown"
 )
 
 // describeGroup describes a group of any type, without its partitions. A group that doesn't exist has the state Dead. b
-// is its coordinator, or nil if that isn't in this process.
+// is the group's coordinator, or nil if the coordinator isn't in this process.
 func describeGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.CommittedOffset, b Broker) {
 	for _, b := range brokers {
 		err := b.Groups().Runtime().Inspect(b.Groups().PartitionFor(id), func(s *groupcoord.Shard) {
@@ -207,8 +207,9 @@ func taskPartitions(img *metadata.Image, topology *kmsg.StreamsGroupDescribeResp
 // countedLag is the lag up to which a group's unread records are counted exactly.
 const countedLag = 1000
 
-// addPartitions adds all partitions of the topics that a group reads. Lags up to enough are exact. w, if not nil, is
-// woken when a partition gets new records. topic, if not empty, is counted even if the group hasn't read it yet.
+// addPartitions adds all partitions of the topics that a group consumes. A lag is exact if it doesn't exceed the
+// argument enough. If w is not nil, it is woken when a partition gets new records. If topic is not empty, it is
+// included even if the group hasn't consumed it yet.
 func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset,
 	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {

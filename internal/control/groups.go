@@ -181,7 +181,7 @@ func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 	return viewGroup(ctx, c.cfg.Brokers(), e.Group), nil
 }
 
-// leaveEpoch is the member epoch that leaves a consumer, share or streams group permanently.
+// leaveEpoch is the member epoch with which a member leaves a consumer, share or streams group permanently.
 const leaveEpoch = -1
 
 func evict(s *groupcoord.Service, g *Group, m *Member) error {

@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// A member of a classic group notices a reset only with its next heartbeat, by default after up to 3 seconds, and the
-// broker can't make it heartbeat sooner. With KeepConsumers it need not notice at all: its group keeps its generation,
-// and its partitions are emptied but continue at their old end offsets, so that everything the client has cached
-// (assignment, positions, committed offsets) stays valid.
+// A member of a classic group detects a reset only at its next heartbeat, by default after up to 3 seconds, and the
+// broker can't make it send one sooner. With KeepConsumers, the member doesn't need to detect the reset at all. Its
+// group keeps its generation, and its partitions are emptied but continue at their old end offsets. Everything that the
+// client has cached (assignment, positions, committed offsets) therefore stays valid.
 
 // EndedState describes the state that a reset has replaced.
 type EndedState struct {
@@ -28,15 +28,14 @@ type EndedState struct {
 type EndedGroup struct {
 	Group
 	Offsets []groupcoord.CommittedOffset
-	// Membership is nil unless it was a stable classic consumer group.
+	// Membership is nil unless the group was a stable classic consumer group.
 	Membership *groupcoord.Membership
 	// LongLived is set if all members are connected, and were already connected at the previous reset or snapshot. Other
 	// members may have been leaked by a test, and would block the rebalances of the next test.
 	LongLived bool
 }
 
-// topics lists the topics that the group reads, and the changelog topics that belong to it if it is a Kafka Streams
-// application.
+// topics lists the topics that the group consumes. For a Kafka Streams application, it includes the changelog topics.
 func (g *EndedGroup) topics(img *metadata.Image) []string {
 	var names []string
 	for _, m := range g.Members {
@@ -51,8 +50,9 @@ func (g *EndedGroup) topics(img *metadata.Image) []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return img.Topic(name) == nil })
 }
 
-// keepConsumers carries long-lived groups over to the new state, and returns the IDs of those that need not rejoin.
-// awaited groups rejoin and expect offsets to start at 0, so groups that share a topic with them rejoin too.
+// keepConsumers carries long-lived groups over to the new state, and returns the IDs of those that need not rejoin. The
+// groups in awaited do rejoin, and expect offsets to start at 0, so groups that share a topic with them must rejoin
+// too.
 func (c *Control) keepConsumers(ctx context.Context, ended EndedState, awaited []string) (kept []string, err error) {
 	var rewound []string
 	for _, g := range ended.Groups {
@@ -94,7 +94,8 @@ func definitionsOf(img *metadata.Image, names []string) (topics []NewTopic) {
 	return topics
 }
 
-// keepGroup carries one group over. It reports false, and changes nothing, if the members' positions can't stay valid.
+// keepGroup carries one group over to the new state. It returns false and changes nothing if the members' positions
+// would become invalid.
 func (c *Control) keepGroup(ctx context.Context, ended EndedState, g *EndedGroup, topics []string) (bool, error) {
 	empty, ok, err := c.emptyPartitions(ctx, ended, topics)
 	if !ok {

@@ -65,8 +65,8 @@ func (c *Control) MoveLeader(ctx context.Context, m LeaderMove) ([]Moved, error)
 	return moves, c.move(ctx, img, moves)
 }
 
-// plan chooses the new leaders. Its error is transient while the metadata doesn't yet reflect a stopped or restarted
-// broker.
+// plan chooses the new leaders. It returns a transient error if the metadata doesn't yet reflect that a broker has
+// stopped or restarted.
 func (c *Control) plan(img *metadata.Image, m LeaderMove) ([]Moved, error) {
 	t, err := topicNamed(img, m.Topic)
 	if err != nil {
@@ -106,7 +106,7 @@ func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted
 	after := int32(-1)
 	for _, id := range slices.Sorted(slices.Values(p.ISR)) {
 		inSync = append(inSync, strconv.Itoa(int(id)))
-		if id != p.Leader && (after < 0 || after < p.Leader && id > p.Leader) { // so leadership rotates
+		if id != p.Leader && (after < 0 || after < p.Leader && id > p.Leader) { // rotate leadership
 			after = id
 		}
 	}
@@ -123,7 +123,8 @@ func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted
 	return *wanted, nil
 }
 
-// move makes brokers the preferred leaders of partitions, elects them, and waits until they lead.
+// move makes the chosen brokers the preferred leaders of their partitions, triggers an election, and waits until they
+// are the leaders.
 func (c *Control) move(ctx context.Context, img *metadata.Image, moves []Moved) error {
 	b, err := c.latestBroker()
 	if err != nil {
@@ -162,7 +163,7 @@ func leads(brokers []Broker, m Moved) bool {
 		return false
 	}
 	i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Node().NodeID() == m.After })
-	if i < 0 { // it runs in another process
+	if i < 0 { // the new leader runs in another process
 		p := withLatestMetadata(brokers).Node().Image().Partition(m.Topic, m.Partition)
 		return p != nil && p.Leader == m.After
 	}
@@ -177,8 +178,9 @@ type CoordinatorMove struct {
 	Broker          *int32 `json:"broker,omitempty" jsonschema:"by default another in-sync replica"`
 }
 
-// MoveCoordinator makes another broker the coordinator of a group or transactional ID, and of all others in the same
-// partition of the coordinator's topic. It returns when that broker serves them.
+// MoveCoordinator makes another broker the coordinator of a group or transactional ID. This also moves all other groups
+// or transactional IDs in the same partition of the internal topic. It returns when the new coordinator serves
+// requests.
 func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved, error) {
 	if (m.Group == "") == (m.TransactionalID == "") {
 		return Moved{}, rest.BadRequest("specify either group or transactionalId")

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// position is a position in any partition.
+// position is a partition-independent position, such as the start, the end or a timestamp.
 type position struct{ offsets.Position }
 
 // parsePosition parses a position. The default is the log start offset, and a time without a zone is in UTC.

@@ -46,13 +46,14 @@ type NewRecord struct {
 	Partition *int32    `json:"partition,omitempty" jsonschema:"default: chosen by the key, as in Kafka's Java client"`
 	Timestamp time.Time `json:"timestamp,omitzero" jsonschema:"default: the current time"`
 	Schemas
-	// keyIsString and valueIsString are set if a request had a JSON string there. Data alone cannot tell "1" from 1.
+	// keyIsString and valueIsString are set if the key or value was a JSON string in the request. Data alone cannot
+	// distinguish "1" from 1.
 	keyIsString, valueIsString bool
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (r *NewRecord) UnmarshalJSON(b []byte) error {
-	type fields NewRecord // without this method
+	type fields NewRecord // a type without this method, to avoid recursion
 	var raw struct{ Key, Value json.RawMessage }
 	if err := cmp.Or(json.Unmarshal(b, (*fields)(r)), json.Unmarshal(b, &raw)); err != nil {
 		return err

@@ -32,12 +32,12 @@ type States interface {
 	ClearClosures()
 }
 
-// Replacement describes the data after States.Reset.
+// Replacement describes the state that States.Reset creates.
 type Replacement struct {
 	// Snapshot is the data to restore. nil means the data that the brokers started with.
 	Snapshot                 []byte
 	KeepClock, KeepLogLevels bool
-	// Awaited names the groups that the caller will wait for.
+	// Awaited specifies the groups that the caller will wait for.
 	Awaited Comeback
 	// Finish, if not nil, runs before clients are served. It returns the groups whose members need not rejoin.
 	Finish func(context.Context, EndedState) (kept []string, err error)
@@ -118,7 +118,7 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 	}
 	result, err := reset(ctx, snapshot, &r)
 	if err != nil {
-		return ResetResult{}, err // keep the request log, which shows what the members tried
+		return ResetResult{}, err // keep the request log, which helps to diagnose the failure
 	}
 	c.cfg.Journal.Clear()
 	result.Took, result.Millis = since(started)
@@ -200,7 +200,7 @@ func (c *Control) recoverBrokers(ctx context.Context) error {
 	if o == nil {
 		return nil
 	}
-	var all errgroup.Group // concurrently: none is ready until a majority runs
+	var all errgroup.Group // start them concurrently: none is ready until a majority is running
 	for _, s := range o.States() {
 		if s.State != BrokerRunning {
 			all.Go(func() error { return errors.Join(o.Resume(s.ID), o.Connect(s.ID), o.Start(ctx, s.ID)) })

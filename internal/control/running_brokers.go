@@ -30,7 +30,7 @@ func (c *Control) latestBroker() (Broker, error) {
 	return nil, errNotReady
 }
 
-// view returns the running brokers, at least one, and their latest metadata.
+// view returns the running brokers and their latest metadata. It fails if no broker is running.
 func (c *Control) view() ([]Broker, *metadata.Image, error) {
 	brokers := c.cfg.Brokers()
 	if len(brokers) == 0 {
@@ -46,8 +46,8 @@ func withLatestMetadata(brokers []Broker) Broker {
 	})
 }
 
-// leaderOf returns the leader replica of a partition. A paused or disconnected broker may still consider itself the
-// leader, so the latest metadata decides.
+// leaderOf returns the leader replica of a partition according to the latest metadata. A paused or disconnected broker
+// may still consider itself the leader, so its own view is not used.
 func leaderOf(brokers []Broker, topic string, partition int32) (*replica.Partition, error) {
 	if len(brokers) == 0 {
 		return nil, errNotReady
@@ -133,7 +133,7 @@ func inOtherProcess(what string, broker int32) *rest.Problem {
 			what, broker)}
 }
 
-// topicNamed returns a topic, or a Problem that lists those that exist.
+// topicNamed returns a topic, or a Problem that lists the existing topics.
 func topicNamed(img *metadata.Image, name string) (*metadata.TopicInfo, error) {
 	if t := img.Topic(name); t != nil {
 		return t, nil

@@ -65,7 +65,7 @@ func codecOf(brokers []Broker) *serde.Codec {
 	return nil
 }
 
-// decode returns nil for a key or value without a schema ID.
+// decode decodes a key or value. It returns nil if there is no schema ID.
 func decode(ctx context.Context, codec *serde.Codec, topic string, part serde.Part, r *batch.Record) *Decoded {
 	if codec == nil {
 		return nil

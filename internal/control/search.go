@@ -67,7 +67,8 @@ func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, e
 	})
 }
 
-// find implements Records. similar, if not nil, selects the keys that match as long as no record has the exact key.
+// find implements Records. If similar is not nil, it selects the keys that count as matches as long as no record has
+// the exact key.
 func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []byte) bool) ([]Record, error) {
 	s, err := newSearch(f)
 	if err != nil {
@@ -112,8 +113,8 @@ type search struct {
 	lists     map[int32][]Record
 	found     int
 	bytes     int
-	// partitions is the topic's initial partition count, or -1 until it is known. All records of later partitions are
-	// new.
+	// partitions is the topic's partition count when the search started, or -1 until it is known. All records of
+	// partitions that are added later count as new.
 	partitions int32
 }
 
@@ -273,7 +274,7 @@ func (s *search) dropPartition(partition int32) {
 	delete(s.lists, partition)
 }
 
-// size returns how much a record counts towards maxAnswerBytes: the larger of its raw and its JSON size.
+// size returns how much a record counts towards maxResponseBytes: the larger of its raw and its JSON size.
 func (r *Record) size() int {
 	n := max(len(r.Key), len(r.DecodedKey.document())) + max(len(r.Value), len(r.DecodedValue.document()))
 	for _, h := range r.Headers {

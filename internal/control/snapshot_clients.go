@@ -44,8 +44,8 @@ func (c *Control) ClearClientState(ctx context.Context, inUse func(transactional
 	return nil
 }
 
-// eachShard calls look with each shard of a coordinator once it is loaded, and then calls the function that look has
-// returned.
+// eachShard waits until each shard of a coordinator is loaded and calls look with it. It then calls the function that
+// look returned.
 func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.TopicInfo,
 	runtimeOf func(Broker) *coord.Runtime[M], look func(M) (then func(Broker) error)) error {
 	if t == nil {
@@ -99,7 +99,7 @@ func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, inUse func
 					if !inUse(o.TransactionalID) {
 						continue
 					}
-					// Adopt also waits for the markers of a transaction that was being ended.
+					// Adopt also waits for the markers of a transaction that was being committed or aborted.
 					code := make(chan int16, 1)
 					b.Transactions().Adopt(o, func(c int16) { code <- c })
 					if err := kerr.ErrorForCode(<-code); err != nil {
@@ -123,7 +123,7 @@ func expireProducers(b Broker, img *metadata.Image) {
 			if err != nil { // hosted by another broker
 				continue
 			}
-			if l, err := p.Log(); err == nil { // otherwise its producers get the error anyway
+			if l, err := p.Log(); err == nil { // if the log is unavailable, producers get an error anyway
 				l.ExpireProducers(math.MaxInt64)
 			}
 		}

@@ -109,7 +109,7 @@ func (c *Control) storeSnapshot(name string, file []byte, started time.Time) (Sn
 	return info, nil
 }
 
-// since returns how long a call has taken, and the same in milliseconds.
+// since returns the time since a call started, both as a duration and in milliseconds.
 func since(started time.Time) (took time.Duration, millis float64) {
 	took = time.Since(started).Round(time.Microsecond)
 	return took, float64(took.Microseconds()) / 1000

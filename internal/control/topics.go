@@ -273,7 +273,7 @@ func (c *Control) runMaintenance(ctx context.Context, n TopicName,
 	if err != nil {
 		return u, err
 	}
-	for _, p := range t.Partitions { // only leaders count what they remove
+	for _, p := range t.Partitions { // only leaders count the removed records
 		err := c.onLeader(ctx, t.Name, p.Partition, func(*replica.Partition) error { return nil })
 		if err != nil && c.cfg.Operator != nil {
 			return u, err

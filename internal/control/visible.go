@@ -15,12 +15,13 @@ import (
 const (
 	// readBytes is how much of a log is read at a time.
 	readBytes = 1 << 20
-	// maxDecompressedBytes bounds one compressed batch.
+	// maxDecompressedBytes limits the decompressed size of one batch.
 	maxDecompressedBytes = 256 << 20
 )
 
-// scanVisible calls fn for each batch from an offset on that has records visible to read_committed consumers, until fn
-// returns false. The first batch may start before that offset. visible returns the offset at which to continue.
+// scanVisible calls fn for each batch that has records visible to read_committed consumers, starting at the given
+// offset, until fn returns false. The first batch may start before that offset. It returns the offset at which to
+// continue.
 func scanVisible(ctx context.Context, p *replica.Partition, from int64,
 	fn func(h batch.Header, b []byte) (more bool, err error)) (next int64, err error) {
 	for {
@@ -103,7 +104,8 @@ type recordCount struct {
 	start, next, records int64
 }
 
-// count returns the number of readable records in a partition. It may stop counting once it has reached enough.
+// count returns the number of readable records in a partition. It may stop counting once the count reaches the argument
+// enough.
 func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) (int64, error) {
 	start, _, _ := p.Offsets()
 	c := w.counts[p]
@@ -125,8 +127,8 @@ func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) 
 }
 
 // unread returns the number of records that a group with a committed offset has yet to read in a partition. Transaction
-// markers and aborted records don't count, but records of open transactions do. If there are more than enough, it
-// returns the offset difference instead, which may be larger.
+// markers and aborted records don't count, but records of open transactions do. If the count exceeds the argument
+// enough, it returns the offset difference instead, which may be larger.
 func unread(ctx context.Context, p *replica.Partition, committed, enough int64) (int64, error) {
 	start, end, stable := p.Offsets()
 	lag := offsets.Range{Start: start, End: end}.Lag(committed)
@@ -135,7 +137,7 @@ func unread(ctx context.Context, p *replica.Partition, committed, enough int64) 
 		return 0, nil
 	}
 	open := end - max(stable, from)
-	farInTier := lag-enough > countedLag && from < p.LocalLogStartOffset() // not worth a download
+	farInTier := lag-enough > countedLag && from < p.LocalLogStartOffset() // avoid a download
 	if open > enough || from >= stable || farInTier {
 		return lag, nil
 	}

@@ -142,7 +142,7 @@ var groupStates = []string{"Stable", "Empty", "Dead", "PreparingRebalance", "Com
 
 func negative[N int | int64](n *N) bool { return n != nil && *n < 0 }
 
-// evaluate evaluates a condition, and adds the result to now.
+// evaluate evaluates a condition, and adds the result to the state in the last argument.
 func (c *Control) evaluate(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) error {
 	if m.Topic != "" && m.Group == "" || m.Records != nil || m.EndOffset != nil {
 		if err := m.evaluateTopic(ctx, brokers, w, now); err != nil {
@@ -240,7 +240,7 @@ func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *wait
 		m.compareOffsets(&g, now)
 	}
 	if (m.Lag != nil || m.Committed != nil) && len(now.Missing) == missing && b != nil && g.Type != modern.Share {
-		if err := awaitCoordinatorCommit(ctx, b, g.ID); err != nil { // uncommitted offsets could still be lost
+		if err := awaitCoordinatorCommit(ctx, b, g.ID); err != nil { // unreplicated offset commits could still be lost
 			now.addUnmet("the offsets of group %s aren't replicated: %v", g.ID, err)
 		}
 	}

@@ -57,8 +57,8 @@ func (s *Server) advertise() http.Handler {
 	return s.deps.Guard.RequireAdmin(http.HandlerFunc(s.putAdvertised), writeText)
 }
 
-// putAdvertised changes what is advertised. The body is HOST:PORT, auto, or JSON. Test harnesses need it if they learn
-// the published port only after startup.
+// putAdvertised changes the advertised address. The body is HOST:PORT, auto, or JSON. Test harnesses need this if they
+// learn the published port only after startup.
 func (s *Server) putAdvertised(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if err != nil {

@@ -7,17 +7,16 @@ import (
 	"time"
 )
 
-// Cluster describes the cluster as this broker knows it. Status and Stats return false until the broker knows its
+// Cluster provides this broker's view of the cluster. Status and Stats return false until the broker has joined its
 // cluster.
 type Cluster interface {
 	// Status describes the cluster. It lists at most maxPartitions unhealthy partitions.
 	Status(ctx context.Context, maxPartitions int) (ClusterStatus, bool)
 	// Stats returns the cluster's metrics.
 	Stats(ctx context.Context) (ClusterStats, bool)
-	// Waiting returns what a broker that is not ready is waiting for in the cluster, or "" if it is not waiting for the
-	// cluster.
+	// Waiting describes the cluster condition that keeps this broker from becoming ready, or returns "" if there is none.
 	Waiting() string
-	// Behind returns why a ready broker has not caught up with its cluster, or "" if it has.
+	// Behind returns the reason why a ready broker has not caught up with its cluster, or "" if it has.
 	Behind() string
 }
 
@@ -38,11 +37,11 @@ type ClusterStatus struct {
 	Nodes      []NodeStatus      `json:"nodes"`
 	Partitions PartitionsStatus  `json:"partitions"`
 	Unhealthy  []PartitionStatus `json:"troubledPartitions"`
-	// UnhealthyOmitted is the number of unhealthy partitions that Troubled doesn't list.
+	// UnhealthyOmitted is the number of unhealthy partitions that are omitted from Unhealthy.
 	UnhealthyOmitted int `json:"troubledPartitionsLeftOut"`
 	// Warnings are risks that do not make the cluster unhealthy.
 	Warnings []string `json:"warnings,omitempty"`
-	// LastBackup is the consistency point of the latest complete backup. It is absent if none is recorded.
+	// LastBackup is the point in time of the latest complete backup. It is absent if none is recorded.
 	LastBackup time.Time `json:"lastBackup,omitzero"`
 }
 
@@ -95,8 +94,8 @@ const (
 	NodeFull     = "full" // its disk is full
 	NodeDraining = "draining"
 	NodeFenced   = "fenced"
-	// NodeMissing means that the responding broker cannot reach this one, and that there is no controller to fence it. A
-	// dedicated controller is never fenced: it is missing as soon as it is unreachable.
+	// NodeMissing means that the responding broker cannot reach the node, and that there is no controller to fence it. A
+	// dedicated controller is never fenced, so it is reported as missing as soon as it is unreachable.
 	NodeMissing = "missing"
 
 	RoleController = "controller"
@@ -128,12 +127,12 @@ type PartitionStatus struct {
 	Offline bool `json:"offline"`
 }
 
-// ClusterStats are the metrics of the cluster, and of this broker's part in it.
+// ClusterStats holds the cluster-wide metrics and this broker's replication metrics.
 type ClusterStats struct {
-	// Leaders and Replicas count the partitions that this broker leads and has. UnderReplicated and UnderMinISR count
-	// only partitions that it leads.
+	// Leaders counts the partitions that this broker leads, and Replicas those that it hosts. UnderReplicated and
+	// UnderMinISR count only partitions that it leads.
 	Leaders, Replicas, UnderReplicated, UnderMinISR int
-	// Offline counts the cluster's partitions without an active leader. Fenced and Active count its brokers.
+	// Offline counts the cluster's partitions without an active leader. Fenced and Active count the cluster's brokers.
 	Offline, Fenced, Active int
 	// ActiveController is true if this broker is the controller.
 	ActiveController bool
@@ -147,7 +146,7 @@ type ClusterStats struct {
 	Lag map[int32]FollowerLag
 	// Term is Raft's term.
 	Term int32
-	// CommittedOffset and AppliedOffset are how far the metadata log is committed and applied.
+	// CommittedOffset and AppliedOffset are the offsets up to which the metadata log is committed and applied.
 	CommittedOffset, AppliedOffset int64
 	Voters, Observers              int
 	// VoterLag is the lag of the quorum's other nodes, in entries. It is set only on the active controller.
@@ -163,7 +162,7 @@ type ClusterStats struct {
 
 // FollowerLag is how many records a follower is behind.
 type FollowerLag struct {
-	// Max is the lag in the partition where it is furthest behind. Sum is the lag in all partitions.
+	// Max is the follower's largest lag in any partition. Sum is its total lag over all partitions.
 	Max, Sum int64
 	// OutOfSync is the number of partitions where the follower isn't in the ISR.
 	OutOfSync int

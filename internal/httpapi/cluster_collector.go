@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
 
-// collectCluster exports the metrics of the cluster, and of this broker's part in it.
+// collectCluster exports the cluster-wide metrics and this broker's replication metrics.
 func collectCluster(page *prom.Page, cluster Cluster) {
 	s, ok := cluster.Stats(context.Background())
 	if !ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
 
-// maxPartitionsShown bounds how many partitions a response to /metrics contains, and how many committed offsets.
+// maxPartitionsShown limits the number of partitions, and the number of committed offsets, in a response to /metrics.
 const maxPartitionsShown = 100_000
 
 // stateCollector exports the current state of topics, partitions, groups, connections and memory. It uses
@@ -208,8 +208,8 @@ func (c *stateCollector) collectPartitions(m metricWriter, ends map[PartitionID]
 	return left
 }
 
-// addRemoteEnds adds to ends the high watermarks of partitions that groups have offsets for, but that this broker
-// doesn't host.
+// addRemoteEnds adds the high watermarks of partitions on other brokers to the ends map, if a group has offsets for
+// them.
 func (c *stateCollector) addRemoteEnds(groups []Group, ends map[PartitionID]int64) {
 	if c.deps.EndsElsewhere == nil {
 		return

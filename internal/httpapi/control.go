@@ -12,7 +12,7 @@ func (s *Server) control() http.Handler {
 	return s.deps.Guard.RequireAdmin(http.StripPrefix("/v1", s.deps.Control), writeText)
 }
 
-// off returns the handler of a disabled feature.
+// off returns the handler for a disabled feature, which rejects every request with the given reason.
 func off(reason string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusForbidden, reason) })
 }

@@ -2,8 +2,7 @@ package httpapi
 
 import "github.com/kbroker/kbroker/cluster/replica"
 
-// Topics lists topics, partitions and brokers for the metrics. Its functions are called one after another, with no
-// locks held.
+// Topics lists topics, partitions and brokers for the metrics. Its methods are called sequentially, with no locks held.
 type Topics interface {
 	// EachTopic calls fn for every topic of the cluster.
 	EachTopic(fn func(Topic))
@@ -17,8 +16,8 @@ type Topics interface {
 type Topic struct {
 	Name       string
 	Partitions int
-	// Elsewhere is true if another broker exports Partitions. Exactly one broker of the cluster does, so that sums over
-	// all brokers are right.
+	// Elsewhere is true if another broker exports the topic's partition count. Exactly one broker of the cluster exports
+	// it, so that sums over all brokers are correct.
 	Elsewhere bool
 	// Stats is nil if this broker hosts none of the topic's partitions.
 	Stats *replica.TopicStats
@@ -57,7 +56,7 @@ type Group struct {
 	State   string
 	Members int
 	Offsets []CommittedOffset
-	// LogStarts has the log start offsets of the partitions in Offsets, as far as they are known.
+	// LogStarts holds the log start offsets of the partitions in Offsets, where known.
 	LogStarts map[PartitionID]int64
 }
 
@@ -74,14 +73,14 @@ type PartitionID struct {
 	Partition int32
 }
 
-// Transactions returns the metrics of the transactional ids that this broker coordinates.
+// Transactions returns the metrics of the transactional IDs that this broker coordinates.
 type Transactions interface{ Transactions() TransactionStats }
 
-// TransactionStats are the metrics of the transactional ids that this broker coordinates.
+// TransactionStats are the metrics of the transactional IDs that this broker coordinates.
 type TransactionStats struct {
-	// IDs counts the transactional ids by state.
+	// IDs counts the transactional IDs by state.
 	IDs map[string]int
-	// Open counts the ids whose transaction is open or being ended.
+	// Open counts the transactional IDs whose transaction is open, or is being committed or aborted.
 	Open int
 	// OldestOpenSeconds is the age of the oldest of those transactions.
 	OldestOpenSeconds float64
@@ -102,8 +101,8 @@ type ConnectionStats struct {
 	Logins map[string]LoginStats
 }
 
-// LoginStats counts the authentications of a listener. Expired are connections that were closed because the client
-// did not reauthenticate.
+// LoginStats counts the authentications on a listener. Expired counts connections that were closed because the client
+// did not reauthenticate in time.
 type LoginStats struct{ Succeeded, Failed, Expired uint64 }
 
 // Budget is a limit on memory.
@@ -119,11 +118,11 @@ type Disk interface{ Disk() DiskStats }
 
 // DiskStats are the metrics of the logs on this broker's disks.
 type DiskStats struct {
-	// UsedBytes are the bytes of batches, indexes and deleted files that still exist. BudgetBytes is 0 if there is no
+	// UsedBytes is the size of batches, indexes and files that are pending deletion. BudgetBytes is 0 if there is no
 	// budget.
 	UsedBytes, BudgetBytes int64
-	// EarlyDroppedBytes counts bytes that were deleted early to free space. RefusedWrites counts writes rejected for
-	// lack of space. Both count since the start of the process.
+	// EarlyDroppedBytes counts bytes that were deleted before their retention time to free space. RefusedWrites counts
+	// writes that were rejected for lack of space. Both count since the start of the process.
 	EarlyDroppedBytes, RefusedWrites int64
 	// OfflineDirs is the number of data directories that have failed.
 	OfflineDirs int
@@ -150,7 +149,7 @@ type CleanerStats struct {
 
 // Advertised reads and changes the addresses that are advertised to clients.
 type Advertised interface {
-	// Listeners names the listeners.
+	// Listeners returns the listener names.
 	Listeners() []string
 	// Advertised returns the address that a listener advertises; auto if it depends on the connection.
 	Advertised(listener string) string

@@ -25,9 +25,9 @@ var pages = []page{
 
 const intro = "Kafka clients connect to another port, 9092 by default. This port serves:"
 
-// index lists the paths as text. Browsers get the console, which has the list in its footer, or else the list as HTML.
-// A request without an Accept header gets status 404: that is how testcontainers-go detects a running Redpanda, which
-// kbroker can replace.
+// index serves GET /, which lists the available paths as text. Browsers get the console, whose footer has the same
+// list, or an HTML list if the console is disabled. A request without an Accept header gets status 404, because that is
+// how testcontainers-go detects a running Redpanda, which kbroker can replace.
 func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Vary", "Accept")

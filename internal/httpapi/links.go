@@ -16,7 +16,7 @@ type Links struct {
 // FollowedTopic holds the metrics of a mirror topic.
 type FollowedTopic struct {
 	Link, Topic string
-	// State is empty if another broker exports it. In that case, Late is not set either.
+	// State is empty if another broker exports the topic's state. In that case, Late is not set either.
 	State string
 	Late  bool
 	// Leads is set if this broker leads partitions of the topic. The remaining fields cover those partitions.

@@ -31,7 +31,7 @@ type Registry struct {
 // RegistryStats are the metrics of the schema registry.
 type RegistryStats struct {
 	// Schemas counts schema IDs by type. It is nil unless this broker leads the schemas topic, so that sums over all
-	// brokers are correct. Subjects and Versions, which exclude deleted ones, are valid only if it is set.
+	// brokers are correct. Subjects and Versions exclude deleted ones, and are valid only if Schemas is not nil.
 	Schemas            map[string]int
 	Subjects, Versions int
 	// Errors counts this broker's error responses by error code.
@@ -58,8 +58,8 @@ func (s *Server) registry() http.Handler {
 	})
 }
 
-// withRegistry routes the registry's paths to the registry, and all others to rest. They must bypass http.ServeMux,
-// whose path cleaning would alter subject names.
+// withRegistry routes the registry's paths to the registry, and all others to rest. Registry requests must bypass
+// http.ServeMux, whose path cleaning would alter subject names.
 func (s *Server) withRegistry(rest http.Handler) http.Handler {
 	registry := http.StripPrefix(RegistryPath, s.registry())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

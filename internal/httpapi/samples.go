@@ -10,7 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// metricWriter adds metrics to a page, each with its name, help and value in one place. Each name may be used once.
+// metricWriter adds metrics to a page, so that a metric's name, help and value are given in one call. Each name may be
+// used only once.
 type metricWriter struct{ page *prom.Page }
 
 // gauge adds a gauge without labels.
@@ -32,7 +33,8 @@ func (s metricWriter) counters(name, help string, labels ...string) sample {
 // sample adds a metric's value for the given label values.
 type sample func(v float64, labels ...string)
 
-// samples makes labels valid UTF-8, because Prometheus rejects the whole page for a single invalid one.
+// samples returns a function that adds samples of m. It converts labels to valid UTF-8, because Prometheus rejects the
+// whole page if a single label is invalid.
 func samples(add func(*prom.Metric, float64, ...string), m *prom.Metric) sample {
 	return func(v float64, labels ...string) {
 		for i := range labels {

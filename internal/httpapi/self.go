@@ -11,12 +11,12 @@ import (
 
 // Self describes this broker process.
 type Self interface {
-	// Status returns what only the broker knows; the Server adds what its other sources report.
+	// Status returns the fields that only the broker can provide. The Server fills in the others from its Deps.
 	Status() BrokerStatus
 	// Certificates returns the certificates that the broker presents.
 	Certificates() []Certificate
-	// Settings returns the effective settings, without secrets; with defaults, all of Kafka's. ok is false if they
-	// must not be served over HTTP.
+	// Settings returns the effective settings, without secrets. If defaults is set, it includes Kafka properties that have
+	// their default value. ok is false if the settings must not be served over HTTP.
 	Settings(defaults bool) (s Settings, ok bool)
 }
 
@@ -25,12 +25,12 @@ type BrokerStatus struct {
 	Version string    `json:"version"`
 	Profile string    `json:"profile"`
 	Started time.Time `json:"started"`
-	// Now is the time of the broker's machine.
+	// Now is the system time on the broker's machine.
 	Now   time.Time `json:"now"`
 	Ready bool      `json:"ready"`
-	// Waiting is what a broker that is not ready is waiting for in its cluster.
+	// Waiting describes the cluster condition that keeps the broker from becoming ready.
 	Waiting string `json:"waiting,omitempty"`
-	// Listeners are NAME://HOST:PORT.
+	// Listeners lists the listeners as NAME://HOST:PORT.
 	Listeners   []string `json:"listeners"`
 	Connections int      `json:"connections"`
 	// Capacities lists the disks and budgets that limit how much data the broker can store.
@@ -42,9 +42,9 @@ type BrokerStatus struct {
 	Tier *TierStatus `json:"tieredStorage,omitempty"`
 }
 
-// Capacity is the capacity of a data directory's disk, or of a budget.
+// Capacity is the size and free space of a data directory's disk, or of a budget.
 type Capacity struct {
-	// Name is the directory, RoomDiskBudget or RoomMemoryBudget.
+	// Name is the directory's path, DiskBudgetName or MemoryBudgetName.
 	Name string `json:"name"`
 	// TotalBytes and FreeBytes are -1 if they aren't known.
 	TotalBytes int64 `json:"totalBytes"`
@@ -61,7 +61,7 @@ const (
 
 // Certificate is a certificate that the broker presents.
 type Certificate struct {
-	// Listener is a listener's name, "http", or "internal" for the port between brokers.
+	// Listener is a listener's name, "http", or "internal" for the inter-broker port.
 	Listener string    `json:"listener"`
 	Ends     time.Time `json:"ends"`
 }

@@ -1,8 +1,9 @@
-// Package httpapi serves HTTP for operators and test harnesses. GET / lists the paths: /live, /ready, /metrics,
-// /cluster and /advertised, which can also be changed with PUT.
+// Package httpapi serves HTTP for operators and test harnesses. GET / lists the paths, such as /live, /ready, /metrics,
+// /cluster and /advertised.
 //
-// Counting a request takes a few atomic additions. Everything else is looked up only when /metrics is scraped, through
-// the small interfaces in deps.go. Each Server has its own counters, so any number of brokers can run in one process.
+// Counting a Kafka request takes only a few atomic additions. All other metrics are looked up when /metrics is scraped,
+// through the small interfaces in deps.go. Each Server has its own counters, so any number of brokers can run in one
+// process.
 //
 // Package httpauth authenticates and authorizes the requests. By default, the server listens on loopback only.
 package httpapi
@@ -172,7 +173,7 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// waiting returns the suffix for a "not ready" response, which says what the broker is waiting for.
+// waiting returns the suffix for a "not ready" response, which describes what the broker is waiting for.
 func (s *Server) waiting() string {
 	if s.deps.Cluster != nil {
 		if what := s.deps.Cluster.Waiting(); what != "" {

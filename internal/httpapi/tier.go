@@ -2,7 +2,7 @@ package httpapi
 
 // TierStatus describes tiered storage as one broker sees it.
 type TierStatus struct {
-	// Partitions, Segments and Bytes are those of the whole cluster.
+	// Partitions, Segments and Bytes are totals for the whole cluster.
 	Partitions int   `json:"partitions"`
 	Segments   int   `json:"segments"`
 	Bytes      int64 `json:"bytes"`
@@ -14,21 +14,22 @@ type TierStatus struct {
 	Counters TierCounters `json:"-"`
 }
 
-// TierTopic describes a tiered topic. The sizes count the partitions that this broker leads, so that sums over all
-// brokers are right.
+// TierTopic describes a tiered topic. The sizes cover only the partitions that this broker leads, so that sums over all
+// brokers are correct.
 type TierTopic struct {
 	Name           string `json:"name"`
 	RemoteBytes    int64  `json:"remoteBytes"`
 	RemoteSegments int    `json:"remoteSegments"`
-	// CopyLagBytes and CopyLagSegments are due to be copied. Error is why a copy has failed.
+	// CopyLagBytes and CopyLagSegments measure the data that is eligible for copying but not yet copied. Error is the
+	// reason why a copy failed.
 	CopyLagBytes    int64  `json:"copyLagBytes"`
 	CopyLagSegments int    `json:"copyLagSegments"`
 	Error           string `json:"error,omitempty"`
-	// UnreadableSegments are those that this broker has found missing or corrupt.
+	// UnreadableSegments counts the remote segments that this broker has found to be missing or corrupt.
 	UnreadableSegments int `json:"unreadableSegments"`
 }
 
-// TierCounters are a broker's metrics of tiered storage that don't belong to a topic.
+// TierCounters holds a broker's tiered storage metrics that are not specific to a topic.
 type TierCounters struct {
 	Copy, Read, Delete, State                  TierRequests
 	CopiedBytes, DownloadedBytes, FetchedBytes int64

@@ -33,9 +33,9 @@ type Cluster struct {
 	brokers  memnet.Network // the inter-broker network
 	founders []formation.Founder
 	control  *control.Control
-	clock    *clock.Clock // all brokers share it
+	clock    *clock.Clock // shared by all brokers
 	history  reset.History
-	tier     objectstore.Store // all brokers share it; nil without tiered storage
+	tier     objectstore.Store // shared by all brokers; nil without tiered storage
 	filled   []control.NewTopic
 	schemas  []Schema
 	registry registryPort
@@ -50,7 +50,7 @@ type member struct {
 	spec      *Spec
 	memory    broker.Memory
 	listeners clientListeners
-	// forClients and forBrokers control its client and inter-broker connections.
+	// forClients and forBrokers control the broker's client and inter-broker connections.
 	forClients, forBrokers gate
 
 	turn sync.Mutex // held while the broker starts or stops
@@ -59,7 +59,7 @@ type member struct {
 	links   broker.Cluster
 	mu      sync.Mutex // guards the fields below
 	running *broker.Broker
-	// stopping is a broker in controlled shutdown, which still participates in the cluster.
+	// stopping is set during a controlled shutdown, while the broker still participates in the cluster.
 	stopping *broker.Broker
 	address  string // the client address; empty before the first start
 }
@@ -68,7 +68,8 @@ type member struct {
 // stopped.
 func Start(ctx context.Context, spec Spec) (*Cluster, error) { return StartWithStore(ctx, spec, nil) }
 
-// StartWithStore is Start with a store that replaces the one that the flag tiered-storage names, unless it is nil.
+// StartWithStore is like Start, but uses store for tiered storage instead of the location in the tiered-storage flag,
+// unless store is nil.
 func StartWithStore(ctx context.Context, spec Spec, store objectstore.Store) (*Cluster, error) {
 	n := max(spec.Brokers, 1)
 	if spec.Brokers < 0 || n > MaxBrokers {
@@ -264,7 +265,7 @@ func (c *Cluster) Start(ctx context.Context, id int) error {
 	return nil
 }
 
-// listedTimeout is the timeout of awaitListed, because a broker may be paused or disconnected during the wait.
+// listedTimeout limits awaitListed. A limit is needed because a broker may be paused or disconnected during the wait.
 const listedTimeout = 5 * time.Second
 
 // awaitListed waits until a newly started broker appears in the Metadata responses of all reachable brokers. Each of
@@ -316,7 +317,7 @@ func (m *member) start(ctx context.Context) error {
 	b, err := broker.StartWith(ctx, m.cfg, m.spec.logger(m.id, len(m.cluster.members)), options)
 	if err != nil {
 		if options.Cluster != nil {
-			_ = m.links.Listener.Close() // the broker may have failed before it closed it
+			_ = m.links.Listener.Close() // the broker may have failed before it closed the listener
 		}
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 // gate intercepts either the client connections or the inter-broker connections of a broker. It can suspend their
 // traffic, as if the process were stopped, or close them.
 type gate struct {
-	paused atomic.Bool // whether resumed is set, for a check without the lock
+	paused atomic.Bool // mirrors resumed != nil, so that it can be read without the lock
 
 	mu      sync.Mutex
 	resumed chan struct{} // closed when the pause ends; nil if not paused
@@ -146,6 +146,6 @@ func (l gatedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// errCut is the dial error between two brokers if either is cut off from the network. It isn't ECONNREFUSED, which
-// would be taken as proof that the other process has exited.
+// errCut is the dial error between two brokers if either is cut off from the network. It isn't ECONNREFUSED, because a
+// broker interprets that error to mean that the other process has exited.
 var errCut error = syscall.EHOSTUNREACH

@@ -99,7 +99,7 @@ func (c *Cluster) handler() http.Handler {
 	calls, registry := c.Control().Handler(), http.StripPrefix("/registry", http.HandlerFunc(c.serveRegistry))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/registry" || strings.HasPrefix(r.URL.Path, "/registry/") {
-			if s := c.Security(); s != nil && s.Username != "" { // the host has authenticated the caller as one of its own users
+			if s := c.Security(); s != nil && s.Username != "" { // the parent broker has already authenticated the caller
 				r = r.Clone(r.Context())
 				r.SetBasicAuth(s.Username, s.Password)
 			}
@@ -110,8 +110,8 @@ func (c *Cluster) handler() http.Handler {
 	})
 }
 
-// findOrAdd returns the cluster with the request's ID, or a new entry that the caller must fill. It generates a missing
-// ID.
+// findOrAdd returns the cluster with the request's ID, or a new entry that the caller must fill in. If the request has
+// no ID, it generates one.
 func (h *Host) findOrAdd(r *control.ClusterRequest) (c *hostedCluster, first bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -224,7 +224,7 @@ func (h *Host) Close(id string) error {
 	return nil
 }
 
-// CloseWith waits until a cluster stops, and stops it if ctx is canceled first.
+// CloseWith blocks until a cluster stops. If ctx is canceled first, it stops the cluster.
 func (h *Host) CloseWith(ctx context.Context, id string) {
 	c := h.find(id)
 	if c == nil {

@@ -101,7 +101,8 @@ func (c *Cluster) disconnect() {
 	}
 }
 
-// reconnect lets the running brokers, and others that are about to start, connect again.
+// reconnect re-enables inter-broker connections for the running brokers, and for the given brokers that are about to
+// start.
 func (c *Cluster) reconnect(others []*member) error {
 	var errs []error
 	for _, m := range c.members {

@@ -20,7 +20,7 @@ const testUser = "test:test-secret"
 
 var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
 
-// Security is throwaway TLS and SASL configuration for the brokers of a test. Its private keys exist only in memory;
+// Security is a temporary TLS and SASL configuration for the brokers of a test. Its private keys exist only in memory;
 // the only file is the CA certificate.
 type Security struct {
 	// Flags and Settings must be added to the brokers' configuration.
@@ -28,7 +28,7 @@ type Security struct {
 	Settings map[string]string
 
 	dir, caPEM string
-	// registryTLS is nil unless the security protocol asks for TLS. The flag --tls doesn't apply to the registry.
+	// registryTLS is nil unless the security protocol uses TLS. The flag --tls doesn't apply to the registry.
 	registryTLS  *tls.Config
 	registryPort int
 	stopRegistry func()

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/reset"
 )
 
-// Snapshot returns all data of the cluster as one file, in the format of package statefile. Clients stay connected;
-// their delayed requests fail, as in a restart. All brokers must be running and reachable, or the file could miss
+// Snapshot returns all data of the cluster as one file, in the format of package statefile. Clients stay connected, but
+// their pending requests fail, as in a restart. All brokers must be running and reachable, or the snapshot could miss
 // records.
 func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 	for _, m := range c.members {

@@ -25,11 +25,11 @@ const (
 type Spec struct {
 	// Brokers is the number of brokers, at most MaxBrokers; 0 means one. Their node IDs are 1, 2, and so on.
 	Brokers int
-	// Topics exist when Start returns, and after each reset.
+	// Topics are created before Start returns, and again after each reset.
 	Topics []config.SeedTopic
 	// Filled is like Topics, but its topics may have configs and records.
 	Filled []control.NewTopic
-	// Schemas are registered when Start returns, and after each reset.
+	// Schemas are registered before Start returns, and again after each reset.
 	Schemas []Schema
 	// Settings are Kafka's broker properties. Flags are kbroker's own settings, by flag name. Both apply to all brokers.
 	Settings map[string]string
@@ -41,8 +41,8 @@ type Spec struct {
 	// InProcess restricts access to clients that use Dial. No port is used, and no goroutine waits for anything outside
 	// the process, so a testing/synctest bubble can contain the cluster and its clients.
 	InProcess bool
-	// Plain makes client connections bypass the gate, so that they are as fast as with a standalone broker. The broker
-	// itself then suspends them during a pause.
+	// Plain makes client connections bypass the gate, so that they are as fast as with a standalone broker. During a
+	// pause, the broker then suspends these connections itself.
 	Plain bool
 	// Logger, if not nil, receives the log output of all brokers. With several brokers, each line has the node ID.
 	Logger *slog.Logger
@@ -55,11 +55,11 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 		"http":          {"off"},
 		"data-dir":      {config.MemoryDataDir},
 		"memory-budget": {strconv.Itoa(DefaultMemoryBudget)},
-		"log-level":     {"debug"}, // the logger decides what is shown
+		"log-level":     {"debug"}, // the logger does the filtering
 	}
 	settings := map[string]string{}
 	if n > 1 {
-		settings["broker.session.timeout.ms"] = "2000" // the adaptive default grows with repeated pauses
+		settings["broker.session.timeout.ms"] = "2000" // the default is adaptive, and would grow with repeated pauses
 		own["node-id"], own["bootstrap-expect"] = []string{strconv.Itoa(id)}, []string{strconv.Itoa(n)}
 		for _, unused := range []string{"gossip", "internal"} { // the brokers are connected in memory
 			own[unused] = []string{"127.0.0.1:0"}

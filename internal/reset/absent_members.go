@@ -9,17 +9,18 @@ import (
 )
 
 // absentMembers tracks, by client ID and member ID, the members of classic groups that haven't rejoined since a reset.
-// Unlike removedMembers, it includes those that lost their connections. Clients of the newer protocols aren't tracked:
-// they all detect a truncated log by its leader epochs.
+// Unlike removedMembers, it includes members that have lost their connections. Clients of the newer group protocols
+// aren't tracked, because they all use leader epochs to detect that a log was truncated.
 type absentMembers struct {
 	until time.Time
 
 	mu sync.Mutex
-	// absent counts the absent members by client ID and group. came holds the new member IDs of those that have rejoined.
+	// absent counts the absent members by client ID and group. newIDs holds the new member IDs of the members that have
+	// rejoined.
 	absent map[string]map[string]int
 	newIDs map[string]bool
 	// unseenOldIDs holds the old member IDs that no request has used since the reset. Once a request uses one, it moves to
-	// told, keyed by connection, until the member rejoins.
+	// oldIDs, which is keyed by connection, until the member rejoins.
 	unseenOldIDs map[string]bool
 	oldIDs       map[groupConnection]string
 }

@@ -19,12 +19,13 @@ import (
 const (
 	// coordinatorTimeout is how long creating a coordinator's topic may take.
 	coordinatorTimeout = 3 * time.Second
-	// fastHeartbeatMillis caps the heartbeat interval of consumer and share group members that have outlived a reset.
-	// They notice the next reset that much sooner.
+	// fastHeartbeatMillis caps the heartbeat interval of consumer and share group members that were already running before
+	// a reset, so that they detect the next reset sooner.
 	fastHeartbeatMillis = 100
 )
 
-// ClientHandler handles the requests for one state in such a way that clients of earlier states can continue.
+// ClientHandler handles the requests for one state, and adjusts them so that clients that connected to an earlier state
+// can continue.
 type ClientHandler struct {
 	history   *History
 	carryover *Carryover
@@ -35,7 +36,8 @@ type ClientHandler struct {
 	loaded    loadedCoordinators
 }
 
-// NewClientHandler returns the Returning for a state that starts with p. Install must be called before it handles requests.
+// NewClientHandler returns the ClientHandler for a state that starts with p. Install must be called before it handles
+// requests.
 func NewClientHandler(p *Carryover, node *cluster.Node, transactions *txncoord.Service,
 	log *slog.Logger) *ClientHandler {
 	rt := &ClientHandler{history: p.history, carryover: p, node: node, log: log,
@@ -82,7 +84,7 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	case *kmsg.OffsetCommitRequest:
 		rt.keepCoordinator(r)
 		absent.recordOldID(r.Conn, req.Group, req.MemberID)
-		// After UNKNOWN_MEMBER_ID, aiokafka commits its old positions as a client outside the group.
+		// After UNKNOWN_MEMBER_ID, aiokafka commits its old positions without a member ID.
 		if member := absent.formerID(r.Conn, req.Group); member != "" && req.Generation < 0 {
 			req.MemberID, req.Generation = member, 0
 		}
@@ -94,8 +96,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	case *kmsg.ShareGroupHeartbeatRequest:
 		rt.modernHeartbeat(r, req.GroupID)
 	case *kmsg.StreamsGroupHeartbeatRequest:
-		// Its interval stays as configured: frequent heartbeats make the race in acknowledgeOldCommit more likely for
-		// transactional applications, whose commits must fail.
+		// Keep the configured heartbeat interval. Frequent heartbeats would make the race that acknowledgeOldCommit describes
+		// more likely for transactional applications, whose commits must fail.
 		rt.memberRequest(r, req.Group)
 	case *kmsg.LeaveGroupRequest, *kmsg.TxnOffsetCommitRequest, *kmsg.AddOffsetsToTxnRequest,
 		*kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.DeleteGroupsRequest:
@@ -104,9 +106,10 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	rt.handlers.Handle(r)
 }
 
-// acknowledgeOldCommit treats the commit of a removed streams member as if it had arrived just before the reset, which
-// would have erased it. After a rejected commit, Kafka Streams leaves its group. If a heartbeat response fences it in
-// the middle of that, it loses its next subscription too, and the stream thread dies.
+// acknowledgeOldCommit responds to the offset commit of a removed streams member with success, as if the commit had
+// arrived just before the reset and been erased by it. This avoids a race: after a rejected commit, Kafka Streams
+// leaves its group. If a heartbeat response fences it at the same time, it also loses its next subscription, and the
+// stream thread dies.
 func acknowledgeOldCommit(a *wire.Completion) {
 	resp, _ := a.Response()
 	committed, ok := resp.(*kmsg.OffsetCommitResponse)
@@ -122,7 +125,7 @@ func acknowledgeOldCommit(a *wire.Completion) {
 	}
 }
 
-// memberRequest records a request whose response tells a removed member to rejoin.
+// memberRequest records a request whose response makes a removed member rejoin.
 func (rt *ClientHandler) memberRequest(r *wire.Request, group string) {
 	rt.keepCoordinator(r)
 	c := rt.history.conns.entryOf(r.Conn)
@@ -185,8 +188,8 @@ func (rt *ClientHandler) createCoordinator(ctx context.Context, topic string) er
 	}
 }
 
-// loadedCoordinators has a channel for each coordinator's topic. It is closed once the coordinator has taken over the
-// partitions, slightly after the topic appears in the metadata.
+// loadedCoordinators holds one channel per coordinator topic. The channel is closed once the coordinator has taken over
+// the topic's partitions, shortly after the topic appears in the metadata.
 type loadedCoordinators map[string]chan struct{}
 
 func (l loadedCoordinators) note(_ metadata.Delta, img *metadata.Image) {

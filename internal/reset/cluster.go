@@ -34,7 +34,7 @@ type Broker interface {
 	Pause() Swap
 }
 
-// Shared is what the brokers of a cluster have in common.
+// Shared holds the resources that all brokers of a cluster share.
 type Shared struct {
 	Target
 	History *History
@@ -48,23 +48,25 @@ type Shared struct {
 
 // Swap replaces the state of one broker. The methods are listed in the order in which they are called.
 type Swap interface {
-	// AwaitHandlers, AwaitCommits and FailParked complete the old state's requests. End stops it; its logs stay open.
+	// AwaitHandlers, AwaitCommits and FailParked complete the old state's requests. End stops the old state, but leaves
+	// its logs open.
 	AwaitHandlers(context.Context)
 	AwaitCommits(context.Context)
 	FailParked(context.Context)
 	End()
-	// Close closes the old state's logs. With crash, it leaves them as a killed process would.
+	// Close closes the old state's logs. If crash is set, it leaves them as a killed process would.
 	Close(next Location, crash bool)
 	// Image, EndOffsets and ReadFiles return the old state's metadata, log end offsets and files.
 	Image() *metadata.Image
 	EndOffsets() map[storage.TopicPartition]int64
 	ReadFiles(maxBytes int64) ([]dirs.StoredFile, error)
 	ResetLoggers()
-	// Start starts a new state. Commit makes its data permanent; Discard ends it instead, and Start may be called again.
+	// Start starts a new state. Commit makes the new state's data permanent. Discard stops the new state instead, after
+	// which Start may be called again.
 	Start(context.Context, Location) error
 	Commit() error
 	Discard()
-	// Activate makes the new state the current one, and Serve passes requests to it. Fail stops a broker that is left
+	// Activate makes the new state the current one, and Serve routes requests to it. Fail stops a broker that is left
 	// without a state.
 	Activate()
 	Serve()
@@ -72,35 +74,35 @@ type Swap interface {
 	Resume()
 }
 
-// Location is the data that a new state starts with.
+// Location selects the data that a new state starts with.
 type Location int8
 
 const (
 	// SameData is the old state's data. If a start with NoData has failed, that data is moved back into place first.
 	SameData Location = iota
-	// NoData is empty directories.
+	// NoData starts with empty directories.
 	NoData
 )
 
-// Cluster replaces the states of all brokers of an in-process cluster at the same time. A standalone broker is a
-// cluster of one and needs only Running.
+// Cluster replaces the states of all brokers of an in-process cluster at the same time. A standalone broker is treated
+// as a single-node cluster, and needs only the field Running.
 //
-// Clients stay connected. Delayed requests fail with retriable errors, and requests that arrive in the meantime are
-// handled by the new states. After a method has returned, no earlier request is acknowledged.
+// Clients stay connected. Pending requests fail with retriable errors, and requests that arrive during the replacement
+// are handled by the new states. After a method has returned, no earlier request is acknowledged.
 type Cluster struct {
 	// Running lists the running brokers by node ID. There is at least one.
 	Running []Broker
-	// SkipCommitWait is set if some brokers were unreachable, so that records may take long to commit. Waiting producers
-	// then get a retriable error.
+	// SkipCommitWait is set if some brokers were unreachable, in which case records may take a long time to commit.
+	// Waiting producers then get a retriable error.
 	SkipCommitWait bool
 	// Crash leaves the data as a killed process would.
 	Crash bool
-	// Disconnect closes the connections between the brokers, so that none takes over from one that stops slightly earlier.
-	// Reconnect allows them again, and gives each starting broker a new listener.
+	// Disconnect closes the connections between the brokers, so that no leader election happens when one broker stops
+	// slightly earlier than the others. Reconnect allows connections again, and gives each starting broker a new listener.
 	Disconnect func()
 	Reconnect  func() error
-	// StartOthers starts the stopped brokers without data, concurrently with the new states. If one fails, it stops them
-	// all. StopOthers stops them because a new state failed.
+	// StartOthers starts the brokers that were stopped, with empty data, concurrently with the new states. If one of them
+	// fails, it stops them all. StopOthers stops them if a new state has failed.
 	StartOthers func(context.Context) error
 	StopOthers  func() error
 	// Fill creates the initial data other than --topic and --restore. Reset calls it before clients are served.
@@ -109,7 +111,7 @@ type Cluster struct {
 
 func (c *Cluster) shared() Shared { return c.Running[0].Shared() }
 
-// Restart ends the states, calls whileDown, and starts new states with the same data.
+// Restart stops the current states, calls whileDown, and starts new states with the same data.
 func (c *Cluster) Restart(ctx context.Context, whileDown func()) error {
 	return c.replace(ctx, SameData, func(swaps, *Carryover) error { whileDown(); return nil }, nil)
 }
@@ -167,7 +169,7 @@ func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all 
 	return c.rollBack(ctx, all, err)
 }
 
-// rollBack starts states with the old data and returns cause. If that fails too, the brokers stop.
+// rollBack starts new states with the old data and returns cause. If that fails too, the brokers stop.
 func (c *Cluster) rollBack(ctx context.Context, all swaps, cause error) error {
 	running := Cluster{Running: c.Running, Reconnect: c.Reconnect}
 	if err := running.start(ctx, all, SameData); err != nil {
@@ -181,7 +183,7 @@ func (c *Cluster) rollBack(ctx context.Context, all swaps, cause error) error {
 	return cause
 }
 
-// retire ends the current states. Their logs stay open.
+// retire stops the current states. Their logs stay open.
 func (c *Cluster) retire(all swaps) {
 	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	defer cancel()
@@ -194,7 +196,7 @@ func (c *Cluster) retire(all swaps) {
 	all.do(Swap.End)
 }
 
-// discard ends new states that no client has used.
+// discard stops new states that no client has used.
 func (c *Cluster) discard(all swaps) {
 	c.disconnect()
 	all.do(Swap.Discard)
@@ -234,7 +236,7 @@ func (c *Cluster) start(ctx context.Context, all swaps, where Location) error {
 // swaps has one Swap for each broker of Cluster.Running, in the same order.
 type swaps []Swap
 
-// try calls f for all of them concurrently.
+// try calls f concurrently for each Swap.
 func (all swaps) try(f func(Swap) error) error {
 	errs := make([]error, len(all))
 	var done sync.WaitGroup

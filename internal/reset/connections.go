@@ -10,30 +10,31 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// maxGroupsPerConnection is how many groups are tracked for one connection. Members beyond that rejoin untracked.
+// maxGroupsPerConnection is the maximum number of groups that are tracked for one connection. Members of further groups
+// aren't tracked, and simply rejoin.
 const maxGroupsPerConnection = 1000
 
 // connections tracks the open client connections of a cluster: how old they are, and which group members use them.
 type connections struct {
-	// era counts resets, restores and snapshots.
+	// era is a counter that is incremented by each reset, restore and snapshot.
 	era  atomic.Int64
 	open sync.Map // *wire.Conn to *connection
 }
 
-// connection is what is known about one connection.
+// connection holds the tracked state of one client connection.
 type connection struct {
 	era    atomic.Int64 // the era in which the connection was first seen
 	closed atomic.Bool
 
 	mu sync.Mutex
-	// members has the member ID that the connection last used in each group.
+	// members holds the member ID that the connection last used in each group.
 	members map[string]string
 }
 
 // memberKey identifies a group member.
 type memberKey struct{ group, id string }
 
-// observe records what a request reveals about its connection.
+// observe updates the state of a request's connection.
 func (cs *connections) observe(r *wire.Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.ApiVersionsRequest, *kmsg.MetadataRequest, *kmsg.FetchRequest, *kmsg.JoinGroupRequest:
@@ -51,7 +52,8 @@ func (cs *connections) observe(r *wire.Request) {
 	}
 }
 
-// entryOf returns the entry of a connection, and adds it if necessary. Only the connection's reader calls it.
+// entryOf returns the entry for a connection, and adds one if necessary. Only the connection's reader goroutine calls
+// it.
 func (cs *connections) entryOf(conn *wire.Conn) *connection {
 	if c, ok := cs.open.Load(conn); ok {
 		return c.(*connection)

@@ -1,12 +1,12 @@
-// Package reset replaces the data of running brokers while their clients stay connected: resets, snapshots and
-// restores.
+// Package reset replaces the data of running brokers while their clients stay connected. It implements resets,
+// snapshots and restores.
 //
-//	Cluster     pauses the brokers, ends their states and starts new ones, or rolls back
-//	History     what clients may have cached from earlier states; it outlives the brokers
-//	Returning   handles the requests of those clients, so that they continue without a restart
-//	Stash       keeps the previous files on disk until the new state is committed
-//	statefile   the snapshot file format
+//	Cluster         pauses the brokers, stops their states and starts new ones, or rolls back
+//	History         records what clients may have cached from earlier states; it outlives the brokers
+//	ClientHandler   handles the requests of those clients, so that they continue without a restart
+//	Stash           keeps the previous files on disk until the new state is committed
+//	statefile       defines the snapshot file format
 //
-// A state is everything that clients can change: logs, metadata and coordinators. Package broker builds states; this
-// package sees them only through Broker and Swap.
+// A state is everything that clients can change: logs, metadata and coordinators. Package broker builds states. This
+// package accesses them only through Broker and Swap.
 package reset

@@ -12,24 +12,25 @@ import (
 // formerProducer is the producer that a transactional ID had before a reset.
 type formerProducer struct {
 	txncoord.Owner
-	// adopting is set while the coordinator re-creates the ID. waiting has the requests that arrived in the meantime;
-	// they continue with the resulting error code.
+	// adopting is set while the coordinator re-creates the transactional ID. waiting holds the requests that arrived in
+	// the meantime, which are resumed with the resulting error code.
 	adopting bool
 	waiting  []func(code int16)
 }
 
-// formerProducers is a transaction coordinator that lets producers continue across a reset. For clients it is a fatal
-// error if the coordinator doesn't know their producer, and since KIP-890 they write without contacting it first. A
-// transactional ID is therefore re-created as soon as its producer uses it. A transaction that was open can only be
-// aborted.
+// formerProducers wraps the transaction coordinator so that producers can continue across a reset. Clients treat it as
+// a fatal error if the coordinator doesn't know their producer ID, and since KIP-890 they produce without contacting
+// the coordinator first. A transactional ID is therefore re-created as soon as its producer uses it. A transaction that
+// was open at the reset can only be aborted.
 type formerProducers struct {
 	*txncoord.Service
 	carryover   *Carryover
 	createTopic func(context.Context, string) error
 }
 
-// adopt re-creates the transactional ID in the coordinator, and then calls then. It calls reject instead if another
-// broker is the coordinator, or if the ID had an open transaction before the reset and aborts is false.
+// adopt re-creates the transactional ID in the coordinator, and calls the continuation on success. It calls reject
+// instead if another broker is the coordinator, or if the ID had an open transaction before the reset and aborts is
+// false.
 func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func(code int16)) {
 	f.carryover.mu.Lock()
 	p := f.carryover.producers[id]
@@ -59,7 +60,8 @@ func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func
 	}
 }
 
-// adopted completes an adoption with an error code, and resumes the requests that waited for it.
+// adopted completes the re-creation of a transactional ID with an error code, and resumes the requests that waited for
+// it.
 func (f *formerProducers) adopted(id string, p *formerProducer, code int16, then func(), reject func(code int16)) {
 	f.carryover.mu.Lock()
 	waiting := p.waiting
@@ -78,14 +80,14 @@ func (f *formerProducers) adopted(id string, p *formerProducer, code int16, then
 	}
 }
 
-// isPending reports whether a transactional ID from before the reset hasn't been used since.
+// isPending reports whether a transactional ID existed before the reset and hasn't been used since.
 func (p *Carryover) isPending(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.producers[id] != nil
 }
 
-// withTopic calls then, on another goroutine, once __transaction_state exists.
+// withTopic calls the continuation on another goroutine once __transaction_state exists.
 func (f *formerProducers) withTopic(then func(), reject func(code int16)) {
 	go func() {
 		if err := f.createTopic(context.Background(), txncoord.StateTopic); err != nil {
@@ -102,8 +104,8 @@ func (f *formerProducers) InitProducerID(r txncoord.InitProducerID) {
 		func(code int16) { r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, code) })
 }
 
-// EndTxn implements handlers.Transactions. If a commit is the producer's first request, it belongs to a transaction
-// from before the reset, even if that one had completed and only the response was lost.
+// EndTxn implements handlers.Transactions. If a commit is the producer's first request after the reset, it belongs to a
+// transaction from before the reset. That holds even if the transaction had completed and only the response was lost.
 func (f *formerProducers) EndTxn(r txncoord.EndTxn) {
 	if r.Commit && f.carryover.isPending(r.ID) {
 		r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, kerr.TransactionAbortable.Code)
@@ -113,12 +115,12 @@ func (f *formerProducers) EndTxn(r txncoord.EndTxn) {
 		func(code int16) { r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, code) })
 }
 
-// AddPartitions is part of handlers.Transactions and txncoord.Coordinator.
+// AddPartitions implements handlers.Transactions and txncoord.Coordinator.
 func (f *formerProducers) AddPartitions(r *txncoord.AddPartitions) {
 	f.adopt(r.ID, false, func() { f.Service.AddPartitions(r) }, r.Reply)
 }
 
-// VerifyPartitions is part of handlers.Transactions and txncoord.Coordinator.
+// VerifyPartitions implements handlers.Transactions and txncoord.Coordinator.
 func (f *formerProducers) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	f.adopt(r.ID, false, func() { f.Service.VerifyPartitions(r) }, sameCode(r))
 }
@@ -128,8 +130,8 @@ func sameCode(r *txncoord.VerifyPartitions) func(code int16) {
 	return func(code int16) { r.Reply(slices.Repeat([]int16{code}, len(r.Partitions))) }
 }
 
-// formerAdmission contacts the coordinator before records are appended. It creates __transaction_state first, which
-// determines the coordinator.
+// formerAdmission wraps the requests that are sent to the transaction coordinator before records are appended. It first
+// creates __transaction_state, which is needed to find the coordinator.
 type formerAdmission struct {
 	producers *formerProducers
 	*txncoord.Admission
@@ -145,7 +147,7 @@ func (f formerAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	f.whenCoordinatorKnown(r.ID, func() { f.Admission.VerifyPartitions(r) }, sameCode(r))
 }
 
-// whenCoordinatorKnown calls then as soon as the ID's coordinator can be found.
+// whenCoordinatorKnown calls the continuation as soon as the transactional ID's coordinator can be found.
 func (f formerAdmission) whenCoordinatorKnown(id string, then func(), reject func(code int16)) {
 	if !f.producers.carryover.isPending(id) {
 		then()

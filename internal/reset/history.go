@@ -23,22 +23,23 @@ const (
 // History holds what clients may have cached from replaced states. All brokers of a cluster share it, and it outlives
 // them. The zero value is ready to use.
 type History struct {
-	// Inherited is set while the data are those that a broker found in its directories at startup. They may be a copy,
-	// whose objects in tiered storage belong to the original.
+	// Inherited is set as long as the broker uses the data that it found in its directories at startup. That data may be a
+	// copy of another broker's, in which case the objects in tiered storage belong to the other broker.
 	Inherited atomic.Bool
 
-	// SchemaIDs has the schema IDs that clients may have cached.
+	// SchemaIDs holds the schema IDs that clients may have cached.
 	SchemaIDs registry.IDHistory
 
 	latest atomic.Pointer[Carryover]
-	// groups and producers are what the coordinators have known since the last replacement.
+	// groups and producers hold the groups and transactional IDs that the coordinators have had since the last
+	// replacement.
 	groups    unloaded[control.EndedGroup]
 	producers unloaded[txncoord.Owner]
 	conns     connections
 	removed   removedMembers
 }
 
-// Latest returns what a starting state must take into account, or nil if no state was ever replaced.
+// Latest returns the Carryover for a starting state, or nil if no state was ever replaced.
 func (h *History) Latest() *Carryover { return h.latest.Load() }
 
 // Groups lists the groups that had members at the last replacement.
@@ -79,11 +80,11 @@ func (h *History) clearShards() {
 	h.producers.clear()
 }
 
-// Carryover is what carries over from one generation of states to the next. A nil Past is empty.
+// Carryover is the information that new states inherit from the states that they replace. A nil Carryover is empty.
 type Carryover struct {
 	history *History
-	// clusterID stays the same. Clients send it with ApiVersions to detect that they have reached the wrong cluster
-	// (KIP-1242).
+	// clusterID is kept across resets, because clients send it with ApiVersions to detect that they have reached the wrong
+	// cluster (KIP-1242).
 	clusterID string
 	// nextProducerID keeps a new producer from getting the ID of one that is still running, whose records the broker
 	// would then drop as duplicates.
@@ -96,15 +97,16 @@ type Carryover struct {
 	starts atomic.Pointer[logStarts]
 
 	mu sync.Mutex // guards the fields below
-	// topics has the topics that no longer exist, by name.
+	// topics holds the topics that no longer exist, by name.
 	topics map[string]metadata.FormerTopic
-	// producers has the transactional IDs that haven't been used since.
+	// producers holds the transactional IDs that haven't been used since the reset.
 	producers map[string]*formerProducer
-	// contents has the data that each broker starts with, by node ID, until the broker takes it.
+	// contents holds the data that each broker starts with, by node ID, until the broker calls Take.
 	contents map[int32]*Contents
 }
 
-// next returns what the next states must know about those that have ended with img. Their shards must be unloaded.
+// next returns the Carryover from states that have stopped with the metadata image img. Their shards must have been
+// unloaded.
 func (h *History) next(img *metadata.Image) *Carryover {
 	p := &Carryover{history: h, clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
 		topics: map[string]metadata.FormerTopic{}, producers: map[string]*formerProducer{}}
@@ -153,7 +155,7 @@ func (p *Carryover) inherit(before *Carryover) {
 			p.topics[name] = t
 		}
 	}
-	for _, producer := range before.producers { // the coordinator has these only from a snapshot, in an older state
+	for _, producer := range before.producers { // the coordinator has at most an older state of these, from a snapshot
 		p.addProducer(producer.Owner)
 	}
 }
@@ -165,7 +167,7 @@ func (p *Carryover) addProducer(o txncoord.Owner) {
 	}
 }
 
-// Metadata returns what the new metadata must continue from, or nil.
+// Metadata returns the former metadata that the new metadata must stay consistent with, or nil.
 func (p *Carryover) Metadata() *metadata.Former {
 	if p == nil {
 		return nil
@@ -191,7 +193,7 @@ func (p *Carryover) dropRecreated(d metadata.Delta, _ *metadata.Image) {
 	}
 }
 
-// Take returns the data that a broker starts with, once. nil means empty directories.
+// Take returns the data that a broker starts with, and removes it from p. nil means empty directories.
 func (p *Carryover) Take(node int32) *Contents {
 	if p == nil {
 		return nil

@@ -19,13 +19,15 @@ const (
 
 // logStarts describes where the logs start after a reset.
 type logStarts struct {
-	// offsets has each partition's first offset, unless that is 0. It is -1 for a partition that began with records.
+	// offsets holds each partition's log start offset, unless it is 0. It is -1 for a partition that already had records
+	// after the reset.
 	offsets map[storage.TopicPartition]int64
-	// continued has the topics in which positions from before the reset are still valid, with their first leader epoch.
+	// continued holds the topics in which positions from before the reset are still valid, with their first leader epoch.
 	continued map[string]int32
 }
 
-// offset returns the entry of a partition. It is -1 for a nil logStarts, while the reset is in progress.
+// offset returns a partition's entry in s.offsets. It returns -1 if s is nil, which is the case while the reset is in
+// progress.
 func (s *logStarts) offset(topic string, partition int32) int64 {
 	if s == nil {
 		return -1
@@ -65,12 +67,12 @@ func (rt *ClientHandler) adjustPositions(r *wire.Request, req *kmsg.FetchRequest
 		name := rt.topicName(t.Topic, t.TopicID)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			// A consumer that hadn't read to the end skips what the reset removed. With OFFSET_OUT_OF_RANGE and
-			// auto.offset.reset=latest, it could also skip new records.
+			// Move a consumer that hadn't read to the end past the records that the reset removed. If it got OFFSET_OUT_OF_RANGE
+			// with auto.offset.reset=latest, it could also skip new records.
 			if p.FetchOffset >= 0 {
 				p.FetchOffset = max(p.FetchOffset, starts.offset(name, p.Partition))
 			}
-			// FENCED_LEADER_EPOCH would only cost a backoff and a metadata refresh.
+			// Returning FENCED_LEADER_EPOCH would only cause a needless backoff and metadata refresh.
 			if starts != nil && p.CurrentLeaderEpoch < starts.continued[name] {
 				p.CurrentLeaderEpoch = -1
 			}
@@ -96,8 +98,9 @@ func (rt *ClientHandler) withholdRecords(a *wire.Completion, withheld []map[stri
 	})
 }
 
-// keepPosition makes a member retry a fetch whose position is beyond the log end offset. With OFFSET_OUT_OF_RANGE, it
-// would read the partition from the start. After rejoining, it continues at the group's committed offset instead.
+// keepPosition makes a member retry a fetch whose position is beyond the log end offset. If the member got
+// OFFSET_OUT_OF_RANGE, it would read the partition from the start. This way, it continues at the group's committed
+// offset after it has rejoined.
 func keepPosition(a *wire.Completion) {
 	outOfRange := func(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		return p.ErrorCode == kerr.OffsetOutOfRange.Code
@@ -136,8 +139,8 @@ func matching(resp kmsg.Response, match partitionFilter) (rows []*kmsg.FetchResp
 	return rows
 }
 
-// adjustOffsetFetch starts a rejoining member where its partitions began after the reset. With
-// auto.offset.reset=latest, it would miss the records that were produced while it was out of its group.
+// adjustOffsetFetch makes a rejoining member start at the first offsets that its partitions had after the reset.
+// Otherwise, with auto.offset.reset=latest, it would miss the records that were produced while it was not in its group.
 func (rt *ClientHandler) adjustOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest) {
 	group := req.Group
 	if len(req.Groups) > 0 { // a member fetches the offsets of a single group

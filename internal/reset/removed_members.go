@@ -10,16 +10,18 @@ const (
 	// maxWithholdTime is how long records are withheld from a removed member that sends no heartbeat. It exceeds the
 	// default heartbeat intervals, 3 s for classic groups and 5 s for the others.
 	maxWithholdTime = 7 * time.Second
-	// notifiedWithholdTime is how long they are still withheld after a heartbeat has told the member that it was removed.
-	// By then it has stopped fetching. It applies to members that never ask for committed offsets.
+	// notifiedWithholdTime is how long records are still withheld after a heartbeat response has notified the member that
+	// it was removed. By then the member has stopped fetching. This limit applies to members that never fetch committed
+	// offsets.
 	notifiedWithholdTime = time.Second
 	// rejoinTimeout is how long after a reset a member may take to rejoin its group.
 	rejoinTimeout = 15 * time.Second
 )
 
 // removedMembers tracks the members that a reset has removed from their groups and that haven't rejoined yet. Such a
-// member keeps fetching until its next heartbeat. Its commits would fail, so it would get every record that it fetches
-// in that time a second time. The methods take the current time.
+// member keeps fetching until its next heartbeat. Its commits would fail, so every record that it fetched during that
+// time would be delivered again. Records are therefore withheld from it. The methods take the current time as an
+// argument.
 type removedMembers struct {
 	mu  sync.Mutex
 	all []*removedMember
@@ -49,7 +51,7 @@ func (rm *removedMembers) add(m removedMember, now time.Time) {
 	rm.all = append(rm.all, &m)
 }
 
-// prune is called at each reset. It drops all members except those that still haven't noticed an earlier one.
+// prune is called at each reset. It drops all members except those that still haven't detected an earlier reset.
 func (rm *removedMembers) prune(now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
@@ -78,7 +80,7 @@ func (rm *removedMembers) hasOnlyOldOffsets(group, memberID string, now time.Tim
 	})
 }
 
-// contacted records a heartbeat or join request, whose response tells a removed member to rejoin.
+// contacted records a heartbeat or join request. The response to it makes a removed member rejoin.
 func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID string, now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
@@ -100,9 +102,9 @@ func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID
 	}
 }
 
-// fetchesOffsets records that a client has requested a group's committed offsets, and so has discarded its old
-// positions. It reports whether that is a rejoining member that the reset didn't wait for. Clients may use another
-// connection for this request than for heartbeats.
+// fetchesOffsets records that a client has requested a group's committed offsets, and has therefore discarded its old
+// positions. It reports whether the client is a rejoining member that the reset didn't wait for. Clients may send this
+// request on a different connection than their heartbeats.
 func (rm *removedMembers) fetchesOffsets(group, clientID string, now time.Time) (unawaited bool) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()

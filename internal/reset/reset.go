@@ -50,7 +50,8 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 	})
 }
 
-// handOverClients lets the caller carry groups over to the new state, and tracks the members of the others.
+// handOverClients lets the caller carry groups over to the new state, and tracks the members of all other groups as
+// removed.
 func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, ended control.EndedState) error {
 	h := c.shared().History
 	carryover, conns := h.Latest(), h.conns.byMember()
@@ -96,7 +97,7 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 	return err
 }
 
-// startOffsetsOf returns logStarts.offsets.
+// startOffsetsOf computes logStarts.offsets for the given topics.
 func startOffsetsOf(topics []control.Topic) map[storage.TopicPartition]int64 {
 	starts := map[storage.TopicPartition]int64{}
 	for _, t := range topics {

@@ -23,7 +23,7 @@ var errSnapshot = errors.New("the snapshot can't be restored")
 type Contents struct {
 	Image *metadata.Image // the same for all brokers of a cluster
 	files []dirs.StoredFile
-	// objects are those of tiered storage, which are the same for all brokers too.
+	// objects holds the objects in tiered storage. They are also the same for all brokers.
 	objects []dirs.StoredFile
 }
 
@@ -135,7 +135,7 @@ func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 	failed := c.replace(ctx, SameData, func(all swaps, _ *Carryover) error {
 		file, err = c.encodeSnapshot(all)
 		c.shared().History.conns.era.Add(1)
-		return nil // the brokers continue either way
+		return nil // the brokers keep running even if the snapshot fails
 	}, nil)
 	return file, errors.Join(err, failed)
 }

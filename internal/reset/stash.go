@@ -10,18 +10,18 @@ import (
 )
 
 // Stash keeps the previous contents of the data directories until a new state has replaced them. A crash leaves either
-// the old or the new contents; Recover determines which. Each data directory can have these subdirectories:
+// the old or the new contents, and Recover determines which. Each data directory can have these subdirectories:
 //
-//	kbroker-replaced.moving   contents are being moved into it, or back. Nothing new exists yet.
-//	kbroker-replaced          has all previous contents. Everything beside it is new.
-//	kbroker-replaced-delete   is no longer needed.
+//	kbroker-replaced.moving   Files are being moved into it, or back. No new files exist yet.
+//	kbroker-replaced          It has all previous files. All files outside it are new.
+//	kbroker-replaced-delete   It is no longer needed.
 //
 // The first data directory is the commit point: once it has neither of the first two subdirectories, the new contents
 // are committed in all directories.
 type Stash struct {
 	FS   vfs.FS
 	Dirs []string
-	// Sync makes each step durable, so that the above also holds after a power failure.
+	// Sync makes each step durable, so that these guarantees also hold after a power failure.
 	Sync bool
 }
 
@@ -154,7 +154,7 @@ func (s Stash) Recover() error {
 		case !back:
 			err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.FS.RemoveAll(dir+"/"+stashMoving), s.syncDir(dir))
 		case replaced && moving:
-			// An older version left kbroker-replaced behind in the previous reset. Nothing new exists yet.
+			// An older version left kbroker-replaced behind after the previous reset. No new files exist yet.
 			if err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.syncDir(dir)); err == nil {
 				err = s.rollBack(dir, false)
 			}

@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// unloaded keeps what a coordinator's shards held when they were unloaded, by partition. It tells a reset who the
-// clients are, including those of a shard whose broker was just killed and that no other broker has loaded yet.
+// unloaded stores the contents that a coordinator's shards had when they were unloaded, by partition. A reset uses it
+// to find all clients, including those of a shard whose broker was just killed and that no other broker has loaded yet.
 type unloaded[T any] struct {
 	mu     sync.Mutex
 	shards map[int32]unloadedShard[T]
@@ -18,8 +18,8 @@ type unloadedShard[T any] struct {
 	contents    []T
 }
 
-// record records a shard's contents, unless those from a later leader epoch are already recorded. If there are two
-// versions and inherit is not nil, it copies the information that only the earlier one has into the later one.
+// record stores a shard's contents, unless contents from a later leader epoch are already stored. If there are two
+// versions and inherit is not nil, inherit is called to copy information from the earlier version to the later one.
 func (u *unloaded[T]) record(partition, leaderEpoch int32, had []T, inherit func(later, earlier []T)) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -47,7 +47,7 @@ type Failure struct {
 	NoAnswer bool          // the request is executed, but gets no response
 	Times    int           // how many requests fail; 0 means 1
 	Skip     int           // how many matching requests succeed first
-	// More has any other fields of the control API's POST /faults.
+	// More holds any other fields of the control API's POST /faults.
 	More map[string]any
 }
 

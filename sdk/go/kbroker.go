@@ -1,6 +1,6 @@
 // Package kbroker gives tests a Kafka-compatible broker, and needs nothing but the standard library.
 //
-// It starts the kbroker binary, from KBROKER_BIN or PATH, or uses the broker whose HTTP port KBROKER_URL names. A
+// It starts the kbroker binary, from KBROKER_BIN or PATH, or uses the running broker at the HTTP URL in KBROKER_URL. A
 // rejected call or a wait that times out fails the test with the broker's message. A failed test logs the broker's
 // Report.
 //
@@ -27,9 +27,9 @@ type Kafka struct {
 	root      string // the path of its control API
 	bootstrap string
 	topics    []NewTopic    // to create again after each reset
-	timeout   time.Duration // of waits; 0: the broker's default
+	timeout   time.Duration // timeout of waits; 0 for the broker's default
 	stop      func()
-	options   options // that it was started with; its clusters inherit the security protocol and the Kafka version
+	options   options // the start options; clusters inherit the security protocol and the Kafka version
 	security  Security
 	baselines *baselines
 }
@@ -47,7 +47,7 @@ func Topics(topics ...string) Option {
 	return func(o *options) { o.topics = append(o.topics, topics...) }
 }
 
-// Flags are passed to kbroker, such as "--set=num.partitions=3". They don't affect a broker that KBROKER_URL names.
+// Flags are passed to kbroker, such as "--set=num.partitions=3". They don't affect the broker at KBROKER_URL.
 func Flags(flags ...string) Option { return func(o *options) { o.flags = append(o.flags, flags...) } }
 
 // SecurityProtocol enables TLS, SASL or both, with a generated certificate and user: "SSL", "SASL_PLAINTEXT" or
@@ -83,12 +83,12 @@ func Main(m *testing.M, kafka **Kafka, with ...Option) {
 	m.Run() // the test binary exits with its result
 }
 
-// namedInUse is set while a Kafka of this process represents the broker that KBROKER_URL names.
+// namedInUse is set while a Kafka of this process represents the broker at KBROKER_URL.
 var namedInUse atomic.Bool
 
 // Open starts an in-memory broker on free ports. It stops with Close, or when this process exits.
 //
-// With KBROKER_URL, it returns that broker. While that is open, further calls get clusters in its process.
+// With KBROKER_URL, it returns that broker. While it is in use, further calls start clusters inside it.
 func Open(with ...Option) (*Kafka, error) {
 	var o options
 	for _, option := range with {
@@ -181,7 +181,7 @@ func (k *Kafka) URL() string { return k.server.url }
 // protocol uses TLS, the URL uses HTTPS, and clients need TLSConfig.
 func (k *Kafka) RegistryURL() string {
 	if s := k.security; s.RegistryPort != 0 {
-		host, _, _ := net.SplitHostPort(k.Addrs()[0]) // the broker has reported it
+		host, _, _ := net.SplitHostPort(k.Addrs()[0]) // the broker reported this address, so it is valid
 		u := url.URL{Scheme: "https", Host: net.JoinHostPort(host, strconv.Itoa(s.RegistryPort))}
 		if s.Username != "" {
 			u.User = url.UserPassword(s.Username, s.Password)

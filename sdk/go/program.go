@@ -20,7 +20,7 @@ type greeting struct {
 	Security              Security
 }
 
-// startProgram starts kbroker. It exits when its standard input closes, which includes the death of this process.
+// startProgram starts kbroker. kbroker exits when its standard input closes, as it does if this process dies.
 func startProgram(flags []string) (hello greeting, stop func(), err error) {
 	path := cmp.Or(os.Getenv("KBROKER_BIN"), "kbroker")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -45,7 +45,7 @@ func startProgram(flags []string) (hello greeting, stop func(), err error) {
 	}
 	stop = sync.OnceFunc(func() {
 		cancel()
-		_ = cmd.Wait() // it has written the cause to standard error
+		_ = cmd.Wait() // kbroker has written the cause to standard error
 	})
 	if json.NewDecoder(out).Decode(&hello) != nil {
 		hello.Error = "it printed no addresses, so it may not be kbroker or may be too old"

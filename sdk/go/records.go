@@ -68,7 +68,7 @@ type NewRecord struct {
 	Headers []Header `json:"headers,omitempty"`
 	// Partition is chosen by the key if it is nil.
 	Partition *int32 `json:"partition,omitempty"`
-	// Schema names a subject. Then Value is JSON, and is encoded by the subject's latest schema.
+	// Schema is a subject name. If it is set, Value must be JSON, and is encoded with the subject's latest schema.
 	Schema string `json:"valueSchema,omitempty"`
 }
 
@@ -119,7 +119,7 @@ func (r Record) Decode(v any) error {
 	return json.Unmarshal(r.DecodedValue.JSON, v)
 }
 
-// maxRecords is the most records that the broker returns in one response.
+// maxRecords is the maximum number of records that the broker returns in one response.
 const maxRecords = 10_000
 
 // Records waits until there are this many committed records, and returns all of them, up to 10,000.

@@ -1,6 +1,6 @@
-// Package version serves the command "kbroker version" before the rest of the program is initialized, which would take
-// more than half of the command's time. Go initializes a package as soon as its imports are initialized, so this one
-// imports only packages that every program has.
+// Package version implements "kbroker version" before the rest of the program is initialized, because initialization
+// would take more than half of the command's run time. Go initializes a package as soon as its imports are initialized,
+// so this package imports only basic standard library packages.
 package version
 
 import (
@@ -33,8 +33,8 @@ func init() {
 	} // otherwise the command itself reports the error
 }
 
-// isVersionCommand reports whether a command line is "kbroker version". Under other names the program is one of Kafka's
-// tools.
+// isVersionCommand reports whether a command line is "kbroker version". If the program is invoked under another name,
+// it acts as one of Kafka's tools.
 func isVersionCommand(args []string) bool {
 	const program = "kbroker"
 	return len(args) == 2 && args[1] == "version" && len(args[0]) >= len(program) &&

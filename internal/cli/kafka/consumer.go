@@ -127,7 +127,7 @@ func (c *call) consume() error {
 
 // checkGroupIDs returns an error if --group, the client properties and the config file specify different group IDs.
 func (c *call) checkGroupIDs() error {
-	ofFile, _ := c.clientProperties([]string{"consumer.config", "command-config"}, nil) // already parsed once
+	ofFile, _ := c.clientProperties([]string{"consumer.config", "command-config"}, nil) // already validated
 	ofLine, _ := c.clientProperties(nil, []string{"consumer-property", "command-property"})
 	names := slices.DeleteFunc([]string{c.text("group"), ofLine["group.id"], ofFile["group.id"]},
 		func(name string) bool { return name == "" })
@@ -168,7 +168,7 @@ func (c *call) commit() error {
 const writeSize = 4 << 10
 
 // writeRecords prints up to limit records, or all if limit is negative, and marks the printed ones for commit. It
-// returns their number.
+// returns the number of records printed.
 func (c *call) writeRecords(write formatter, fetches kgo.Fetches, limit int64) (count int64, err error) {
 	var out bytes.Buffer
 	var waiting []*kgo.Record

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// group describes a group. Its errors have the wording of Kafka's tool.
+// group fetches the description of a group. Its errors have the same wording as in Kafka's tool.
 func (c *call) group(name string) (kafkaclient.Group, error) {
 	if name == "" {
 		return kafkaclient.Group{}, errors.New("org.apache.kafka.common.errors.InvalidGroupIdException: The group id is invalid.")

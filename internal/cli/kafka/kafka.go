@@ -49,7 +49,7 @@ type call struct {
 	ctx            context.Context
 	connectTimeout time.Duration // how long to wait for a broker; 0 for the default
 	client         *kgo.Client
-	admin          *kadm.Client // uses client
+	admin          *kadm.Client // wraps client
 }
 
 // tools lists the tools by the names of their scripts.
@@ -257,7 +257,7 @@ const adminTimeout = 30 * time.Second
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// reason returns the broker's message for an error, or else the error's own.
+// reason returns the broker's error message if there is one, and otherwise the text of err.
 func reason(err error, message string) string {
 	if message != "" {
 		return message

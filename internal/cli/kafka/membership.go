@@ -18,7 +18,7 @@ func (c *call) membership(group string, props map[string]string, fromStart bool)
 		}))
 }
 
-// memberSettings returns the client options for those Java consumer properties that affect the rest of the group.
+// memberSettings converts the Java consumer properties that affect other group members to client options.
 func memberSettings(props map[string]string) []kgo.Opt {
 	opts := []kgo.Opt{kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer())} // Java's defaults
 	if props["group.protocol"] == "consumer" {

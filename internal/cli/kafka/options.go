@@ -33,7 +33,7 @@ func usageErrorf(format string, args ...any) error { return usage{fmt.Sprintf(fo
 // arguments maps each option of an invocation to its values.
 type arguments map[string][]string
 
-// formerNames maps the option names before Kafka 4.0, which scripts still use, to the current ones.
+// formerNames maps option names from before Kafka 4.0, which scripts still use, to the current names.
 var formerNames = map[string]string{"broker-list": "bootstrap-server", "whitelist": "include",
 	"messages": "num-records"}
 
@@ -114,7 +114,7 @@ func (a arguments) list(name string) (all []string) {
 	return all
 }
 
-// number returns an option's value as a number. If the option is absent, it returns the default value otherwise.
+// number returns an option's value as a number, or the given default if the option is absent.
 func (a arguments) number(name string, otherwise int64) (int64, error) {
 	if !a.has(name) {
 		return otherwise, nil
@@ -135,8 +135,8 @@ func (a arguments) int32(name string, otherwise int32) (int32, error) {
 	return int32(n), err
 }
 
-// checkAction checks that an action has its required options, and that all other options are either valid for the action or
-// connection options.
+// checkAction checks that an action has its required options, and that all other options are either valid for the
+// action or connection options.
 func (a arguments) checkAction(action string, needs, takes []string) error {
 	for _, name := range sortedKeys(a) {
 		if name != stray && name != action && indexOf(connection, name) < 0 && !slices.Contains(needs, name) &&
@@ -175,7 +175,7 @@ func (a arguments) unambiguous(known []option) error {
 	return nil
 }
 
-// oneAction returns the action that was given. There must be exactly one.
+// oneAction returns the action option that was given. There must be exactly one.
 func (a arguments) oneAction(actions ...string) (string, error) {
 	var given []string
 	for _, name := range actions {

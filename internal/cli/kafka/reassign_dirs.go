@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// replica is a partition on one broker.
+// replica identifies a partition's replica on one broker.
 type replica struct {
 	at     topicPartition
 	broker int32

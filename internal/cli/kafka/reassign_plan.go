@@ -40,7 +40,7 @@ type plannedPartition struct {
 	Dirs     []string `json:"log_dirs"`
 }
 
-// json formats assignments as a plan, with the directories that are known.
+// json formats assignments as a JSON reassignment plan, including the log directories that are known.
 func (a assignments) json(dirs map[replica]replicaDir) string {
 	file := planFile{Version: 1, Partitions: []plannedPartition{}}
 	for _, at := range sortedPartitions(a) {
@@ -201,8 +201,8 @@ func (c *call) racksOf(brokers kadm.BrokerDetails) (map[int32]string, error) {
 }
 
 // propose assigns partitions to brokers from scratch, keeping their replication factors. Leaders are assigned
-// round-robin. A follower goes to a rack with the fewest replicas of the partition, and there to the broker with the
-// fewest replicas.
+// round-robin. Each follower goes to a rack with the fewest replicas of the partition, and within that rack to the
+// broker with the fewest replicas.
 func propose(current assignments, racks map[int32]string) (assignments, error) {
 	brokers := slices.Sorted(maps.Keys(racks))
 	partitions := sortedPartitions(current)

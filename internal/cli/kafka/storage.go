@@ -15,9 +15,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// storageTool generates cluster IDs and prepares a node's first start. kbroker formats its directories itself, so
-// format only stores what the broker configuration doesn't contain: the initial SCRAM users and the initial quorum
-// options.
+// storageTool returns kafka-storage, which generates cluster IDs and prepares a node's first startup. kbroker formats
+// its directories itself, so the format command stores only what the broker configuration doesn't contain: the initial
+// SCRAM users and the initial quorum options.
 func storageTool() tool {
 	const same = "The same."
 	return tool{"The Kafka storage tool.", []option{{"random-uuid", "", "Print a new cluster ID."},
@@ -60,7 +60,8 @@ func (c *call) format() error {
 	}
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
-	// Scripts for Kafka's images pass a config file that the image would have generated from the environment.
+	// The config file may not exist: scripts for Kafka's images pass a file that the image would have generated from the
+	// environment.
 	if _, err := os.Stat(file); err == nil || len(users) > 0 {
 		if err := flags.Set("config", file); err != nil {
 			return err
@@ -72,8 +73,8 @@ func (c *call) format() error {
 	return c.addUsers(flags, users)
 }
 
-// addUsers stores SCRAM users, which the broker creates at its first startup. The flags and the environment identify
-// the broker.
+// addUsers stores SCRAM users, which the broker creates at its first startup. The broker's data directory is determined
+// from the flags and the environment.
 func (c *call) addUsers(flags *pflag.FlagSet, texts []string) error {
 	cfg, err := config.Load(flags)
 	if err != nil {

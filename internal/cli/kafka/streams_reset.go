@@ -61,7 +61,7 @@ func (c *call) resetApplication() error {
 	}
 	internal, problem := c.internalTopics(topics.Names())
 	if problem != nil && !c.has("dry-run") {
-		return problem // before any offset has changed
+		return problem // fail before any offset is changed
 	}
 	complete, err := c.resetInput(topics)
 	if err := cmp.Or(err, problem); err != nil {

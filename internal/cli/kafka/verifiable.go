@@ -257,7 +257,7 @@ func (c *call) consumeVerifiably() error {
 }
 
 // reportAndCommit prints and commits the records of a poll, up to limit records unless limit is negative. It returns
-// their number.
+// the number of records printed.
 func (c *call) reportAndCommit(e *events, fetches kgo.Fetches, limit int64) (count int64) {
 	var summaries, offsets []any
 	var last []*kgo.Record

@@ -132,7 +132,7 @@ func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 	if s.Credentials, err = a.credentials(); err != nil {
 		return s, err
 	}
-	// A file that enables TLS also specifies the trust store.
+	// A properties file that enables TLS also specifies the trust store.
 	if a.caFile != "" || a.encrypted && !strings.Contains(strings.ToUpper(s.Properties["security.protocol"]), "SSL") {
 		s.TLS, err = a.tlsConfig()
 	}

@@ -81,7 +81,8 @@ func (s *Session) consumeCommand() *cobra.Command {
 	return cmd
 }
 
-// consumeRun is one run of kbroker consume. The session's client makes the admin requests, and consumer fetches.
+// consumeRun is one run of kbroker consume. The session's client sends the admin requests, and the consumer client
+// fetches the records.
 type consumeRun struct {
 	*Session
 	topic      string
@@ -90,7 +91,7 @@ type consumeRun struct {
 	group      string // "" for none
 	maxRecords int64  // 0 for all
 	follow     bool
-	only       []int32 // partitions; none for all
+	only       []int32 // the selected partitions; empty for all
 	committed  bool    // only records of committed transactions
 	timeout    time.Duration
 
@@ -101,9 +102,9 @@ type consumeRun struct {
 
 	// mu guards the following fields, because the group's callbacks run concurrently with the poll loop.
 	mu sync.Mutex
-	// spans holds each partition's offset range when the command started. Its field at is the next offset to print.
+	// spans holds each partition's offset range at the time the command started. span.at is the next offset to print.
 	spans map[int32]*span
-	// assigned are the partitions assigned to this member, or all without a group.
+	// assigned holds the partitions assigned to this member. Without a group, it holds all partitions.
 	assigned map[int32]bool
 	// joined is set once this member has an assignment, which may be empty.
 	joined bool
@@ -123,7 +124,7 @@ func (r *consumeRun) run(ctx context.Context) (err error) {
 	}
 	defer r.leave()
 	if r.group != "" {
-		signal.Ignore(syscall.SIGPIPE) // dying without LeaveGroup would delay the next rebalance
+		signal.Ignore(syscall.SIGPIPE) // exiting without LeaveGroup would delay the next rebalance
 	}
 	if err = r.read(ctx); errors.Is(err, syscall.EPIPE) {
 		err = nil // standard output was closed, for example by head
@@ -306,7 +307,8 @@ func (r *consumeRun) skipGaps(ctx context.Context) bool {
 // maxListedPartitions is the maximum number of partitions that an error lists.
 const maxListedPartitions = 5
 
-// unfinished returns the error for stopping before the end offsets. It is nil with --follow, or if they were reached.
+// unfinished returns the error for stopping before the end offsets. It returns nil with --follow, or if the end offsets
+// were reached.
 func (r *consumeRun) unfinished(why error) error {
 	left, open := r.remaining()
 	if r.follow || r.complete() {

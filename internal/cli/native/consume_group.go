@@ -130,7 +130,7 @@ func (r *consumeRun) commit() (err error) {
 	return nil
 }
 
-// leave closes the consumer. It doesn't wait long for an unavailable group coordinator.
+// leave leaves the group and closes the consumer. It uses a short timeout in case the group coordinator is unavailable.
 func (r *consumeRun) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()

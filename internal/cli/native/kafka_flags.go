@@ -66,7 +66,7 @@ func (s shorthand) Set(given string) error {
 	return s.flags.Set(s.ours, strings.ReplaceAll(s.value, "%s", given))
 }
 
-// argumentsAsFlags lets a command whose first arguments are a GROUP and a TOPIC take them as --group and --topic, too.
+// argumentsAsFlags makes a command also accept its leading GROUP and TOPIC arguments as the flags --group and --topic.
 func argumentsAsFlags(cmd *cobra.Command) {
 	var named []*[]string // by position
 	for _, word := range strings.Fields(cmd.Use)[1:] {

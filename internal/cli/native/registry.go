@@ -163,7 +163,7 @@ func (e *recordEncoder) prepare(ctx context.Context, s *Session) error {
 	return err
 }
 
-// encode replaces the JSON of a record's key and value by their encodings. Null stays null.
+// encode replaces the JSON key and value of a record with their schema encodings. A null key or value stays null.
 func (e *recordEncoder) encode(r *kgo.Record) (err error) {
 	for _, p := range []struct {
 		part    serde.Part

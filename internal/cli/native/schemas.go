@@ -176,7 +176,7 @@ func readSchema(in io.Reader) (string, error) {
 	return text.Decode(content)
 }
 
-// definition reads a schema from a file, or from the input.
+// definition reads a schema from a file or from standard input.
 func (s *Session) definition(ctx context.Context, registry *client.Client, path string, f schemaFile) (
 	d client.Definition, err error) {
 	if path != "-" {
@@ -220,7 +220,7 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	return d, nil
 }
 
-// typeOf detects a schema's language. Avro schemas are often saved as .json too.
+// typeOf detects a schema's type. The file extension is not enough, because Avro schemas are often saved as .json too.
 func typeOf(path, content string) schema.Type {
 	content = strings.TrimSpace(content)
 	switch extension := strings.ToLower(filepath.Ext(path)); {

@@ -27,7 +27,7 @@ type Session struct {
 	Out io.Writer
 	// Err receives notices that aren't part of the output.
 	Err io.Writer
-	// access and asJSON hold the flags that all commands share.
+	// connectionFlags and asJSON hold the flags that all commands share.
 	connectionFlags
 	asJSON bool
 	client *kgo.Client
@@ -56,7 +56,7 @@ func Commands(in io.Reader, out io.Writer) (commands []*cobra.Command, ofConfig 
 	return commands, ofConfig
 }
 
-// withClient returns a RunE function that calls do while the session is connected.
+// withClient returns a RunE function that connects the session, calls do, and closes the client.
 func (s *Session) withClient(do func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := s.connect(cmd.Context()); err != nil {
@@ -67,7 +67,7 @@ func (s *Session) withClient(do func(ctx context.Context, args []string) error) 
 	}
 }
 
-// show prints a table, or value as JSON. The first row is the header.
+// show prints rows as a table or, with --json, value as JSON. The first row is the header.
 func (s *Session) show(value any, rows [][]string) error {
 	if s.asJSON {
 		return s.printJSON(value)
@@ -109,7 +109,7 @@ func (s *Session) printJSON(value any) error {
 	return err
 }
 
-// printLine prints a line of output, except with --json.
+// printLine prints a line of output. With --json, it prints nothing.
 func (s *Session) printLine(format string, args ...any) {
 	if !s.asJSON {
 		fmt.Fprintln(s.Out, text.Printable(fmt.Sprintf(format, args...)))

@@ -33,8 +33,8 @@ type partition struct {
 	InSync    []int32 `json:"inSync"`
 	Start     int64   `json:"startOffset"`
 	End       int64   `json:"endOffset"`
-	// LocalStart is the first offset on the leader's disk, and RemoteEnd the one after the last copied record, or
-	// 0. They are set only for a tiered topic.
+	// LocalStart is the local log start offset on the leader. RemoteEnd is the offset after the last record in tiered
+	// storage, or 0. Both are set only for a tiered topic.
 	LocalStart *int64 `json:"localStartOffset,omitempty"`
 	RemoteEnd  *int64 `json:"remoteEndOffset,omitempty"`
 }
@@ -189,7 +189,7 @@ func (s *Session) describeTopic(ctx context.Context, args []string) error {
 	return nil
 }
 
-// addTierOffsets adds to each partition and its row where the local log starts and the remote log ends.
+// addTierOffsets adds the local log start offset and the remote log end offset to each partition and its table row.
 func (s *Session) addTierOffsets(ctx context.Context, t *topic, rows [][]string) {
 	// An error leaves the offsets unknown: older brokers reject these requests.
 	locals, _ := s.admin.ListLocalLogStartOffsets(ctx, t.Name)

@@ -27,7 +27,7 @@ type consumeRun struct {
 	expressions, committed, pretty, metaOnly bool
 
 	formatter *kgo.RecordFormatter // nil for JSON
-	// left has the partitions whose end hasn't been reached. It is nil if --offset has no upper bound.
+	// left holds the partitions whose end offset hasn't been reached. It is nil if --offset has no upper bound.
 	left  map[topicPartition]*span
 	count int
 }
@@ -113,7 +113,7 @@ func (r *consumeRun) run(topics []string) (err error) {
 	if err := r.connect(opts...); err != nil {
 		return err
 	}
-	signal.Ignore(syscall.SIGPIPE) // dying without LeaveGroup would delay the next rebalance
+	signal.Ignore(syscall.SIGPIPE) // exiting without LeaveGroup would delay the next rebalance
 	for err == nil && !r.done() && r.ctx.Err() == nil {
 		wait, cancel := context.WithTimeout(r.ctx, idleTime)
 		fetches := r.client.PollFetches(wait)
@@ -147,7 +147,7 @@ func (r *consumeRun) check(fetches kgo.Fetches) error {
 	return nil
 }
 
-// advance records that a partition has no more records before an offset.
+// advance records that a partition has been consumed up to an offset.
 func (r *consumeRun) advance(at topicPartition, offset int64) {
 	if s := r.left[at]; s != nil {
 		s.at = offset

@@ -89,7 +89,7 @@ func parseTime(s string, now time.Time) (at time.Time, absolute bool, err error)
 	return now.Add(d), false, err
 }
 
-// offset returns the bound for a consumer that doesn't know its partitions yet.
+// offset converts the bound to a client offset, for a consumer whose partitions are not known in advance.
 func (b bound) offset() kgo.Offset {
 	switch o := kgo.NewOffset(); b.kind {
 	case afterEnd:

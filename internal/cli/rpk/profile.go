@@ -17,8 +17,8 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// option is one of rpk's client settings. It is given as -X NAME=VALUE, as the variable RPK_NAME, or as the flag or
-// variable of older versions.
+// option is one of rpk's client settings. It can be set with -X NAME=VALUE, with the environment variable RPK_NAME, or
+// with the flag or variable that older rpk versions use.
 type option struct{ name, flag, variable, doc string }
 
 var options = []option{

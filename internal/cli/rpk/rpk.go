@@ -26,7 +26,7 @@ type call struct {
 	profile
 	ctx    context.Context
 	client *kgo.Client
-	admin  *kadm.Client // uses client
+	admin  *kadm.Client // wraps client
 }
 
 // errReported is a failure that has already been printed.
@@ -154,7 +154,7 @@ type statuses struct {
 	failed bool
 }
 
-// note adds a row: OK, or the error's name, which scripts search for, and the broker's message.
+// note adds a row with OK or, on failure, the error name and the broker's message. Scripts search for the error name.
 func (s *statuses) note(name string, err error, message string) {
 	status := "OK"
 	if kafkaErr, ok := errors.AsType[*kerr.Error](err); ok && message != "" {

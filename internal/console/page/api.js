@@ -1,4 +1,4 @@
-// Calls to the broker.
+// HTTP calls to the broker.
 
 /** @typedef {Record<string, string | number | null | undefined>} Query */
 /** @template T @typedef {{rows: T[], total: number, skip: number, problems?: string[]}} List */
@@ -34,9 +34,9 @@ export function withQuery(path, query) {
 export const address = (path) => new URL(path, location.origin + location.pathname).href;
 
 /**
- * @param {string} method @param {string} path From the broker's root. @param {unknown} [body]
+ * @param {string} method @param {string} path Relative to the broker's root URL. @param {unknown} [body]
  * @param {{signal?: AbortSignal, parse?: (text: string) => unknown}} options
- * @returns {Promise<any>} The response's JSON; the caller says of which type.
+ * @returns {Promise<any>} The parsed JSON response. The caller declares its type.
  */
 export async function call(method, path, body, { signal, parse = JSON.parse } = {}) {
   let response, text;

@@ -60,7 +60,7 @@ async function route() {
   const module = await ((name !== undefined && view.one) || view.all)();
   if (current !== page) return;
   module.show(current);
-  delete initialResponses.topics; // it is too old for a later view
+  delete initialResponses.topics; // it would be stale for a later view
   const tab = before?.view === view.id && before.name === name && find(".tabs [aria-current]");
   if (before && !find(".panel")) (tab || find("h1"))?.focus({ preventScroll: true });
   await current.settled();
@@ -70,7 +70,7 @@ async function route() {
     find(`tbody .open[href="${CSS.escape(row)}"]`)?.focus({ preventScroll: true });
 }
 
-/** Saves the position in the history entry, for Back and for a reload. */
+/** Saves the scroll position and the focused row in the history entry, for the Back button and for a reload. */
 function savePosition() {
   history.replaceState({ scrolled: scrollY, row: document.activeElement?.getAttribute("href") }, "");
 }
@@ -120,7 +120,7 @@ async function pollBroker() {
   if (before.version && before.version !== about.version && !find("dialog[open]")) location.reload();
   paintFrame();
   if ((about.session && before.writes !== about.writes) || !page) {
-    // views are built for what the caller may do
+    // Rebuild the view, because it depends on the caller's permissions.
     page?.end();
     page = undefined;
     await route();
@@ -157,9 +157,9 @@ function pressKey(event) {
   event.preventDefault();
 }
 
-/** @param {HTMLElement} from @param {number} step @param {HTMLElement | null} search @returns Whether it has moved. */
+/** @param {HTMLElement} from @param {number} step @param {HTMLElement | null} search @returns Whether focus moved. */
 function move(from, step, search) {
-  if (from.closest(".panel, pre")) return false; // these scroll
+  if (from.closest(".panel, pre")) return false; // the arrow keys scroll these elements
   const rows = /** @type {HTMLElement[]} */ ([...document.querySelectorAll("tbody .open")]);
   const at = rows.findIndex((row) => row.closest("tr")?.contains(from));
   const next = at === 0 && step < 0 ? search : rows[at + step];

@@ -1,11 +1,11 @@
-// Longer texts: highlighted JSON, plain text, and hex. JSON is laid out as text, so no number loses a digit.
+// Code blocks: highlighted JSON, plain text, and hex. JSON is formatted without parsing, so numbers keep all digits.
 
 import { h } from "./dom.js";
 
 const tokens = /"(?:[^"\\]|\\.)*"?|[{[]\s*[}\]]|[{}[\],:]|[^\s"{}[\],:]+/g;
 /** Invisible characters, and those that change the text direction. */
 const unseen = /([\u0080-\u00a0\u00ad\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff])/;
-/** Deeper levels are indented no further, and longer texts are not highlighted. */
+/** The maximum indentation level, and the maximum length of a text that is highlighted. */
 const maxDepth = 24;
 const maxColoured = 40_000;
 

@@ -7,7 +7,7 @@ import { copy, dialog } from "./forms.js";
 import { about } from "./page.js";
 
 /** @typedef {import("./dom.js").Child} Child */
-/** @typedef {{method: string, path: string, body?: object, go: string}} Step A call below /v1. */
+/** @typedef {{method: string, path: string, body?: object, go: string}} Step A control API call, relative to /v1. */
 
 /** @param {string} word */
 const quoted = (word) => (/^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
@@ -46,8 +46,8 @@ export const goDuration = (text) =>
 
 /**
  * @param {{title: string, confirm: string, content: Child, danger?: boolean}} look
- * @param {() => Step} step Is asked again when a field changes.
- * @param {(response: any) => string} describe What has happened.
+ * @param {() => Step} step Called again whenever a field changes.
+ * @param {(response: any) => string} describe Returns the message to show after the call.
  */
 export function controlDialog({ content, ...look }, step, describe) {
   const same = h("div", "same");

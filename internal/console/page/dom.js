@@ -126,7 +126,7 @@ export const notice = (text, tone = "bad") => h("div", `notice ${tone}`, text);
 /** @param {Child} text */
 export const muted = (text) => h("span", "muted", text);
 
-/** Names and their values. Pairs without a value are left out. @param {[string, Child][]} pairs @param {string} look */
+/** A list of names and values. Empty values are omitted. @param {[string, Child][]} pairs @param {string} look */
 export const facts = (pairs, look = "facts") =>
   h(
     "dl",

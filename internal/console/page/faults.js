@@ -1,4 +1,4 @@
-// The dialog that makes requests fail.
+// The fault injection dialog.
 
 import { get } from "./api.js";
 import { h, patch } from "./dom.js";
@@ -38,7 +38,7 @@ const usualError = (api) =>
       ? "COORDINATOR_NOT_AVAILABLE"
       : "REQUEST_TIMED_OUT";
 
-/** @param {Rule} given What the fields begin with. */
+/** @param {Rule} given The initial values of the fields. */
 export function addFault(given = {}) {
   const any = { placeholder: "Any" };
   const about = {

@@ -1,12 +1,12 @@
 // A list that grows at both ends: automatically with new rows, and on request with older ones.
-// It pauses while the user reads it.
+// Updates pause while the user is reading the list.
 
 import { button, find, h, patch } from "./dom.js";
 import { table } from "./lists.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /**
- * The new rows. take advances the source past them.
+ * The result of a poll for new rows. Calling take advances the source past them.
  * @template T
  * @typedef {{rows: T[], take: () => void, gap?: boolean, outdated?: boolean}} Update
  */
@@ -38,9 +38,9 @@ export function liveButton(page) {
 
 /**
  * @template T
- * @param {Page} page @param {string[]} filters The parameters that make it another list.
+ * @param {Page} page @param {string[]} filters The URL parameters whose change restarts the list.
  * @param {string} noun @param {() => import("./lists.js").Table<T>} shape @param {() => Source<T>} newSource
- * @param {string} opened The parameter that names the opened row.
+ * @param {string} opened The URL parameter that identifies the open row.
  */
 export function feed(page, filters, noun, shape, newSource, opened) {
   const list = h("div", "card");
@@ -52,7 +52,7 @@ export function feed(page, filters, noun, shape, newSource, opened) {
   let wanted = pageRows;
   let loaded = false; // the source has responded
   let waiting = false; // there are new rows that are not shown yet
-  let headless = false; // the first rows were dropped for later ones
+  let headless = false; // the first rows were dropped to make room for later ones
 
   const searching = () => !loaded || (rows.length < wanted && source.hasMore());
   const reading = () =>

@@ -1,4 +1,4 @@
-// Formatting of numbers and times. A figure of -1 is unknown.
+// Formatting of numbers and times. A value of -1 means unknown.
 
 /** @param {number} n */
 export const number = (n) => (n < 0 ? "–" : String(n).replace(/\B(?=(\d{3})+$)/g, ","));
@@ -31,13 +31,13 @@ export function moment(millis) {
   return local.toISOString().slice(0, 23).replace("T", " ");
 }
 
-/** The time alone if it is of today, else with its date and without milliseconds. @param {number} millis */
+/** Only the time for today; otherwise the date and time, without milliseconds. @param {number} millis */
 export function time(millis) {
   const whole = moment(millis);
   return whole.startsWith(moment(Date.now()).slice(0, 11)) ? whole.slice(11) : whole.slice(0, 19);
 }
 
-/** PREFIXED_NAME or PrefixedName as "Prefixed name". @param {string} name */
+/** Converts SOME_NAME or SomeName to "Some name". @param {string} name */
 export function words(name) {
   const text = name
     .replace(/([a-z])([A-Z])/g, "$1 $2")

@@ -22,7 +22,7 @@ export async function copy(text) {
   try {
     await navigator.clipboard.writeText(text);
   } catch {
-    // browsers support it only for https and localhost
+    // Browsers provide the Clipboard API only for HTTPS and localhost.
     const focused = /** @type {HTMLElement | null} */ (document.activeElement);
     const area = h("textarea", "unseen", text);
     (find("dialog[open]") ?? document.body).append(area);
@@ -89,10 +89,10 @@ export function suggest(control, all) {
  * @param {object} of
  * @param {string} of.title
  * @param {Child} of.content
- * @param {string} of.confirm What the button says.
- * @param {() => Promise<Child>} of.run Does it, and returns what has happened. After an error the dialog stays.
- * @param {() => unknown} [of.changed] Is called at first, and when a field changes.
- * @param {boolean} [of.danger] Says that it can't be undone.
+ * @param {string} of.confirm The label of the confirm button.
+ * @param {() => Promise<Child>} of.run Runs the action and returns a message. On error, the dialog stays open.
+ * @param {() => unknown} [of.changed] Called initially, and whenever a field changes.
+ * @param {boolean} [of.danger] Marks the action as irreversible.
  * @param {boolean} [of.wide]
  */
 export function dialog({ title, content, confirm, run, changed, danger, wide }) {

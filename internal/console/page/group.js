@@ -49,7 +49,7 @@ export function show(page) {
         { topic: stalled.topic, partition: stalled.partition, from: stalled.next },
         { rest: { [stalled.partition]: [stalled.next, stalled.next + 8] } },
         signal,
-      ).catch(() => null); // the caller may not read the topic
+      ).catch(() => null); // the caller may lack permission to read the topic
       signal.throwIfAborted();
       blocking = {
         at: nextRecord(stalled),

@@ -23,7 +23,7 @@ import { about, href } from "./page.js";
  */
 
 const pageRows = 50;
-/** Other group states need attention. @type {Record<string, "good" | "warn">} */
+/** Badge styles of the normal group states. Other states need attention. @type {Record<string, "good" | "warn">} */
 const groupLooks = { synced: "good", moved: "good", behind: "warn", waiting: "warn" };
 /** A promotion must finish before the page's request times out. */
 const promotionWait = "30s";
@@ -52,7 +52,7 @@ export function show(page) {
     links = await call("GET", "follow", undefined, { signal });
     paint();
   });
-  // A status queries the source, so searching and paging reuse the latest one.
+  // Fetching the status queries the source cluster, so searching and paging reuse the latest status.
   addEventListener("hashchange", paint, { signal: page.signal });
   page.watch(["q"], paint);
 }
@@ -106,7 +106,7 @@ function section(page, link) {
 
 /**
  * @template T @param {import("./page.js").Page} page @param {import("./lists.js").Table<T>} table @param {T[]} rows
- * @param {string} param The parameter of the page's address that holds the first row. @param {string[]} problems
+ * @param {string} param The URL parameter with the index of the first row. @param {string[]} problems
  */
 function card(page, table, rows, param, problems) {
   const requested = Number(page.get(param));

@@ -12,8 +12,8 @@ import { href } from "./page.js";
  * @typedef {object} Column
  * @property {string} head
  * @property {(row: T) => Child} cell
- * @property {string} [look] Classes: a width (s, m, l, xl), num, mono, wrap, and minor for what narrow lists leave out.
- * @property {string} [sort] The parameter sort that orders by this column.
+ * @property {string} [look] CSS classes: a width (s, m, l, xl), num, mono, wrap, and minor (hidden if narrow).
+ * @property {string} [sort] The value of the URL parameter "sort" that sorts by this column.
  */
 /**
  * @template T
@@ -21,7 +21,7 @@ import { href } from "./page.js";
  * @property {string} label
  * @property {Column<T>[]} columns
  * @property {(row: T) => string} key
- * @property {(row: T) => string} [open] The address that a row leads to. Its first cell is the link.
+ * @property {(row: T) => string} [open] The URL that a row links to. The row's first cell is the link.
  * @property {(row: T) => boolean} [current]
  * @property {Child} empty
  */
@@ -145,7 +145,7 @@ export function filterField(page, param, label) {
   return input;
 }
 
-/** The field that / leads to. @param {Page} page @param {string} label */
+/** The search field, which the / key focuses. @param {Page} page @param {string} label */
 export const searchField = (page, label) => h("div", "search", icon("search"), filterField(page, "q", label));
 
 /** @param {Page} page @param {string} param @param {string} label */
@@ -158,7 +158,7 @@ export function filterBox(page, param, label) {
   return h("label", "check", box, label);
 }
 
-/** @param {Page} page @param {[tab: string, label: string][]} all The first has the tab "". */
+/** @param {Page} page @param {[tab: string, label: string][]} all The first tab's ID is "". */
 export const tabs = (page, all) =>
   h(
     "nav",
@@ -169,7 +169,7 @@ export const tabs = (page, all) =>
   );
 
 /**
- * Puts a list beside the panel of the row that a parameter names.
+ * Shows a list next to a detail panel for the row that a URL parameter identifies.
  * @param {Page} page @param {string} param @param {HTMLElement} list @param {(id: string) => string} title
  * @param {(id: string) => Promise<Child>} load
  */

@@ -78,7 +78,7 @@ const planView = ({ moves, members, cooperative, assignorUnknown }) => [
  */
 function planDialog(g, title, confirm, fields, query) {
   const view = h("div", { class: "stack", "aria-live": "polite" });
-  /** @type {Plan | undefined} What is shown. */
+  /** @type {Plan | undefined} The plan that is currently displayed. */
   let plan;
   let request = new AbortController();
   const look = async () => {

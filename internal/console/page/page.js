@@ -9,7 +9,7 @@ import { byId, h, notice, patch } from "./dom.js";
 /** The responses that were inlined in the page, by call. The broker omits those that are slow. */
 export const initialResponses = JSON.parse(byId("answers")?.textContent || "{}");
 
-/** A frame takes about this long from the page to the screen, on a busy machine. */
+/** The approximate time that a busy machine takes to render a frame. */
 const frameMillis = 50;
 
 /** Resolves when the browser has painted the current content. A hidden tab does not paint. */
@@ -48,7 +48,7 @@ export class Page {
   /** @type {Set<Promise<unknown>>} */ #pending = new Set();
   /** @type {Map<unknown, string>} */ #problems = new Map();
   #alert = h("div", { role: "alert" });
-  /** Where Escape leads. */
+  /** The URL that the Escape key navigates to. */
   up = "";
   /** Multiplies the refresh interval for views that are expensive for the broker. */
   refreshFactor = 1;
@@ -72,7 +72,7 @@ export class Page {
     return Object.fromEntries(names.map((name) => [name, this.get(name)]));
   }
 
-  /** This page's address with other parameters. @param {Query} changes */
+  /** Returns this page's URL with changed parameters. @param {Query} changes */
   with(changes) {
     return href(this.view, this.name, { ...Object.fromEntries(this.params), ...changes });
   }
@@ -160,8 +160,8 @@ export class Page {
   }
 
   /**
-   * Calls work now, when one of the parameters changes, after a change, and periodically while the page is visible.
-   * The signal tells work that a later call has replaced it.
+   * Calls work now, when one of the parameters changes, on refresh(), and periodically while the page is visible.
+   * The signal is aborted when a later call supersedes this one.
    * @param {string[]} names @param {(signal: AbortSignal) => Promise<unknown>} work
    */
   load(names, work, everyMillis = 2000) {

@@ -1,4 +1,4 @@
-// One opened record.
+// The detail panel of a record.
 
 import { address, get, withQuery } from "./api.js";
 import { hexBlock, jsonBlock, textBlock } from "./code.js";
@@ -79,7 +79,7 @@ export async function recordPanel(topic, id) {
  * A key or value, in its available formats.
  * @param {string} label
  * @param {Datum} d
- * @param {string} file Its bytes' address.
+ * @param {string} file The URL of its raw bytes.
  */
 function part(label, d, file) {
   const box = h("div");

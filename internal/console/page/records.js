@@ -23,7 +23,7 @@ import { recordPanel } from "./record.js";
 
 const filters = ["from", "partition", "q", "key", "header"];
 
-/** The number of partitions in the menu. The partition list links to the others. */
+/** The maximum number of partitions in the menu. The others can be opened from the partition list. */
 const offeredPartitions = 2000;
 
 /** @param {Row} r */
@@ -44,7 +44,7 @@ export function recordList(page, topic) {
   partition.onchange = () => page.set({ partition: partition.value });
   let offered = "";
   let known = 0;
-  /** @param {number} partitions How many the topic has. */
+  /** @param {number} partitions The topic's partition count. */
   const offer = (partitions) => {
     const chosen = page.get("partition");
     known = Math.min(partitions, offeredPartitions);
@@ -129,7 +129,7 @@ export function recordList(page, topic) {
   ];
 }
 
-/** The fields that say where the list begins. @param {Page} page */
+/** The fields that select the start position of the list. @param {Page} page */
 function startFields(page) {
   const kind = select(
     [

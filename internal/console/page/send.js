@@ -1,4 +1,4 @@
-// The dialog that sends a record: a new one, or a copy of an opened one.
+// The dialog that produces a new record, or a copy of an existing one.
 
 import { get, post } from "./api.js";
 import { indented } from "./code.js";
@@ -11,7 +11,7 @@ import { about, link } from "./page.js";
 /** @typedef {import("./record.js").Opened} Opened */
 
 /**
- * The fields of a key or value. When a record is sent again, unedited parts keep their bytes.
+ * The fields of a key or value. When a record is resent, unedited parts keep their bytes.
  * @param {"Key" | "Value"} label @param {string} topic @param {Datum} [was]
  */
 function partFields(label, topic, was) {
@@ -141,7 +141,7 @@ function headerFields(had) {
   };
 }
 
-/** @param {string} topic @param {Opened} [was] The record that is sent again. */
+/** @param {string} topic @param {Opened} [was] The record to resend. */
 export function sendRecord(topic, was) {
   const to = input(topic, { required: true });
   const partition = input(was?.partition ?? "", {

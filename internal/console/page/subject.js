@@ -125,7 +125,7 @@ function changes(before, after) {
   return h("pre", { tabindex: 0, role: "group", "aria-label": "Changes" }, lines);
 }
 
-/** @param {Version} [last] The version that the new one begins as. */
+/** @param {Version} [last] The version that prefills the form. */
 export function registerSchema(last) {
   const subject = input(last?.subject, { required: true, placeholder: "orders-value" });
   const type = select(

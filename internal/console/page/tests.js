@@ -107,7 +107,7 @@ function effects(f) {
     f.noAnswer && "no response",
     f.observe && "observe only",
   ];
-  /** On a phone an error's name breaks between its words. @param {string} text */
+  /** Lets an error name wrap at its underscores on narrow screens. @param {string} text */
   const breakable = (text) => text.split(/(?=_)/).flatMap((word) => [h("wbr"), word]);
   return all.map((text) => text && badge(breakable(text), f.left === 0 ? "" : "warn"));
 }
@@ -185,7 +185,7 @@ const faultSection = (page, faults) =>
     ),
   );
 
-/** @param {string} text A duration as Go writes it, such as -1h2m3.5s. Less than a second counts as none. */
+/** @param {string} text A Go duration, such as -1h2m3.5s. Durations below a second yield 0. */
 function millisOf(text) {
   const [, sign, hours = 0, minutes = 0, seconds = 0] = /^(-?)(?:(\d+)h)?(?:(\d+)m)?([\d.]+)s$/.exec(text) ?? [];
   return (sign ? -1000 : 1000) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds));

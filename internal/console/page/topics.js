@@ -6,7 +6,7 @@ import { bytes, count, number } from "./format.js";
 import { filterBox, pagedTable, searchField } from "./lists.js";
 import { about, initialResponses, href, painted } from "./page.js";
 
-/** @typedef {{records: number, bytes: number}} Remote What is in tiered storage. */
+/** @typedef {{records: number, bytes: number}} Remote The data in tiered storage. */
 /**
  * @typedef {{name: string, internal?: boolean, partitions: number, replicas: number, troubled?: number, records:
  *   number, bytes: number, remote?: Remote, readers: number, lag: number}} Topic
@@ -16,7 +16,7 @@ import { about, initialResponses, href, painted } from "./page.js";
 const totalBytes = (t) => (t.bytes < 0 ? t.bytes : t.bytes + (t.remote?.bytes ?? 0));
 
 const manyTopics = 1000;
-/** The first frame has only the rows that fit on the screen; reading the window's height would force a layout. */
+/** The first frame has only the rows that fit the screen's height; reading the window's would force a layout. */
 const rowPixels = 36;
 
 /** @param {Topic} t */
@@ -86,7 +86,7 @@ export function show(page) {
     await firstPaint;
     /** @type {import("./api.js").List<Topic>} */
     const found = await get("topics", page.pick(...params), signal);
-    page.refreshFactor = page.get("sort") && found.total > manyTopics ? 5 : 1; // sorting measures them all
+    page.refreshFactor = page.get("sort") && found.total > manyTopics ? 5 : 1; // sorting queries all topics
     paint(found);
   });
 }

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// sharedBandwidth is the bandwidth that all requests of a fault share. They are transferred one after the other.
+// sharedBandwidth simulates the bandwidth limit that all requests hit by a fault share. They are transferred one at a
+// time.
 type sharedBandwidth struct {
 	bytesPerSecond int64
 
@@ -13,7 +14,7 @@ type sharedBandwidth struct {
 	free time.Time // when everything sent so far will have been transferred
 }
 
-// send returns how long from now it takes to transfer this many bytes.
+// send queues a transfer of this many bytes, and returns the time from now until it completes.
 func (l *sharedBandwidth) send(now time.Time, bytes int64) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

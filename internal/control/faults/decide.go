@@ -51,7 +51,8 @@ func coversAllTopics(req kmsg.Request) bool {
 	return false
 }
 
-// mayHit reports whether some fault may still hit requests of an API, sent by either brokers or clients.
+// mayHit reports whether any fault can still hit requests of an API. ofBroker selects requests from brokers instead of
+// clients.
 func (l *List) mayHit(api int16, ofBroker bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -42,7 +42,7 @@ func codes(errs ...*kerr.Error) map[int16]bool {
 var topLevelError = map[int16]*kerr.Error{int16(kmsg.Metadata): kerr.RebootstrapRequired,
 	int16(kmsg.AddPartitionsToTxn): kerr.ClusterAuthorizationFailed}
 
-// rejection returns the rule's error for requests of an API.
+// rejection describes how the rule's error applies to a request.
 func (c *checkedRule) rejection(q *request) message.Rejection {
 	topLevel := c.Topic == "" && c.only == nil && !rowLevelErrors[c.code]
 	if only := topLevelError[q.api]; only != nil {
@@ -59,7 +59,8 @@ type placement int
 
 const (
 	nowhere placement = iota // the response has no field for the error
-	// taken means that the selected rows are removed from the request and rejected.
+	// taken means that the selected rows are removed from the request before it is handled, and get the error in the
+	// response.
 	taken
 	// marked means that the request is handled, and the selected rows of its response are turned into errors.
 	marked

@@ -127,8 +127,8 @@ func rowsOf(req kmsg.Request, broker Broker) []message.Row {
 	return named
 }
 
-// followerBackoff delays the failed fetches of a follower, which would otherwise immediately fetch again for its other
-// partitions.
+// followerBackoff delays the response to a follower's failed fetch. Otherwise the follower would fetch again
+// immediately for its other partitions, in a busy loop.
 const followerBackoff = 10 * time.Millisecond
 
 // apply applies the rule's action to a request.

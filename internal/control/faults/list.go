@@ -51,7 +51,7 @@ type Hit struct {
 type List struct {
 	mu     sync.Mutex
 	faults []*fault
-	// removed has the latest faults that were removed since the last reset, oldest first.
+	// removed holds the latest faults that were removed since the last reset, oldest first.
 	removed  []Fault
 	lastID   int
 	watchers map[chan struct{}]struct{}
@@ -94,7 +94,7 @@ func (l *List) Add(r Rule) (Fault, error) {
 		l.remove(exhausted, exhausted+1)
 	}
 	if (c.Probability > 0 && c.Probability < 1 || c.Jitter > 0) && c.Seed == 0 {
-		c.Seed = uint64(rand.Uint32()) + 1 // reported, so that the run can be reproduced
+		c.Seed = uint64(rand.Uint32()) + 1 // the seed is reported, so the run can be reproduced
 	}
 	l.lastID++
 	f := &fault{checkedRule: c, id: l.lastID, left: int(c.Times), random: rand.New(rand.NewPCG(c.Seed, 0))}
@@ -134,7 +134,7 @@ func (l *List) Get(id int) (Fault, error) {
 	return Fault{}, rest.NotFound("fault "+strconv.Itoa(id), ids)
 }
 
-// find returns the index of a fault, or -1. l.mu is held.
+// find returns the index of a fault, or -1. The caller must hold l.mu.
 func (l *List) find(id int) int {
 	return slices.IndexFunc(l.faults, func(f *fault) bool { return f.id == id })
 }
@@ -160,7 +160,7 @@ func (l *List) Clear() int {
 	return n
 }
 
-// remove removes a range of faults. l.mu is held.
+// remove removes a range of faults. The caller must hold l.mu.
 func (l *List) remove(from, to int) {
 	for _, f := range l.faults[from:to] {
 		f.cancel()
@@ -189,7 +189,7 @@ func (l *List) ClearRemoved() {
 	l.removed = nil
 }
 
-// onRemoved is called after a fault was removed. l.mu is held.
+// onRemoved is called after a fault was removed. The caller must hold l.mu.
 func (l *List) onRemoved() {
 	if len(l.faults) == 0 {
 		l.intercept()
@@ -197,14 +197,14 @@ func (l *List) onRemoved() {
 	l.wakeWatchers()
 }
 
-// wakeWatchers wakes the watchers. l.mu is held.
+// wakeWatchers wakes the watchers. The caller must hold l.mu.
 func (l *List) wakeWatchers() {
 	for w := range l.watchers {
 		wake.Signal(w)
 	}
 }
 
-// Watch signals woken, which must buffer one signal, after each hit and each removal, until stop is called.
+// Watch signals woken after each hit and each removal, until stop is called. woken must have a buffer of one.
 func (l *List) Watch(woken chan struct{}) (stop func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,8 +219,8 @@ func (l *List) Watch(woken chan struct{}) (stop func()) {
 	}
 }
 
-// Wait waits until a fault has hit this many requests. If ctx ends or the fault is removed first, it returns an error,
-// and the fault's current state if it still exists.
+// Wait waits until a fault has hit the given number of requests. If ctx is done or the fault is removed first, it
+// returns an error, along with the fault's current state if the fault still exists.
 func (l *List) Wait(ctx context.Context, id, hits int) (Fault, error) {
 	woken := make(chan struct{}, 1)
 	defer l.Watch(woken)()

@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// maxBatchBytes limits the compressed batches that rules inspect. A larger one matches no rule.
+// maxBatchBytes limits the decompressed size of the batches that rules inspect. A larger batch matches no rule.
 const maxBatchBytes = 64 << 20
 
 // selectsByRecord reports whether the rule selects by record contents.
@@ -54,7 +54,7 @@ func (c *checkedRule) narrowed(q *request) *checkedRule {
 			if !c.matchesRow(message.Row{Topic: name, Partition: p.Partition, TransactionalID: c.TransactionalID}) {
 				continue
 			}
-			if _, err := batch.Parse(p.Records); err != nil { // the handler rejects it
+			if _, err := batch.Parse(p.Records); err != nil { // the handler will reject the malformed batch
 				continue
 			}
 			err := batch.EachRecord(p.Records, maxBatchBytes, func(_ int, r batch.Record) error {

@@ -52,7 +52,7 @@ type Times int
 // Always makes a rule hit all requests.
 const Always Times = -1
 
-// UnmarshalJSON reads JSON, where 0 is Always.
+// UnmarshalJSON implements json.Unmarshaler. It decodes 0 as Always.
 func (t *Times) UnmarshalJSON(b []byte) error {
 	var n int
 	if err := json.Unmarshal(b, &n); err != nil || n < 0 {
@@ -65,7 +65,7 @@ func (t *Times) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// MarshalJSON writes JSON, where 0 is Always.
+// MarshalJSON implements json.Marshaler. It encodes Always as 0.
 func (t Times) MarshalJSON() ([]byte, error) { return json.Marshal(int(max(t, 0))) }
 
 // Chance is a probability. 0 means unset, and behaves as 1.

@@ -19,7 +19,8 @@ type Entry struct {
 	filter *filter
 }
 
-// LatestFirst returns all requests, latest first, for paging. Entry.Matches applies f.
+// LatestFirst returns all requests, latest first, for paging. The requests are not filtered; call Entry.Matches to
+// apply f.
 func (j *Journal) LatestFirst(f Filter, v View) (iter.Seq[Entry], error) {
 	checked, err := f.check(j.names(v))
 	if err != nil {
@@ -55,5 +56,5 @@ func (e Entry) Rows() []message.Row {
 	return rows
 }
 
-// Show returns the request with up to this many of its records.
+// Show returns the request in readable form, including at most the given number of records.
 func (e Entry) Show(records int) Request { return e.e.show(e.filter.names, records) }

@@ -13,14 +13,14 @@ import (
 // bulkAPIs are the APIs that carry records. Recording their requests takes about as long as handling them.
 var bulkAPIs = [...]int16{int16(kmsg.Produce), int16(kmsg.Fetch), int16(kmsg.ShareFetch), int16(kmsg.ShareAcknowledge)}
 
-// bulk tracks whether requests with records are recorded.
+// bulk tracks whether requests of the bulkAPIs are being recorded.
 type bulk struct {
 	recorded atomic.Bool
-	// missed has a bit for each of bulkAPIs whose requests weren't recorded since the journal was cleared.
+	// missed is a bit set of the bulkAPIs that have had unrecorded requests since the journal was cleared.
 	missed atomic.Uint32
 }
 
-// RecordAll makes the journal record requests with records, too.
+// RecordAll makes the journal also record the requests that carry Kafka records, such as Produce and Fetch.
 func (j *Journal) RecordAll() { j.bulk.recorded.Store(true) }
 
 // Wants reports whether requests of an API are to be recorded.

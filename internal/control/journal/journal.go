@@ -1,15 +1,15 @@
 // Package journal is the request log: it keeps the latest client requests with their responses, for tests and the
 // console.
 //
-// A Journal belongs to a cluster, and Record connects it to a broker. Requests are stored encoded and decoded only when
-// they are read. Secrets aren't stored, and large record batches are reduced to counts and sizes. A request is added
-// before its response is sent, so a client that has the response finds the request.
+// Each cluster has one Journal, and Record connects it to a broker. Requests are stored in encoded form, and decoded
+// only when they are read. Secrets aren't stored, and large record batches are reduced to counts and sizes. A request
+// is added before its response is sent, so a client that has received the response always finds the request in the log.
 //
-// The latest maxRequests are kept, within maxBytes. Produce, Fetch and heartbeat requests have a separate buffer, so
-// that they can't evict rarer ones.
+// The log keeps at most maxRequests requests and maxBytes bytes. Produce, Fetch and heartbeat requests have a separate
+// buffer, so that they can't evict less frequent requests.
 //
-// Most requests are always recorded, so that a test can query them afterwards. Those that carry records are recorded
-// only after the first query, since recording slows them down. Counting them fails if some were missed.
+// Most APIs are always logged, so that a test can query them afterwards. APIs that carry record batches are logged only
+// after the first query, because logging slows them down. Counting their requests fails if some were not logged.
 package journal
 
 import (
@@ -32,7 +32,7 @@ const (
 	maxMessageBytes = 64 << 10
 	// keptRecordBytes is the size up to which record batches are kept unchanged.
 	keptRecordBytes = 4 << 10
-	// outlineBytes is the size up to which a response's batches are read for their offsets.
+	// outlineBytes is the maximum size of a response's batches for which the batch headers are read to get their offsets.
 	outlineBytes = 64 << 10
 )
 
@@ -41,7 +41,7 @@ type Journal struct {
 	bulk bulk
 	// attached is set once a broker records its requests here.
 	attached atomic.Bool
-	// positions is nil unless a reset waits for members.
+	// positions is nil unless a reset is waiting for group members to rejoin.
 	positions atomic.Pointer[Positions]
 
 	mu       sync.Mutex
@@ -87,7 +87,7 @@ type buffer struct {
 	entries []*entry
 	bytes   int
 	evicted uint64 // how many were evicted from entries
-	cleared uint64 // the value of gone when the journal was last cleared
+	cleared uint64 // the value of evicted when the journal was last cleared
 }
 
 func (s *buffer) add(e *entry) {
@@ -122,14 +122,14 @@ func (j *Journal) add(e *entry) {
 	j.wakeWatchers()
 }
 
-// wakeWatchers wakes the watchers. j.mu is held.
+// wakeWatchers wakes the watchers. The caller must hold j.mu.
 func (j *Journal) wakeWatchers() {
 	for w := range j.watchers {
 		wake.Signal(w)
 	}
 }
 
-// Watch signals woken, which must buffer one signal, after each request and each disconnect, until stop is called.
+// Watch signals woken after each request and each disconnect, until stop is called. woken must have a buffer of one.
 func (j *Journal) Watch(woken chan struct{}) (stop func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

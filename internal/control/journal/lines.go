@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// maxLineNames is how many groups and topics a line names.
+// maxLineNames is the maximum number of groups and topics that are listed in one line.
 const maxLineNames = 4
 
 // Lines describes the last n requests in one line each, oldest first. It omits successful heartbeats and empty fetches.

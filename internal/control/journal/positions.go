@@ -22,19 +22,19 @@ type ClientPartition struct {
 	Partition       int32
 }
 
-// Positions records when clients show that they know their position in a partition, by fetching from it or listing its
-// offsets.
+// Positions records when each client last fetched from a partition or listed its offsets. Either request shows that the
+// client has determined its position in the partition.
 type Positions struct {
 	mu    sync.Mutex
 	known map[ClientPartition]map[*wire.Conn]shown
 	n     int
 }
 
-// shown records when a connection last revealed its position.
+// shown records the last request with which a connection showed that it has a position.
 type shown struct {
 	time time.Time
-	// fetch is set if the request was a fetch. again is set if it was sessionless, so that the next fetch lists the
-	// partition again.
+	// fetch is set if the request was a fetch. sessionless is set if it used no fetch session, so that the next fetch
+	// lists the partition again.
 	fetch, sessionless bool
 }
 
@@ -49,9 +49,9 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	return p, func() { j.positions.CompareAndSwap(p, nil) }
 }
 
-// Shown reports whether all members with the same client ID that are assigned a partition have revealed their positions
-// since they joined. Such members can be told apart only by their connections, so each must have a connection that
-// fetches.
+// Shown reports whether all members that have the same client ID and are assigned the partition have determined their
+// positions since they joined. Such members can be distinguished only by their connections, so each must have a
+// connection that fetches.
 func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	byName, byID := q, q
 	byName.TopicID, byID.Topic = [16]byte{}, ""
@@ -69,7 +69,7 @@ func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	return n >= len(joined)
 }
 
-// notePositions inspects an arriving request.
+// notePositions records the positions that an incoming request shows.
 func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 	var requested []ClientPartition
 	now := shown{time: r.Received}

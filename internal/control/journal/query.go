@@ -98,7 +98,7 @@ func (c *Counter) Count() int {
 // Gone returns how many requests of any kind were evicted before Count could inspect them.
 func (c *Counter) Gone() uint64 { return c.evicted }
 
-// Await waits until Count returns n or more, and reports whether it does. It gives up when ctx ends.
+// Await waits until Count returns at least n. It returns false if ctx is done first.
 func (c *Counter) Await(ctx context.Context, n int) bool {
 	woken := make(chan struct{}, 1)
 	defer c.j.Watch(woken)()
@@ -112,9 +112,9 @@ func (c *Counter) Await(ctx context.Context, n int) bool {
 	return true
 }
 
-// Follow calls each for every matching request that completes from now on, until ctx ends or each returns an error.
-// begin is called first, once no request can be missed. If requests arrive faster than each handles them, old ones are
-// evicted; gone is then the number of requests of any kind that were skipped before r.
+// Follow calls each for every matching request that completes from now on, until ctx is done or each returns an error.
+// begin is called first, as soon as no further request can be missed. If requests arrive faster than the callback
+// handles them, old ones are evicted. gone is then the number of requests of any API that were skipped before r.
 func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() error,
 	each func(r *Request, evicted uint64) error) error {
 	checked, err := f.check(j.names(v))
@@ -187,7 +187,7 @@ var memberAPIs = map[int16]bool{
 const maxAPIs = 10
 
 // Clients lists the connected clients. Connections with the same client ID, software, user and host count as one
-// client. Its APIs are taken from the journal.
+// client. A client's APIs are taken from the journal.
 func (j *Journal) Clients() []Client {
 	entries, _ := j.read(new(reader))
 	type identity struct{ id, software, version, user, host string }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxNames is how many deleted topics are remembered by name.
+// maxNames is the maximum number of deleted topics whose names are retained.
 const maxNames = 10_000
 
 // Record returns the interceptor that adds a broker's requests to the journal. It must be installed at wire.ClientSide,
@@ -58,7 +58,8 @@ func encode(m message.Message) body {
 	return body{version: m.GetVersion(), bytes: slices.Clone(encoded)}
 }
 
-// client identifies the peer of a connection. It is immutable, and replaced when more becomes known.
+// client identifies the peer of a connection. It is immutable, and is replaced when a later request provides more
+// information.
 type client struct {
 	id, software, version, address string
 	session                        *auth.Session

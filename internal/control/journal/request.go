@@ -34,7 +34,7 @@ type Request struct {
 	Response json.RawMessage `json:"response,omitempty" jsonschema:"the response's fields, in the same form"`
 }
 
-// show returns an entry in readable form, with up to records records for each request or response.
+// show returns an entry in readable form, with at most the given number of records in the request and in the response.
 func (e *entry) show(names TopicNames, records int) Request {
 	r := Request{
 		Number: e.number, Time: e.time, Broker: e.broker, API: message.APIName(e.key), Version: e.version,

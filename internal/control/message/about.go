@@ -54,7 +54,7 @@ func hasPartitionErrors(t reflect.Type) bool {
 	})
 }
 
-// structIn returns the type of the structs in a field.
+// structIn returns the struct type of a field, or of its elements.
 func structIn(t reflect.Type) reflect.Type {
 	for t.Kind() == reflect.Slice || t.Kind() == reflect.Pointer {
 		t = t.Elem()

@@ -19,7 +19,7 @@ const maxShownBytes = 1 << 10
 // maxDecodedBytes limits the subscriptions and assignments that are decoded.
 const maxDecodedBytes = 64 << 10
 
-// View describes what is shown in addition to the fields.
+// View configures what AppendJSON shows in addition to a message's fields.
 type View struct {
 	// TopicName returns the name of a topic by its ID, or "". If it is not nil, names are shown next to IDs.
 	TopicName func(id [16]byte) string
@@ -87,7 +87,8 @@ func (w *writer) object(v reflect.Value) {
 	w.b = append(w.b, '}')
 }
 
-// hasName reports whether a struct has the topic's name as well, so that it need not be looked up.
+// hasName reports whether a struct has a topic name in addition to the topic ID, so that the name need not be looked
+// up.
 func hasName(v reflect.Value, has []bool) bool {
 	for i, f := range fieldsOf(v.Type()) {
 		if f.name == "Topic" && (has == nil || has[i]) {
@@ -170,7 +171,7 @@ func (w *writer) bytes(b []byte) {
 	w.opaque(b)
 }
 
-// opaque appends text as text, and everything else in base64.
+// opaque appends valid text as a string, and other bytes in base64.
 func (w *writer) opaque(b []byte) {
 	shown := b[:min(len(b), maxShownBytes)]
 	rest := ""

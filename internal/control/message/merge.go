@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Merge adds the rows of a rejection to the response for the rest of the request, replacing existing ones.
+// Merge adds the rejected rows to the response for the rest of the request. They replace existing rows for the same
+// resources.
 func Merge(response, rejected kmsg.Response) {
 	merge(reflect.ValueOf(response).Elem(), reflect.ValueOf(rejected).Elem())
 }
@@ -33,7 +34,7 @@ func merge(to, from reflect.Value) {
 	}
 }
 
-// failed reports whether a row has an error itself.
+// failed reports whether a row has its own error, ignoring nested rows.
 func failed(row reflect.Value) bool {
 	code := row.FieldByName("ErrorCode")
 	return code.IsValid() && code.Int() != 0
@@ -49,8 +50,8 @@ func find(rows, row reflect.Value) int {
 	return -1
 }
 
-// same reports whether two rows name the same resource. One may have a name and an ID where the other has only one of
-// the two.
+// same reports whether two rows refer to the same resource. One row may have both a name and an ID while the other has
+// only one of them.
 func same(a, b reflect.Value) bool {
 	equal := false
 	for _, f := range fieldsOf(a.Type()) {

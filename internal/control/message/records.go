@@ -23,7 +23,7 @@ const maxShownHeaders = 100
 // summary describes the record batches in a field.
 type summary struct {
 	Bytes, Batches, Records int64
-	// FirstOffset and LastOffset are those of whole batches. In a request, they start at 0.
+	// FirstOffset and LastOffset are the offsets of the complete batches. In a request, they start at 0.
 	FirstOffset, LastOffset int64
 }
 
@@ -58,9 +58,9 @@ func summarize(records []byte) summary {
 	}
 }
 
-// Condense returns m, or a copy in which batches of more than keep bytes are replaced by a summary. If the response is
-// an outline that has only the size of its records, the summary has only that size too. The copy shares memory with m,
-// which is not modified.
+// Condense returns m, or a copy in which batches of more than keep bytes are replaced by a summary. If only the size of
+// a response's records is known, the summary has only that size too. The copy shares memory with m, which is not
+// modified.
 func Condense(m Message, keep int) Message {
 	switch m := m.(type) {
 	case *kmsg.ProduceRequest:

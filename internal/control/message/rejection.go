@@ -7,10 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Rejection is an error for a request or for a part of it.
+// Rejection is an error to return for a whole request or for some of its rows.
 type Rejection struct {
 	Code int16
-	// Message accompanies the code where responses have an error message.
+	// Message is the error message, for responses that have such a field.
 	Message string
 	// Whole sets the code at the highest level that the response version supports. Otherwise it is set on each rejected
 	// row.
@@ -19,7 +19,8 @@ type Rejection struct {
 	Match func(Row) bool
 }
 
-// counterparts maps request lists to the response lists that have another name.
+// counterparts maps the name of a list in a request to the name of the corresponding list in the response, if they
+// differ.
 var counterparts = map[string]string{
 	"TopicNames": "Topics", "GroupIDs": "Groups", "TransactionalIDs": "TransactionStates",
 	"CoordinatorKeys": "Coordinators",
@@ -42,7 +43,7 @@ func (f Rejection) Response(req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-// Take is like Answer, but also removes the rejected rows from the request. rest reports whether other rows remain.
+// Take is like Response, but also removes the rejected rows from the request. rest reports whether other rows remain.
 func (f Rejection) Take(req kmsg.Request) (resp kmsg.Response, rest bool) { return f.divide(req, true) }
 
 func (f Rejection) divide(req kmsg.Request, remove bool) (kmsg.Response, bool) {
@@ -63,8 +64,9 @@ type division struct {
 	requestFields, responseFields versionFields // the fields of this request and response version
 }
 
-// part splits a struct of the request within a row. resp is its counterpart in the response. hit and rest report
-// whether any of it is rejected, and whether any isn't.
+// part splits one struct of the request, which is nested in the row given as the last argument. resp is the
+// corresponding struct of the response. hit reports whether any part of the struct is rejected, and rest whether any
+// part is not.
 func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 	for _, f := range fieldsOf(req.Type()) {
 		if f.role != noRole {
@@ -120,7 +122,7 @@ func (d *division) lists(req, resp reflect.Value) (all []list) {
 	return all
 }
 
-// hasCode reports whether a struct, or one in it, has an error code.
+// hasCode reports whether a struct or any nested struct has an error code.
 func (d *division) hasCode(t reflect.Type) bool {
 	if t = structIn(t); t.Kind() != reflect.Struct {
 		return false
@@ -174,7 +176,8 @@ func setDefaults(v reflect.Value) {
 	}
 }
 
-// identify copies the identity of a request row, which may be just a name or number, to a response row.
+// identify copies the identifying fields of a request row to a response row. The request row may be just a name or a
+// number.
 func identify(response, requested reflect.Value) {
 	for _, f := range fieldsOf(response.Type()) {
 		if !identity[f.name] {
@@ -220,7 +223,7 @@ var unknown = map[string]bool{
 	"ProducerID": true, "ProducerEpoch": true,
 }
 
-// fail puts the error into a new response row, or into a whole new response.
+// fail sets the error in a new response row, or in a whole new response.
 func (f Rejection) fail(v reflect.Value) {
 	_, whole := v.Addr().Interface().(kmsg.Response)
 	if whole {

@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Row is a part of a request or response, with the resource that it or its enclosing structs name.
+// Row is the part of a request or response that concerns one resource. The resource is identified by the row's own
+// fields and those of its enclosing structs.
 type Row struct {
 	// Topic is empty if the row has no topic, or only a topic ID.
 	Topic   string
@@ -26,7 +27,7 @@ func Rows(m Message) []Row {
 	return rows
 }
 
-// collect appends the rows of a struct that is nested in the row in.
+// collect appends the rows of the struct v, which is nested in the given row.
 func collect(v reflect.Value, in Row, rows *[]Row) {
 	fields := fieldsOf(v.Type())
 	in.ErrorCode = nil
@@ -57,7 +58,7 @@ func collect(v reflect.Value, in Row, rows *[]Row) {
 	}
 }
 
-// each calls f with the structs in a field.
+// each calls f for each struct in a field.
 func each(v reflect.Value, f func(reflect.Value)) {
 	switch v.Kind() {
 	case reflect.Struct:

@@ -47,7 +47,7 @@ func Redact(m Message) (Message, error) {
 	return c, nil
 }
 
-// hasSecrets reports whether a struct, or one in it, has a secret.
+// hasSecrets reports whether a struct or any nested struct contains a secret.
 func hasSecrets(v reflect.Value) (found bool) {
 	if !mayHaveSecrets(v.Type()) {
 		return false
@@ -66,7 +66,7 @@ func hasSecrets(v reflect.Value) (found bool) {
 // secretsByType caches mayHaveSecrets by type.
 var secretsByType sync.Map
 
-// mayHaveSecrets reports whether a struct, or one in it, has a field that can be secret.
+// mayHaveSecrets reports whether a struct type or any nested struct type has a field that can be secret.
 func mayHaveSecrets(t reflect.Type) bool {
 	if known, ok := secretsByType.Load(t); ok {
 		return known.(bool)

@@ -2,7 +2,8 @@ package message
 
 import "reflect"
 
-// LargerThan reports whether m exceeds about this many bytes. It doesn't allocate, and stops counting at the limit.
+// LargerThan reports whether the approximate size of m exceeds the given number of bytes. It doesn't allocate, and
+// stops counting at the limit.
 func LargerThan(m Message, bytes int) bool { return spend(reflect.ValueOf(m).Elem(), bytes) < 0 }
 
 // spend subtracts the size of v from left, and stops early once the result is negative.

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// version is a version of a request or response.
+// version identifies a version of a request or response type.
 type version struct {
 	of     reflect.Type
 	number int16

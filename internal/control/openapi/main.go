@@ -71,7 +71,7 @@ func (c *components) operation(r rest.Route) (object, error) {
 		parameters = append(parameters, object{"name": m[1], "in": "path", "required": true, "schema": schema})
 	}
 	body, whole := in, false
-	if name, ok := rest.BodyField(r.In); ok { // the query has the other fields
+	if name, ok := rest.BodyField(r.In); ok { // the other fields are query parameters
 		body, whole = in.Properties[name], true
 		delete(in.Properties, name)
 	}
@@ -85,7 +85,7 @@ func (c *components) operation(r rest.Route) (object, error) {
 		}
 	}
 	if r.Method != "GET" && r.Method != "DELETE" && (whole || in.Type != "object" || len(in.Properties) > 0) {
-		if !whole && in.Type == "object" { // without the fields that the path has
+		if !whole && in.Type == "object" { // omit the fields that are path parameters
 			in.PropertyOrder = slices.DeleteFunc(in.PropertyOrder, func(name string) bool { return in.Properties[name] == nil })
 			if body, err = c.add(nameOf(r.In), r.In, in); err != nil {
 				return nil, err

@@ -41,7 +41,8 @@ var simple = map[reflect.Type]*jsonschema.Schema{
 	reflect.TypeFor[control.Side]():    ref("Side"),
 }
 
-// renamed has the types whose Go names are unclear without their packages, or reserved in other languages.
+// renamed gives schema names to the types whose Go names are unclear without their packages, or reserved in other
+// languages.
 var renamed = map[reflect.Type]string{
 	reflect.TypeFor[faults.Rule]():     "FaultRule",
 	reflect.TypeFor[faults.Hit]():      "FaultHit",
@@ -83,7 +84,7 @@ func nameOf(t reflect.Type) string {
 	return t.Name()
 }
 
-// structsIn lists the structs that a type has directly: in its fields, or as its elements.
+// structsIn lists the struct types that a type contains directly, as fields or as elements.
 func structsIn(t reflect.Type) (all []reflect.Type) {
 	inner := []reflect.Type{t}
 	if t.Kind() == reflect.Struct {
@@ -182,7 +183,8 @@ func addDurations(s *jsonschema.Schema) {
 	s.PropertyOrder = order
 }
 
-// withoutNull declares that a value that can be nil in Go is omitted in JSON, or an empty list, but never null.
+// withoutNull removes null from a schema's types. A value that is nil in Go is either omitted from the JSON or encoded
+// as an empty list, but is never null.
 func withoutNull(s *jsonschema.Schema) {
 	if len(s.Types) == 2 && s.Types[0] == "null" {
 		s.Type, s.Types = s.Types[1], nil

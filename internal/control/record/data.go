@@ -65,8 +65,8 @@ func (d *Data) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Matches reports whether b has the same bytes, or is the same JSON object or list with other white space
-// or escapes.
+// Matches reports whether b is identical to d, or is the same JSON object or array with different white space or
+// escapes.
 func (d Data) Matches(b []byte) bool {
 	if bytes.Equal(d, b) {
 		return true

@@ -38,9 +38,9 @@ func fromText(f field, values []string) (json.RawMessage, error) {
 	return document(v), nil
 }
 
-// coerce checks field names and types, and converts durations to numbers. It coerces unambiguous input: a single value
-// to a list, a number or boolean to a string and vice versa, and Unix milliseconds to a time. at is the value's path
-// for error messages; "" is the whole body.
+// coerce checks field names and types, and converts durations to numbers. It also converts unambiguous input: a single
+// value to a list, a number or boolean to a string and vice versa, and Unix milliseconds to a time. The argument at is
+// the value's path, for error messages; "" means the whole body.
 func coerce(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -80,7 +80,7 @@ func coerce(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	return fitting, err
 }
 
-// coerceObject applies fit to the fields of a struct or the values of a map.
+// coerceObject applies coerce to the fields of a struct or the values of a map.
 func coerceObject(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	var object map[string]json.RawMessage
 	if json.Unmarshal(given, &object) != nil {
@@ -118,7 +118,7 @@ func coerceList(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	return fitting, nil
 }
 
-// coerceText parses a value of a simple type. Errors other than a Problem carry no useful message.
+// coerceText parses a value of a simple type. Only errors of type Problem have a message that is meant for users.
 func coerceText(s string, t reflect.Type, at string) (any, error) {
 	switch {
 	case t == durationType:
@@ -139,7 +139,7 @@ func coerceText(s string, t reflect.Type, at string) (any, error) {
 	return s, nil
 }
 
-// fieldPath returns the path of a field of the value at the path at.
+// fieldPath returns the path of a field, given the path of its parent.
 func fieldPath(at, name string) string {
 	if at == "" {
 		return name

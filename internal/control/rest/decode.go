@@ -60,7 +60,7 @@ func withParameters(given json.RawMessage, t reflect.Type, r *http.Request) (jso
 	}
 	all := map[string]json.RawMessage{}
 	if t.Kind() != reflect.Struct || given != nil && json.Unmarshal(given, &all) != nil {
-		return given, nil // fit reports the error
+		return given, nil // coerce reports the error
 	}
 	for name, values := range query {
 		f, err := fieldByName(t, name)
@@ -103,7 +103,7 @@ func isJSON(r *http.Request) bool {
 // readBody reads a body of up to maxBytes.
 func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
 	content, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // when it expires, the request's context is cancelled
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // expiry would cancel the request's context
 	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
 		return nil, &Problem{Status: http.StatusRequestEntityTooLarge,
 			Text: fmt.Sprintf("the body is larger than %d bytes", maxBytes)}
@@ -119,7 +119,7 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	if err != nil || len(bytes.TrimSpace(content)) == 0 {
 		return nil, err
 	}
-	if !isJSON(r) { // CSRF protection: any web page can send the other types
+	if !isJSON(r) { // CSRF protection: any web page can send the other content types
 		return nil, &Problem{Status: http.StatusUnsupportedMediaType,
 			Text: "the body's content type must be application/json: use curl --json '...' or -H 'Content-Type: " +
 				"application/json'"}

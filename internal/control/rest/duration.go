@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// AtOnce replaces an explicit duration of 0, because in Go, 0 selects a call's default.
+// AtOnce stands for an explicit duration of 0 in a request, because in Go, a zero duration selects the call's default.
 const AtOnce = time.Nanosecond
 
 // The suffixes of the two fields that accompany each duration in a response.
@@ -20,7 +20,8 @@ const (
 
 const day = 24 * time.Hour
 
-// duration parses the value of the field at. A number without a unit would be ambiguous, except for 0.
+// duration parses a duration. The second argument is the field's path, for error messages. A number without a unit is
+// rejected as ambiguous, except for 0.
 func duration(s, at string) (any, error) {
 	d, err := text.ParseDuration(s)
 	if err != nil {

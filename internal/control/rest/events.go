@@ -20,8 +20,8 @@ const (
 // Send sends an event. An event without a name only signals that the stream has started.
 type Send func(name string, data any) error
 
-// WithEvents returns a Route that responds with server-sent events if the client accepts text/event-stream, and like
-// route otherwise. follow sends events until its context ends, which isn't an error.
+// WithEvents returns a Route that responds with server-sent events if the client accepts text/event-stream, and
+// otherwise behaves like route. follow must send events until its context is done, which isn't an error.
 func WithEvents[In any](route Route, follow func(ctx context.Context, in In, send Send) error) Route {
 	once := route.serve
 	route.Events = true

@@ -18,7 +18,7 @@ const (
 	bodyReadTimeout = time.Minute
 )
 
-// Handler serves routes. They are looked up at the first request, so an unused Handler costs nothing. describe returns
+// Handler serves the routes. They are built at the first request, so an unused Handler costs nothing. describe returns
 // the OpenAPI document, which is served at /openapi.json.
 func Handler(routes func() []Route, describe func() []byte, log *slog.Logger) http.Handler {
 	mux := sync.OnceValue(func() *http.ServeMux {

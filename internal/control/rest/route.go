@@ -64,8 +64,8 @@ func Stream[In any](method, path, summary, media string,
 		}}
 }
 
-// Upload builds a Route from a function that also takes a file of up to maxBytes: the body, whatever its content type.
-// The file is empty if there is no body, or only JSON.
+// Upload builds a Route from a function that also takes a file of up to maxBytes. The file is the request body,
+// regardless of its content type. It is empty if there is no body, or if the body is JSON.
 func Upload[In, Out any](method, path, summary, media string, maxBytes int64,
 	do func(ctx context.Context, in In, file []byte) (Out, error)) Route {
 	return Route{Method: method, Path: path, Summary: summary, In: reflect.TypeFor[In](), Out: reflect.TypeFor[Out](),
@@ -111,7 +111,7 @@ func BadRequest(format string, args ...any) *Problem {
 	return &Problem{Status: http.StatusBadRequest, Text: fmt.Sprintf(format, args...)}
 }
 
-// NotFound returns a Problem with status 404 for a resource that doesn't exist. allowed lists those that do.
+// NotFound returns a Problem with status 404 for a resource that doesn't exist. allowed lists the existing resources.
 func NotFound(what string, allowed []string) *Problem {
 	return &Problem{Status: http.StatusNotFound, Text: "there is no " + what, Allowed: allowed}
 }

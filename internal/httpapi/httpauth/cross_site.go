@@ -19,8 +19,8 @@ func (g *Guard) crossSiteReason(r *http.Request) string {
 	if !fromBrowser(r.Header) {
 		return ""
 	}
-	// DNS rebinding: a site can point its own name at this broker. Its pages then have the same origin, and only Host
-	// reveals it.
+	// Protect against DNS rebinding, in which a site points its own host name at this broker. Its pages then have the same
+	// origin as the broker, and only the Host header reveals the attack.
 	host := hostOf(r.Host)
 	if !g.named(host) && !private(host) {
 		return fmt.Sprintf("unknown host name %q; if the name belongs to this broker, start the broker with --http-host %s", host, host)
@@ -39,7 +39,7 @@ func (g *Guard) crossSiteReason(r *http.Request) string {
 	return ""
 }
 
-// ownOrigin reports whether a page is the broker's own, or one that a developer serves from localhost.
+// ownOrigin reports whether an origin is the broker itself, or a developer's server on localhost.
 func (g *Guard) ownOrigin(origin string, r *http.Request) bool {
 	u, err := url.Parse(origin)
 	switch {
@@ -54,8 +54,8 @@ func (g *Guard) ownOrigin(origin string, r *http.Request) bool {
 }
 
 // fromBrowser reports whether a request may come from a browser. A page's script can change some of these headers, but
-// cannot omit Accept-Language or add Sec-Fetch-Mode. Node's fetch sends both, and no Sec-Fetch-Site; PowerShell's
-// User-Agent starts with Mozilla.
+// cannot omit Accept-Language or add Sec-Fetch-Mode. Some non-browser clients look similar: Node's fetch sends both of
+// these headers but no Sec-Fetch-Site, and PowerShell's User-Agent starts with Mozilla.
 func fromBrowser(h http.Header) bool {
 	has := func(name string) bool { _, ok := h[name]; return ok }
 	agent := h.Get("User-Agent")

@@ -1,8 +1,9 @@
 // Package httpauth implements access control for a broker's HTTP server: cross-site protection, authentication and
 // authorization. docs/running/security.md describes the rules for users.
 //
-// Guard wraps every path and rejects cross-site browser requests. Login wraps the paths that show records or change
-// something. In their handlers, CallerOf returns the authenticated caller, and Caller.May checks the cluster's ACLs.
+// RejectCrossSite wraps every path and rejects cross-site browser requests. Authenticate wraps the paths that show
+// records or make changes. In their handlers, CallerOf returns the authenticated caller, and Caller.May checks the
+// cluster's ACLs.
 package httpauth
 
 import (
@@ -15,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// Config configures a Door. The zero value has no users, no ACLs and no host names.
+// Config configures a Guard. The zero value has no users, no ACLs and no host names.
 type Config struct {
 	// Names lists the host names at which browsers may reach the broker, in addition to IP addresses and non-public names.
 	Names []string
@@ -25,16 +26,16 @@ type Config struct {
 	Allowed func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
 }
 
-// Guard authorizes requests. It is safe for concurrent use.
+// Guard provides the access control middleware. It is safe for concurrent use.
 type Guard struct{ cfg Config }
 
-// New returns a Door.
+// New returns a Guard.
 func New(cfg Config) *Guard { return &Guard{cfg: cfg} }
 
-// RejectFunc writes the response to a rejected request, in the error format of its path.
+// RejectFunc writes the response to a rejected request, in the error format that the request's path uses.
 type RejectFunc func(w http.ResponseWriter, status int, reason string)
 
-// RejectCrossSite rejects cross-site browser requests, and passes on all others.
+// RejectCrossSite rejects cross-site browser requests, and passes all others to next.
 func (g *Guard) RejectCrossSite(next http.Handler, reject RejectFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if reason := g.crossSiteReason(r); reason != "" {
@@ -45,8 +46,8 @@ func (g *Guard) RejectCrossSite(next http.Handler, reject RejectFunc) http.Handl
 	})
 }
 
-// Authenticate requires basic authentication as one of the broker's users, unless the broker has none. It attaches a Caller to
-// each request.
+// Authenticate requires HTTP basic authentication as one of the broker's users, unless the broker has no users. It
+// attaches a Caller to each request.
 func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil}, guard: g}
@@ -67,8 +68,8 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 	})
 }
 
-// RequireAdmin is like Login, for paths that bypass all ACLs, such as the control API. The user needs Alter on the cluster,
-// which would let them grant themselves any other permission too.
+// RequireAdmin is like Authenticate, for paths that bypass all ACLs, such as the control API. The user needs the Alter
+// permission on the cluster, which would also allow them to grant themselves any other permission.
 func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler {
 	return g.Authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
@@ -91,7 +92,8 @@ type Caller struct {
 
 type callerKey struct{}
 
-// CallerOf returns the caller of a request that has passed Login. For any other request, the result has no permissions.
+// CallerOf returns the caller of a request that has passed through Authenticate. For any other request, the result has
+// no permissions.
 func CallerOf(ctx context.Context) Caller {
 	c, _ := ctx.Value(callerKey{}).(Caller)
 	return c

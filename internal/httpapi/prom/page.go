@@ -40,12 +40,12 @@ func New(name, help string, labels ...string) *Metric {
 type Page struct {
 	families map[*Metric]*family
 
-	// Labels are long and often the same for several metrics in a row, so the last ones are remembered.
+	// Formatted labels are long, and often the same for several consecutive metrics, so the last ones are cached.
 	lastNames, lastValues []string
 	lastLabels            string
 }
 
-// family has the samples of a metric.
+// family holds the samples of a metric.
 type family struct {
 	*Metric
 	kind    string

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clockTicks is the unit of times in /proc, USER_HZ: the same on every system that Go runs on.
+// clockTicks is USER_HZ, the unit of times in /proc. It is the same on every system that Go supports.
 const clockTicks = 100
 
 func (s *process) read() {

@@ -29,7 +29,7 @@ type Node interface {
 	Do(ctx context.Context, op metadata.Operation) (any, error)
 }
 
-// API has the handlers. The caller routes and authorizes requests.
+// API provides the HTTP handlers. The caller routes and authorizes requests.
 type API struct {
 	Static *config.Static
 	// Ready returns the node, its ID and the controller's ID. node is nil unless the broker is ready.
@@ -167,7 +167,8 @@ func (a *API) PutConfig(w http.ResponseWriter, r *http.Request) {
 	respond(w, http.StatusOK, redpanda.ConfigResult{Version: node.Image().Index, Ignored: ignored})
 }
 
-// changesOf translates a patch. ignored lists the properties that are accepted but have no effect.
+// changesOf translates a patch to broker config changes. ignored lists the properties that are accepted but have no
+// effect.
 func changesOf(patch redpanda.ConfigPatch) (changes []metadata.ConfigChange, ignored []string, err error) {
 	values := map[string]any{}
 	maps.Copy(values, patch.Upsert)

@@ -37,7 +37,7 @@ import (
 const (
 	// MaxBytes is the size of the largest snapshot.
 	MaxBytes = 1 << 30
-	// A snapshot has baseVersion, which all releases read, unless it has objects.
+	// A snapshot is written as baseVersion, which all releases can read, unless it contains tiered storage objects.
 	baseVersion, version = 1, 2
 
 	headerName  = "kbroker-snapshot.json"
@@ -62,7 +62,7 @@ type Broker struct {
 	// Metadata is an encoded metadata.Image.
 	Metadata []byte
 	Files    []dirs.StoredFile
-	// Objects are in tiered storage.
+	// Objects holds the objects in tiered storage.
 	Objects []dirs.StoredFile
 }
 
@@ -83,7 +83,7 @@ type header struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Encode returns the file. program is the version of the program that writes it.
+// Encode returns the snapshot file. program is the version of kbroker that writes it.
 func Encode(brokers []Broker, program string) ([]byte, error) {
 	size, format := int64(bodyStart+2*headerBytes), baseVersion
 	for _, b := range brokers {

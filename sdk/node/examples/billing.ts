@@ -32,7 +32,7 @@ export async function startBilling(brokers: string[]): Promise<Billing> {
   await orders.connect();
   await orders.subscribe({ topic: "orders", fromBeginning: true });
   await orders.run({
-    autoCommit: false, // which wouldn't repeat a commit that has failed
+    autoCommit: false, // auto-commit wouldn't retry a failed commit
     async eachMessage({ topic, partition, message: { offset, value } }) {
       try {
         billing.total += JSON.parse(String(value)).sum;

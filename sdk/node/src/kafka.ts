@@ -12,7 +12,7 @@ export interface Endpoint {
   root: string;
   bootstrap: string;
   security?: t.Security;
-  /** What it was started with, and its clusters inherit. */
+  /** The options that it was started with. Its clusters inherit them. */
   options: t.BrokerOptions;
   /** Topics to create again after each reset. */
   topics: object[];
@@ -24,7 +24,7 @@ export interface Endpoint {
 /** How many reports of stopped clusters are kept for a failed test. */
 const maxReports = 5;
 
-/** The most records that the broker returns in one response. */
+/** The maximum number of records that the broker returns in one response. */
 const maxRecords = 10_000;
 
 const part = encodeURIComponent;
@@ -53,7 +53,7 @@ export async function startCluster(server: Server, given: t.ClusterOptions): Pro
 export class Kafka implements AsyncDisposable {
   readonly #ready: Promise<Endpoint>;
   readonly #baselines: { name: string; removed: boolean }[] = [];
-  /** Reports of the clusters that it has started and that have stopped, since the last reset. */
+  /** Reports of the clusters that this broker started and that have stopped since the last reset. */
   readonly #reports: string[] = [];
   #known: Endpoint | undefined;
   #stopped: Promise<unknown> | undefined;
@@ -85,7 +85,7 @@ export class Kafka implements AsyncDisposable {
     return this.#endpoint.server.url;
   }
 
-  /** The URL of the schema registry. With the option `security`, it has the credentials, and HTTPS for TLS. */
+  /** The URL of the schema registry. With the option `security`, it includes credentials, and uses HTTPS for TLS. */
   get registryUrl(): string {
     const { server, options } = this.#endpoint;
     const { registryPort, username, password = "" } = this.security;
@@ -150,7 +150,7 @@ export class Kafka implements AsyncDisposable {
       if (isFirst && this.#baselines.length === 0) await this.baseline();
       await this.#reset(isFirst && groups.length === 0 ? "data" : "consumers", groups);
     };
-    // It declares no parameter: Jest would take that for a callback, and Vitest for a request for fixtures.
+    // The hook declares no parameter: Jest would treat one as a callback, and Vitest as a request for fixtures.
     return function () {
       reportOnFailure(arguments[0], report);
       return reset();

@@ -1,4 +1,4 @@
-// kbroker as a child process. It exits when its standard input closes, which includes the death of this process.
+// kbroker as a child process. It exits when its standard input closes, as it does if this process dies.
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";

@@ -31,7 +31,7 @@ export function reportOnFailure(given: unknown, report: Report): void {
   }
 }
 
-/** Whether other workers of Jest or Vitest may use the broker of KBROKER_URL. The first one has that broker itself. */
+/** Whether this is a Jest or Vitest worker other than the first. Only the first uses the broker at KBROKER_URL. */
 export function isFurtherWorker(): boolean {
   return Number(process.env.VITEST_POOL_ID ?? process.env.JEST_WORKER_ID ?? 1) > 1;
 }

@@ -89,7 +89,7 @@ export interface RecordFilter extends Timeout {
   partition?: number;
   /** "start", an offset, or -5 for the last five of each partition. */
   from?: string | number;
-  /** 10,000 by default, and at most. */
+  /** The default and the maximum are 10,000. */
   limit?: number;
 }
 
@@ -159,7 +159,7 @@ export interface Rule extends Requests {
   value?: string;
   contains?: string;
   headers?: { key: string; value?: string }[];
-  /** How many requests it hits; 1 by default, 0 means all. */
+  /** How many requests the fault hits; 1 by default, 0 means all. */
   times?: number;
   skip?: number;
   probability?: number;
@@ -191,9 +191,9 @@ export interface Due {
 }
 
 export interface Fault extends AsyncDisposable {
-  /** How many requests it has hit. After `remove`, the last number. */
+  /** How many requests the fault has hit. After `remove`, the final count. */
   hits(): Promise<number>;
-  /** Waits until it has hit this many requests. */
+  /** Waits until the fault has hit this many requests. */
   wait(hits?: number, options?: Timeout): Promise<void>;
   remove(): Promise<void>;
 }

@@ -124,9 +124,9 @@ class AsyncFault:
 
     @property
     def hits(self) -> int:
-        """How many requests it has hit."""
+        """How many requests the fault has hit."""
         return self._fault.hits
 
     async def wait(self, hits: int = 1, *, timeout: Duration | None = None) -> None:
-        """Waits until it has hit this many requests."""
+        """Waits until the fault has hit this many requests."""
         await in_thread(lambda: self._fault.wait(hits, timeout=timeout))

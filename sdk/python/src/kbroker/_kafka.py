@@ -95,7 +95,7 @@ class Kafka:
         self.url = server.url
         """The URL of the HTTP port."""
         self.registry_url = server.url + self._registry_path
-        """The URL of the schema registry. With the option `security`, it has the credentials, and HTTPS for TLS."""
+        """The schema registry's URL. With the option `security`, it includes credentials, and uses HTTPS for TLS."""
 
     def __repr__(self) -> str:
         return f"<kbroker at {self.bootstrap}>"
@@ -292,7 +292,7 @@ class Kafka:
         }
         created = self._server.call("POST", "/v1/clusters", fields(request))
         root = created["control"]
-        hold = self._server.open("GET", root + "/hold")  # the cluster ends with this connection at the latest
+        hold = self._server.open("GET", root + "/hold")  # the cluster stops when this connection closes
 
         def close() -> None:
             with hold:
@@ -355,13 +355,13 @@ class Fault:
 
     @property
     def hits(self) -> int:
-        """How many requests it has hit."""
+        """How many requests the fault has hit."""
         if self._final_hits is not None:
             return self._final_hits
         return next((int(f["hits"]) for f in self._kafka.call("GET", "/faults") if f["id"] == self.id), 0)
 
     def wait(self, hits: int = 1, *, timeout: Duration | None = None) -> None:
-        """Waits until it has hit this many requests."""
+        """Waits until the fault has hit this many requests."""
         self._kafka.call("POST", "/wait", fields({"fault": self.id, "hits": hits, "timeout": timeout}))
 
     def remove(self) -> None:

@@ -24,7 +24,7 @@ class Lifecycle:
         """The class or module whose tests share the data, while they run."""
 
     def before_setup(self, *, test_resets: bool, shared_by: object) -> None:
-        """Removes what earlier tests have left, which must not become part of a baseline."""
+        """Removes the data of earlier tests, which must not become part of a baseline."""
         if self._changed and (test_resets or self._disposable) and not self._continues(shared_by):
             self._reset([], None)
 

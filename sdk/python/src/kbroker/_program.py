@@ -1,4 +1,4 @@
-"""kbroker as a child process. It exits when its standard input closes, which includes the death of this process."""
+"""kbroker as a child process. It exits when its standard input closes, as it does if this process dies."""
 
 from __future__ import annotations
 

@@ -18,8 +18,8 @@ import java.util.zip.CRC32;
 import java.util.zip.CheckedInputStream;
 
 /**
- * Finds the kbroker binary. One in a jar can't run from there, so each release is unpacked once, into the user's
- * cache. A file for each run would cost time, and Windows couldn't delete it after a run that was killed.
+ * Finds the kbroker binary. A binary can't run from a jar, so each release is unpacked once, into the user's cache.
+ * Unpacking it for each run would cost time, and Windows couldn't delete the file after a run that was killed.
  */
 final class Binary {
   private static final String OS = System.getProperty("os.name").toLowerCase(Locale.ROOT);
@@ -27,7 +27,7 @@ final class Binary {
 
   private Binary() {}
 
-  /** The system as Go names it, which is the classifier of the jar kbroker-binary. */
+  /** The operating system and architecture in Go's naming, which is the classifier of the kbroker-binary jar. */
   static String platform() {
     String system = OS.startsWith("windows") ? "windows" : OS.startsWith("mac") ? "darwin" : OS;
     return system + "-" + System.getProperty("os.arch").replace("x86_64", "amd64").replace("aarch64", "arm64");
@@ -68,7 +68,7 @@ final class Binary {
     }
   }
 
-  /** A user without a home, as in some containers, gets the directory that the build runs in. */
+  /** If the user has no home directory, as in some containers, the build's working directory is used. */
   private static Path cache() {
     String named = System.getenv(OS.startsWith("windows") ? "LOCALAPPDATA" : "XDG_CACHE_HOME");
     if (named != null && !named.isEmpty()) return Path.of(named);

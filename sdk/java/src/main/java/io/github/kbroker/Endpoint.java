@@ -11,7 +11,7 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 
-/** A broker or cluster that is ready. All Kbroker objects for it share one. */
+/** A broker or cluster that is ready. All Kbroker objects for the same broker share one Endpoint. */
 final class Endpoint {
   /** How many reports of stopped clusters are kept for a failed test. */
   private static final int MAX_REPORTS = 5;
@@ -33,11 +33,11 @@ final class Endpoint {
   final int registryPort;
   /** Topics to create again after each reset, by name. */
   final Map<Object, Object> topics = new ConcurrentHashMap<>();
-  /** Held by the test or class that it was reset for. */
+  /** The broker's lock, held by the test or class that the broker was reset for. */
   final Semaphore turn;
-  /** Reports of the clusters that it has started and that have stopped, since the last reset. */
+  /** Reports of the clusters that this broker started and that have stopped since the last reset. */
   final Queue<String> reports = new ConcurrentLinkedQueue<>();
-  /** The class with {@link KeepKafkaData} that it was last reset for, or null. */
+  /** The class with {@link KeepKafkaData} that the broker was last reset for, or null. */
   volatile Object sharedBy;
 
   private final AtomicReference<Runnable> stop = new AtomicReference<>();
@@ -60,7 +60,7 @@ final class Endpoint {
   static Endpoint shared(KbrokerOptions options) {
     return SHARED.computeIfAbsent(options, key -> {
       Endpoint endpoint = start(options);
-      // It outlives the JVM's shutdown hooks, in which Spring's consumers leave their groups.
+      // The broker outlives the JVM's shutdown hooks, in which Spring's consumers leave their groups.
       endpoint.shared = true;
       return endpoint;
     });

@@ -11,7 +11,7 @@ public final class Fault implements AutoCloseable {
     this.id = id;
   }
 
-  /** How many requests it has hit. After {@link #close}, the final count. */
+  /** Returns how many requests the fault has hit. After {@link #close}, returns the final count. */
   public int hits() {
     if (finalHits != null) return finalHits;
     return Json.maps(kafka.call("GET", "/faults", null)).stream()
@@ -20,7 +20,7 @@ public final class Fault implements AutoCloseable {
         .sum();
   }
 
-  /** Waits until it has hit this many requests. */
+  /** Waits until the fault has hit this many requests. */
   public void await(int hits) {
     kafka.call("POST", "/wait", kafka.timed("fault", id, "hits", hits));
   }

@@ -7,7 +7,7 @@ import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
-/** A test starts once these groups have their members. The groups of a method and its enclosing classes add up. */
+/** A test starts once these groups have their members. Annotations on a method and its classes are combined. */
 @Documented
 @Inherited
 @Retention(RetentionPolicy.RUNTIME)

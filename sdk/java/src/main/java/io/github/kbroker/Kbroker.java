@@ -27,7 +27,7 @@ public class Kbroker implements AutoCloseable {
   /** The language of a schema. */
   public enum SchemaType { AVRO, PROTOBUF, JSON }
 
-  /** The most records that the broker returns in one response. */
+  /** The maximum number of records that the broker returns in one response. */
   private static final int MAX_RECORDS = 10_000;
   /** How long a new member gets to look up the offsets of its partitions. */
   private static final Duration POSITION_TIMEOUT = Duration.ofSeconds(2);
@@ -84,7 +84,7 @@ public class Kbroker implements AutoCloseable {
     return endpoint.server.url;
   }
 
-  /** The URL of the schema registry. With the option {@code security}, it has the credentials, and HTTPS for TLS. */
+  /** The schema registry's URL. With the option {@code security}, it includes credentials, and uses HTTPS for TLS. */
   public final String registryUrl() {
     if (endpoint.registryPort != 0) {
       Security security = security();

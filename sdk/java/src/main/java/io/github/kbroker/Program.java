@@ -10,7 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 
-/** kbroker as a child process. It exits when its standard input closes, which includes the death of this JVM. */
+/** kbroker as a child process. It exits when its standard input closes, as it does if this JVM dies. */
 final class Program {
   private static final int STOP_SECONDS = 10;
 

@@ -29,7 +29,7 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
   /** The broker of a test or class. */
   Kbroker kbroker(ExtensionContext context);
 
-  /** Removes what earlier classes have left, before this one's setup and Spring context. */
+  /** Removes the data of earlier classes, before this class's setup runs and its Spring context starts. */
   @Override
   default void beforeAll(ExtensionContext context) throws InterruptedException {
     Kbroker kafka = kbroker(context);
@@ -125,7 +125,7 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
         .findFirst();
   }
 
-  /** It includes the context's ID, since a store also finds the entries of its parents. */
+  /** The key includes the context's ID, since a store also finds the entries of its parents. */
   private static Object setupKey(ExtensionContext context, Kbroker kafka) {
     return List.of(ClassSetup.class, kafka.endpoint.turn, context.getUniqueId());
   }

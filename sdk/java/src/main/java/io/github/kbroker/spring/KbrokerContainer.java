@@ -31,11 +31,11 @@ public final class KbrokerContainer extends GenericContainer<KbrokerContainer> {
     return kafka.bootstrap();
   }
 
-  /** It is already running. */
+  /** Does nothing, because the broker is already running. */
   @Override
   public void start() {}
 
-  /** Other tests may share it. */
+  /** Does nothing, because other tests may share the broker. */
   @Override
   public void stop() {}
 
