@@ -28,7 +28,7 @@ import (
 const plainUsers = `org.apache.kafka.common.security.plain.PlainLoginModule required ` +
 	`user_alice="alice-secret" user_bob="bob-secret";`
 
-// startSASL starts a broker on whose listener clients have to log in. settings are names and values.
+// startSASL starts a broker whose listener requires SASL authentication. settings alternates between names and values.
 func startSASL(t *testing.T, settings ...string) *kbrokertest.Broker {
 	t.Helper()
 	options := []kbrokertest.Option{kbrokertest.Set("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
@@ -39,7 +39,7 @@ func startSASL(t *testing.T, settings ...string) *kbrokertest.Broker {
 	return kbrokertest.Start(t, options...)
 }
 
-// loginAs returns a client that logs in. It isn't connected yet.
+// loginAs returns a client that authenticates with SASL. It isn't connected yet.
 func loginAs(t *testing.T, b *kbrokertest.Broker, m sasl.Mechanism) *kadm.Client {
 	t.Helper()
 	cl := testkit.ClientOf(t, b.Addr(), kgo.SASL(m), kgo.RequestRetries(0),

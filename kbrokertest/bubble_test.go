@@ -65,7 +65,7 @@ func TestNoPort_a_session_that_times_out(t *testing.T) {
 	})
 }
 
-// A transaction that its producer leaves open is aborted after its time-out, here 10 minutes.
+// A transaction that its producer leaves open is aborted after its timeout, here 10 minutes.
 func TestNoPort_a_transaction_that_times_out(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))

@@ -92,7 +92,7 @@ func committedSum(t *testing.T, cl *kgo.Client, group, topic string, partitions 
 	req.Groups = append(req.Groups, g)
 	until(t, "the coordinator answers", func() bool {
 		sum = 0
-		// The client itself would keep asking a coordinator that it can't connect to.
+		// The client itself would keep retrying a coordinator that it can't connect to.
 		resp, err := cl.Broker(coordinatorOf(t, cl, 0, group)).Request(t.Context(), req)
 		if err != nil || resp.(*kmsg.OffsetFetchResponse).Groups[0].ErrorCode != 0 {
 			return false
@@ -203,7 +203,7 @@ func TestCluster_IDEM_10_batch_is_retried_on_the_next_leader(t *testing.T) {
 				t.Errorf("%s sent again is at %d, %v; it was at %d", value, again, err, offset)
 			}
 		})
-		if sequence == 0 { // every leader refuses a record after a gap
+		if sequence == 0 { // every leader rejects a sequence gap
 			if _, err := produceAs(ctx, cl, "t", init.ProducerID, 3, "hole"); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
 				t.Errorf("a hole: %v", err)
 			}
@@ -339,7 +339,7 @@ func TestCluster_DREC_05_DREC_06_records_are_deleted_from_every_replica(t *testi
 			}
 		}
 	}
-	// begins checks the log start offset of replicas, asking each broker for its own log.
+	// begins checks the log start offset of replicas, by querying each broker for its own log.
 	begins := func(want int64, ids ...int) {
 		t.Helper()
 		for _, id := range ids {

@@ -22,7 +22,7 @@ import (
 // KBROKER_TEST_COMMITS, the group makes that many commits, with Kafka's own settings, and the test logs the size of its
 // partition and the time that the restart takes.
 func TestCompaction_COMPACT_01_a_group_that_commits_often_stays_small(t *testing.T) {
-	// Two segments may wait for a cleaning that isn't due yet, and one is being written.
+	// Up to two segments may be waiting for the next compaction, and one is the active segment.
 	commits, most := 40_000, int64(2_200_000)
 	often := []kbrokertest.Option{kbrokertest.Set("offsets.topic.segment.bytes", "1048576"),
 		kbrokertest.Set("log.cleaner.backoff.ms", "20")}

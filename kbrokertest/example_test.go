@@ -67,8 +67,8 @@ func ExampleStartCluster() {
 	}
 }
 
-// This is the body of a test with a *testing.T named t. Broker and client run in a bubble of testing/synctest, whose
-// clock moves by itself when both wait. So a transaction that is open for an hour takes no time.
+// This is the body of a test with a *testing.T named t. The broker and the client run in a testing/synctest bubble,
+// whose clock advances when both are blocked. A transaction that is open for an hour therefore takes no real time.
 func ExampleNoPort() {
 	synctest.Test(t, func(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))

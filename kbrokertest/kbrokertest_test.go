@@ -21,8 +21,8 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// memberlist's probe of another member that has just stopped waits a second for an answer, even if the prober has
-// stopped, too.
+// memberlist's probe of another member that has just stopped waits a second for a response, even if the prober has
+// stopped too.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }

@@ -11,7 +11,7 @@ type tests func() int
 
 func (t tests) Run() int { return t() }
 
-// kafka is the broker, brokers the cluster of the package whose TestMain the examples show. m has its tests.
+// kafka and brokers are the broker and the cluster that the TestMain examples start. m holds the package's tests.
 var (
 	kafka   *kbrokertest.Broker
 	brokers *kbrokertest.Cluster

@@ -22,7 +22,7 @@ func TestCluster_QUOTA_12_quotas_are_enforced_per_broker(t *testing.T) {
 	testkit.CreateTopic(t, cl, "t", 2, 1)
 	var topics kadm.TopicDetails
 	until(t, "every broker knows the topic", func() bool {
-		ends, err := admin.ListEndOffsets(ctx, "t") // asks the leaders
+		ends, err := admin.ListEndOffsets(ctx, "t") // queries the leaders
 		if err == nil && ends.Error() == nil && len(ends["t"]) == 2 {
 			topics, err = admin.ListTopics(ctx, "t")
 		}
@@ -48,7 +48,7 @@ func TestCluster_QUOTA_12_quotas_are_enforced_per_broker(t *testing.T) {
 		if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
 			t.Fatal(kerr.ErrorForCode(code))
 		}
-		// 100 kB are 20 s of the quota, of which the windows allow 10. Twice as much would be 30 s.
+		// 100 kB take 20 s at the quota's rate, of which the windows allow 10 s. Twice as much would be throttled for 30 s.
 		if pause := time.Duration(resp.ThrottleMillis) * time.Millisecond; pause > 15*time.Second {
 			t.Errorf("broker %d has the client pause for %v", p.Leader, pause)
 		}

@@ -64,8 +64,8 @@ func widen(v reflect.Value, depth, n, at int) (found bool) {
 	return found
 }
 
-// A request that names thousands of things must not take more memory than wire has reserved for it. So only as many
-// requests run at the same time as there is memory for.
+// A request with thousands of elements must not use more memory than package wire has reserved for it, so that the
+// reservation limits how many requests run concurrently.
 func TestRequests_CONN_22_take_the_memory_that_they_waited_for(t *testing.T) {
 	const rows, slack = 3000, 256 << 10 // slack: memory that any request may take, plus the rest of the broker
 	b := kbrokertest.Start(t, kbrokertest.Set("auto.create.topics.enable", "false"))
@@ -105,7 +105,7 @@ func TestRequests_CONN_22_take_the_memory_that_they_waited_for(t *testing.T) {
 	}
 }
 
-// memoryOf returns how much memory is allocated until a request is answered or its connection is closed.
+// memoryOf returns how much memory is allocated until a request gets its response or its connection is closed.
 func memoryOf(t *testing.T, b *kbrokertest.Broker, frame []byte) uint64 {
 	t.Helper()
 	conn := testkit.Dial(t, b.Addr())

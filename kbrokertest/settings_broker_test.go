@@ -118,7 +118,7 @@ func TestCFGB_04_fetch_max_bytes(t *testing.T) {
 	if n := sizes(); n < 300_000 {
 		t.Errorf("%d bytes by default", n)
 	}
-	if n := sizes(kbrokertest.Set("fetch.max.bytes", "1024")); n < 100_000 || n > 102_000 { // the first batch always comes
+	if n := sizes(kbrokertest.Set("fetch.max.bytes", "1024")); n < 100_000 || n > 102_000 { // always one batch
 		t.Errorf("%d bytes with a limit", n)
 	}
 }
@@ -350,7 +350,7 @@ func TestCFGB_24_throttles_are_stored_and_shown(t *testing.T) {
 	}
 }
 
-// Dynamic settings override what the next start sets. After they are removed, the start's settings apply.
+// Dynamic configs override the static configs of the next startup. After they are removed, the static configs apply.
 func TestSettings_CFGAPI_02_survive_a_restart(t *testing.T) {
 	k := newSettingsBroker(t)
 	topic := k.topic(t, map[string]string{"retention.ms": "70000"})

@@ -26,7 +26,7 @@ const (
 	checkMillis = "2"
 	// patience bounds every wait for something that the broker does by itself.
 	patience = 20 * time.Second
-	// canary is a topic in which every record expires at once. When one is deleted, retention has checked the topics.
+	// canary is a topic in which every record expires immediately. The deletion of a record shows that retention has run.
 	canary = "canary"
 )
 
@@ -49,8 +49,8 @@ func newSettingsBroker(t *testing.T, opts ...kbrokertest.Option) *settingsBroker
 	return k
 }
 
-// namedTopicVersions are versions that name topics in Produce and Fetch, and that ask for the offsets of only one group
-// at a time.
+// namedTopicVersions returns the API versions that identify topics by name in Produce and Fetch, and that fetch the
+// offsets of only one group at a time.
 func namedTopicVersions() *kversion.Versions {
 	versions := kversion.V3_0_0()
 	versions.SetMaxKeyVersion(9, 7)
@@ -102,7 +102,7 @@ func (k *settingsBroker) named(t *testing.T, name string, settings map[string]st
 	return name
 }
 
-// send appends a batch with acks=all and returns the answer.
+// send appends a batch with acks=all and returns the response.
 func (k *settingsBroker) send(t *testing.T, topic string, b []byte) kmsg.ProduceResponseTopicPartition {
 	t.Helper()
 	return ask[*kmsg.ProduceResponse](t, k.cl, testkit.ProduceRequest(topic, 0, -1, b)).Topics[0].Partitions[0]
@@ -159,15 +159,15 @@ func (k *settingsBroker) empty(t *testing.T, topic string) bool {
 	return k.offset(t, topic, -2) == k.offset(t, topic, -1)
 }
 
-// until waits until so returns true, for patience at most.
+// until waits until the condition is true, or the test's timeout expires.
 func until(t *testing.T, what string, so func() bool) {
 	t.Helper()
 	testkit.Await(t, patience, what, so)
 }
 
-// pass returns when retention has checked every log at least once since pass was called. Retention checks the logs one
-// after the other. The first deletion in the canary may belong to a round that was already running. So the second
-// belongs to a round that started later, and that round is over at the third.
+// pass returns when retention has checked every log at least once since pass was called. Retention checks the logs
+// sequentially. The first deletion in the canary topic may belong to a round that was already running. The second
+// belongs to a round that started later, and that round is complete by the third.
 func (k *settingsBroker) pass(t *testing.T) {
 	t.Helper()
 	for range 3 {
@@ -265,7 +265,7 @@ func (k *settingsBroker) shown(t *testing.T, r metadata.ConfigResource, key stri
 	return *c.Value, config.Source(c.Source)
 }
 
-// shows checks a setting's value, and where DescribeConfigs says that it comes from.
+// shows checks a config's value, and the source that DescribeConfigs reports for it.
 func (k *settingsBroker) shows(t *testing.T, r metadata.ConfigResource, key, want string, from config.Source) {
 	t.Helper()
 	if value, source := k.shown(t, r, key); value != want || source != from {
@@ -273,7 +273,7 @@ func (k *settingsBroker) shows(t *testing.T, r metadata.ConfigResource, key, wan
 	}
 }
 
-// hasInternal checks a coordinator's topic: its partitions, their one replica, and its own settings.
+// hasInternal checks the partition count, replication factor and configs of a coordinator's topic.
 func (k *settingsBroker) hasInternal(t *testing.T, name string, partitions int, settings map[string]string) {
 	t.Helper()
 	topic := k.metadata(t, name)

@@ -73,7 +73,7 @@ func modernGroups(t *testing.T, cl *kgo.Client) []modernGroup {
 	}
 }
 
-// While the interval lasts, a second member gets no assignment. Once it is 0, the next heartbeat brings one.
+// During the interval, a second member gets no assignment. Once the interval is 0, the next heartbeat returns one.
 func TestBrokerSettings_NGRP_28_assignment_intervals(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Topic("t", 2), kbrokertest.Set("group.streams.initial.rebalance.delay.ms", "0"))
 	k.coordinator(t, "g")

@@ -25,15 +25,15 @@ type topicSetting struct {
 	id, key, value string
 	// broker is the broker setting that provides the default; empty if there is none.
 	broker string
-	// static are other broker settings that mean the same, and that only a start can set.
+	// static lists equivalent broker configs that can only be set at startup.
 	static map[string]string
 	// others are further settings of the topic that make the effect visible.
 	others map[string]string
 	// options are further options for the broker.
 	options []kbrokertest.Option
-	// holds says whether the topic, which already has data, behaves as the setting says.
+	// holds reports whether the topic, which already has data, behaves according to the config.
 	holds func(t *testing.T, k *settingsBroker, topic string) bool
-	// later says that the effect comes with a delay, without another request.
+	// later is set if the config takes effect after a delay, without another request.
 	later bool
 }
 
@@ -46,7 +46,7 @@ func with(settings map[string]string, key, value string) map[string]string {
 	return all
 }
 
-// refuses checks that a batch is refused for this reason.
+// refuses checks that a batch is rejected for this reason.
 func refuses(reason *kerr.Error, b func() []byte) func(*testing.T, *settingsBroker, string) bool {
 	return func(t *testing.T, k *settingsBroker, topic string) bool {
 		t.Helper()

@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// TestSnapshot: records, topics, settings and offsets are as they were, for clients that live on as well.
+// A restore brings back records, topics, configs and offsets, including for clients that keep running.
 func TestSnapshot(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	snapshot := testSnapshot(t, b, b.Addr())
@@ -34,11 +34,11 @@ func TestSnapshot(t *testing.T) {
 		len(topics) != 1 {
 		t.Errorf("a snapshot from disk has the topics %v in memory, %v", topics, err)
 	}
-	again.Reset(t) // back to how it started: with the file
+	again.Reset(t) // returns to the startup snapshot
 	checkSnapshot(t, again.Addr())
 }
 
-// TestSnapshot_of_a_cluster can be put into another cluster with as many brokers, and nowhere else.
+// A cluster's snapshot can only be restored to a cluster with the same number of brokers.
 func TestSnapshot_of_a_cluster(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 1))
 	snapshot := testSnapshot(t, c, c.Addrs()...)
@@ -73,7 +73,7 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 	}
 }
 
-// testSnapshot returns a snapshot that has been put back several times. The topic orders exists.
+// testSnapshot returns a snapshot that has been restored several times. The topic orders exists.
 func testSnapshot(t *testing.T, b controlled, addrs ...string) []byte {
 	t.Helper()
 	ctx := testContext(t)

@@ -22,7 +22,7 @@ func values(records []kbrokertest.Record) string {
 	return strings.Join(all, " ")
 }
 
-// Records go to the partitions that clients choose, and a client reads them as they were given.
+// Records go to the same partitions that clients would choose, and a client reads them unchanged.
 func TestProduce_writes_what_clients_read(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// configForTests calls testConfig, and puts the environment back when the test ends.
+// configForTests calls testConfig, and restores the environment when the test ends.
 func configForTests(t *testing.T, args ...string) (*config.Config, error) {
 	t.Helper()
 	before := os.Environ()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Command lines that users of Kafka, Redpanda, Docker or kcat may type, and the end of the error that helps them.
+// Each case is a command line that users of Kafka, Redpanda, Docker or kcat may type, and the hint that it gets.
 func TestHints(t *testing.T) {
 	for line, want := range map[string]string{
 		"start":                               "run kbroker without a command",

@@ -16,8 +16,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// dataDirectory makes a data directory with one partition, orders-0, that holds one batch. It returns the directory and
-// the .log file.
+// dataDirectory creates a data directory with one partition, orders-0, that holds one batch. It returns the directory
+// and the .log file.
 func dataDirectory(t *testing.T) (dir, log string) {
 	t.Helper()
 	dir = t.TempDir()

@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// oneAuthority returns a function that gives the settings for a certificate of one authority.
-func oneAuthority(t *testing.T) func(name string, hosts ...string) map[string]string {
+// issuerWithOneCA returns a function that returns the settings for a new certificate. All are signed by the same CA.
+func issuerWithOneCA(t *testing.T) func(name string, hosts ...string) map[string]string {
 	t.Helper()
 	dir, authority := t.TempDir(), testkit.NewCA("authority")
 	caFile, _ := authority.Save(t, dir)
@@ -26,7 +26,7 @@ func oneAuthority(t *testing.T) func(name string, hosts ...string) map[string]st
 }
 
 func TestBrokerCertificates_a_clients_certificate_is_not_accepted_as_a_broker(t *testing.T) {
-	c, sign := newTestCluster(t, 3, ""), oneAuthority(t)
+	c, sign := newTestCluster(t, 3, ""), issuerWithOneCA(t)
 	first := sign("one", "kafka-1")
 	first["bootstrap-expect"] = "1"
 	c.mustStart(first, 0)

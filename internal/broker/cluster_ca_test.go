@@ -83,7 +83,7 @@ func TestOwnCertificate_is_renewed_while_the_broker_runs(t *testing.T) {
 	for _, c := range []struct {
 		days    int
 		renewed bool
-	}{{300, false}, {310, true}, {3400, true}} { // the last is in the authority's last year
+	}{{300, false}, {310, true}, {3400, true}} { // the last is in the CA's final year
 		now := time.Now().AddDate(0, 0, c.days)
 		e.renew(now)
 		e.refresh(now)

@@ -15,9 +15,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// madeImage returns an image with three brokers and a topic of three partitions with three replicas each. edit may
+// testImage returns an image with three brokers and a topic of three partitions with three replicas each. edit may
 // change the records before they are applied.
-func madeImage(t *testing.T,
+func testImage(t *testing.T,
 	edit func(brokers []metadata.BrokerInfo, partitions []metadata.PartitionInfo)) *metadata.Image {
 	t.Helper()
 	rack := "r1"
@@ -115,7 +115,7 @@ func TestClusterStatus_reports_problems(t *testing.T) {
 			if c.quorum != nil {
 				c.quorum(&q)
 			}
-			s := statusOf(t, madeImage(t, c.edit), q).status()
+			s := statusOf(t, testImage(t, c.edit), q).status()
 			if !reflect.DeepEqual(s.Problems, c.problems) || s.Healthy != (len(c.problems) == 0) {
 				t.Errorf("healthy: %v, problems %q, want %q", s.Healthy, s.Problems, c.problems)
 			}
@@ -130,7 +130,7 @@ func TestClusterStatus_reports_problems(t *testing.T) {
 }
 
 func TestClusterStatus_shows_nodes_and_quorum(t *testing.T) {
-	img := madeImage(t, func(b []metadata.BrokerInfo, _ []metadata.PartitionInfo) {
+	img := testImage(t, func(b []metadata.BrokerInfo, _ []metadata.PartitionInfo) {
 		b[1].Draining, b[2].Fenced = true,
 			true
 	})
@@ -166,7 +166,7 @@ func TestClusterStatus_shows_nodes_and_quorum(t *testing.T) {
 }
 
 func TestClusterStatus_lists_a_bounded_number_of_partitions(t *testing.T) {
-	img := madeImage(t, func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) {
+	img := testImage(t, func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) {
 		for i := range p {
 			p[i].Leader = -1
 		}
@@ -179,7 +179,7 @@ func TestClusterStatus_lists_a_bounded_number_of_partitions(t *testing.T) {
 }
 
 func TestClusterStats(t *testing.T) {
-	img := madeImage(t, func(b []metadata.BrokerInfo, p []metadata.PartitionInfo) {
+	img := testImage(t, func(b []metadata.BrokerInfo, p []metadata.PartitionInfo) {
 		b[2].Fenced = true
 		p[0].ISR, p[2].Leader = []int32{1}, 2
 	})
@@ -205,7 +205,7 @@ func TestClusterStats_adds_up_how_far_followers_are_behind(t *testing.T) {
 }
 
 func TestClusterStatus_knows_how_many_are_to_vote(t *testing.T) {
-	m := statusOf(t, madeImage(t, nil), goodQuorum())
+	m := statusOf(t, testImage(t, nil), goodQuorum())
 	nodes := m.status().Nodes
 	for fenced, want := range []int{3, 1, 1} {
 		if got := m.wantedVoters(nodes); got != want {
@@ -216,7 +216,7 @@ func TestClusterStatus_knows_how_many_are_to_vote(t *testing.T) {
 }
 
 func TestClusterStatus_reports_running_nodes_that_are_not_members(t *testing.T) {
-	m := statusOf(t, madeImage(t, nil), goodQuorum())
+	m := statusOf(t, testImage(t, nil), goodQuorum())
 	m.versions = map[int32]string{2: "", 4: "", 7: ""} // 4 is an observer that is about to register
 	if s := m.status(); !s.Healthy || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "node 7 ") {
 		t.Errorf("problems %q, warnings %q", s.Problems, s.Warnings)
@@ -255,7 +255,7 @@ func TestClusterStatus_whether_this_broker_has_caught_up(t *testing.T) {
 		if c.quorum != nil {
 			c.quorum(&q)
 		}
-		if got := statusOf(t, madeImage(t, c.edit), q).behind(); got != c.want {
+		if got := statusOf(t, testImage(t, c.edit), q).behind(); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -263,7 +263,7 @@ func TestClusterStatus_whether_this_broker_has_caught_up(t *testing.T) {
 
 func TestClusterStatus_warns_of_a_rack_with_a_majority_of_the_voters(t *testing.T) {
 	for racks, want := range map[string]string{"aaa": "", "abc": "", "abb": "b"} {
-		m := statusOf(t, madeImage(t, func(b []metadata.BrokerInfo, _ []metadata.PartitionInfo) {
+		m := statusOf(t, testImage(t, func(b []metadata.BrokerInfo, _ []metadata.PartitionInfo) {
 			for i := range b {
 				b[i].Rack = new(racks[i : i+1])
 			}

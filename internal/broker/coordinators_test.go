@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// The first released version finds an open transaction only by its record, also after a kill.
+// The first released version needs a state record for each open transaction, even after a kill.
 func TestCoordinators_on_disk_every_step_of_a_transaction_has_its_record(t *testing.T) {
 	b, _ := started(t, map[string]string{"data-dir": t.TempDir(), "topic": "t:1",
 		"kafka:transaction.state.log.num.partitions": "1"})

@@ -46,7 +46,7 @@ func (d *disks) start(names string, settings map[string]string) (*Broker, error)
 	return Start(d.Context(), given(d.T, all), slog.New(slog.DiscardHandler))
 }
 
-// with runs the broker with some directories.
+// with runs the broker with the given directories.
 func (d *disks) with(names string, settings map[string]string, do func(*Broker)) {
 	d.Helper()
 	b, err := d.start(names, settings)
@@ -81,7 +81,7 @@ func (d *disks) leader(b *Broker, partition int32) int32 {
 	return topics["t"].Partitions[partition].Leader
 }
 
-// whole checks that both partitions have their record, and that nothing was set aside.
+// whole checks that both partitions have their record, and that no directory was quarantined.
 func (d *disks) whole(names string, settings map[string]string) {
 	d.Helper()
 	d.with(names, settings, func(b *Broker) {
@@ -154,7 +154,7 @@ func TestDataDirs_an_abandoned_directory_that_returns_gets_no_records(t *testing
 	}
 }
 
-// The reset had made the new contents count, but not yet removed the old ones from the second directory.
+// The reset had committed the new contents, but not yet removed the old ones from the second directory.
 func TestDataDirs_what_a_killed_reset_has_left_is_removed(t *testing.T) {
 	d := newDisks(t)
 	left := d.path("b/kbroker-replaced")
@@ -165,7 +165,7 @@ func TestDataDirs_what_a_killed_reset_has_left_is_removed(t *testing.T) {
 	}
 }
 
-// Released versions left that directory, and couldn't start after the next reset was killed, too.
+// Released versions left this directory behind, and then failed to start if the next reset was killed too.
 func TestDataDirs_two_killed_resets(t *testing.T) {
 	d := newDisks(t)
 	d.must(os.MkdirAll(d.path("b/kbroker-replaced/old-0"), 0o755))

@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// Each partition of the dead-letter topic is led by another broker than the partition that its letters are about. One
-// broker of three stops meanwhile, so some partitions change their leader (SHARE-25).
+// Each partition of the dead-letter topic has a different leader than its source partition. One of the three brokers
+// stops during the test, so some partitions change their leader (SHARE-25).
 func TestCluster_dead_letters_on_other_brokers(t *testing.T) {
 	const partitions, each = 3, 4
 	c := newTestCluster(t, partitions, testKey)

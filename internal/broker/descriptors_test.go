@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// numbered is a connection whose descriptor has that number.
+// numbered is a connection with a given file descriptor number.
 type numbered struct {
 	net.Conn
 	number uintptr

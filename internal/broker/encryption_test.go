@@ -22,7 +22,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// pemStore writes a certificate for names and its key into one file, and returns its path and the authority's.
+// pemStore writes a certificate for names and its key into one file, and returns the paths of that file and of the CA.
 func pemStore(t *testing.T, names ...string) (store, authority string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -44,7 +44,7 @@ func joinFiles(t *testing.T, to string, from ...string) {
 	testkit.Check(t, os.WriteFile(to, all, 0o600))
 }
 
-// trusting is a client's configuration that trusts an authority.
+// trusting returns a client configuration that trusts a CA.
 func trusting(t *testing.T, authority string) *tls.Config {
 	t.Helper()
 	content, err := os.ReadFile(authority)
@@ -54,7 +54,7 @@ func trusting(t *testing.T, authority string) *tls.Config {
 	return &tls.Config{RootCAs: pool, ServerName: "localhost"}
 }
 
-// shown returns the certificate that a listener shows; nil if the client's configuration doesn't trust it.
+// shown returns the certificate that a listener presents, or nil if the client's configuration doesn't trust it.
 func shown(t *testing.T, addr string, cfg *tls.Config) *x509.Certificate {
 	t.Helper()
 	c, err := tls.Dial("tcp", addr, cfg)
@@ -102,7 +102,7 @@ func TestEncryption_TLS_01_keys_change_while_the_broker_runs(t *testing.T) {
 		t.Errorf("the open connection: %v", err)
 	}
 
-	// The same value again stands for a file that has changed.
+	// Setting the same value again signals that the file has changed.
 	last, lastAuthority := pemStore(t, "localhost", "next")
 	joinFiles(t, next, last)
 	testkit.Check(t, alter(next))

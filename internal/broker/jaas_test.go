@@ -15,8 +15,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// optionLogins returns the logins of the listeners A and B where KAFKA_OPTS names a JAAS file with this text.
-func optionLogins(t *testing.T, text string, args ...string) (map[string]*sasl.Server, error) {
+// serversWithJAASFile returns the SASL servers of the listeners A and B when KAFKA_OPTS refers to a JAAS file with this
+// text.
+func serversWithJAASFile(t *testing.T, text string, args ...string) (map[string]*sasl.Server, error) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "jaas.conf")
 	if text != "" {
@@ -44,7 +45,7 @@ func TestAuthentication_SASL_15_users_in_the_JAAS_file_of_KAFKA_OPTS(t *testing.
 		{"the setting comes first", "PLAIN carol", "PLAIN bob", []string{"--set=sasl.enabled.mechanisms=PLAIN",
 			"--set=listener.name.a.plain.sasl.jaas.config=" + sasl.PlainModule + ` required user_carol="xyzzy";`}},
 	} {
-		logins, err := optionLogins(t, text, c.args...)
+		logins, err := serversWithJAASFile(t, text, c.args...)
 		if err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
@@ -79,7 +80,7 @@ func TestAuthentication_unusable_JAAS_file(t *testing.T) {
 			"--set=listener.name.b.plain.sasl.jaas.config=" + sasl.PlainModule + ` required user_a="xyzzy";`}},
 		{"has no section, but there are users", "Client { };", "", []string{"--user=alice:xyzzy"}},
 	} {
-		_, err := optionLogins(t, c.text, c.args...)
+		_, err := serversWithJAASFile(t, c.text, c.args...)
 		if (err == nil) != (c.want == "") || err != nil &&
 			(!strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "xyzzy")) {
 			t.Errorf("%s: %v, want %s", c.name, err, c.want)

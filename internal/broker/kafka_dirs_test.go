@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// kafkasDir makes a data directory as Kafka leaves it, with an empty topic of one partition.
-func kafkasDir(t *testing.T) string {
+// kafkaDataDir creates a Kafka data directory with an empty topic of one partition.
+func kafkaDataDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, content := range map[string]string{
@@ -37,10 +37,10 @@ func namesIn(t *testing.T, dir string) string {
 	return strings.Join(names, " ")
 }
 
-// TestStart_on_Kafkas_own_directory checks that such a directory is rejected before anything is written, with a command
-// that helps, and that --adopt takes it over.
+// TestStart_on_Kafkas_own_directory checks that such a directory is rejected before anything is written, that the error
+// suggests a command, and that --adopt imports the directory.
 func TestStart_on_Kafkas_own_directory(t *testing.T) {
-	dir := kafkasDir(t)
+	dir := kafkaDataDir(t)
 	before := namesIn(t, dir)
 	_, err := Start(t.Context(), given(t, map[string]string{"data-dir": dir}), nopLog())
 	if want := "kbroker adopt --from " + filepath.ToSlash(dir) + " --data-dir"; err == nil ||

@@ -19,8 +19,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
-// given returns a configuration in memory with free ports. The keys of settings are kbroker's own, or Kafka's after
-// "kafka:".
+// given returns the configuration of an in-memory broker with free ports. The keys of settings are kbroker flags, or
+// Kafka properties with the prefix "kafka:".
 func given(t *testing.T, settings map[string]string) *config.Config {
 	t.Helper()
 	g := config.Given{

@@ -20,7 +20,7 @@ import (
 type serviceNames struct {
 	mu   sync.Mutex
 	pods map[string]string
-	// late holds pods whose names don't exist yet. Each lookup is followed by the appearance of one of them.
+	// late holds the pods whose names don't resolve yet. After each lookup, one of them becomes resolvable.
 	late [][2]string // pod and address
 }
 

@@ -113,7 +113,7 @@ func TestLimits_only_the_listed_addresses_can_connect(t *testing.T) {
 	}
 }
 
-// refused reports whether the broker closes a new connection at once.
+// refused reports whether the broker closes a new connection immediately.
 func refused(t *testing.T, addr string) bool {
 	t.Helper()
 	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
@@ -209,7 +209,7 @@ func TestLimits_QUOTA_01_of_new_connections_from_an_address(t *testing.T) {
 	if resp, err := req.RequestWith(t.Context(), cl); err != nil || resp.Entries[0].ErrorCode != 0 {
 		t.Fatal(resp, err)
 	}
-	for range 1000 { // at some point they are too many
+	for range 1000 { // enough to exceed the limit
 		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", b.Addrs()[0])
 		testkit.Check(t, err)
 		c.Close()

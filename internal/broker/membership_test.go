@@ -95,7 +95,7 @@ func (c *testCluster) stop(i int) {
 	testkit.Check(c.t, c.brokers[i].Stop())
 }
 
-// nodes returns the IDs of the brokers that broker i names to clients.
+// nodes returns the IDs of the brokers that broker i advertises to clients.
 func (c *testCluster) nodes(i int) []int32 {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Every partition is shown by exactly one active broker, whatever state it is in.
+// Every partition is exported by exactly one active broker, regardless of its state.
 func TestMetricsOwner_is_one_broker_of_the_cluster(t *testing.T) {
 	for name, edit := range map[string]func([]metadata.BrokerInfo, []metadata.PartitionInfo){
 		"all is well": nil,
@@ -21,7 +21,7 @@ func TestMetricsOwner_is_one_broker_of_the_cluster(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			img := madeImage(t, edit)
+			img := testImage(t, edit)
 			for i, p := range img.Topic("t").Partitions {
 				by := 0
 				for _, b := range img.Brokers() {

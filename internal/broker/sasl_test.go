@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// clientLogins returns the logins of a listener CLIENTS with these settings, each NAME=VALUE.
-func clientLogins(t *testing.T, settings ...string) (*sasl.Server, error) {
+// clientsServer returns the SASL server of the listener CLIENTS with these settings, each NAME=VALUE.
+func clientsServer(t *testing.T, settings ...string) (*sasl.Server, error) {
 	t.Helper()
 	var list []config.Setting
 	for _, s := range settings {
@@ -35,7 +35,7 @@ const plainUsers = "listener.name.clients.plain.sasl.jaas.config=" + sasl.PlainM
 	` required user_alice="secret" user_bob="secret";`
 
 func TestSASL(t *testing.T) {
-	s, err := clientLogins(t, plainUsers, "sasl.enabled.mechanisms=PLAIN", "connections.max.reauth.ms=5000",
+	s, err := clientsServer(t, plainUsers, "sasl.enabled.mechanisms=PLAIN", "connections.max.reauth.ms=5000",
 		"connection.failed.authentication.delay.ms=7", "sasl.server.max.receive.size=5000",
 		"listener.name.clients.sasl.server.max.receive.size=999")
 	testkit.Check(t, err)
@@ -49,7 +49,7 @@ func TestSASL(t *testing.T) {
 }
 
 func TestSASL_SASL_11_a_mechanism_has_its_own_session_lifetime(t *testing.T) {
-	s, err := clientLogins(t, plainUsers, "connections.max.reauth.ms=5000",
+	s, err := clientsServer(t, plainUsers, "connections.max.reauth.ms=5000",
 		"listener.name.clients.plain.connections.max.reauth.ms=9000")
 	if err != nil || s.MaxSession[sasl.PLAIN] != 9*time.Second {
 		t.Errorf("%+v, %v", s, err)
@@ -57,14 +57,14 @@ func TestSASL_SASL_11_a_mechanism_has_its_own_session_lifetime(t *testing.T) {
 }
 
 func TestSASL_SASL_15_without_mechanisms_those_that_have_users(t *testing.T) {
-	s, err := clientLogins(t, plainUsers)
+	s, err := clientsServer(t, plainUsers)
 	if err != nil || strings.Join(s.Names(), ",") != sasl.PLAIN {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
 
 func TestSASL_SCRAM_needs_no_JAAS_entry(t *testing.T) {
-	s, err := clientLogins(t, "sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256",
+	s, err := clientsServer(t, "sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256",
 		"listener.name.clients.scram-sha-256.sasl.jaas.config="+sasl.ScramModule+" required;")
 	if err != nil || strings.Join(s.Names(), ",") != "SCRAM-SHA-512,SCRAM-SHA-256" {
 		t.Errorf("%+v, %v", s, err)
@@ -90,7 +90,7 @@ func TestSASL_rejects_invalid_settings(t *testing.T) {
 			[]string{`listener.name.clients.plain.sasl.jaas.config=org.x.Module required user_a="secret";`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, err := clientLogins(t, c.settings...)
+			_, err := clientsServer(t, c.settings...)
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {
 				t.Errorf("%v, want %s", err, c.want)
 			}
@@ -99,7 +99,7 @@ func TestSASL_rejects_invalid_settings(t *testing.T) {
 }
 
 func TestSASL_SASL_15_mechanisms_that_no_client_could_use_are_omitted(t *testing.T) {
-	s, err := clientLogins(t, "sasl.enabled.mechanisms=GSSAPI,PLAIN,SCRAM-SHA-256")
+	s, err := clientsServer(t, "sasl.enabled.mechanisms=GSSAPI,PLAIN,SCRAM-SHA-256")
 	if err != nil || strings.Join(s.Names(), ",") != sasl.ScramSHA256 {
 		t.Errorf("%+v, %v", s, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
 )
 
-// asks carries out operations on a broker, one for each of many groups, and returns their responses.
+// asks sends one operation for each of many groups to a broker, and returns the responses.
 func asks(t *testing.T, b *Broker, op sharecoord.Operation) []sharecoord.Result {
 	t.Helper()
 	const groups = 40
@@ -41,7 +41,8 @@ func asks(t *testing.T, b *Broker, op sharecoord.Operation) []sharecoord.Result 
 	return answers
 }
 
-// Every broker can ask for every share partition, and what it was told survives the coordinator (SHARE-21).
+// Every broker can access the state of every share partition, and acknowledged writes survive the loss of the
+// coordinator (SHARE-21).
 func TestCluster_share_states(t *testing.T) {
 	c := newTestCluster(t, 3, testKey)
 	c.mustStart(map[string]string{"bootstrap-expect": "3", "topic": "seeded:1", "kafka:default.replication.factor": "3",

@@ -8,8 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// TestState_that_fails_before_it_is_used: a reset or a restored snapshot that can't start doesn't end the broker, which
-// goes on with what it had.
+// If the new state of a reset or restore fails to start, the broker keeps running with its previous state.
 func TestState_that_fails_before_it_is_used(t *testing.T) {
 	for _, used := range []bool{false, true} {
 		b, err := Start(t.Context(), given(t, nil), slog.New(slog.DiscardHandler))
@@ -20,7 +19,7 @@ func TestState_that_fails_before_it_is_used(t *testing.T) {
 		}
 		next.running.Go(func() error { return errors.New("its node failed") })
 		_ = next.running.Wait()
-		if err := b.Stop(); (err != nil) != used { // Stop waits for all parts
+		if err := b.Stop(); (err != nil) != used { // Stop waits for all components
 			t.Errorf("used: %v; the broker ends with %v", used, err)
 		}
 	}

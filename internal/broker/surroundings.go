@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Surroundings replaces the machine's network and disk for a broker in an in-process cluster (package localcluster). The
-// zero value uses the real network and disk.
+// Surroundings replaces the machine's network and disk for a broker in an in-process cluster (package localcluster).
+// The zero value uses the real network and disk.
 type Surroundings struct {
 	// Listen opens a client listener, given its name and configured address. nil means the machine's network.
 	Listen func(name, address string) (net.Listener, error)

@@ -39,7 +39,7 @@ func TestSearchTerm_finds_text_in_any_JSON_encoding(t *testing.T) {
 	}
 }
 
-// A downloaded line is JSON that has the record's bytes, and no cell of it begins a formula.
+// A downloaded line is JSON that contains the record's bytes, and a spreadsheet finds no formula in it.
 func FuzzLine(f *testing.F) {
 	for _, value := range []string{"=1+1", `a,=cmd|' /C calc'!A0`, `["a","=1",-2]`, "x; @SUM(1)", "\\\",+1",
 		"\t=1", "\xff",

@@ -31,7 +31,7 @@ func TestPage_is_small_and_complete(t *testing.T) {
 	folder, total := "/ui/"+c.page().tag+"/", get(c, "/ui").Body.Len()
 	entries, _ := fs.ReadDir(files, "page")
 	for _, e := range entries {
-		if w := get(c, folder+e.Name()); w.Code == http.StatusOK && e.Name() != "app.js" { // that is in the page
+		if w := get(c, folder+e.Name()); w.Code == http.StatusOK && e.Name() != "app.js" { // inlined
 			total += w.Body.Len()
 		}
 		for _, other := range needs(e.Name(), `"(?:\./|ui/)`) {

@@ -29,7 +29,8 @@ Every node serves these metrics at ` + "`/metrics`" + ` on its HTTP port. ` +
 appears once it has a sample. [Monitoring](../running/monitoring.md) has alerts, a dashboard and the metrics to watch.
 `
 
-// referenceSections are in the order of the page. A metric belongs to the last one that has a prefix of its name.
+// referenceSections are in the order of the page. A metric belongs to the last section with a prefix that matches its
+// name.
 var referenceSections = []struct {
 	title    string
 	prefixes []string

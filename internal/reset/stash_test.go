@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// TestStash_crashes: whenever the contents of data directories are replaced and a crash interrupts that, the next start
-// finds the old contents everywhere, or the new ones everywhere.
+// If a crash interrupts the replacement of the data directories' contents, the next startup finds either the old
+// contents in all directories, or the new contents in all of them.
 func TestStash_crashes(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -89,7 +89,8 @@ func write(t *testing.T, fsys vfs.FS, dir, what string) {
 	testkit.Check(t, writeContents(fsys, dir, what))
 }
 
-// writeContents writes a partition of one topic that all contents have, and one that only these have.
+// writeContents writes two partitions: one that is common to all versions of the contents, and one that is unique to
+// this version.
 func writeContents(fsys vfs.FS, dir, what string) error {
 	for _, folder := range []string{"orders-0", what + "-0"} {
 		if err := vfs.ReplaceFile(fsys, dir+"/"+folder, "partition.metadata", []byte(what)); err != nil {

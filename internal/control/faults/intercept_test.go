@@ -28,7 +28,7 @@ type failing struct {
 	network memnet.Network
 }
 
-// serve starts a server in memory. If handle is nil, all requests are answered with the rows that they name.
+// serve starts an in-memory server. If handle is nil, each response has the rows of its request.
 func serve(t *testing.T, handle func(*wire.Request)) *failing {
 	t.Helper()
 	if handle == nil {

@@ -170,7 +170,7 @@ func TestAwait_returns_with_the_nth_request(t *testing.T) {
 func TestFollow_reports_skipped_requests_to_a_slow_reader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := New()
-		j.add(commit("billing", 0, 0)) // was there before
+		j.add(commit("billing", 0, 0)) // an earlier request
 		ctx, cancel := context.WithCancel(t.Context())
 		var gone uint64
 		read := 0

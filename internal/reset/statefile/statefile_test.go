@@ -53,7 +53,7 @@ func TestDecode_returns_what_was_encoded(t *testing.T) {
 	}
 }
 
-// TestDecode_rejects: every cut and every changed byte is noticed, but for padding that nobody reads.
+// Decode detects every truncation and every changed byte, except in unused padding.
 func TestDecode_rejects(t *testing.T) {
 	_, file := example(t)
 	for n := range len(file) {
