@@ -61,7 +61,7 @@ fi
 properties $((port + 2)) "$work/data" > "$work/server.properties"
 bin/kbroker --config "$work/server.properties" --profile production --http off 2> "$work/kbroker.log" &
 pid=$!
-until ! free $((port + 2)); do
+until ! free $((port + 2)) && ! free $((port + 3)); do
   kill -0 "$pid" 2>/dev/null || { cat "$work/kbroker.log" >&2; exit 1; }
   sleep 0.05
 done

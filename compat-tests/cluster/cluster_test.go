@@ -312,7 +312,7 @@ func TestReplace_REPL_05_a_broker_without_its_data(t *testing.T) {
 	impostor := c.Add(t, "--node-id", "3")
 	err := impostor.Up()
 	c.Nodes = c.Nodes[:3]
-	if err == nil || !strings.Contains(err.Error(), "ended at its start") {
+	if err == nil || !strings.Contains(err.Error(), "exited during startup") {
 		t.Errorf("a second broker 3 is let in: %v", err)
 	} else if line := impostor.Output(); !strings.Contains(line, "3") {
 		t.Errorf("it isn't said why: %s", line)

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/freeport"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -55,18 +55,9 @@ func startApart(t *testing.T, controllers, brokers int) apart {
 // controllerPort returns a free port for a controller. The one for gossip, which is derived from it, is free, too.
 func controllerPort(t *testing.T) int {
 	t.Helper()
-	for range 100 {
-		address := testkit.FreeAddr(t)
-		_, text, _ := net.SplitHostPort(address)
-		port, _ := strconv.Atoi(text)
-		l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", fmt.Sprintf("127.0.0.1:%d", port-9093+7946))
-		if err == nil {
-			_ = l.Close()
-			return port
-		}
-	}
-	t.Fatal("no port is free")
-	return 0
+	port, err := freeport.WithOffset(t.Context(), 7946-9093)
+	testkit.Check(t, err)
+	return port
 }
 
 // Every controller and every broker ends, killed or stopped, and comes back, while a client writes.

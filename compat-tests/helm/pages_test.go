@@ -70,12 +70,13 @@ func TestPages_commands_backup_and_restore_work_with_production_yaml(t *testing.
 
 func TestExternal_clients_get_their_own_address_and_a_certificate_for_it(t *testing.T) {
 	r := render(t, realUser, "--set", "tls.enabled=true,external.enabled=true,external.domain=kafka.example.com")
-	external, gossip := testkit.FreeAddr(t), testkit.FreeAddr(t)
-	script := r.environment(t, r.pod, 0, t.TempDir(), "0.0.0.0:9092", "{addr}", "0.0.0.0:9094", external,
-		"$(POD_NAME).kbroker.shop.svc:9092", "{addr}", "$(POD_NAME).kafka.example.com:9094", external,
+	internal, external, gossip := testkit.FreeAddr(t), testkit.FreeAddr(t), testkit.FreeAddr(t)
+	script := r.environment(t, r.pod, 0, t.TempDir(), "0.0.0.0:9092", internal, "0.0.0.0:9094", external,
+		"$(POD_NAME).kbroker.shop.svc:9092", internal, "$(POD_NAME).kafka.example.com:9094", external,
 		"kbroker.shop.svc:7946", gossip)
-	proc.StartOther(t, []string{"/bin/sh", "-c", script + fmt.Sprintf(
-		"exec '%s' --data-dir {dir} --http off --gossip %s --internal %s", proc.Binary(t), gossip, testkit.FreeAddr(t))})
+	proc.StartCommand(t, internal, "/bin/sh", "-c", script+fmt.Sprintf(
+		"exec '%s' --data-dir '%s' --http off --gossip %s --internal %s", proc.Binary(t), t.TempDir(), gossip,
+		testkit.FreeAddr(t)))
 
 	trust := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "kbroker-0.kafka.example.com"}
 	trust.RootCAs.AppendCertsFromPEM([]byte(r.secrets["kbroker-tls"]["ca.crt"]))

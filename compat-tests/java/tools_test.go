@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/freeport"
 )
 
 // sameSettings are settings of both brokers, in addition to those that kafka.sh writes for Kafka.
@@ -200,20 +200,9 @@ func startKafka(t *testing.T) (addr, logDir string, up func()) {
 // freePort returns a free port. The port a thousand above it is free, too: Kafka's controller uses it.
 func freePort(t *testing.T) int {
 	t.Helper()
-	for port := 24192; port < 30000; port++ {
-		free := true
-		for _, p := range []int{port, port + 1000} {
-			l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", fmt.Sprintf("127.0.0.1:%d", p))
-			if err != nil {
-				free = false
-				continue
-			}
-			_ = l.Close()
-		}
-		if free {
-			return port
-		}
+	port, err := freeport.WithOffset(t.Context(), 1000)
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("no two free ports")
-	return 0
+	return port
 }

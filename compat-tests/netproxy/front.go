@@ -87,6 +87,13 @@ func (f *Front) Down() {
 	f.n.running.Go(f.awaitBackend)
 }
 
+// IsDown reports whether the front refuses connections, because it has not seen the backend listen since Down.
+func (f *Front) IsDown() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.listener == nil
+}
+
 func (f *Front) close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,7 +22,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// startLimit is how long a broker may take to answer on its port. One that takes longer is broken.
+// startLimit is how long a broker may take to become ready. One that takes longer is broken.
 const startLimit = 30 * time.Second
 
 // Broker is a broker whose data directory and address stay the same, while its process may end and start again.
@@ -39,6 +39,9 @@ type Broker struct {
 	cmd    *exec.Cmd
 	log    *tail
 	done   chan struct{}
+	ready  *readyWatcher
+	// portOnly is set for a program that may never print readyText.
+	portOnly bool
 }
 
 // Binary returns the path of the broker to test: $KBROKER_BIN, or one that is built for this test run.
@@ -113,7 +116,7 @@ func Start(t testing.TB, args ...string) *Broker {
 // StartOther starts a broker of another make: a command in which {addr}, {port} and {dir} are replaced.
 func StartOther(t testing.TB, command []string) *Broker {
 	t.Helper()
-	b := &Broker{Addr: freeAddr(t), Dir: t.TempDir(), bin: command[0], other: true}
+	b := &Broker{Addr: freeAddr(t), Dir: t.TempDir(), bin: command[0], other: true, portOnly: true}
 	b.listen = b.Addr
 	_, port, _ := strings.Cut(b.Addr, ":")
 	for _, word := range command[1:] {
@@ -178,7 +181,10 @@ func (b *Broker) Begin() error {
 			return err
 		}
 	}
-	b.cmd.Stderr, b.cmd.Stdout = b.log, b.log
+	b.ready = &readyWatcher{}
+	output := io.MultiWriter(b.log, b.ready)
+	b.cmd.Stderr, b.cmd.Stdout = output, output
+	b.cmd.Env = append(os.Environ(), "KBROKER_READY_TEXT="+readyText+"(for the test)")
 	if err := b.cmd.Start(); err != nil {
 		return err
 	}
@@ -190,25 +196,6 @@ func (b *Broker) Begin() error {
 		_ = cmd.Wait() // how it ended is in its state
 	}()
 	return nil
-}
-
-// AwaitUp waits until clients can connect.
-func (b *Broker) AwaitUp() error {
-	deadline := time.Now().Add(startLimit)
-	for {
-		c, err := (&net.Dialer{}).DialContext(context.Background(), "tcp", b.listen)
-		if err == nil {
-			return c.Close()
-		}
-		select {
-		case <-b.done:
-			return fmt.Errorf("the broker ended at its start:\n%s", b.log)
-		case <-time.After(2 * time.Millisecond):
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("the broker isn't up after %s: %w\n%s", startLimit, err, b.log)
-		}
-	}
 }
 
 // Pause stops the process with SIGSTOP: it doesn't answer, and its connections stay open.

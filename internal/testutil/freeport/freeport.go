@@ -61,14 +61,47 @@ func Addr(ctx context.Context, host string, others ...string) (string, error) {
 	return "", errors.New("no free port was found")
 }
 
-// reserve tries to reserve a block of ports.
+// WithOffset returns a port on 127.0.0.1 for a program that derives a second port from it by adding offset. Neither
+// port is handed out again.
+func WithOffset(ctx context.Context, offset int) (int, error) {
+	mu.Lock()
+	defer mu.Unlock()
+	for range attempts {
+		block := randomBlock()
+		port := block + 1
+		if (port+offset-first)%blockPorts == 0 { // the port that reserves a block
+			port++
+		}
+		second := port + offset
+		if second < first || second > last || !isFree(ctx, loopback(port)) || !isFree(ctx, loopback(second)) {
+			continue
+		}
+		if hold(ctx, block) && hold(ctx, second-(second-first)%blockPorts) {
+			return port, nil
+		}
+	}
+	return 0, errors.New("no free pair of ports was found")
+}
+
+func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+
+func randomBlock() int { return first + blockPorts*rand.IntN((last-first+1)/blockPorts) }
+
+// hold tries to reserve the block that starts at a port.
+func hold(ctx context.Context, block int) bool {
+	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", loopback(block))
+	if err == nil {
+		reserved = append(reserved, l)
+	}
+	return err == nil
+}
+
+// reserve tries to reserve a block of ports to hand out.
 func reserve(ctx context.Context) {
-	block := first + blockPorts*rand.IntN((last-first+1)/blockPorts)
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(block)))
-	if err != nil {
+	block := randomBlock()
+	if !hold(ctx, block) {
 		return
 	}
-	reserved = append(reserved, l)
 	for port := block + 1; port < block+blockPorts; port++ {
 		left = append(left, port)
 	}

@@ -28,6 +28,20 @@ func TestAddr_is_free_and_unique(t *testing.T) {
 	}
 }
 
+func TestWithOffset_reserves_the_blocks_of_both_ports(t *testing.T) {
+	for _, offset := range []int{1000, -1147, 3*blockPorts - 1} {
+		port, err := WithOffset(t.Context(), offset)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range []int{port, port + offset} {
+			if !isFree(t.Context(), loopback(p)) || hold(t.Context(), p-(p-first)%blockPorts) {
+				t.Errorf("offset %d: port %d is in use, or its block is not reserved", offset, p)
+			}
+		}
+	}
+}
+
 func TestAddr_skips_ports_in_use_on_another_host_or_protocol(t *testing.T) {
 	l, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
