@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -39,11 +40,15 @@ func Installed(t testing.TB, name string, prepare func(home string) (commands []
 		t.Skip(err)
 	}
 	home := filepath.Join(cache, "kbroker-compat", name)
+	testkit.Check(t, os.MkdirAll(home, 0o755))
+	// Packages that run at the same time would otherwise clear each other's installation.
+	lock := testkit.Must(os.Create(home + ".lock"))
+	defer lock.Close()
+	testkit.Check(t, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
 	done := filepath.Join(home, "installed")
 	if _, err := os.Stat(done); err == nil {
 		return home
 	}
-	testkit.Check(t, os.MkdirAll(home, 0o755))
 	ctx := testkit.Within(t, installTime)
 	for _, command := range prepare(home) {
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
