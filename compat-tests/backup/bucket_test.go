@@ -19,13 +19,14 @@ func TestBucket(t *testing.T) {
 	proc.StartS3(t)
 	const place = "s3://nightly/our shop/größe+1"
 	bucket := testkit.Must(s3store.Open(t.Context(), place, objectstore.S3Options{}))
+	put := func(i int) error { return bucket.Put(t.Context(), fmt.Sprint("records/other-", i), nil) }
+	// The server's port opens before its other components are ready, and the first write creates the bucket.
+	testkit.Eventually(t, patience, func() error { return put(0) })
 	var g errgroup.Group
 	g.SetLimit(backup.Workers)
 	const many = 1010 // more than a page of a listing has
-	for i := range many {
-		if g.Go(func() error { return bucket.Put(t.Context(), fmt.Sprint("records/other-", i), nil) }); i == 0 {
-			testkit.Must(0, g.Wait())
-		}
+	for i := 1; i < many; i++ {
+		g.Go(func() error { return put(i) })
 	}
 	testkit.Must(0, g.Wait())
 	storetest.CheckContract(t, bucket)
