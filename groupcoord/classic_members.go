@@ -14,8 +14,9 @@ func (s *Shard) consumerGroup(id string) *consumer.Group {
 	return g
 }
 
-// joinModern handles a JoinGroup request whose group ID belongs to a modern group. It returns false if the client may
-// create a classic group with that ID instead, which is the case if the modern group is empty (MIGR-01).
+// joinModern handles a JoinGroup request whose group ID belongs to a consumer, share or streams group. It returns false
+// if the caller must handle the request as one for a classic group: there is no such group, or it is empty and may be
+// replaced (MIGR-01).
 func (s *Shard) joinModern(out *coord.Output, id string, j *joinContext) bool {
 	g := s.modernGroup(id)
 	switch {

@@ -8,7 +8,7 @@ import (
 // Caller is the client that sends a request.
 type Caller = modern.Caller
 
-// Config holds the coordinator's settings. Each comment names the Kafka property.
+// Config holds the coordinator's configuration. Each comment names the Kafka property.
 type Config struct {
 	// NumPartitions is offsets.topic.num.partitions. It is used only until the topic exists.
 	NumPartitions int32
@@ -82,6 +82,6 @@ const (
 	// generation. Otherwise the first member would form a generation alone, and would learn of the others only from its
 	// next heartbeat, seconds later.
 	initialSettleMillis = 20
-	// initialSettleMaxMillis limits the total duration of that delay.
+	// initialSettleMaxMillis limits the total duration of the initialSettleMillis delay, which each new member extends.
 	initialSettleMaxMillis = 60
 )

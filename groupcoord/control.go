@@ -36,7 +36,7 @@ func (s *Service) AwaitCommitted(group string, done func(error)) {
 	}
 }
 
-// SharePartitions calls fn with the partitions that a share group has read from, topic by topic.
+// SharePartitions calls fn for each topic of a share group, with the partitions whose state is initialized.
 func (s *Shard) SharePartitions(group string, fn func(topic [16]byte, partitions []int32)) {
 	if g, ok := s.modernGroup(group).(*share.Group); ok {
 		g.EachReady(fn)

@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// typeClassic is the group's type in ListGroups.
+// typeClassic is the type of a classic group in ListGroups.
 const typeClassic = "classic"
 
-// Describe describes a classic group. The protocol and the member metadata is returned only for a stable group
+// Describe describes a classic group. The protocol and the member metadata are returned only for a stable group
 // (CGRP-43). The assignments are the group's most recent ones.
 func (s *Shard) Describe(id string, version int16) kmsg.DescribeGroupsResponseGroup {
 	d := kmsg.NewDescribeGroupsResponseGroup()

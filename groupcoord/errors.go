@@ -16,7 +16,7 @@ func responseCode(err error) int16 {
 	case errors.Is(err, storage.ErrInvalidTxnState):
 		return kerr.InvalidTxnState.Code
 	case errors.Is(err, storage.ErrStaleVerification):
-		// The transaction coordinator isn't available yet. The client must retry.
+		// Return the same error as when the transaction coordinator isn't ready, so that the client retries.
 		return kerr.CoordinatorLoadInProgress.Code
 	}
 	return coord.ResponseCode(err)

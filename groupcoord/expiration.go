@@ -53,7 +53,8 @@ func (s *Shard) expire(out *coord.Output) {
 	}
 }
 
-// expiredOffsets returns tombstones for a group's expired offsets. all reports whether the group has no other offsets.
+// expiredOffsets returns tombstones for a group's expired offsets. The result all is true if the group has no other
+// offsets.
 func (s *Shard) expiredOffsets(g *group, wall int64) (records []coord.Record, all bool) {
 	if !s.offsets.has(g.id) {
 		return nil, true
@@ -115,7 +116,7 @@ func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
 func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	type topicStatus struct {
 		id       [16]byte
-		is, will bool // the topic exists; the topic is about to be created
+		is, will bool // whether the topic exists, and whether it is about to be created
 	}
 	known := map[string]topicStatus{}
 	s.tombstoneDeletedTopics(out, func(topic string, o *offset) bool {

@@ -105,7 +105,7 @@ func (s *Shard) hasCapacity(g *group, j *joinContext) bool {
 	return len(g.members) < s.cfg.Limits.MembersPerGroup && g.bytes+protocolsSize(j.protocols) <= s.cfg.Limits.GroupBytes
 }
 
-// joinNew handles a join of a client that has no member ID yet.
+// joinNew handles a JoinGroup request from a client that has no member ID yet.
 func (s *Shard) joinNew(out *coord.Output, g *group, j *joinContext) {
 	if !g.supports(j.protocolType, j.protocols) {
 		j.response.fail(out, "", kerr.InconsistentGroupProtocol)
@@ -142,7 +142,7 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joinContext) {
 	j.response.fail(out, id, kerr.MemberIDRequired)
 }
 
-// joinKnown handles a join of a client that has a member ID.
+// joinKnown handles a JoinGroup request from a client that has a member ID.
 func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 	if !g.supports(j.protocolType, j.protocols) {
 		j.response.fail(out, j.memberID, kerr.InconsistentGroupProtocol)
@@ -279,7 +279,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			}
 			if m.join == j.response {
 				g.takeDelayedJoin(m)
-				// The session may have expired meanwhile (CGRP-23).
+				// Restart the session timer, which may have fired during the write (CGRP-23).
 				s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
 			}
 			resp := joinResponse(id)
@@ -306,7 +306,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 	}
 }
 
-// replaceMember replaces the member old with m.
+// replaceMember replaces the static member old with m, and fences the old member's delayed requests.
 func (s *Shard) replaceMember(out *coord.Output, g *group, old, m *member, leader string) {
 	g.failDelayed(out, old, old.id, kerr.FencedInstanceID)
 	s.timers.Cancel(old.session)

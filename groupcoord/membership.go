@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// startSession (re)starts the member's session timer. The member is removed if it expires after timeoutMillis.
+// startSession (re)starts the member's session timer. The member is removed if the timer isn't restarted within
+// timeoutMillis.
 func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMillis int64) {
 	if m.session == nil {
 		m.session = coord.NewTimer(func(out *coord.Output) {
@@ -14,7 +15,7 @@ func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMill
 				return
 			}
 			if !m.isNew && (m.join != nil || m.sync != nil) {
-				return // the response restarts the session (CGRP-23)
+				return // the timer is restarted when the delayed request completes (CGRP-23)
 			}
 			s.log.Info("group member failed, removing it", "group", g.id, "member", m.id, "generation", g.generation)
 			settled := g.in(stable, completingRebalance)

@@ -12,7 +12,7 @@ import (
 // group of one type and creates a group of the other type, with the same members and assignments. Committed offsets are
 // stored separately and are unaffected.
 
-// checkUpgrade returns why a classic group can't be upgraded to a consumer group, or nil if it can (MIGR-02).
+// checkUpgrade returns an error if a classic group can't be upgraded to a consumer group (MIGR-02).
 func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (kafkaErr *kerr.Error, message string) {
 	settings := s.host.Settings(g.id)
 	size := s.host.MaxSize(modern.Consumer, g.id)
@@ -113,7 +113,7 @@ func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c 
 		Appended: func(out *coord.Output) {
 			g := s.groups[id]
 			s.log.Info("downgraded a consumer group to a classic group", "group", id, "members", len(members))
-			for _, m := range members { // the record has only the chosen protocol
+			for _, m := range members { // restore all protocols; the record has only the selected one
 				n := g.byID[m.id]
 				g.update(n, m.protocols, m.rebalanceTimeoutMillis, m.sessionTimeoutMillis)
 				s.startSession(out, g, n, int64(m.sessionTimeoutMillis))

@@ -27,7 +27,7 @@ func (s *Shard) newModern(groupType, id string) modern.Group {
 	}
 }
 
-// modernGroup returns the group with that ID if it is a modern one, else nil.
+// modernGroup returns the consumer, share or streams group with this ID, or nil if there is none.
 func (s *Shard) modernGroup(id string) modern.Group {
 	if g := s.modern[id]; g != nil && !g.IsDeleted() {
 		return g
@@ -83,7 +83,8 @@ func (s *Shard) putModern(id string, g modern.Group) {
 	s.modern[id] = g
 }
 
-// replayModern applies a record of a modern group. The group replaces a classic one that has no members.
+// replayModern applies a record of a modern group. If an empty classic group has the same ID, the modern group replaces
+// it.
 func (s *Shard) replayModern(key, value []byte) error {
 	kind, id, about, err := modern.ReadKey(key)
 	if err != nil {
@@ -107,7 +108,7 @@ func (s *Shard) replayModern(key, value []byte) error {
 		return err
 	}
 	if !g.IsDeleted() {
-		// The tombstones may have been written because a classic group replaced this group.
+		// A tombstone must not drop the classic group, which may be the result of downgrading this group.
 		if c := s.groups[id]; c != nil && c.hasNoMembers() && value != nil {
 			s.drop(c)
 		}

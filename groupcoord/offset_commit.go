@@ -58,7 +58,7 @@ func (a commitCodes) reject(out *coord.Output, code int16) {
 	out.Reply(func() { a.done(a.codes) })
 }
 
-// written sends the response once the write has been committed or has failed.
+// written sends the response. It is the Done callback of the write.
 func (a commitCodes) written(out *coord.Output, err error) {
 	if err != nil {
 		a.reject(out, responseCode(err))

@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// fetchTopic is one topic of an OffsetFetch. id is set only if the request names the topic by ID. Otherwise it refers
-// to the topic that currently has the name.
+// fetchTopic is one topic of an OffsetFetch. id is set only if the request names the topic by ID. Otherwise the request
+// refers to the topic that currently has the name.
 type fetchTopic struct {
 	name       string
 	id         [16]byte

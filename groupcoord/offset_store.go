@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// offset is a committed offset.
+// offset is a committed offset with its metadata.
 type offset struct {
 	offset      int64
 	leaderEpoch int32 // -1 if unknown

@@ -42,7 +42,7 @@ func (s *Shard) completeJoinAt(g *group, at int64) {
 
 // awaitFirstJoins applies the initial rebalance delay of a new group (CGRP-08). It waits for
 // group.initial.rebalance.delay.ms, and repeats the wait if a member joined in the meantime, up to the rebalance
-// timeout. It uses real time, because otherwise no member could join while a test has stopped the clock.
+// timeout. It uses the system clock, because otherwise no member could join while a test has stopped the clock.
 func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	g.newMemberAdded = false
 	s.timers.Cancel(g.joinTimer)
@@ -76,7 +76,7 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	s.timers.SetReal(g.joinTimer, out.Real+delay)
 }
 
-// extendInitialDelay extends a new group's short initial delay when a client arrives.
+// extendInitialDelay restarts the initialSettleMillis delay of a new group when another client starts to join.
 func (s *Shard) extendInitialDelay(out *coord.Output, g *group) {
 	if s.cfg.InitialRebalanceDelayMillis < initialSettleMillis && g.state == preparingRebalance && g.previous == empty &&
 		g.joinTimer.Pending() {

@@ -83,8 +83,8 @@ func groupRecord(group string, img groupMetadata) coord.Record {
 	return coord.Record{Key: groupKey(group), Value: v.AppendTo(nil)}
 }
 
-// replayedOffset and replayedGroup are the contents of a record. Exactly one of them is set. Its value is nil for a
-// tombstone.
+// replayedOffset and replayedGroup are the decoded forms of an offset record and a group metadata record. The value
+// field is nil for a tombstone.
 type (
 	replayedOffset struct {
 		group, topic string

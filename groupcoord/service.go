@@ -22,9 +22,10 @@ const OffsetsTopic = "__consumer_offsets"
 // Topics looks up the cluster's topics.
 type Topics interface {
 	modern.Topics
-	// Expected returns a topic that doesn't exist yet but already has committed offsets.
+	// Expected looks up a topic that is about to be imported. Such a topic doesn't exist yet, but may already have
+	// committed offsets.
 	Expected(name string) (metadata.ExpectedTopic, bool)
-	// GroupSettings returns the layered settings that apply to a group.
+	// GroupSettings returns the config layers that apply to a group.
 	GroupSettings(group string) config.Layers
 }
 
@@ -75,7 +76,8 @@ func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 
 // LeaseEnded fails all delayed JoinGroup and SyncGroup requests with NOT_COORDINATOR. It is called when the broker's
-// lease expires: the broker may have lost partition leadership without having been notified yet.
+// lease expires, which means that the controller may have fenced the broker and moved its partition leaderships without
+// the broker knowing.
 func (s *Service) LeaseEnded() {
 	for _, p := range s.runtime.Partitions() {
 		_ = s.runtime.DoLoaded(p, func(m *Shard, out *coord.Output) { m.failDelayedRequests(out) })
@@ -199,7 +201,7 @@ func newResultCollector(n int, done func()) *resultCollector {
 	return &resultCollector{remaining: n, done: done}
 }
 
-// add runs f, which stores a result, and counts that result.
+// add runs f, which stores one result, while holding the lock. It calls done if that was the last result.
 func (g *resultCollector) add(f func()) {
 	g.mu.Lock()
 	f()

@@ -21,10 +21,11 @@ type Shard struct {
 	newID func() string
 	// topic returns the current ID of a topic; ok is false if no topic has that name.
 	topic func(name string) (id [16]byte, ok bool)
-	// expected looks up topics that don't exist yet but already have committed offsets.
+	// expected looks up a topic that is about to be imported. Such a topic doesn't exist yet, but may already have
+	// committed offsets.
 	expected func(name string) (metadata.ExpectedTopic, bool)
 
-	// groups are the classic groups. A group without members may hold committed offsets only.
+	// groups are the classic groups. Some have no members and exist only to hold committed offsets.
 	groups map[string]*group
 	// modern holds the consumer, share and streams groups. A group ID is in at most one of the two maps.
 	modern map[string]modern.Group
@@ -38,8 +39,8 @@ type Shard struct {
 	cleanup *coord.Timer
 }
 
-// newShard creates an empty shard. newID returns a random UUID. topic returns the current ID of a topic; its metadata
-// must be at least as new as the commits that the shard gets.
+// newShard creates an empty shard. newID returns a random UUID. topic returns the current ID of a topic; it must use
+// metadata that is at least as recent as the offset commits that the shard receives.
 func newShard(cfg Config, log *slog.Logger, newID func() string,
 	topic func(name string) (id [16]byte, ok bool)) *Shard {
 	s := &Shard{cfg: cfg, log: log, newID: newID, topic: topic}
@@ -162,7 +163,7 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 		return
 	}
 	v := r.value
-	if m := s.modern[r.group]; m != nil { // rewritten as classic by an older version without modern groups
+	if m := s.modern[r.group]; m != nil { // an older kbroker without modern groups reused the ID
 		m.Close()
 		delete(s.modern, r.group)
 	}
@@ -230,7 +231,8 @@ func (s *Shard) Unloaded(out *coord.Output) {
 }
 
 // failDelayedRequests fails all delayed requests with NOT_COORDINATOR. The clients then look up the coordinator, which
-// may still be this one, so the groups are kept. A member that doesn't come back is removed when its session expires.
+// may still be this broker, so the groups are kept. A member that doesn't come back is removed when its session
+// expires.
 func (s *Shard) failDelayedRequests(out *coord.Output) {
 	for _, id := range s.groupIDs() {
 		g := s.groups[id]

@@ -14,8 +14,8 @@ import (
 // shareMemberIDMaxChars is the length of a UUID as text.
 const shareMemberIDMaxChars = 36
 
-// firstAssignmentTimeout is how long the response to a joining member is delayed until its first partitions are
-// initialized. Otherwise the member would only receive them with its next heartbeat, seconds later.
+// firstAssignmentTimeout is how long the response to a joining member may be delayed while its first partitions are
+// initialized. Without this delay, the member would receive them only with its next heartbeat, seconds later.
 const firstAssignmentTimeout = time.Second
 
 // ShareStates is the share coordinator, which stores the progress of share groups. done is called exactly once, from

@@ -26,7 +26,7 @@ func (s *Service) DescribeShareGroupOffsets(r *kmsg.DescribeShareGroupOffsetsReq
 	}
 }
 
-// describeShareOffsets describes the requested topics, or all of the group's topics if the request lists none.
+// describeShareOffsets describes the requested topics, or all of the group's topics if the topic list is null.
 func (s *Service) describeShareOffsets(r *kmsg.DescribeShareGroupOffsetsRequestGroup,
 	done func(kmsg.DescribeShareGroupOffsetsResponseGroup)) {
 	d := kmsg.NewDescribeShareGroupOffsetsResponseGroup()

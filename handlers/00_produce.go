@@ -15,18 +15,18 @@ import (
 
 // Produce, v3 to v13. Versions 0 to 2 are advertised, but accepted only under --kafka-version before 4.0 (AV-03).
 //
-// Each partition has one batch. Batches are appended immediately, in arrival order. With acks=-1, the response waits
-// until the high watermark has passed all of them. With acks=0 there is no response, and an error closes the
-// connection.
+// The request has one batch for each partition. Batches are appended immediately, in arrival order. With acks=-1, the
+// response waits until the high watermark has passed all of them. With acks=0 there is no response, and an error closes
+// the connection.
 //
-//	v5   the log start offset          v8   the rejected records, and a message
-//	v9   flexible                      v10  the leader, if it is another broker (KIP-951)
+//	v5   log start offset              v8   record errors and error message
+//	v9   flexible                      v10  current leader, if it is another broker (KIP-951)
 //	v13  topic IDs instead of names
 
 // zstdSince is the first version that supports zstd (KIP-110).
 const zstdSince = 7
 
-// maxStackBatches is the maximum number of batches per request whose headers are kept on the stack.
+// maxStackBatches is the maximum number of batches per request that can be parsed without a heap allocation.
 const maxStackBatches = 4
 
 // produceRow is the response entry for one partition.
@@ -51,7 +51,7 @@ func (row *produceRow) setError(code int16) {
 	row.info = storage.AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1, LogStartOffset: -1}
 }
 
-// produceCall is a produce request that has no response yet.
+// produceCall holds the state of a produce request until its response is sent.
 type produceCall struct {
 	h       *Handlers
 	r       *wire.Request
@@ -59,11 +59,11 @@ type produceCall struct {
 	pending []pendingAppend
 	// verifications holds the transaction verification result of each partition, in request order. It may be empty.
 	verifications []admission
-	errs          bool // some entry has an error
-	plain         bool // all entries have only an error code, offsets and timestamps
+	errs          bool // at least one partition has failed
+	plain         bool // no entry has an error message or record errors, so plainProduceBody can encode the response
 }
 
-// pendingAppend is an append whose commit the request waits for (acks -1).
+// pendingAppend is an append that must be committed before the request completes (acks=-1).
 type pendingAppend struct {
 	p          Partition
 	topic, row int
@@ -71,19 +71,20 @@ type pendingAppend struct {
 	epoch      int32 // the leader epoch of the append
 }
 
-// produce handles a request and those that are pipelined behind it.
+// produce handles a produce request and any produce requests that are pipelined behind it.
 func (h *Handlers) produce(r *wire.Request) {
 	for r != nil {
 		r = h.producePipelined(r)
 	}
 }
 
-// prepare creates the entries of the response, and adds the batches that may be appended to appends.
+// prepare creates the response entries and validates the batches. It adds the valid batches to appends and returns the
+// result.
 func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, r, req := p.h, p.r, p.r.Body.(*kmsg.ProduceRequest)
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
 	img := h.produceImage(r)
-	var few [maxStackBatches]sentBatch // on the stack
+	var few [maxStackBatches]sentBatch // avoids a heap allocation for small requests
 	batches := h.appendBatches(few[:0], req)
 	rejected := h.rejectsTransaction(r, req, batches)
 	if dedupPartitions(req) {
@@ -164,7 +165,8 @@ func (p *produceCall) finish() {
 	}
 }
 
-// firstError describes the first partition that failed, as the reason for closing a connection.
+// firstError returns an error that describes the first failed partition. It is used as the reason for closing the
+// connection.
 func (p *produceCall) firstError() error {
 	for _, t := range p.topics {
 		for _, row := range t.rows {
@@ -182,8 +184,8 @@ func (p *produceCall) firstError() error {
 	return nil
 }
 
-// rejectsTransaction reports whether there are transactional batches without a transactional ID, or with one that the
-// client isn't authorized to use (TXN-18).
+// rejectsTransaction reports whether the request has transactional batches although its transactional ID is missing, or
+// the client isn't authorized to use that ID (TXN-18).
 func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest, batches []sentBatch) bool {
 	if req.TransactionID == nil {
 		return transactional(batches)
@@ -192,8 +194,8 @@ func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest,
 		!h.mayTransaction(r, kmsg.ACLOperationWrite, *req.TransactionID)
 }
 
-// rejectUnauthorizedTopics creates the entries of the topics that the client isn't authorized to write. The other
-// entries are created with their appends.
+// rejectUnauthorizedTopics creates error entries for the topics that the client isn't authorized to write to. prepare
+// creates the entries of the other topics.
 func (p *produceCall) rejectUnauthorizedTopics(req *kmsg.ProduceRequest, nameOf func(i int) string) {
 	for i := range req.Topics {
 		name := nameOf(i)
@@ -280,7 +282,7 @@ func (p *produceCall) wait(timeout time.Duration) bool {
 	}
 	parked := &parkedProduce{produceCall: *p, open: open}
 	parked.pending = p.pending[:open]
-	for i := range parked.topics { // the strings point into the frame, which wire is about to reuse
+	for i := range parked.topics { // the names point into the request buffer, which is about to be reused
 		parked.topics[i].name = strings.Clone(parked.topics[i].name)
 	}
 	parked.park(timeout)

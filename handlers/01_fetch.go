@@ -14,21 +14,22 @@ import (
 
 // Fetch, v4 to v18, and v0 to v3 under --kafka-version before 4.0 (fetch_legacy.go).
 //
-// The partitions are read immediately, in order, within the request's limits. The first one with data yields at least
-// one batch, regardless of its size. If there are fewer than min_bytes and no errors, the fetch is parked for up to
-// max_wait (fetch_parked.go). It then costs only memory until one of its partitions wakes it. Records are sent as they
-// are stored (fetch_response.go).
+// The partitions are read immediately, in order, within the request's size limits. The first partition with data
+// returns at least one batch, regardless of its size. If fewer than min_bytes are available and no partition has an
+// error, the fetch is parked for up to max_wait (fetch_parked.go). A parked fetch uses no goroutine; it is woken when
+// one of its partitions changes. Records are sent as they are stored (fetch_response.go).
 //
-// A partition whose records are being downloaded from tiered storage has none yet. Unless the others have enough, the
-// fetch waits for it, for remote.fetch.max.wait.ms instead of max_wait (FETCH-36).
+// A partition returns no records while they are being downloaded from tiered storage. Unless the other partitions
+// satisfy min_bytes, the fetch waits for the download, for up to remote.fetch.max.wait.ms instead of max_wait
+// (FETCH-36).
 //
-//	v7   sessions (KIP-227, fetch_session.go)   v11  the consumer's rack
+//	v7   sessions (KIP-227, fetch_session.go)   v11  rack ID
 //	v12  flexible; diverging epochs             v13  topic IDs
-//	v15  the replica ID is tagged               v16  the leader, if it is another broker
+//	v15  the replica ID is a tagged field       v16  current leader, if it is another broker
 
 // fetchPartition is one partition of a fetch, as it appears in the request.
 type fetchPartition struct {
-	topic     string // "" from v13 on
+	topic     string // empty from v13 on, which uses topic IDs
 	id        metadata.TopicID
 	partition int32
 	resolved  string // the topic name that the session has cached for the ID; "" if the topic never existed
@@ -49,14 +50,14 @@ type fetchRow struct {
 	preferred    int32 // the replica from which the consumer should read instead
 	hasPreferred bool  // the preferred field is set
 
-	wasRead    bool  // it has been read without an error
-	endSegment int64 // the segment that held the readable end at that time
+	wasRead    bool  // the partition has been read at least once without an error
+	endSegment int64 // the segment that contained the last readable offset at that first read
 }
 
 // hasRecords reports whether the entry has records.
 func (row *fetchRow) hasRecords() bool { return row.code == 0 && row.read.Records.Bytes > 0 }
 
-// fetchCall is a fetch that has no response yet.
+// fetchCall holds the state of a fetch request until its response is sent.
 type fetchCall struct {
 	h   *Handlers
 	r   *wire.Request
@@ -65,13 +66,13 @@ type fetchCall struct {
 	minBytes, maxBytes int64
 	maxWait            time.Duration
 	last               bool // respond after the next read, even below min_bytes
-	downloading        bool // a partition of the last read waits for tiered storage
+	downloading        bool // in the last read, a partition was waiting for tiered storage
 	isolation          replica.Isolation
 	replicaID          int32
 	rack               string // the consumer's rack
 
 	// all holds the entries in response order: first those in rows, then the partitions that don't exist or that the
-	// client isn't authorized to read. The latter don't complete a long poll (FETCH-07).
+	// client isn't authorized to read. Errors in the second group don't end the wait for min_bytes (FETCH-07).
 	all  []fetchRow
 	rows []fetchRow // partitions that exist and may be read, in the order of the request
 }
@@ -126,7 +127,7 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 		at   int32
 		code int16
 	}
-	var unknownIDs, unknown []missing // unknown includes the unauthorized ones
+	var unknownIDs, unknown []missing // unknown also has the unauthorized partitions
 	rights := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
 	isReplica := f.replicaID >= 0
 	unauthorizedReplica := isReplica && !f.h.mayCluster(f.r, kmsg.ACLOperationClusterAction)
@@ -168,10 +169,10 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 		found++
 	}
 	f.rows = f.all[:found:found]
-	for i, m := range append(unknownIDs, unknown...) { // in Kafka's order
+	for i, m := range append(unknownIDs, unknown...) { // Kafka lists unknown topic IDs first
 		row := &f.all[found+i]
 		row.request, row.code = &asked[m.at], m.code
-		row.read.Aborted = []storage.AbortedTxn{} // not null, as in Kafka; in other error entries it is null
+		row.read.Aborted = []storage.AbortedTxn{} // Kafka sends an empty list here, but null for other errors
 	}
 }
 
@@ -186,7 +187,7 @@ func (f *fetchCall) read() {
 	for i := range f.rows {
 		row := &f.rows[i]
 		switch {
-		case row.part == nil: // it keeps its error
+		case row.part == nil: // resolve has already set its error code
 			continue
 		case f.replicaID >= 0:
 			// Follower fetches are only allowed on the inter-broker listener (FETCH-31).
@@ -204,7 +205,7 @@ func (f *fetchCall) read() {
 		}
 		if image != nil {
 			if row.preferred, row.hasPreferred = f.preferred(row, image); row.hasPreferred {
-				ask.MaxBytes, ask.AtLeastOne = 0, false // the consumer gets the records from that replica (FETCH-26)
+				ask.MaxBytes, ask.AtLeastOne = 0, false // the consumer must read from the preferred replica (FETCH-26)
 			}
 		}
 		switch {
@@ -237,10 +238,11 @@ func (f *fetchCall) read() {
 // NOT_LEADER_OR_FOLLOWER.
 const storageErrorSince = 6
 
-// replicaFetchSince is the first version that followers use, because it has their broker epoch (KIP-903).
+// replicaFetchSince is the oldest version that followers use. It is the first that has the follower's broker epoch
+// (KIP-903).
 const replicaFetchSince = 15
 
-// debugReplica is the replica id of a debugging consumer, which reads up to the log's end.
+// debugReplica is the replica ID of a debugging consumer, which may read up to the log end offset.
 const debugReplica = -2
 
 // satisfied reports whether the response can be sent before max_wait expires (FETCH-07, FETCH-10).
@@ -257,7 +259,8 @@ func (f *fetchCall) satisfied() bool {
 	return bytes >= f.minBytes
 }
 
-// full reports whether the partition has more data than its limit allows, so that waiting would add nothing (FETCH-11).
+// full reports whether the partition has more data than its size limit allows, in which case waiting would not add
+// anything to the response (FETCH-11).
 func (row *fetchRow) full(iso replica.Isolation) bool {
 	readable := row.read.HighWatermark
 	if iso == replica.ReadCommitted {
@@ -266,7 +269,7 @@ func (row *fetchRow) full(iso replica.Isolation) bool {
 	return row.read.Records.Bytes > 0 && row.read.Records.Next < readable
 }
 
-// reauthorize rejects the partitions that the client was authorized to read when the fetch arrived, but no longer is.
+// reauthorize rejects the partitions for which the client has lost its read permission since the fetch arrived.
 func (f *fetchCall) reauthorize() {
 	if f.h.Authorizer == nil || f.replicaID >= 0 {
 		return
@@ -285,7 +288,7 @@ func (f *fetchCall) reauthorize() {
 	}
 }
 
-// release frees what was read but won't be sent.
+// release frees records that were read but won't be sent.
 func (f *fetchCall) release() {
 	for i := range f.rows {
 		f.rows[i].release()
@@ -307,7 +310,8 @@ func (f *fetchCall) respondError(code int16, rows []kmsg.FetchResponseTopic) {
 	f.r.Reply(resp)
 }
 
-// errorRows repeats a request's error in each partition, because clients before version 13 only check partition errors.
+// errorRows returns entries that repeat a top-level error for every partition, because clients before version 13 check
+// only partition errors.
 func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 	if req.Version >= 13 {
 		return nil
@@ -328,8 +332,8 @@ func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 	return topics
 }
 
-// respond responds with what was read. The session decides which partitions the response includes, and whether the
-// request is still valid.
+// respond sends the records that were read. If the fetch has a session, partitions without changes are omitted, and the
+// request fails if the session has received a newer one.
 func (f *fetchCall) respond() {
 	if f.throttled() {
 		return

@@ -9,8 +9,8 @@ import (
 )
 
 // ListOffsets, v1 to v11, and v0 under --kafka-version before 4.0. v2 added the isolation level, v4 leader epochs, and
-// v6 is flexible. Each special timestamp was added in its own version. v10 added a timeout, which applies only to
-// lookups in tiered storage (list_offsets_parked.go).
+// v6 is flexible. minVersionOfTimestamp has the version that introduced each special timestamp. v10 added a timeout,
+// which applies only to lookups in tiered storage (list_offsets_parked.go).
 
 // The special timestamps.
 const (
@@ -28,7 +28,7 @@ const offsetNotAvailableSince = 5
 // listOffsetsTimeoutSince is the first version that has a timeout (KIP-1075).
 const listOffsetsTimeoutSince = 10
 
-// consumerReplica is the replica id of a consumer. Clients with other IDs can read up to the log end offset.
+// consumerReplica is the replica ID of a consumer. Clients with other replica IDs see offsets up to the log end offset.
 const consumerReplica = -1
 
 // minVersionOfTimestamp returns the first version that supports a special timestamp (LOFF-07).
@@ -114,7 +114,7 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 	}
 	resp.Topics = append(resp.Topics, rejected...)
 	if r.Version < listOffsetsTimeoutSince {
-		req.TimeoutMillis = 0 // kmsg has filled in a default
+		req.TimeoutMillis = 0 // ignore kmsg's default: this version has no timeout field
 	}
 	lookups.respond(req.TimeoutMillis)
 }
@@ -133,7 +133,7 @@ func unauthorizedListOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsRe
 	return topic
 }
 
-// listOffset fills in one entry.
+// listOffset looks up the offset of one partition and stores it in rp.
 func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRequestTopicPartition,
 	iso replica.Isolation, replicaID int32, rp *kmsg.ListOffsetsResponseTopicPartition) error {
 	if version < minVersionOfTimestamp(p.Timestamp) {
@@ -207,7 +207,8 @@ func tierBoundary(part Partition, timestamp, logStart int64) int64 {
 	}
 }
 
-// checkEpoch checks the client's leader epoch. Only -1 means none here, whereas in a fetch any negative value does.
+// checkEpoch validates the client's current leader epoch. Only -1 skips the check, whereas Fetch skips it for any
+// negative value.
 func checkEpoch(part Partition, currentLeaderEpoch int32) error {
 	if currentLeaderEpoch < -1 {
 		return replica.ErrFencedLeaderEpoch

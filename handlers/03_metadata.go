@@ -12,11 +12,11 @@ import (
 
 // Metadata (key 3) returns the brokers, the topics and their leaders, with addresses for the listener of the request.
 //
-//	v1   null requests all topics, an empty list none (v0: an empty list requests all); controller, racks, internal
-//	     topics
+//	v1   a null list means all topics and an empty list means none (in v0, an empty list means all);
+//	     controller ID, racks, is_internal
 //	v4   allow_auto_topic_creation
 //	v5   offline replicas       v6   LISTENER_NOT_FOUND      v7  leader epochs
-//	v8   authorized operations (those of the cluster until v10)
+//	v8   authorized operations (cluster operations only up to v10)
 //	v10  topic IDs              v12  topics may be requested by ID
 func (h *Handlers) metadata(r *wire.Request) {
 	req := r.Body.(*kmsg.MetadataRequest)
@@ -56,8 +56,9 @@ func (h *Handlers) metadata(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// standing returns whether the partition leaders in this broker's metadata image can be assumed to be up to date. A
-// broker that is disconnected from the controller, or whose disk is stalled, doesn't receive the record that fences it.
+// standing reports whether the partition leaders in this broker's metadata image can be assumed to be up to date. They
+// may be stale if the broker is disconnected from the controller or its disk is stalled, because it then doesn't learn
+// that it has been fenced.
 func (h *Handlers) standing() quorum.Standing {
 	if node, ok := h.Metadata.(interface{ Standing() quorum.Standing }); ok {
 		return node.Standing()
@@ -153,7 +154,7 @@ func (v *metadataView) byID(topics []kmsg.MetadataRequestTopic) {
 }
 
 // byNames describes topics by name. It auto-creates missing topics if create is set and the client is authorized. A
-// client that isn't authorized to describe a topic isn't told whether it exists (META-19).
+// client that isn't authorized to describe a topic can't find out whether it exists (META-19).
 func (v *metadataView) byNames(names []string, create bool) {
 	described := names
 	if v.h.Authorizer != nil {
@@ -260,8 +261,8 @@ func (b *reachableBrokers) has(h *Handlers, img *metadata.Image, r *wire.Request
 	return ok
 }
 
-// offline returns the replicas of a partition that can't serve now, because their broker can't be reached or their data
-// directory has failed.
+// offline returns the offline replicas of a partition: those whose broker is unreachable or whose data directory has
+// failed.
 func (b *reachableBrokers) offline(h *Handlers, img *metadata.Image, r *wire.Request,
 	p *metadata.PartitionInfo) []int32 {
 	return filtered(p.Replicas, func(id int32) bool { return !b.has(h, img, r, id) || slices.Contains(p.Offline, id) })
@@ -277,7 +278,8 @@ func (h *Handlers) endpointIn(img *metadata.Image, r *wire.Request, nodeID int32
 	return h.Endpoints.Endpoint(r.Conn, b)
 }
 
-// filtered returns the IDs for which keep returns true: nil if there are none, the same slice if all are kept.
+// filtered returns the IDs for which keep returns true. The result is nil if no ID is kept, and ids itself if all are
+// kept.
 func filtered(ids []int32, keep func(int32) bool) []int32 {
 	if !slices.ContainsFunc(ids, func(id int32) bool { return !keep(id) }) {
 		return ids
@@ -291,8 +293,8 @@ func filtered(ids []int32, keep func(int32) bool) []int32 {
 	return kept
 }
 
-// autoCreate creates the topics that don't exist, if that is allowed, and returns the image to respond from. As in
-// Kafka, the client isn't told why a topic can't be created, and just sees it as unknown. The reason is logged.
+// autoCreate creates the topics that don't exist, if auto-creation is enabled, and returns the metadata image for the
+// response. As in Kafka, a topic that can't be created is reported to the client as unknown. The cause is only logged.
 func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []string) *metadata.Image {
 	if !img.AutoCreatesTopics(h.settings.autoCreateTopics) {
 		return img

@@ -9,7 +9,8 @@ import (
 // OffsetCommit (key 8), versions 2 to 10.
 //
 //	v2  retention time   v5  retention time removed   v6  leader epoch   v7  instance ID   v8  flexible
-//	v9  the generation may be a member epoch (KIP-848); an unknown group is GROUP_ID_NOT_FOUND   v10  topic IDs
+//	v9  the generation may be a member epoch (KIP-848); an unknown group gets GROUP_ID_NOT_FOUND
+//	v10 topic IDs
 func (h *Handlers) offsetCommit(r *wire.Request) {
 	req := r.Body.(*kmsg.OffsetCommitRequest)
 	reply := func(resp *kmsg.OffsetCommitResponse) { r.Reply(resp) }

@@ -10,7 +10,7 @@ import (
 
 // OffsetFetch (key 9), versions 1 to 10.
 //
-//	v2  null requests all topics; top-level error   v5  leader epoch   v6  flexible
+//	v2  null means all topics; top-level error   v5  leader epoch   v6  flexible
 //	v7  require stable (KIP-447)   v8  more than one group (KIP-709)   v9  member ID and epoch (KIP-848)
 //	v10  topic IDs
 func (h *Handlers) offsetFetch(r *wire.Request) {
@@ -58,8 +58,8 @@ func offsetFetchErrors(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg
 }
 
 // visibleGroupOffsets removes the topics that the client isn't authorized to describe from a request before version 8.
-// It returns the function that responds: if the client requested all topics, the unauthorized ones are omitted, and
-// otherwise they get errors.
+// It returns the callback that sends the response. If the client requested all topics, the callback omits the
+// unauthorized ones. Otherwise it adds error entries for them.
 func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 ) func(*kmsg.OffsetFetchResponse) {
 	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.OffsetFetchRequestTopic) bool {

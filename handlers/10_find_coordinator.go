@@ -27,9 +27,9 @@ const (
 // malformedRequest is Kafka's message for a request that it can't parse.
 const malformedRequest = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details."
 
-// FindCoordinator (key 10), versions 0 to 6. The coordinator of a key is the leader of the partition of an internal
-// topic that the key hashes to. If the topic doesn't exist yet, it is created first, so that this response can already
-// name the coordinator.
+// FindCoordinator (key 10), versions 0 to 6. A key is hashed to a partition of an internal topic, and the leader of
+// that partition is the key's coordinator. If the topic doesn't exist yet, the request waits until it is created, so
+// that the client doesn't have to retry.
 //
 //	v1  key type, error message   v3  flexible   v4  more than one key (KIP-699)   v6  share groups (KIP-932)
 func (h *Handlers) findCoordinator(r *wire.Request) {
@@ -60,7 +60,7 @@ func (h *Handlers) findCoordinator(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// kafkaMessage returns the default message for an error code, in versions that have one.
+// kafkaMessage returns Kafka's default error message for an error code.
 func kafkaMessage(code int16) string {
 	switch code {
 	case 0:
@@ -80,7 +80,7 @@ func kafkaMessage(code int16) string {
 	}
 }
 
-// coordinators finds the coordinators of the keys of one request.
+// coordinators looks up the coordinators for the keys in one request.
 type coordinators struct {
 	h    *Handlers
 	r    *wire.Request
@@ -113,8 +113,8 @@ func (f *coordinators) topic() *metadata.TopicInfo {
 	return f.info
 }
 
-// checkKey returns the error for a key whose coordinator the client isn't allowed to look up, or nil. message is nil
-// where newer versions send none.
+// checkKey returns an error if the key is invalid or the client isn't authorized to look up its coordinator. message is
+// nil for the errors that have no message in version 4 and later.
 func (f *coordinators) checkKey(key string) (rejected *kerr.Error, message *string) {
 	switch f.kind {
 	case coordinatorGroup:
@@ -161,8 +161,7 @@ func (f *coordinators) coordinator(key string) kmsg.FindCoordinatorResponseCoord
 	return c
 }
 
-// isShareKey reports whether a key names a partition of a share group: group, topic ID and partition, separated by
-// colons.
+// isShareKey reports whether key identifies a share partition. The format is GROUP:TOPIC_ID:PARTITION.
 func isShareKey(key string) bool {
 	last := strings.LastIndexByte(key, ':')
 	if last < 0 {

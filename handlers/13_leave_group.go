@@ -8,7 +8,7 @@ import (
 
 // LeaveGroup (key 13), versions 0 to 5.
 //
-//	v3  multiple members, static ones by instance ID (KIP-345)   v4  flexible   v5  reason (KIP-800)
+//	v3  multiple members; instance IDs (KIP-345)   v4  flexible   v5  reason (KIP-800)
 func (h *Handlers) leaveGroup(r *wire.Request) {
 	req := r.Body.(*kmsg.LeaveGroupRequest)
 	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {

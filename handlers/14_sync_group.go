@@ -11,7 +11,7 @@ import (
 //	v3  instance ID (KIP-345)   v4  flexible   v5  protocol type and name, in request and response (KIP-559)
 func (h *Handlers) syncGroup(r *wire.Request) {
 	req := r.Body.(*kmsg.SyncGroupRequest)
-	named := r.Version < 5 || req.ProtocolType != nil && req.Protocol != nil // otherwise it is rejected later (CGRP-36)
+	named := r.Version < 5 || req.ProtocolType != nil && req.Protocol != nil // if not, it is rejected later (CGRP-36)
 	if named && !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.SyncGroupResponse)
 		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code

@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ApiVersions, v0 to v5. It may be the first request, and may be repeated. An unknown version gets a response of
-// version 0 with the supported versions (AV-01). v3 added the client's software and the features, and v5 the cluster
-// and node that the client expects (KIP-1242).
+// ApiVersions, v0 to v5. A client may send it as its first request, and may repeat it later. A request with an
+// unsupported version gets a v0 response that lists the supported versions (AV-01). v3 added the client software name
+// and version, and the features. v5 added the cluster ID and node ID that the client expects (KIP-1242).
 
-// featuresWithMinZero is the first version whose clients can read a feature with minimum 0 (KAFKA-17492).
+// featuresWithMinZero is the first version in which clients accept a feature whose minimum level is 0 (KAFKA-17492).
 const featuresWithMinZero = 4
 
 func (h *Handlers) apiVersions(r *wire.Request) {
@@ -57,7 +57,8 @@ func (h *Handlers) apiVersions(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// release returns the Kafka release that the sender of a request sees. Inter-broker requests always use the latest.
+// release returns the Kafka release to emulate for a request (--kafka-version). Inter-broker requests always use the
+// latest release.
 func (h *Handlers) release(r *wire.Request) config.KafkaVersion {
 	if r.Internal() {
 		return config.LatestKafka
@@ -65,7 +66,7 @@ func (h *Handlers) release(r *wire.Request) config.KafkaVersion {
 	return h.Static.KafkaVersion()
 }
 
-// advertisedIn returns the APIs that the ApiVersions response of a release lists.
+// advertisedIn returns the APIs and versions that ApiVersions lists for a Kafka release.
 func (h *Handlers) advertisedIn(release config.KafkaVersion) []kmsg.ApiVersionsResponseApiKey {
 	latest := h.advertised()
 	keys := latest[:0]

@@ -10,12 +10,12 @@ import (
 
 // CreateTopics (key 19). If a topic's response entry has no error, its partitions have leaders.
 //
-//	v4  for partitions and replicas, -1 is the broker's default
+//	v4  a partition count or replication factor of -1 selects the broker's default
 //	v5  the response has the topic's partition count, replication factor and effective configs. The configs are never
 //	    null, since that breaks the Java client
 //	v7  topic IDs
 //
-// The response omits these fields if the client is authorized to create the topic but not to describe its configs
+// The response omits the v5 fields if the client is authorized to create the topic but not to describe its configs
 // (ACL-08, META-31).
 func (h *Handlers) createTopics(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateTopicsRequest)

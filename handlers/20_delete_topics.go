@@ -71,7 +71,7 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 		return t.Name == nil &&
 			img.TopicByID(t.ID) == nil
 	}) {
-		// The topic may not have reached this broker's metadata yet. An empty operation makes this broker catch up.
+		// The topic may not be in this broker's metadata yet. Submitting an empty operation brings the metadata up to date.
 		if _, err := h.decide(timeoutMillis, metadata.DeleteTopics{}); err != nil {
 			return nil, nil, err
 		}
@@ -83,7 +83,7 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 	}
 	for _, t := range requested {
 		if named := t.Name != nil; times[keyOf(t)] > 1 || named == (t.ID != metadata.TopicID{}) {
-			allowed = append(allowed, t) // it is invalid for any client
+			allowed = append(allowed, t) // a duplicate or malformed entry, which the controller rejects regardless of ACLs
 		} else if row := h.checkDeleteTopic(r, img, t); row.Refusal != nil {
 			rejected = append(rejected, row)
 		} else {
@@ -100,8 +100,8 @@ func keyOf(t metadata.TopicRef) topicKey {
 	return topicKey{topic: *t.Name, id: t.ID}
 }
 
-// checkDeleteTopic returns an error entry if the client may not delete a topic. It also rejects topics that don't
-// exist, because one may exist by the time the controller decides.
+// checkDeleteTopic returns an error entry if the client isn't authorized to delete a topic. It also rejects an unknown
+// topic that it can't authorize, because the topic could be created before the controller processes the request.
 func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t metadata.TopicRef) metadata.DeletedTopic {
 	row := metadata.DeletedTopic{Name: t.Name, ID: t.ID}
 	var topic *metadata.TopicInfo

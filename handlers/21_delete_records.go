@@ -16,8 +16,9 @@ import (
 const highWatermark = -1
 
 // DeleteRecords (key 21) advances the log start offset of partitions (KIP-107). v2 is flexible; nothing else changed.
-// As in Kafka, the last offset applies if a partition is listed twice, and each topic has one entry, or none if it has
-// no partitions. The response is sent when all live replicas have deleted the records, or the timeout expires.
+// As in Kafka, if a partition is listed twice, its last offset applies. The response has one entry per topic, and omits
+// topics that were listed without partitions. The response is sent when all live replicas have deleted the records, or
+// the timeout expires.
 func (h *Handlers) deleteRecords(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)

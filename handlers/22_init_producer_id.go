@@ -54,8 +54,8 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// authorizeInitProducerID returns the error for a client that may not get a producer ID, or nil. An idempotent producer
-// needs only permission to write to any topic (KIP-679).
+// authorizeInitProducerID returns an error if the client isn't authorized to get a producer ID. For an idempotent
+// producer, the Write permission on any topic is sufficient (KIP-679).
 func (h *Handlers) authorizeInitProducerID(r *wire.Request, req *kmsg.InitProducerIDRequest) *kerr.Error {
 	if id := req.TransactionalID; id != nil {
 		if !h.mayTransaction(r, kmsg.ACLOperationWrite, *id) {

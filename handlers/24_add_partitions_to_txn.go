@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// txnPartitions has the partitions of an AddPartitionsToTxn, and the error code of each.
+// txnPartitions holds the partitions of an AddPartitionsToTxn request and their error codes.
 type txnPartitions struct {
 	partitions []storage.TopicPartition
 	codes      []int16

@@ -22,7 +22,7 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	req := r.Body.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	rejected := !h.mayCluster(r, kmsg.ACLOperationAlter) && !h.mayCluster(r, kmsg.ACLOperationClusterAction)
-	code := kerr.RequestTimedOut.Code // the default if the entry's result isn't known in time
+	code := kerr.RequestTimedOut.Code // reported unless the marker's result arrives in time
 	if rejected {
 		code = kerr.ClusterAuthorizationFailed.Code
 	}
@@ -58,9 +58,9 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	}
 }
 
-// writeMarkers appends the markers and fills in the entries. It stops when the response has been sent, because the
-// coordinator then retries the remaining markers. Otherwise, after a long disk stall, many requests would write the
-// same markers.
+// writeMarkers appends the markers and records their results in resp. It stops early if a timeout has already sent the
+// response, because the coordinator retries the remaining markers. Otherwise, after a long disk stall, many requests
+// would write the same markers.
 func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse,
 	response *markersResponse) {
 	for i, m := range req.Markers {
@@ -81,11 +81,11 @@ func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wri
 	}
 }
 
-// markersTimeout is how long another broker's request waits for its markers to be committed. The coordinator retries
-// the uncommitted ones, so one slow partition doesn't block the transactions of the others.
+// markersTimeout is how long an inter-broker request waits for its markers to be committed. The coordinator retries the
+// uncommitted markers, so one slow partition doesn't block transactions in other partitions.
 const markersTimeout = time.Second
 
-// markersResponse collects the entries of a WriteTxnMarkers.
+// markersResponse collects the per-partition results of a WriteTxnMarkers request.
 type markersResponse struct {
 	reply   func()
 	timeout coord.Alarm // nil if there is no timeout
@@ -95,7 +95,7 @@ type markersResponse struct {
 	over bool
 }
 
-// done sets the result of an entry. The last one sends the response.
+// done records the result for one partition, and sends the response if it was the last one outstanding.
 func (a *markersResponse) done(row *int16, code int16) {
 	a.mu.Lock()
 	if a.over {
@@ -122,7 +122,7 @@ func (a *markersResponse) sent() bool {
 	return a.over
 }
 
-// expire responds with the results that are known.
+// expire sends the response with the results that have arrived so far.
 func (a *markersResponse) expire() {
 	a.mu.Lock()
 	over := a.over

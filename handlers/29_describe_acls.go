@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// errUnknownACL closes a connection whose request has the value 0 (UNKNOWN) for a field of an ACL. Kafka can't parse
-// such a request (ACL-14).
+// errUnknownACL is the reason for closing a connection whose request has the value 0 (UNKNOWN) in an ACL field. Kafka
+// can't parse such a request (ACL-14).
 var errUnknownACL = errors.New("the ACL request contains UNKNOWN elements")
 
 func unknownACL(resource kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternType, operation kmsg.ACLOperation,
@@ -19,8 +19,8 @@ func unknownACL(resource kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternTy
 	return resource == 0 || pattern == 0 || operation == 0 || permission == 0
 }
 
-// DescribeACLs (key 29) lists the ACLs that match a filter. MirrorMaker relies on its error code if there is no
-// authorizer.
+// DescribeACLs (key 29) lists the ACLs that match a filter. Without an authorizer it returns SECURITY_DISABLED, which
+// MirrorMaker relies on.
 func (h *Handlers) describeACLs(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeACLsRequest)
 	if unknownACL(req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType) {

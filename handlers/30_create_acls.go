@@ -9,12 +9,12 @@ import (
 
 const (
 	noAuthorizer = "No Authorizer is configured."
-	// clusterNotAllowed is the message for a missing permission on the cluster. Kafka's own message exposes internal
-	// details.
+	// clusterNotAllowed is the message for CLUSTER_AUTHORIZATION_FAILED. Kafka's own message is not used because it
+	// exposes internal details.
 	clusterNotAllowed = "Cluster authorization failed."
 )
 
-// mayAlterACLs returns the error for a client that may not change ACLs, or nil.
+// mayAlterACLs returns an error if the client isn't authorized to change ACLs, or if there is no authorizer.
 func (h *Handlers) mayAlterACLs(r *wire.Request) error {
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DeleteACLs (key 31) removes the ACLs that match filters, and lists them.
+// DeleteACLs (key 31) deletes the ACLs that match the given filters, and returns the deleted ACLs.
 func (h *Handlers) deleteACLs(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteACLsRequest)
 	op := metadata.DeleteACLs{Filters: make([]metadata.ACLFilter, 0, len(req.Filters))}

@@ -13,13 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxDescribedConfigs is the maximum number of configs in one response. Without it, a small request could repeat one
-// resource indefinitely.
+// maxDescribedConfigs is the maximum number of configs in one response. Without this limit, a small request could
+// produce a huge response by listing the same resource many times.
 const maxDescribedConfigs = 400_000
 
-// DescribeConfigs (key 32) returns the effective settings, with their sources, of topics, this broker, the cluster's
-// defaults, groups, client metrics subscriptions and this broker's loggers. Without keys it returns all settings.
-// Unknown keys are omitted.
+// DescribeConfigs (key 32) returns the effective configs of a resource, with their sources. A resource is a topic, this
+// broker, the cluster-wide broker defaults, a group, a client metrics subscription or this broker's loggers. If the
+// request lists no keys, all configs are returned. Unknown keys are omitted.
 //
 //	v1  sources and synonyms   v3  types and documentation
 func (h *Handlers) describeConfigs(r *wire.Request) {
@@ -70,7 +70,7 @@ func describable(resourceType int8) bool {
 	return false
 }
 
-// configDescription describes resources from one image.
+// configDescription describes the configs of resources, using a single metadata image.
 type configDescription struct {
 	h                       *Handlers
 	img                     *metadata.Image
@@ -144,7 +144,7 @@ func (d *configDescription) clientMetrics(name string, want keyFilter) ([]config
 	return d.rows(layers, config.ClientMetrics, layers.Metrics, want), nil
 }
 
-// rows describes the settings of a scope, sorted by name.
+// rows describes the configs of a scope, sorted by name.
 func (d *configDescription) rows(layers config.Layers, scope config.Scope, set map[string]string,
 	want keyFilter) []configRow {
 	var rows []configRow
@@ -156,7 +156,7 @@ func (d *configDescription) rows(layers config.Layers, scope config.Scope, set m
 	return rows
 }
 
-// broker describes this broker or, if name is empty, the cluster's defaults.
+// broker describes the configs of this broker or, if name is empty, the cluster-wide defaults.
 func (d *configDescription) broker(name string, want keyFilter) ([]configRow, error) {
 	layers := d.h.layers(d.img, "")
 	if name == "" {
@@ -186,7 +186,7 @@ func (d *configDescription) broker(name string, want keyFilter) ([]configRow, er
 	}
 	names = slices.AppendSeq(names, maps.Keys(layers.Broker))
 	names = slices.AppendSeq(names, maps.Keys(layers.Cluster))
-	for _, s := range d.h.Static.Settings() { // including hidden ones
+	for _, s := range d.h.Static.Settings() { // includes internal configs
 		names = append(names, s.Name)
 	}
 	slices.Sort(names)
@@ -217,7 +217,8 @@ func (d *configDescription) defaultReplication() (*config.Static, error) {
 	return static.With(config.Setting{Name: name, Value: strconv.Itoa(n)})
 }
 
-// brokerKey returns the key of a broker setting. The value of an unknown key is hidden, because it may be a secret.
+// brokerKey returns the definition of a broker config. An unknown config is treated as sensitive, because its value may
+// be a secret.
 func brokerKey(name string) *config.Key {
 	if k, known := config.LookupBroker(name); known {
 		return k
@@ -276,8 +277,8 @@ func (d *configDescription) loggers(name string, want keyFilter) ([]configRow, e
 	return rows, nil
 }
 
-// onlyCompacted reports whether a cleanup.policy keeps the last record of every key forever. DeleteRecords would break
-// that.
+// onlyCompacted reports whether a cleanup.policy has compact but not delete. Such a topic keeps the latest record of
+// every key forever, so DeleteRecords is not allowed.
 func onlyCompacted(policy string) bool {
 	policies := config.SplitList(policy)
 	return slices.Contains(policies, "compact") && !slices.Contains(policies, "delete")

@@ -9,7 +9,7 @@ import (
 )
 
 // AlterConfigs (key 33) replaces all dynamic configs of the given resources, so omitted configs revert to their
-// defaults. It is deprecated in favour of IncrementalAlterConfigs, but still served.
+// defaults. It is deprecated in favor of IncrementalAlterConfigs, but still supported.
 func (h *Handlers) alterConfigs(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
@@ -69,16 +69,16 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	return outcomes
 }
 
-// authorizeAlterConfigs returns the error for a client that may not alter the configs of a resource, or nil.
+// authorizeAlterConfigs returns an error if the client isn't authorized to alter the configs of a resource.
 func (h *Handlers) authorizeAlterConfigs(r *wire.Request, resourceType int8, name string) *metadata.APIError {
 	rejected := h.authorizeConfigs(r, kmsg.ACLOperationAlterConfigs, resourceType, name)
 	if rejected != nil && (resourceType == metadata.ResourceBroker || resourceType == metadata.ResourceBrokerLogger) {
-		rejected.Message = "" // as in Kafka
+		rejected.Message = "" // Kafka sends no message for these resource types
 	}
 	return rejected
 }
 
-// resourceTypeName returns the name of a resource type for the log.
+// resourceTypeName returns the name of a resource type, for use in log messages.
 func resourceTypeName(t int8) string {
 	switch t {
 	case metadata.ResourceTopic:

@@ -61,7 +61,7 @@ func (h *Handlers) alterReplicaLogDirs(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// moveError returns the error code of a move that can't start.
+// moveError converts an error from MoveReplica to a Kafka error code.
 func (h *Handlers) moveError(err error) int16 {
 	switch {
 	case errors.Is(err, dirs.ErrDirNotFound):

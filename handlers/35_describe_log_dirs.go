@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeLogDirs (key 35) lists this broker's log directories and the sizes of the partitions in them. Null requests
-// all topics. Partitions that aren't on this broker are omitted.
+// DescribeLogDirs (key 35) lists this broker's log directories and the sizes of the partitions in them. A null topic
+// list means all topics. Partitions that aren't on this broker are omitted.
 //
 //	v3  top-level error   v4  the directory's capacity   v5  whether it is cordoned (KIP-1066)
 func (h *Handlers) describeLogDirs(r *wire.Request) {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// CreatePartitions (key 37) adds partitions to topics. v2 is flexible, and v3 added quota errors. The entries are the
+// CreatePartitions (key 37) adds partitions to topics. v2 is flexible, and v3 added quota errors. The fields are the
 // same in all versions.
 func (h *Handlers) createPartitions(r *wire.Request) {
 	req := r.Body.(*kmsg.CreatePartitionsRequest)

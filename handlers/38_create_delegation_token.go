@@ -46,7 +46,7 @@ func (h *Handlers) createDelegationToken(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// authorizeCreateToken returns the error for a client that may not create a token for owner, or nil.
+// authorizeCreateToken returns an error if the client isn't allowed to create a token for owner.
 func (h *Handlers) authorizeCreateToken(r *wire.Request, owner auth.Principal,
 	renewers []kmsg.CreateDelegationTokenRequestRenewer) *kerr.Error {
 	if mayUseTokens(r) != nil {

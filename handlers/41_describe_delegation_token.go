@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeDelegationToken (key 41) lists the tokens that the client may see, with their secrets.
+// DescribeDelegationToken (key 41) lists the tokens that the client is authorized to describe, with their HMACs.
 func (h *Handlers) describeDelegationToken(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeDelegationTokenRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeDelegationTokenResponse)
@@ -27,8 +27,8 @@ func (h *Handlers) describeDelegationToken(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// tokensFor returns the tokens that the client may see, sorted by ID. If owners isn't nil, it returns only tokens that
-// one of those principals owns or may renew.
+// tokensFor returns the tokens that the client is authorized to describe, sorted by ID. If owners isn't nil, it returns
+// only tokens that one of those principals owns or may renew.
 func (h *Handlers) tokensFor(r *wire.Request,
 	owners []kmsg.DescribeDelegationTokenRequestOwner) (list []metadata.Token) {
 	if owners != nil && len(owners) == 0 {

@@ -10,7 +10,7 @@ import (
 
 // DeleteGroups (key 42), versions 0 to 3, deletes groups and their offsets.
 //
-//	v2  flexible   v3  message
+//	v2  flexible   v3  error message
 func (h *Handlers) deleteGroups(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteGroupsRequest)
 	allowed, rejected := permitted(h, req.Groups,

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// IncrementalAlterConfigs (key 44, KIP-339) changes only the settings that it names: it can set them, delete them,
-// append to them and subtract from them. v1 is flexible.
+// IncrementalAlterConfigs (key 44, KIP-339) changes only the configs that the request lists, with the operations SET,
+// DELETE, APPEND and SUBTRACT. v1 is flexible.
 func (h *Handlers) incrementalAlterConfigs(r *wire.Request) {
 	req := r.Body.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
@@ -50,7 +50,8 @@ func (h *Handlers) incrementalAlterConfigs(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// alterLoggers changes the levels of this broker's loggers atomically, until the broker stops (KIP-412).
+// alterLoggers changes the levels of this broker's loggers atomically (KIP-412). The changes are not persisted, and
+// last until the broker stops.
 func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfigsRequestResource,
 	validateOnly bool) *metadata.APIError {
 	rejected := func(kafka *kerr.Error, message string) *metadata.APIError {
@@ -95,14 +96,14 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 			h.Loggers.SetLevel(c.Name, level)
 		}
 		if level, _ := h.Loggers.Level(c.Name); level != was {
-			// Log the change, to explain the change in log volume.
+			// Log the new level, so that operators can see why the log volume has changed.
 			h.Log.Warn("log level changed", "name", c.Name, "to", logger.LevelName(level))
 		}
 	}
 	return nil
 }
 
-// checkLogger returns why a logger's level can't be changed as requested, or nil.
+// checkLogger returns an error if a logger's level can't be changed as requested.
 func (h *Handlers) checkLogger(c kmsg.IncrementalAlterConfigsRequestResourceConfig) *metadata.APIError {
 	rejected := func(kafka *kerr.Error, message string) *metadata.APIError {
 		return &metadata.APIError{Kafka: kafka, Message: message}

@@ -19,7 +19,7 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 		return
 	}
 	if len(req.Topics) == 0 {
-		resp.ErrorMessage = text("") // as in Kafka if there is nothing to do
+		resp.ErrorMessage = text("") // Kafka sends an empty message, not null, for an empty request
 		r.Reply(resp)
 		return
 	}

@@ -13,7 +13,7 @@ func (h *Handlers) listPartitionReassignments(r *wire.Request) {
 	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
 		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
-		for _, t := range req.Topics { // as in Kafka, they are returned without replicas
+		for _, t := range req.Topics { // as in Kafka, echo the requested partitions without their replicas
 			row := kmsg.NewListPartitionReassignmentsResponseTopic()
 			row.Topic = t.Topic
 			for _, n := range t.Partitions {

@@ -52,7 +52,7 @@ func (h *Handlers) describeClientQuotas(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// quotaMatches parses the components of a request. none is true if they can't match anything.
+// quotaMatches parses the filter components of a request. none is true if the filter can't match any entity.
 func quotaMatches(components []kmsg.DescribeClientQuotasRequestComponent) (matches []metadata.QuotaMatch, none bool,
 	_ *metadata.APIError) {
 	types := map[string]bool{}

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterClientQuotas (key 49) sets and removes quotas, atomically for each entity. When the response is sent, this
-// broker enforces the new ones. v1 is flexible.
+// AlterClientQuotas (key 49) sets and removes quotas, atomically for each entity. This broker enforces the new quotas
+// by the time it responds. v1 is flexible.
 func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
@@ -75,7 +75,7 @@ func quotaAlterations(req *kmsg.AlterClientQuotasRequest) metadata.AlterClientQu
 			if !o.Remove {
 				v := min(o.Value, math.MaxFloat64)
 				if math.IsNaN(v) || math.IsInf(v, 0) {
-					v = -1 // rejected like other negative numbers
+					v = -1 // invalid; use a negative value so that validation rejects it
 				}
 				change.Value = &v
 			}

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeUserScramCredentials (key 50) returns the SCRAM mechanisms and iteration counts of users. Without names it
-// lists all users.
+// DescribeUserScramCredentials (key 50) returns the SCRAM mechanisms and iteration counts of users. If the request
+// names no users, it lists all users.
 func (h *Handlers) describeUserScramCredentials(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeUserSCRAMCredentialsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
@@ -24,7 +24,7 @@ func (h *Handlers) describeUserScramCredentials(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	resp.ErrorMessage = text("") // as in Kafka, at the top level and in each entry
+	resp.ErrorMessage = text("") // Kafka sends an empty message, not null, here and in each entry
 	img := h.Metadata.Image()
 	var names []string
 	count := map[string]int{}

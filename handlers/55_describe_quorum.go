@@ -14,11 +14,11 @@ import (
 // controllerListener is the listener name that Kafka's tools expect for a metadata voter's endpoint.
 const controllerListener = "CONTROLLER"
 
-// DescribeQuorum (key 55) describes the only partition of the metadata log (KIP-595). The leader epoch is Raft's term,
-// and offsets are those of the log. If a request includes any other partition, nothing is described. A single broker
-// reports no directory ID, like Kafka with a static quorum.
+// DescribeQuorum (key 55) describes the metadata quorum (KIP-595). The leader epoch is the Raft term, and the offsets
+// refer to the metadata log. If the request lists any partition other than __cluster_metadata-0, all its partitions get
+// an error. A standalone broker reports no directory ID, like Kafka with a static quorum.
 //
-//	v1  times of the voters' last fetches   v2  messages, the voters' endpoints
+//	v1  last fetch timestamps   v2  error messages; voter endpoints
 func (h *Handlers) describeQuorum(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeQuorumRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)

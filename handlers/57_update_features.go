@@ -9,7 +9,7 @@ import (
 
 // UpdateFeatures (key 57) changes feature levels, atomically since Kafka 4.0.
 //
-//	v0  a flag allows downgrades; Kafka's controllers now ignore it
+//	v0  allow_downgrade flag, which current Kafka controllers ignore
 //	v1  upgrade type instead of the flag; validate-only
 //	v2  the response has no per-feature results
 func (h *Handlers) updateFeatures(r *wire.Request) {

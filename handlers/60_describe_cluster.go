@@ -10,7 +10,7 @@ import (
 
 // DescribeCluster (key 60).
 //
-//	v1  endpoint type; only BROKER is supported   v2  fenced brokers, on request
+//	v1  endpoint type; only BROKER is supported   v2  option to include fenced brokers
 func (h *Handlers) describeCluster(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeClusterRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)

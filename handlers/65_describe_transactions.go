@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeTransactions (key 65), version 0 (KIP-664), omits topics that the client may not describe.
+// DescribeTransactions (key 65), version 0 (KIP-664). The response omits topics that the client isn't authorized to
+// describe.
 func (h *Handlers) describeTransactions(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)

@@ -13,8 +13,8 @@ import (
 // maxPatternBytes is the maximum length of a regular expression that a client may send.
 const maxPatternBytes = 1024
 
-// ListTransactions (key 66, KIP-664), versions 0 to 2, lists the transactional IDs whose coordinator is on this broker,
-// and that the client may describe.
+// ListTransactions (key 66, KIP-664), versions 0 to 2, lists the transactional IDs that this broker coordinates and
+// that the client is authorized to describe.
 //
 //	v1  filter by transaction duration (KIP-994)
 //	v2  filter by a pattern that must match the whole transactional ID (KIP-1152)
@@ -56,7 +56,7 @@ func (h *Handlers) listTransactions(r *wire.Request) {
 		case len(req.ProducerIDFilters) > 0 && !slices.Contains(req.ProducerIDFilters, d.Producer.ID):
 			continue
 		case r.Version >= 1 && req.DurationFilterMillis >= 0 && now-d.StartMillis <= req.DurationFilterMillis:
-			// As in Kafka, an ID that has never had a transaction counts as the oldest.
+			// As in Kafka, an ID that has never had a transaction has start time -1, so it passes every duration filter.
 			continue
 		case pattern != nil && !pattern.MatchString(d.ID):
 			continue

@@ -17,7 +17,7 @@ func (h *Handlers) getTelemetrySubscriptions(r *wire.Request) {
 	resp.ClientInstanceID = req.ClientInstanceID
 	if resp.ClientInstanceID == [16]byte{} {
 		rand.Read(resp.ClientInstanceID[:])
-		resp.ClientInstanceID[6] = resp.ClientInstanceID[6]&0x0f | 0x40 // a UUID of version 4
+		resp.ClientInstanceID[6] = resp.ClientInstanceID[6]&0x0f | 0x40 // set the version and variant bits of a UUIDv4
 		resp.ClientInstanceID[8] = resp.ClientInstanceID[8]&0x3f | 0x80
 	}
 	resp.SubscriptionID = int32(crc32.ChecksumIEEE(resp.ClientInstanceID[:]))

@@ -57,7 +57,7 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// topicPages fills in one page.
+// topicPages builds one page of a DescribeTopicPartitions response.
 type topicPages struct {
 	h         *Handlers
 	r         *wire.Request
@@ -67,8 +67,8 @@ type topicPages struct {
 	reachable reachableBrokers
 }
 
-// rejectTopics adds entries for topics that the client may not describe. As in Kafka, they are on each page, starting
-// with the cursor's topic.
+// rejectTopics adds error entries for topics that the client isn't authorized to describe. As in Kafka, every page
+// repeats those that are not before the cursor.
 func (v *topicPages) rejectTopics(names []string) {
 	for _, name := range names {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()

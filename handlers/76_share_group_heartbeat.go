@@ -16,7 +16,7 @@ func (h *Handlers) shareGroupHeartbeat(r *wire.Request) {
 		rejected = kerr.UnsupportedVersion
 	case !h.mayGroup(r, kmsg.ACLOperationRead, req.GroupID):
 		rejected = kerr.GroupAuthorizationFailed
-	// Invalid IDs are reported first.
+	// An invalid member ID takes precedence over a topic authorization error.
 	case !h.mayDescribeAll(r, req.SubscribedTopicNames) && validShareMember(req.MemberID):
 		rejected = kerr.TopicAuthorizationFailed
 	}

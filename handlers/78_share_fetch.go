@@ -16,9 +16,9 @@ import (
 // ShareFetch (key 78), versions 1 and 2: a member of a share group acquires records and acknowledges earlier ones
 // (KIP-932).
 //
-// The partitions are those of the member's session. They are read round-robin, starting with a different one each time.
-// If there is too little data, the fetch is parked (share_fetch_parked.go). Records are sent as stored, in whole
-// batches, with the ranges that the member has acquired.
+// The fetch reads the partitions in the member's share session, starting with a different partition each time. If there
+// is too little data, the fetch is parked (share_fetch_parked.go). Records are sent as stored, in whole batches,
+// together with the offset ranges that the member has acquired.
 //
 //	v1  max_records   v2  strict record limit (KIP-1206); lock renewal (KIP-1222)
 
@@ -34,7 +34,7 @@ type shareRow struct {
 	ack *shareAckPartition // nil if the request has no acknowledgements for the partition
 }
 
-// shareFetchCall is a share fetch that has no response yet.
+// shareFetchCall holds the state of a share fetch until its response is sent.
 type shareFetchCall struct {
 	h             *Handlers
 	r             *wire.Request
@@ -43,7 +43,7 @@ type shareFetchCall struct {
 
 	minBytes, maxBytes    int64
 	maxRecords, batchSize int64
-	exact                 bool // no more records than maxRecords, even within a batch
+	exact                 bool // acquire at most maxRecords, even if that splits a batch
 	maxWait               time.Duration
 
 	rows []shareRow
@@ -51,7 +51,8 @@ type shareFetchCall struct {
 	readable []int32
 	acks     *shareAcks // nil if there are none
 
-	// unfinished counts what the response is waiting for: the fetch and the acknowledgements.
+	// unfinished counts the operations that must complete before the response is sent: the fetch itself and, if there are
+	// any, the acknowledgements.
 	unfinished atomic.Int32
 }
 
@@ -140,12 +141,12 @@ func (f *shareFetchCall) session(req *kmsg.ShareFetchRequest, asked []share.Key,
 	}
 	all := make([]share.SessionPartition, len(asked))
 	for i, k := range asked {
-		all[i] = share.SessionPartition{Key: k, Added: true} // the first response includes all of them
+		all[i] = share.SessionPartition{Key: k, Added: true} // the first response includes every partition
 	}
 	return all, nil
 }
 
-// resolve finds the partitions of the session.
+// resolve looks up the partitions of the session.
 func (f *shareFetchCall) resolve(session []share.SessionPartition) {
 	img := f.h.Metadata.Image()
 	f.rows = make([]shareRow, len(session))
@@ -210,7 +211,7 @@ func (f *shareFetchCall) poll(last bool) bool {
 	return last || left < f.maxBytes || failed == len(f.readable)
 }
 
-// enough reports whether the partitions have the member's minimum number of bytes.
+// enough reports whether at least min_bytes are available to the member across the partitions.
 func (f *shareFetchCall) enough() bool {
 	bytes := int64(0)
 	for _, i := range f.readable {
@@ -230,8 +231,8 @@ func (f *shareFetchCall) reject(err *kerr.Error) {
 	f.r.Reply(resp)
 }
 
-// rejectLater rejects the request after its maximum wait, so that the member doesn't retry in a tight loop. A stopping
-// broker doesn't wait.
+// rejectLater rejects the request after max_wait, so that the member doesn't retry in a tight loop. If the broker is
+// stopping, it rejects the request immediately.
 func (f *shareFetchCall) rejectLater(err *kerr.Error) {
 	ctx, cancel := context.WithTimeout(f.h.Context, f.maxWait)
 	stop := context.AfterFunc(ctx, func() {

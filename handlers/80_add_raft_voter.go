@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AddRaftVoter (key 80, KIP-853) makes a running node a voter of the metadata quorum, and responds once it is a voter.
-// Unlike in Kafka, adding a voter again succeeds: the controller may have promoted the node by itself. A single broker
-// responds like Kafka with a static quorum.
+// AddRaftVoter (key 80, KIP-853) adds a running node to the voters of the metadata quorum, and responds once the change
+// has taken effect. Unlike in Kafka, adding an existing voter succeeds, because the controller may have promoted the
+// node automatically. A standalone broker responds like Kafka with a static quorum.
 //
-//	v1  the client may ask for a response before the change is committed; it is sent afterwards anyway
+//	v1  ack_when_committed; it is ignored, and the response is always sent after the commit
 func (h *Handlers) addRaftVoter(r *wire.Request) {
 	req := r.Body.(*kmsg.AddRaftVoterRequest)
 	resp := req.ResponseKind().(*kmsg.AddRaftVoterResponse)
@@ -45,7 +45,7 @@ func (h *Handlers) addRaftVoter(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// otherCluster reports whether ID names a cluster other than this one.
+// otherCluster reports whether id is set and differs from this cluster's ID.
 func (h *Handlers) otherCluster(id *string) bool {
 	return id != nil && *id != h.Metadata.Image().ClusterID
 }

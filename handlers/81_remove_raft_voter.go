@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// RemoveRaftVoter (key 81, KIP-853) makes a voter of the metadata quorum an observer, and responds once it is one. The
-// node stays an observer until it is added again or unregistered.
+// RemoveRaftVoter (key 81, KIP-853) demotes a voter of the metadata quorum to an observer, and responds once the change
+// has taken effect. The node stays an observer until it is added again or unregistered.
 func (h *Handlers) removeRaftVoter(r *wire.Request) {
 	req := r.Body.(*kmsg.RemoveRaftVoterRequest)
 	resp := req.ResponseKind().(*kmsg.RemoveRaftVoterResponse)

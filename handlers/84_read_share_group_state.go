@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ReadShareGroupState (key 84), version 0. A partition's new leader reads the state of its share groups. This fences
-// earlier leaders.
+// ReadShareGroupState (key 84), version 0. A partition's new leader sends it to load the state of a share group, which
+// also fences earlier leaders.
 func (h *Handlers) readShareGroupState(r *wire.Request) {
 	h.shareCoordinator(r).Read(r.Body.(*kmsg.ReadShareGroupStateRequest),
 		func(resp *kmsg.ReadShareGroupStateResponse) { r.Reply(resp) })

@@ -14,7 +14,7 @@ import (
 // to receive their task assignment, and to leave. The application's missing internal topics are created in the
 // background.
 //
-//	v1  the acceptable recovery lag has 64 bits; a status for missing client tags
+//	v1  64-bit acceptable recovery lag; a status code for missing client tags
 func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupHeartbeatRequest)
 	if h.streamsOff() {
@@ -47,8 +47,9 @@ func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 		})
 }
 
-// mayDescribeTopology reports whether the client may describe all topics of a topology. It returns true if a topic name
-// is invalid for an application, because the coordinator rejects such a topology anyway.
+// mayDescribeTopology reports whether the client is authorized to describe all topics of a topology. It also returns
+// true if the topology has an invalid topic name or a Kafka internal topic, because the coordinator rejects such a
+// topology anyway.
 func (h *Handlers) mayDescribeTopology(r *wire.Request, t *kmsg.StreamsGroupHeartbeatRequestTopology) bool {
 	var topics []string
 	for i := range t.Subtopologies {

@@ -28,8 +28,9 @@ func (h *Handlers) describeShareGroupOffsets(r *wire.Request) {
 	h.ShareGroups.DescribeShareGroupOffsets(req, reply)
 }
 
-// visibleShareOffsets removes the groups and topics that the client may not describe from a request. It returns the
-// function that responds: if the client requested all topics, those are omitted, and otherwise they have errors.
+// visibleShareOffsets removes the groups and topics that the client isn't authorized to describe from a request. It
+// returns the callback that sends the response. If the client requested all topics, the callback omits the unauthorized
+// ones. Otherwise it adds error entries for them.
 func (h *Handlers) visibleShareOffsets(r *wire.Request, req *kmsg.DescribeShareGroupOffsetsRequest,
 ) func(*kmsg.DescribeShareGroupOffsetsResponse) {
 	groups, rejectedGroups := permitted(h, req.Groups, func(g *kmsg.DescribeShareGroupOffsetsRequestGroup) bool {

@@ -28,8 +28,8 @@ func (h *Handlers) alterShareGroupOffsets(r *wire.Request) {
 	})
 }
 
-// shareAlterationErrors returns the entries of topics that the client may not read. As in Kafka, they have the
-// topic IDs.
+// shareAlterationErrors returns error entries for topics that the client isn't authorized to read. As in Kafka, the
+// entries include the topic IDs.
 func (h *Handlers) shareAlterationErrors(topics []kmsg.AlterShareGroupOffsetsRequestTopic,
 ) []kmsg.AlterShareGroupOffsetsResponseTopic {
 	rows := make([]kmsg.AlterShareGroupOffsetsResponseTopic, len(topics))

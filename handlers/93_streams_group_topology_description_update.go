@@ -7,7 +7,7 @@ import (
 )
 
 // StreamsGroupTopologyDescriptionUpdate (key 93), version 0 (KIP-1331). It is unsupported, as on a Kafka broker without
-// a plugin that stores descriptions. No heartbeat response requests one.
+// a plugin that stores descriptions. This broker never asks a client to send a topology description.
 func (h *Handlers) streamsGroupTopologyDescriptionUpdate(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupTopologyDescriptionUpdateRequest)
 	resp := req.ResponseKind().(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse)

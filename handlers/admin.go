@@ -12,11 +12,12 @@ import (
 // maxAdminWait is the longest time that an admin request waits for the controller, regardless of the request's timeout.
 const maxAdminWait = 2 * time.Minute
 
-// topicOperations and clusterOperations are the authorized operations if everything is allowed. Each bit is one of
-// Kafka's AclOperation (KIP-430). operationsOmitted is the value if the client didn't request them.
+// topicOperations and clusterOperations are the authorized-operations bit fields of a client that has all permissions.
+// Each bit is one of Kafka's AclOperation values (KIP-430). operationsOmitted is sent if the client didn't request the
+// field.
 const (
-	topicOperations int32 = 3576 // read, write, create, delete, alter, describe, describe and alter configs
-	// create, alter, describe, cluster action, describe and alter configs, idempotent write, tokens
+	topicOperations int32 = 3576 // Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs
+	// Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite
 	clusterOperations      int32 = 8096
 	operationsOmitted      int32 = -2147483648
 	noController           int32 = -1
@@ -40,7 +41,7 @@ func (h *Handlers) decideWithin(timeout time.Duration, op metadata.Operation) (a
 	return h.Metadata.Do(ctx, op)
 }
 
-// codeAndMessage converts an entry's error to an error code and message.
+// codeAndMessage converts an API error, which may be nil, to the error code and message of a response entry.
 func codeAndMessage(r *metadata.APIError) (code int16, message *string) {
 	if r == nil {
 		return 0, nil

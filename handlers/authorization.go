@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Authorizer authorizes client requests (*acl.Authorizer). It must not retain names, which may point into the request's
-// reused frame.
+// Authorizer authorizes client requests (*acl.Authorizer). It must not retain resource names, because they may point
+// into a request buffer that is reused.
 type Authorizer interface {
 	// Allowed reports whether a client may perform op on a resource.
 	Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
@@ -17,11 +17,11 @@ type Authorizer interface {
 	AllowedOnAny(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType) bool
 }
 
-// clusterResource is the name of the one resource of type cluster.
+// clusterResource is the ACL resource name of the cluster.
 const clusterResource = "kafka-cluster"
 
-// may reports whether the client of r may perform op on a resource. Everything is allowed without an authorizer, and
-// for other brokers.
+// may reports whether the client of r may perform op on a resource. It always returns true if there is no authorizer,
+// and for inter-broker requests.
 func (h *Handlers) may(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	return h.Authorizer == nil || r.Internal() || h.Authorizer.Allowed(r.Conn.Session(), op, kind, name)
 }
@@ -31,17 +31,17 @@ func (h *Handlers) mayTopic(r *wire.Request, op kmsg.ACLOperation, topic string)
 	return h.may(r, op, kmsg.ACLResourceTypeTopic, topic)
 }
 
-// topicPermissions caches mayTopic for one request and one operation. A request may name a topic for each of its
-// partitions, but the authorizer is called once per topic.
+// topicPermissions caches the results of mayTopic for one request and one operation, so that the authorizer is called
+// only once per topic even if the request repeats the topic for each partition.
 type topicPermissions struct {
 	h  *Handlers
 	r  *wire.Request
 	op kmsg.ACLOperation
 
 	asked   bool
-	last    string // the last topic, and its result
+	last    string // the most recently checked topic; allowed is its result
 	allowed bool
-	before  map[string]bool // earlier results; allocated for the second topic
+	before  map[string]bool // results for earlier topics; nil until a second topic is checked
 }
 
 func (t *topicPermissions) may(topic string) bool {
@@ -62,8 +62,8 @@ func (t *topicPermissions) may(topic string) bool {
 	return allowed
 }
 
-// unauthorizedTopics returns the topics on which the client may not perform op. It omits repeated names, which are
-// invalid for any client.
+// unauthorizedTopics returns the topics on which the client may not perform op. It skips names that occur more than
+// once, because those are rejected as invalid regardless of ACLs.
 func (h *Handlers) unauthorizedTopics(r *wire.Request, op kmsg.ACLOperation, names []string) map[string]bool {
 	times := make(map[string]int, len(names))
 	for _, name := range names {
@@ -83,8 +83,8 @@ func clusterAuthorizationError() (code int16, message *string) {
 	return codeAndMessage(metadata.NewAPIError(kerr.ClusterAuthorizationFailed, "Cluster authorization failed."))
 }
 
-// authorizeConfigs returns the error for a client that may not perform op on the settings of a resource, or nil. The
-// settings of brokers, loggers and client metrics belong to the cluster resource.
+// authorizeConfigs returns an error if the client may not perform op on the configs of a resource. Broker, logger and
+// client metrics configs are authorized against the cluster resource.
 func (h *Handlers) authorizeConfigs(r *wire.Request, op kmsg.ACLOperation, resourceType int8,
 	name string) *metadata.APIError {
 	kafka, allowed := kerr.ClusterAuthorizationFailed, true

@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// permitted splits the entries of a request into the authorized ones and the others. It reuses the memory of rows. If
-// rows isn't nil, neither is allowed, because null means "all" in many requests.
+// permitted splits the entries of a request into authorized and unauthorized ones. It reuses the memory of rows.
+// allowed is nil only if rows is nil, because a null list means "all" in many requests.
 func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, rejected []T) {
 	if h.Authorizer == nil {
 		return rows, nil
@@ -22,8 +22,8 @@ func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, re
 	return allowed, rejected
 }
 
-// mayTopicOrID is like mayTopic, for a topic that newer versions identify by ID. It allows unknown IDs: there is
-// nothing to hide, and the lower layers reject them.
+// mayTopicOrID is like mayTopic, for a topic that newer versions identify by ID. It returns true for an unknown ID:
+// that reveals nothing, and the ID is rejected later.
 func (h *Handlers) mayTopicOrID(r *wire.Request, op kmsg.ACLOperation, topic string, id [16]byte) bool {
 	if topic == "" {
 		info := h.Metadata.Image().TopicByID(id)

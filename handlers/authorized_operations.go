@@ -8,7 +8,7 @@ import (
 )
 
 // operations returns the operations that the client may perform on a resource. Each bit is one of Kafka's AclOperation
-// (KIP-430). all is the set of operations that apply to the resource type.
+// values (KIP-430). all is the set of operations that apply to the resource type.
 func (h *Handlers) operations(r *wire.Request, kind kmsg.ACLResourceType, name string, all int32) int32 {
 	if h.Authorizer == nil {
 		return all

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota"
 )
 
-// createFor auto-creates topics for a client, except for those whose names a cluster link owns.
+// createFor auto-creates topics for a client. It skips topics whose names are reserved by a cluster link.
 func (h *Handlers) createFor(client quota.Client, timeout time.Duration, op metadata.CreateTopics) (any, error) {
 	if op.Topics = h.withoutLinkedTopics(op.Topics); len(op.Topics) == 0 {
 		return []metadata.CreatedTopic(nil), nil
@@ -16,8 +16,9 @@ func (h *Handlers) createFor(client quota.Client, timeout time.Duration, op meta
 	return h.createWithinQuota(client, timeout, op)
 }
 
-// createWithinQuota creates topics that a client needs but did not request, within its mutation quota (QUOTA-09). A
-// topic that exceeds the quota is rejected. As in Kafka, the client is not throttled: it retries anyway.
+// createWithinQuota auto-creates topics on behalf of a client, within the client's controller mutation quota
+// (QUOTA-09). A topic that exceeds the quota is rejected. As in Kafka, the client is not throttled, since it retries
+// anyway.
 func (h *Handlers) createWithinQuota(client quota.Client, timeout time.Duration,
 	op metadata.CreateTopics) (any, error) {
 	do := func(op metadata.CreateTopics) (any, error) { return h.decideWithin(timeout, op) }

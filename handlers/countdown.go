@@ -2,8 +2,8 @@ package handlers
 
 import "sync/atomic"
 
-// countdown calls a function after done was called n+1 times: once for each of the n parts of a response, and once by
-// the caller that starts them.
+// countdown runs a callback once done has been called n+1 times: once for each of the n asynchronous parts of a
+// response, and once by the caller after it has started all of them.
 type countdown struct {
 	left atomic.Int64
 	then func()

@@ -9,15 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// pendingDeletion is an entry of a DeleteRecords whose low watermark hasn't reached the requested offset yet.
+// pendingDeletion is a partition of a DeleteRecords request whose low watermark hasn't reached the requested offset
+// yet.
 type pendingDeletion struct {
 	part       Partition // nil once the entry is done
 	before     int64
 	topic, row int // indexes in the response
 }
 
-// parkedDeletion is a DeleteRecords that is waiting for followers. An entry is complete when its low watermark has
-// reached the requested offset, or this broker no longer leads the partition. The response is sent once: when all
+// parkedDeletion is a DeleteRecords request that is waiting for followers. An entry is complete when its low watermark
+// has reached the requested offset, or this broker no longer leads the partition. The response is sent once: when all
 // entries are complete, the timeout expires, or the broker stops. Incomplete entries then get REQUEST_TIMED_OUT,
 // although the leader has deleted the records and the followers will. If the connection closes, the request is dropped.
 type parkedDeletion struct {
@@ -31,7 +32,8 @@ type parkedDeletion struct {
 	pending []pendingDeletion
 }
 
-// park parks the request. After watching the partitions it polls them again, so that no change in between is missed.
+// park parks the request. It polls the partitions again after registering as their watcher, so that it can't miss a
+// change that happens in between.
 func (p *parkedDeletion) park(timeout time.Duration) {
 	p.mu.Lock()
 	p.woken.Store(true)

@@ -11,13 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Metadata provides the latest image, reports changes, and sends operations to the controller.
+// Metadata provides the latest metadata image, notifies subscribers of changes, and sends operations to the controller.
 type Metadata interface {
 	Image() *metadata.Image
-	// Subscribe calls fn with every change, in order and before Do returns. The first call has the complete state.
+	// Subscribe registers fn to be called with every metadata change, in order. fn sees a change before the Do call that
+	// caused it returns. The first call has the complete state.
 	Subscribe(fn func(metadata.Delta, *metadata.Image))
-	// Do submits an operation to the controller. It returns the result once this node has applied it, so that partitions
-	// that the operation created are open.
+	// Do submits an operation to the controller. It returns once this node has applied the resulting changes, so any
+	// partitions that the operation created are already open.
 	Do(ctx context.Context, op metadata.Operation) (any, error)
 }
 
@@ -32,83 +33,85 @@ type Partitions interface {
 type Partition interface {
 	TopicID() metadata.TopicID
 	LeaderEpoch() int32
-	// AppendBatches appends up to storage.MaxBatchesPerAppend batches in order, with the same results as one at a time.
-	// With Acks -1, a batch is committed only when Committed returns true for its last offset.
+	// AppendBatches appends up to storage.MaxBatchesPerAppend batches in order, with the same results as appending them
+	// one at a time. With Acks -1, a batch is committed only when Committed returns true for its last offset.
 	AppendBatches(rs []replica.AppendRequest, done []storage.Appended)
-	// AwaitCommitted calls done when the high watermark has passed offset, or with an error when it no longer can, for
-	// example because the leadership of leaderEpoch has ended. leaderEpoch is the append's info.LeaderEpoch. If the
-	// record is already committed, AwaitCommitted returns true and doesn't call done. withdraw cancels the wait.
+	// AwaitCommitted calls done with nil when the high watermark has passed offset, or with an error when that can no
+	// longer happen, for example because leaderEpoch has ended. leaderEpoch is the LeaderEpoch that the append returned.
+	// If the record is already committed, AwaitCommitted returns true and doesn't call done. Calling withdraw cancels the
+	// wait.
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())
 	Committed(offset int64, leaderEpoch int32) bool
 	// Read, OffsetForTimestamp and MaxTimestamp never wait for tiered storage. They return ErrRemotePending, and the
-	// partition wakes its watchers when they should be repeated.
+	// partition wakes its watchers when the call should be retried.
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
 	// SyncFollowers lists the followers from which a consumer may read, starting at offset.
 	SyncFollowers(offset int64) []replica.SyncFollower
-	// ReadAsReplica records a follower's position and reads what it is missing. In its result, EndSegment is the log end
-	// offset.
+	// ReadAsReplica records a follower's fetch position and reads the records from there on. In the result, EndSegment is
+	// the log end offset.
 	ReadAsReplica(r replica.ReplicaRead) (replica.ReadResult, error)
 	// Serving returns nil if this broker can serve the partition as its leader. Otherwise it returns ErrNotLeader, or the
 	// error of the partition or its log.
 	Serving() error
-	// CountSent counts bytes of records that were sent to a reader.
+	// CountSent adds to the partition's count of record bytes sent to fetchers.
 	CountSent(bytes int64)
-	// Watch wakes w, until Unwatch, when there may be more to read.
+	// Watch registers w to be woken whenever there may be more records to read. Unwatch unregisters it.
 	Watch(w replica.Watcher)
 	Unwatch(w replica.Watcher)
-	// WatchEnd wakes w, until UnwatchEnd, when there may be new data for a follower.
+	// WatchEnd registers w to be woken whenever there may be new data for a follower. UnwatchEnd unregisters it.
 	WatchEnd(w replica.Watcher)
 	UnwatchEnd(w replica.Watcher)
-	// Offsets returns a consistent view of all three. Records that were acknowledged earlier are below the high
-	// watermark, or are still being replicated.
+	// Offsets returns a consistent snapshot of the three offsets. A record that was acknowledged before the call is either
+	// below the high watermark or still being replicated.
 	Offsets() (logStart, highWatermark, lastStable int64)
 	LogEndOffset() int64
 	// LocalLogStartOffset is the first offset on this broker's disk.
 	LocalLogStartOffset() int64
 	// RemoteLog is nil unless the partition is tiered.
 	RemoteLog() *metadata.RemoteLog
-	// OffsetsKnown returns ErrOffsetNotAvailable until a new leader knows how much of the log is committed.
+	// OffsetsKnown returns ErrOffsetNotAvailable until a new leader has established its high watermark.
 	OffsetsKnown() error
-	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if this isn't the current leader epoch. Negative
-	// epochs aren't checked.
+	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if the argument differs from the partition's leader
+	// epoch. Negative epochs aren't checked.
 	CheckEpoch(currentLeaderEpoch int32) error
 	// OffsetForTimestamp returns the first record at or after the time. Its Offset is -1 if no such record is visible at
 	// isolation level iso.
 	OffsetForTimestamp(timestampMillis int64, iso replica.Isolation) (storage.TimestampOffset, error)
 	MaxTimestamp() (storage.TimestampOffset, error)
-	// EpochOf returns the leader epoch of the record at offset, -1 if unknown. For the log's end it is the latest
-	// epoch.
+	// EpochOf returns the leader epoch of the record at offset, or -1 if it is unknown. For the log end offset, it returns
+	// the latest epoch.
 	EpochOf(offset int64) int32
 	EndOffsetForEpoch(epoch int32) storage.EpochEnd
-	// DeleteRecords moves the log start offset to before; -1 means the high watermark. LowWatermark reports the progress
-	// of the followers.
+	// DeleteRecords advances the log start offset to the given offset; -1 means the high watermark. LowWatermark reports
+	// the progress of the followers.
 	DeleteRecords(before int64) (replica.DeletedRecords, error)
-	// LowWatermark returns the smallest log start of the replicas that are alive, -1 if one of them hasn't reported it
-	// yet. Its errors are those of Serving.
+	// LowWatermark returns the lowest log start offset among the live replicas, or -1 if one of them hasn't reported its
+	// offset yet. It returns the same errors as Serving.
 	LowWatermark() (int64, error)
-	// WatchStarts wakes w, until UnwatchStarts, when the low watermark may have moved or this broker can no longer know
-	// it.
+	// WatchStarts registers w to be woken when the low watermark may have moved, or when this broker can no longer
+	// determine it. UnwatchStarts unregisters it.
 	WatchStarts(w replica.Watcher)
 	UnwatchStarts(w replica.Watcher)
 	Producers() []storage.ProducerInfo
-	// TxnPoint reports whether a producer has an open transaction with that epoch in the partition, and returns the
-	// producer's state. Appending a transactional record requires point.
+	// TxnPoint reports whether a producer has an open transaction with the given epoch in the partition. point is a
+	// snapshot of the producer's state, which must be passed along when a transactional record is appended.
 	TxnPoint(producerID int64, epoch int16, sequence int32) (point storage.TxnPoint, ongoing bool)
 	// Size is the local log's size in bytes.
 	Size() int64
 	Dir() string
 }
 
-// Loggers are this process's loggers by name. Their levels can be changed at run time (*logger.Set).
+// Loggers gives access to this process's loggers by name (*logger.Set). Their levels can be changed at run time.
 type Loggers interface {
 	Names() []string
 	Level(name string) (level slog.Level, ok bool)
 	SetLevel(name string, level slog.Level)
-	// Unset makes a logger use the level of root again.
+	// Unset makes a logger inherit the root logger's level again.
 	Unset(name string)
 }
 
-// Replicas moves this broker's replicas, and is notified of the brokers that replicate its partitions (*cluster.Node).
+// Replicas moves this broker's replicas between log directories, and records which brokers fetch from it
+// (*cluster.Node).
 type Replicas interface {
 	// MoveReplica starts moving a replica to another log directory.
 	MoveReplica(topic string, partition int32, dir string) error
@@ -135,7 +138,7 @@ type Groups interface {
 	LeaveGroup(c GroupCaller, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse))
 	OffsetCommit(c GroupCaller, r *kmsg.OffsetCommitRequest, done func(*kmsg.OffsetCommitResponse))
 	// TxnOffsetCommit commits offsets as part of a transaction. The caller has made sure that the group's partition
-	// belongs to the transaction. verified is as in storage.LeaderAppend.
+	// belongs to the transaction. verified has the same meaning as in storage.LeaderAppend.
 	TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *storage.TxnPoint, done func(*kmsg.TxnOffsetCommitResponse))
 	OffsetFetch(c GroupCaller, r *kmsg.OffsetFetchRequest, done func(*kmsg.OffsetFetchResponse))
 	OffsetDelete(c GroupCaller, r *kmsg.OffsetDeleteRequest, done func(*kmsg.OffsetDeleteResponse))

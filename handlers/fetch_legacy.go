@@ -17,12 +17,14 @@ import (
 
 const (
 	fetchTimestampsSince = 2
-	// fetchProgressSince is the first version whose response has a whole batch even if it exceeds the limit (KIP-74).
+	// fetchProgressSince is the first version whose response includes the first batch in full even if it exceeds the size
+	// limit (KIP-74).
 	fetchProgressSince = 3
 	fetchBatchesSince  = 4
 	fetchZstdSince     = 10
 
-	// maxLegacyFetchBytes limits a response with message sets. Unlike batches, they are built in memory.
+	// maxLegacyFetchBytes limits the size of a down-converted response. Unlike record batches, message sets have to be
+	// built in memory.
 	maxLegacyFetchBytes = 8 << 20
 	// maxSkippedReads is the maximum number of additional reads after a read that found only transaction markers or empty
 	// batches.
@@ -117,11 +119,11 @@ func readChunks(records storage.Records) ([]byte, error) {
 	return all, nil
 }
 
-// maxConversions is how many message sets a broker converts at the same time. Each down-conversion can use tens of
-// megabytes of memory.
+// maxConversions is the maximum number of concurrent message set conversions on a broker. Each down-conversion can use
+// tens of megabytes of memory.
 const maxConversions = 4
 
-// conversionSlots limits the conversions of message sets.
+// conversionSlots is a semaphore that limits concurrent message set conversions.
 type conversionSlots chan struct{}
 
 // acquire waits for a slot, and returns the function that releases it.

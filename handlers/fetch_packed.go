@@ -2,13 +2,13 @@ package handlers
 
 import "github.com/kbroker/kbroker/storage"
 
-// packedFetch is the compact form in which a parked fetch keeps a large number of partitions. It takes less than a
-// third of the memory of the entries, which are rebuilt for each poll. It is immutable.
+// packedFetch is a compact, immutable copy of the entries of a parked fetch with many partitions. It uses less than a
+// third of their memory. The entries are rebuilt from it for each poll.
 type packedFetch struct {
-	// topics has the first partition of each run of partitions of the same topic.
+	// topics has one element for each sequence of consecutive partitions of the same topic: the first of those partitions.
 	topics []fetchPartition
 	rows   []packedRow
-	found  int // number of leading entries that exist and are authorized
+	found  int // number of leading rows whose partition exists and is authorized
 }
 
 type packedRow struct {
@@ -23,8 +23,8 @@ type packedRow struct {
 	code               int16 // error code of an unknown or unauthorized partition
 }
 
-// pack drops the entries after a poll that found too little data. After such a poll, the packed form holds all of their
-// state. A fetch of a few partitions isn't packed: it takes little memory, and must be fast.
+// pack frees the entries after a poll that found too little data, when the packed form is enough to rebuild them. A
+// fetch with few partitions isn't packed, because it uses little memory and must be fast.
 func (p *parkedFetch) pack() {
 	if len(p.all) <= maxLinearSearch {
 		return
@@ -73,7 +73,7 @@ func (p *parkedFetch) unpack() {
 		ask.currentLeaderEpoch, ask.lastFetchedEpoch = from.currentLeaderEpoch, from.lastFetchedEpoch
 		row.request, row.part, row.code, row.endSegment, row.wasRead = ask, from.part, from.code, from.endSegment, i < k.found
 		if i >= k.found {
-			row.read.Aborted = []storage.AbortedTxn{} // as resolve leaves it
+			row.read.Aborted = []storage.AbortedTxn{} // the same value that resolve sets
 		}
 	}
 }

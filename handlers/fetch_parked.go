@@ -7,7 +7,7 @@ import (
 )
 
 // parkedFetch is a fetch that is waiting for data. It watches its partitions, and reads them again only when min_bytes
-// have arrived, one of them has another event, or max_wait expires. It responds once.
+// have arrived, a partition changes in some other way, or max_wait expires. It responds exactly once.
 type parkedFetch struct {
 	*fetchCall
 
@@ -18,8 +18,8 @@ type parkedFetch struct {
 	packed *packedFetch // replaces the entries between polls, if there are many
 }
 
-// park parks the fetch. After watching the partitions it reads them again, so that nothing that arrived in between is
-// missed.
+// park parks the fetch. It reads the partitions again after registering as their watcher, so that it can't miss records
+// that arrive in between.
 func (f *fetchCall) park() {
 	p := &parkedFetch{fetchCall: f}
 	p.mu.Lock()
@@ -103,7 +103,7 @@ func (p *parkedFetch) superseded() {
 	}
 }
 
-// discard is like end, for a fetch that won't be read again.
+// discard is like end, but also releases the records, for a fetch whose records won't be sent.
 func (p *parkedFetch) discard() {
 	p.end()
 	p.release()

@@ -21,16 +21,16 @@ const (
 	finalEpoch   int32 = -1 // the request has no session, or closes it
 	initialEpoch int32 = 0  // the request opens a session
 
-	// sessionUnusedTime is how long a session must be unused before a new one may evict it (SESS-11).
+	// sessionUnusedTime is how long a session must be idle before a new one may evict it (SESS-11).
 	sessionUnusedTime = 2 * time.Minute
-	// maxSessionPartitions limits the total number of partitions in all sessions. A fetch that would exceed it works, but
-	// gets no session.
+	// maxSessionPartitions limits the total number of partitions in all sessions. A fetch that would exceed the limit is
+	// still served, but without a session.
 	maxSessionPartitions = 300_000
-	// maxSessionTopicName is the longest topic name that a session keeps. Topics can't have longer names.
+	// maxSessionTopicName is the longest topic name that a session stores. Longer names are not valid topic names.
 	maxSessionTopicName = 249
 )
 
-// fetchSessionCache is the fetch session cache.
+// fetchSessionCache holds the fetch sessions of all consumers on this broker.
 type fetchSessionCache struct {
 	mu         sync.Mutex
 	sessions   map[int32]*fetchSession
@@ -55,12 +55,13 @@ type fetchSession struct {
 	size        int // the partition count that is included in fetchSessionCache.partitions
 	lastUsed    time.Time
 	used        *list.Element
-	established bool // at its last use it was older than sessionUnusedTime, so a larger session may evict it
+	established bool // older than sessionUnusedTime at its last use, so a larger session may evict it
 
 	mu    sync.Mutex
 	epoch int32 // expected epoch of the next request
 	sessionPartitions
-	// parked is the waiting request. There is at most one, because a small request may wait for thousands of partitions.
+	// parked is the session's parked request, if any. Only one is allowed, because a small incremental request can wait on
+	// thousands of partitions and so use a lot of memory.
 	parked *parkedFetch
 }
 
@@ -116,7 +117,7 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (asked []f
 	s.epoch = nextEpoch(s.epoch)
 	f.ctx.session, f.ctx.epoch = s, s.epoch
 	if s.parked != nil {
-		f.h.Host.Go(s.parked.superseded) // without the session's mutex
+		f.h.Host.Go(s.parked.superseded) // in a goroutine, because the session's mutex is held here
 		s.parked = nil
 	}
 	asked = make([]fetchPartition, 0, len(s.partitions))
@@ -165,7 +166,8 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	return requested
 }
 
-// indexOfPartition returns the index of a partition in a list, or -1. It uses the map of indexes, unless that is nil.
+// indexOfPartition returns the index of p in requested, or -1. It uses the places map if that isn't nil, and otherwise
+// a linear search.
 func indexOfPartition(requested []fetchPartition, places map[sessionKey]int, p *fetchPartition) int {
 	if places != nil {
 		if at, ok := places[p.key()]; ok {
@@ -216,8 +218,8 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 	return true
 }
 
-// finish returns the session ID for the response, and removes the entries without updates. An error code applies to the
-// whole request.
+// finish returns the session ID for the response, and removes the entries of unchanged partitions from rows. A nonzero
+// code is a top-level error.
 func (c *fetchContext) finish(rows *[]fetchRow) (id int32, code int16) {
 	switch {
 	case c.session != nil:
@@ -306,8 +308,8 @@ func (c *fetchSessionCache) drop(s *fetchSession) {
 	c.partitions -= s.size
 }
 
-// touch records the use and the size of a session. It returns false if the session was evicted, or has grown so much
-// that touch evicts it.
+// touch updates the last-used time and the size of a session. It returns false if the session was already evicted, or
+// if it has grown beyond the cache's partition limit, in which case touch evicts it.
 func (c *fetchSessionCache) touch(s *fetchSession, size int, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -355,7 +357,8 @@ func (c *fetchSessionCache) create(ctx *fetchContext, rows []fetchRow) int32 {
 }
 
 // evict frees a slot for session s (SESS-11). It removes the least recently used session if that was idle for two
-// minutes, and otherwise the smallest established one that is smaller than s. It returns false if there is none.
+// minutes, and otherwise the smallest session that is more than two minutes old and smaller than s. It returns false if
+// no session can be evicted.
 func (c *fetchSessionCache) evict(s *fetchSession) bool {
 	first := c.byUse.Front()
 	if first == nil {

@@ -11,7 +11,7 @@ type sessionPartitions struct {
 
 	topics  []sessionTopic
 	topicAt map[topicKey]int32 // indexes into topics
-	unused  []int32            // indexes into topics
+	unused  []int32            // indexes of the free slots in topics
 	latest  int32              // last topic looked up; consecutive partitions usually belong to the same topic
 }
 
@@ -32,7 +32,7 @@ type sessionPartitionKey struct{ topic, partition int32 }
 type sessionTopic struct {
 	topicKey
 	resolved   string // see fetchPartition.resolved
-	partitions int    // number of its partitions in the session
+	partitions int    // number of this topic's partitions in the session
 }
 
 type topicKey struct {
@@ -55,7 +55,7 @@ func (s *sessionPartitions) findTopic(key topicKey) (at int32, ok bool) {
 	return at, ok
 }
 
-// find returns a partition's index in order, or -1.
+// find returns the index of a partition in s.order, or -1.
 func (s *sessionPartitions) find(topic string, id metadata.TopicID, partition int32) int {
 	if t, ok := s.findTopic(topicKey{topic, id}); ok {
 		if at, ok := s.partitions[sessionPartitionKey{t, partition}]; ok {
@@ -88,7 +88,7 @@ func (s *sessionPartitions) add(ask *fetchPartition) *sessionPartition {
 	return p
 }
 
-// remove removes the partition at an index of order.
+// remove removes the partition s.order[at].
 func (s *sessionPartitions) remove(at int) {
 	p := &s.order[at]
 	p.removed = true
@@ -102,7 +102,7 @@ func (s *sessionPartitions) remove(at int) {
 	}
 }
 
-// moveToEnd moves the partition at an index of order to the end.
+// moveToEnd moves the partition s.order[at] to the end of the read order.
 func (s *sessionPartitions) moveToEnd(at int) {
 	moved := s.order[at]
 	s.order[at].removed = true
@@ -110,7 +110,7 @@ func (s *sessionPartitions) moveToEnd(at int) {
 	s.order = append(s.order, moved)
 }
 
-// sweep compacts the order slice once the number of removed partitions reaches half the number of remaining ones.
+// sweep compacts s.order once it has about half as many removed partitions as remaining ones.
 func (s *sessionPartitions) sweep() {
 	if len(s.order) < len(s.partitions)*3/2+16 {
 		return

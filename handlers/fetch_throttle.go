@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxFetchBytes limits maxBytes to what the client's quota allows across all windows. With more, the client would be
-// throttled after every response (QUOTA-06).
+// maxFetchBytes caps maxBytes at the total that the client's quota allows over all quota windows. A larger response
+// would always cause the client to be throttled (QUOTA-06).
 func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	if !h.quotas.Limits(quota.Fetched) || r.Internal() {
 		return maxBytes
@@ -19,10 +19,12 @@ func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	return maxBytes
 }
 
-// throttled responds to a fetch whose client has exceeded a quota, and returns true. The response has no records, and
-// they aren't charged (QUOTA-04); the client fetches them again after the throttle time. The exception is a batch that
-// is larger than all windows allow, which could otherwise never be fetched: it is sent if the client has no other quota
-// usage, and charged afterwards.
+// throttled checks the client's quotas. If one is exceeded, it sends an empty response with the throttle time and
+// returns true. The records that were read aren't charged to the quota (QUOTA-04), because the client fetches them
+// again later.
+//
+// A batch that is larger than the quota allows over all windows could never be fetched that way. Such a batch is sent
+// if the client is currently within its quota, and is charged afterwards.
 func (f *fetchCall) throttled() bool {
 	if !f.h.quotas.Limits(quota.Fetched, quota.Time) || f.r.Internal() {
 		return false
@@ -57,8 +59,8 @@ func (f *fetchCall) throttled() bool {
 	return true
 }
 
-// skip returns the session ID for a response without partitions, which leaves the session unchanged. An error code
-// applies to the whole request.
+// skip returns the session ID for a response without partitions, which leaves the session unchanged. A nonzero code is
+// a top-level error.
 func (c *fetchContext) skip() (id int32, code int16) {
 	s := c.session
 	if s == nil {

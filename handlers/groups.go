@@ -22,7 +22,7 @@ func (h *Handlers) describableGroups(r *wire.Request, groups []string) (allowed,
 
 // groupOperations returns the authorized operations of a group.
 func (h *Handlers) groupOperations(r *wire.Request, group string) int32 {
-	all := int32(3400) // read, delete, describe, describe and alter configs
+	all := int32(3400) // Read, Delete, Describe, DescribeConfigs, AlterConfigs
 	if h.release(r) < config.Kafka40 {
 		all = 328 // in older releases, groups had no configs
 	}

@@ -5,6 +5,10 @@
 //
 // If a handler rejects part of a request, that part changes no state. The error is reported in the corresponding
 // response entry, and the other entries are processed normally.
+//
+// A response entry is the part of a response for one partition, topic or other resource; the code calls it a row. A
+// parked request is one whose response is delayed, like a request in Kafka's purgatory. IDs such as PROD-16 refer to
+// the rules in docs/contributing/kafka-rules.md.
 package handlers
 
 import (
@@ -30,8 +34,8 @@ type Handlers struct {
 	Metadata   Metadata
 	Partitions Partitions
 	Replicas   Replicas
-	// CatchUp returns nil once this broker has applied all changes that were committed when it was called. If it is nil,
-	// the broker is always up to date.
+	// CatchUp waits until this broker has applied all metadata changes that were committed before the call. The field is
+	// nil if the broker is always up to date.
 	CatchUp      func(ctx context.Context) error
 	Groups       Groups
 	Transactions Transactions
@@ -40,7 +44,8 @@ type Handlers struct {
 	ShareGroups     ShareGroups
 	SharePartitions SharePartitions
 	StreamsGroups   StreamsGroups
-	// ShareStates serves all share partitions. ShareCoordinator serves only those that this broker coordinates.
+	// ShareStates routes requests to the share coordinator on any broker. ShareCoordinator is the local one, which serves
+	// only the share partitions that this broker coordinates.
 	ShareStates, ShareCoordinator ShareStates
 
 	// Admission verifies a transaction before its records are appended. If it is nil, Init sets it to Transactions, which
@@ -66,17 +71,17 @@ type Handlers struct {
 	// can advance. If it is nil, Now is used.
 	Now        func() time.Time
 	WallMillis func() int64
-	// Host provides timers and goroutines. If it is nil, real ones are used.
+	// Host provides timers and goroutines. If it is nil, the Go runtime's are used.
 	Host Host
 	// ClampReplicas lowers the replication factor of new topics to the number of brokers (dev profile).
 	ClampReplicas bool
 	// LogDirs returns the log directories, for DescribeLogDirs.
 	LogDirs func() []LogDir
-	// Quorum returns the state of the metadata log as this broker knows it.
+	// Quorum returns this broker's view of the metadata quorum.
 	Quorum func() quorum.Quorum
-	// DescribeQuorum returns the state of the metadata log as its leader knows it.
+	// DescribeQuorum returns the active controller's view of the metadata quorum.
 	DescribeQuorum func(ctx context.Context) (quorum.Quorum, error)
-	// Context is canceled when the broker stops. It bounds the handlers' requests to the controller.
+	// Context is canceled when the broker stops. That also cancels the handlers' requests to the controller.
 	Context context.Context
 
 	quotas   *quota.Quotas
@@ -143,7 +148,7 @@ func (h *Handlers) endpoint(r *wire.Request, nodeID int32) (host string, port in
 
 // Handle handles a request. It is the wire.Server's handler.
 func (h *Handlers) Handle(r *wire.Request) {
-	if a := h.table[r.Key]; a != nil { // wire rejects all other keys
+	if a := h.table[r.Key]; a != nil { // package wire has already rejected unknown API keys
 		if h.quotas.Limits(quota.Produced, quota.Fetched, quota.Time) && !r.Internal() {
 			h.charged(a, r)
 			return

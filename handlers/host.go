@@ -7,13 +7,14 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// Host provides the handlers' timers and goroutines, so that a simulation can run them from one seed.
+// Host provides the handlers' timers and goroutines, so that a simulation can replace them with deterministic ones.
 type Host interface {
 	// AfterFunc calls f once after d, on the clock of Handlers.Now.
 	AfterFunc(d time.Duration, f func()) coord.Alarm
 	// Go calls f concurrently.
 	Go(f func())
-	// Await calls start, and waits until start calls done. It returns false if the timeout expires or ctx is done first.
+	// Await calls start, and blocks until the done callback passed to start is called. It returns false if the timeout
+	// expires or ctx is canceled first.
 	Await(ctx context.Context, timeout time.Duration, start func(done func())) bool
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ensureInternalTopic returns one of the coordinators' topics, and creates it if necessary. A new topic's partitions on
-// this broker are open when it returns.
+// ensureInternalTopic returns the internal topic of a coordinator, and creates it if necessary. By the time it returns,
+// the new topic's partitions on this broker are open.
 func (h *Handlers) ensureInternalTopic(ctx context.Context, name string) (*metadata.TopicInfo, error) {
 	if t := h.Metadata.Image().Topic(name); t != nil {
 		return t, nil
@@ -32,12 +32,12 @@ func (h *Handlers) ensureInternalTopic(ctx context.Context, name string) (*metad
 	}
 	t := h.Metadata.Image().Topic(name)
 	if t == nil {
-		return nil, kerr.UnknownTopicOrPartition // it was deleted again
+		return nil, kerr.UnknownTopicOrPartition // the topic was deleted right after its creation
 	}
 	return t, nil
 }
 
-// SeedTopic creates a topic unless it exists.
+// SeedTopic creates a topic that is configured to exist at startup. It does nothing if the topic already exists.
 func (h *Handlers) SeedTopic(ctx context.Context, seed config.SeedTopic) error {
 	img := h.Metadata.Image()
 	if img.Topic(seed.Name) != nil {

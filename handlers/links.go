@@ -14,21 +14,22 @@ import (
 
 // Links is what handlers need from cluster links (*clusterlink.Service).
 type Links interface {
-	// Route reports whether a write to a topic is forwarded to a source, or returns why it is rejected. It may first wait
-	// for a promotion, which the write itself may trigger.
+	// Route reports whether a write to a topic must be forwarded to the source cluster, or returns an error if the write
+	// is rejected. It may block until a promotion of the topic completes; the write itself can trigger that promotion.
 	Route(ctx context.Context, topic string) (forward bool, err error)
-	// Forward sends one batch per partition to the source, in order with earlier batches of the same client. It doesn't
-	// retain the bytes, and calls done once for each batch, possibly before it returns.
+	// Forward sends one batch per partition to the source cluster, in order with earlier batches of the same client. It
+	// doesn't retain the bytes, and calls done once for each batch, possibly before it returns.
 	Forward(ctx context.Context, client any, partitions []storage.TopicPartition, batches [][]byte,
 		done func(i int, info storage.AppendInfo, err error))
-	// ClaimTopics starts mirroring the given topics that exist in a source cluster, and returns the names that are free
-	// for local topics.
+	// ClaimTopics starts mirroring those of the given topics that exist in a source cluster, and returns the names that
+	// may be used for local topics.
 	ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string)
 	// HoldsJoin reports whether a new member has to wait because its group is still migrating from a source cluster.
 	HoldsJoin(group string) bool
-	// RefreshOffsets copies the groups' current offsets from the sources, and reports whether they are up to date.
+	// RefreshOffsets copies the groups' current offsets from the source clusters, and reports whether the local offsets
+	// are now up to date.
 	RefreshOffsets(ctx context.Context, groups []string) (current bool)
-	// OffsetsCommitted records that a client commits offsets of a group in this cluster. It does not block.
+	// OffsetsCommitted records that a client is committing offsets of a group in this cluster. It does not block.
 	OffsetsCommitted(group string)
 	// Promoting reports whether a promotion is in progress.
 	Promoting() bool
@@ -64,8 +65,8 @@ func newTopicNames(topics []metadata.NewTopic) []string {
 	return names
 }
 
-// rejoinIfMoved replaces GROUP_ID_NOT_FOUND, which is fatal to a member that migrates from a link's source cluster,
-// with the error that makes it join again.
+// rejoinIfMoved replaces GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID if there are cluster links. A member that has just
+// switched over from the source cluster treats the first error as fatal, but rejoins after the second.
 func (h *Handlers) rejoinIfMoved(isMember bool, code int16) int16 {
 	if code == kerr.GroupIDNotFound.Code && isMember && h.hasLinks() {
 		return kerr.UnknownMemberID.Code
@@ -73,8 +74,8 @@ func (h *Handlers) rejoinIfMoved(isMember bool, code int16) int16 {
 	return code
 }
 
-// retriableDuringPromotion replaces INVALID_PRODUCER_ID_MAPPING, which is fatal to a producer, while its transactional
-// ID may still arrive from a link's source.
+// retriableDuringPromotion replaces INVALID_PRODUCER_ID_MAPPING, which is fatal to a producer, with a retriable error
+// during a promotion, because the transactional ID may not have been imported from the source cluster yet.
 func (h *Handlers) retriableDuringPromotion(code int16) int16 {
 	if code == kerr.InvalidProducerIDMapping.Code && h.hasLinks() && h.Links.Promoting() {
 		return kerr.ConcurrentTransactions.Code
@@ -82,14 +83,15 @@ func (h *Handlers) retriableDuringPromotion(code int16) int16 {
 	return code
 }
 
-// linkedCommit reports a client's commit to the links, and returns the function that responds.
+// linkedCommit notifies the cluster links of a client's offset commit, and returns the callback that sends the
+// response.
 func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 	reply func(*kmsg.OffsetCommitResponse)) func(*kmsg.OffsetCommitResponse) {
 	if !h.hasLinks() || r.Internal() {
 		return reply
 	}
 	isMember := req.Generation >= 0
-	if !isMember && len(req.Topics) > 0 { // members have passed HoldsJoin
+	if !isMember && len(req.Topics) > 0 { // for members, HoldsJoin was already called when they joined
 		h.Links.OffsetsCommitted(req.Group)
 	}
 	return func(resp *kmsg.OffsetCommitResponse) {

@@ -21,7 +21,8 @@ type offsetLookup struct {
 	find func(*kmsg.ListOffsetsResponseTopicPartition) error
 }
 
-// offsetLookups is a ListOffsets request. If some lookups need tiered storage, it is parked until they are done.
+// offsetLookups holds the state of a ListOffsets request. If some lookups need tiered storage, the request is parked
+// until they complete.
 type offsetLookups struct {
 	h    *Handlers
 	r    *wire.Request
@@ -37,7 +38,7 @@ func (c *offsetLookups) entry(l offsetLookup) *kmsg.ListOffsetsResponseTopicPart
 	return &c.resp.Topics[l.row[0]].Partitions[l.row[1]]
 }
 
-// finish runs a lookup. It returns false if the lookup waits for tiered storage.
+// finish attempts a lookup. It returns false if the lookup has to wait for tiered storage.
 func (c *offsetLookups) finish(l offsetLookup) bool {
 	err := l.find(c.entry(l))
 	if errors.Is(err, replica.ErrRemotePending) {
@@ -63,7 +64,8 @@ func (c *offsetLookups) start(l offsetLookup) {
 	}
 }
 
-// respond sends the response when all lookups are done. timeoutMillis is the request's; 0 if it has none (LOFF-12).
+// respond sends the response when all lookups are done. timeoutMillis is the request's timeout, or 0 if it has none
+// (LOFF-12).
 func (c *offsetLookups) respond(timeoutMillis int32) {
 	if len(c.pending) == 0 {
 		c.r.Reply(c.resp)
@@ -75,14 +77,14 @@ func (c *offsetLookups) respond(timeoutMillis int32) {
 	}
 	c.mu.Lock()
 	for _, l := range c.pending {
-		if part, err := c.h.Partitions.Partition(l.topic, l.partition); err == nil { // or else the next poll fails, too
+		if part, err := c.h.Partitions.Partition(l.topic, l.partition); err == nil { // on error, the next poll reports it
 			part.Watch(c)
 			c.watched = append(c.watched, part)
 		}
 	}
 	c.enter(c.h, timeout, func() { c.poll(true) })
 	c.mu.Unlock()
-	// Without the mutex: OnDisconnect calls this immediately for a closed connection.
+	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
 	c.r.OnDisconnect(func() { c.drop(c.unwatch) })
 	c.poll(false)
 }

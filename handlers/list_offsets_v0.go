@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// listOffsetsV0 serves ListOffsets v0, which returns a list of offsets in descending order: the end of the log and the
+// listOffsetsV0 serves ListOffsets v0, which returns a list of offsets in descending order: the log end offset and the
 // base offsets of the segments that were last written before the timestamp. kbroker treats the log as a single segment.
 func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) {
 	resp := kmsg.NewPtrListOffsetsResponse()

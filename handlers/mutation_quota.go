@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// strictMutations has the first version of each API that supports THROTTLING_QUOTA_EXCEEDED (KIP-599). Requests of
+// strictMutations holds the first version of each API that supports THROTTLING_QUOTA_EXCEEDED (KIP-599). Requests of
 // older versions are executed, and their clients are throttled afterwards.
 var strictMutations = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreatePartitions: 3, kmsg.DeleteTopics: 5}
 
-// mutate is like decide, for operations that create or delete partitions, within the client's quota (QUOTA-09). Topics
-// that exceed the quota are rejected, and the others proceed.
+// mutate is like decide, but also enforces the controller mutation quota (QUOTA-09) on operations that create or delete
+// partitions. Topics that exceed the quota are rejected, and the others proceed.
 func (h *Handlers) mutate(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
 	if !h.quotas.Limits(quota.Mutations) || r.Internal() || timeoutMillis <= 0 {
 		return h.decide(timeoutMillis, op)
@@ -42,8 +42,9 @@ func (h *Handlers) mutate(r *wire.Request, timeoutMillis int32, op metadata.Oper
 	return h.decide(timeoutMillis, op)
 }
 
-// mutations charges the partitions of one request. The controller reports only afterwards which topics are valid, so
-// the operation is first dry-run on this broker's image, and invalid topics aren't charged.
+// mutations charges the partitions of one request to the controller mutation quota. Invalid topics must not be charged,
+// but the controller validates them only when it executes the operation. The operation is therefore first dry-run on
+// this broker's metadata image.
 type mutations struct {
 	client quota.Client
 	quotas *quota.Quotas
@@ -53,7 +54,7 @@ type mutations struct {
 	wait   time.Duration // the throttle time
 }
 
-// take charges partitions, and returns an error if the quota is exhausted.
+// take charges a number of partitions to the quota. In strict mode, it returns an error if the quota is exhausted.
 func (m *mutations) take(partitions int) *metadata.APIError {
 	if !m.strict {
 		m.wait = max(m.wait, m.quotas.Use(quota.Mutations, m.client, float64(partitions)))
@@ -144,8 +145,8 @@ func (m *mutations) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopi
 		func() (any, error) { return do(op) })
 }
 
-// executeRemaining executes the remainder of an operation, and merges its entries with the rejected ones. left is the
-// number of remaining topics.
+// executeRemaining executes an operation for the topics that are within the quota, and merges their results with the
+// entries of the rejected topics. left is the number of topics that are within the quota.
 func executeRemaining[R any](rows []R, rejected func(R) bool, left int, do func() (any, error)) (any, error) {
 	if left == 0 {
 		return rows, nil

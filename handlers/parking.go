@@ -8,8 +8,9 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// parking is the state of a parked request. Its wait ends once: when its condition is met, its timeout expires, the
-// broker stops, or its connection closes.
+// parking is the state shared by all parked requests. A parked request is one whose response is delayed, like a request
+// in Kafka's purgatory. Its wait ends exactly once: when its condition is met, its timeout expires, the broker stops,
+// or its connection closes.
 type parking struct {
 	// mu is held while the request checks its condition.
 	mu sync.Mutex
@@ -19,7 +20,7 @@ type parking struct {
 	stop  func() bool
 }
 
-// enter schedules a call of the given function after a timeout, or when the broker stops. mu must be held.
+// enter starts the wait. onExpire is called after the timeout, or when the broker stops. mu must be held.
 func (p *parking) enter(h *Handlers, timeout time.Duration, onExpire func()) {
 	p.stop = context.AfterFunc(h.Context, onExpire)
 	p.timer = h.Host.AfterFunc(timeout, onExpire)
@@ -36,7 +37,8 @@ func (p *parking) leave() bool {
 	return true
 }
 
-// drop is like leave, for callers that don't hold mu. If it ends the wait, it calls ended with mu held.
+// drop is like leave, for callers that don't hold mu. If this call ends the wait, it calls the ended callback with mu
+// held.
 func (p *parking) drop(ended func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

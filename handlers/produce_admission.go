@@ -16,8 +16,8 @@ type admission struct {
 	txncoord.Verification
 }
 
-// unverifiedBatch is a batch that is awaiting verification. It has no reference to the batch itself, which is on the
-// stack.
+// unverifiedBatch describes a batch that is awaiting verification. It doesn't point to the batch itself, because that
+// would move the batch from the stack to the heap.
 type unverifiedBatch struct {
 	*admission
 	part     Partition
@@ -45,7 +45,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 	}
 	result := make([]admission, len(batches))
 	var requested []storage.TopicPartition
-	var open []unverifiedBatch // the batch for each partition in asked
+	var open []unverifiedBatch // open[i] is the batch for requested[i]
 	at := -1
 	for i := range req.Topics {
 		topic := name(i)
@@ -53,7 +53,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 			at++
 			rp := &req.Topics[i].Partitions[j]
 			sent := &batches[at]
-			// The topic was already rejected if it has entries.
+			// A topic that already has response entries was rejected as unauthorized.
 			if sent.err != nil || !sent.IsTransactional() || p.topics[i].rows != nil {
 				continue
 			}
@@ -62,7 +62,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 			if err == nil {
 				err = part.Serving()
 			}
-			if err != nil { // this broker could become the leader before the append, which would skip verification
+			if err != nil { // fail now: if this broker became the leader later, the append would be unverified
 				a.err = err
 				continue
 			}
@@ -71,7 +71,7 @@ func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, 
 			if !u.needsVerification() {
 				continue
 			}
-			// The coordinator retains these strings, but the request's strings point into its frame, which is reused.
+			// The coordinator retains these strings, but the request's strings point into a buffer that is reused.
 			requested, open = append(requested, storage.TopicPartition{Topic: strings.Clone(topic), Partition: rp.Partition}),
 				append(open, u)
 		}

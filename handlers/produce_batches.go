@@ -10,14 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sentBatch is the batch of one partition of a produce request. err is set if the batch isn't allowed in the request.
-// The log validates its contents.
+// sentBatch is the batch for one partition of a produce request. err is set if the batch is malformed or not allowed in
+// this request version. Its records are validated later, when it is appended to the log.
 type sentBatch struct {
 	batch.Batch
 	err error
 }
 
-// appendBatches appends the batch of each partition, in the request's order, to batches.
+// appendBatches parses the batch of each partition, and appends the results to batches in request order.
 func (h *Handlers) appendBatches(batches []sentBatch, req *kmsg.ProduceRequest) []sentBatch {
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -39,7 +39,7 @@ func (h *Handlers) appendBatches(batches []sentBatch, req *kmsg.ProduceRequest) 
 // produceBatchesSince is the first version that can't carry message sets of magic 0 or 1.
 const produceBatchesSince = 3
 
-// parseBatch returns the batch of a partition. It converts a message set.
+// parseBatch parses the records of one partition. A legacy message set is up-converted to a record batch.
 func (h *Handlers) parseBatch(version int16, records []byte) (batch.Batch, error) {
 	if version >= produceBatchesSince || !batch.IsLegacy(records) {
 		return batch.Parse(records)
@@ -52,7 +52,7 @@ func (h *Handlers) parseBatch(version int16, records []byte) (batch.Batch, error
 	return batch.Parse(converted)
 }
 
-// malformed returns err with the message that is sent to the client along with the error code, if there is one.
+// malformed wraps a parse error so that its message, if it has one, is sent to the client along with the error code.
 func malformed(err error) error {
 	var rejected *batch.Error
 	if errors.As(err, &rejected) && rejected.Message != "" {

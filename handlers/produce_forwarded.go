@@ -11,12 +11,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// maxForwardWait limits how long a produce request blocks its connection, regardless of its timeout.
+// maxForwardWait limits how long a forwarded produce request may block its connection, regardless of the request's
+// timeout.
 const maxForwardWait = 30 * time.Second
 
-// forward sends the batches for mirror topics of a link with --forward to the source cluster, and returns the batches
-// to append locally. The request waits for the source's acknowledgement the same way it waits for replication with
-// acks=all, so the connection's next requests are pipelined behind it.
+// forward sends batches to the source cluster if their topics are mirrored by a link with --forward, and returns the
+// remaining batches, which must be appended locally. The request is parked until the source cluster responds, just as
+// it is for replication with acks=all, so the connection's next requests can be processed in the meantime.
 func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf func(int) string) []rowAppend {
 	timeout := time.Duration(p.r.Body.(*kmsg.ProduceRequest).TimeoutMillis) * time.Millisecond
 	ctx, cancel := context.WithTimeout(p.h.Context, min(max(timeout, time.Second), maxForwardWait))
@@ -52,8 +53,9 @@ func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf f
 	return local
 }
 
-// forwardedAppend replaces the partition in a pendingAppend. It counts as committed once the source has acknowledged
-// the batch. It sets the source's offset in the partition response only if the request is still pending.
+// forwardedAppend takes the place of the Partition in a pendingAppend whose batch was forwarded. The batch counts as
+// committed once the source cluster has acknowledged it. The offset assigned by the source cluster is stored in the
+// response entry only if the request is still waiting.
 type forwardedAppend struct {
 	Partition
 	row *produceRow

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// checkRecords applies the topic's rules to a batch. It may block, as transaction verification in admissions does.
-// Later requests on the connection then wait, which preserves request order.
+// checkRecords checks that the topic accepts the batch, which includes schema validation. It may block while it reads
+// the schema registry. Later requests on the connection then wait, which preserves request order.
 func (p *produceCall) checkRecords(part Partition, topic string, sent *sentBatch) error {
 	err := p.h.Ingest.Check(p.h.Context, p.h.Metadata.Image(), topic, p.r.ClientID, sent.Batch)
 	if err == nil || !errors.Is(err, ingest.ErrRegistryUnavailable) {

@@ -12,9 +12,10 @@ import (
 // newTopicTimeout is how long a produce request waits for the metadata of a partition that this broker doesn't know.
 const newTopicTimeout = 200 * time.Millisecond
 
-// produceImage returns the metadata for a produce request. In a cluster, clients can learn of a new partition from
-// another broker before this one does. If this broker rejected a producer's first batch and accepted the second, the
-// first would be out of sequence forever. So the request waits for the latest metadata.
+// produceImage returns the metadata image to use for a produce request. In a cluster, a client can learn of a new
+// partition from another broker before this broker does. If this broker rejected a producer's first batch and accepted
+// the second, every retry of the first would be out of sequence. A request for an unknown partition therefore waits for
+// the latest metadata.
 func (h *Handlers) produceImage(r *wire.Request) *metadata.Image {
 	img := h.Metadata.Image()
 	if h.CatchUp == nil || knowsAll(img, r) {
@@ -26,7 +27,7 @@ func (h *Handlers) produceImage(r *wire.Request) *metadata.Image {
 	return h.Metadata.Image()
 }
 
-// knowsAll reports whether the metadata has all partitions of a produce request.
+// knowsAll reports whether the image has all partitions of a produce request.
 func knowsAll(img *metadata.Image, r *wire.Request) bool {
 	topics := r.Body.(*kmsg.ProduceRequest).Topics
 	for i := range topics {

@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// parkedProduce is a produce with acks=-1 whose appends aren't all committed yet. It responds once: after the last
-// commit, when its timeout expires (the records stay in the log, PROD-25), or when the broker stops. If its connection
-// closes, it is dropped.
+// parkedProduce is a produce request with acks=-1 whose appends aren't all committed yet. It responds exactly once:
+// after the last commit, when its timeout expires (the records stay in the log, PROD-25), or when the broker stops. If
+// its connection closes, it is dropped.
 type parkedProduce struct {
 	produceCall
 
@@ -19,12 +19,12 @@ type parkedProduce struct {
 }
 
 // minCommitWait is the minimum time to wait for commits, regardless of the request's timeout. Kafka checks the timeout
-// only after it has appended, and flushed if configured, so a timeout of 0 doesn't fail there because of the local
-// disk.
+// only after the local append and flush, so the time spent on the local disk never makes a request with a short timeout
+// fail. This minimum approximates that behavior.
 const minCommitWait = time.Second
 
-// park waits for every partition's commit, including commits that arrive while it is still registering with other
-// partitions.
+// park parks the request until all its appends are committed. A commit may be reported while park is still registering
+// with the remaining partitions.
 func (p *parkedProduce) park(timeout time.Duration) {
 	p.mu.Lock()
 	p.enter(p.h, max(timeout, minCommitWait), p.timedOut)
@@ -53,7 +53,7 @@ func (p *parkedProduce) committed(i int, err error) {
 		return
 	}
 	a := p.pending[i]
-	p.pending[i].p = nil // done
+	p.pending[i].p = nil // mark the append as complete
 	if err != nil {
 		p.fail(&p.topics[a.topic].rows[a.row], err)
 	}
@@ -74,11 +74,11 @@ func (p *parkedProduce) timedOut() {
 // gone drops the request because its connection has closed. The appended records stay.
 func (p *parkedProduce) gone() { p.complete(nil) }
 
-// complete ends the wait. Entries that are still waiting get err, unless they are committed and only the notification
-// is pending. It reports whether this call ended the wait.
+// complete ends the wait. If err isn't nil, it becomes the error of every append that isn't committed yet. An append
+// whose commit just hasn't been reported yet still succeeds. complete reports whether this call ended the wait.
 func (p *parkedProduce) complete(err error) bool {
 	var withdraw []func()
-	if !p.drop(func() { withdraw, p.withdraw = p.withdraw, nil }) { // from here on, only this call uses the entries
+	if !p.drop(func() { withdraw, p.withdraw = p.withdraw, nil }) { // afterwards, no callback touches the entries
 		return false
 	}
 	for _, w := range withdraw {

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Clients pipeline produce requests. Those that have arrived together are handled as a group, so that the log writes
-// their batches for one partition with one system call.
+// Clients pipeline produce requests. Requests that have arrived together are handled as a group, so that their batches
+// for the same partition can be written to the log with one system call.
 
 // rowAppend is a batch to append, and its entry in the response.
 type rowAppend struct {
@@ -41,8 +41,8 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 	round := produceGroups.Get().(*produceGroup)
 	calls, appends, n := &round.calls, round.appends[:0], 0
 	for r != nil {
-		// Verifying a transaction depends on the earlier batches. With acks=0, an error closes the connection, and later
-		// requests count as not read.
+		// Two kinds of requests are handled on their own. Verifying a transaction depends on the earlier batches having been
+		// appended. With acks=0, an error closes the connection, and the requests after it must have no effect.
 		req := r.Body.(*kmsg.ProduceRequest)
 		alone := req.TransactionID != nil || req.Acks == 0
 		if alone && n > 0 {
@@ -69,7 +69,7 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 
 // append appends all batches, preserving the order within each partition.
 func (round *produceGroup) append(appends []rowAppend) {
-	singlePartition := true // all are for one partition
+	singlePartition := true // all batches are for the same partition
 	for i := range appends {
 		singlePartition = singlePartition && appends[i].part == appends[0].part
 	}
@@ -80,7 +80,7 @@ func (round *produceGroup) append(appends []rowAppend) {
 	}
 }
 
-// maxLookahead is how many subsequent batches are searched for others of the same partition.
+// maxLookahead is how many batches appendGroup scans to find more batches for the same partition.
 const maxLookahead = 32
 
 // appendGroup appends the first batch and the following ones for the same partition.

@@ -53,7 +53,7 @@ func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 		ThrottleMillis: e.buf[throttle : throttle+4]}
 }
 
-// encoder appends Kafka's primitive types, in the flexible or the older encoding.
+// encoder appends Kafka's primitive types, in the flexible or the non-flexible encoding.
 type encoder struct {
 	buf      []byte
 	flexible bool
@@ -90,10 +90,10 @@ func (e *encoder) nullString() {
 	}
 }
 
-// bytesLen starts a byte field. The n bytes follow.
+// bytesLen writes the length prefix of a bytes field. The caller appends the n bytes.
 func (e *encoder) bytesLen(n int) { e.arrayLen(n) }
 
-// noTags ends a struct that has no tagged fields. It writes nothing in older encodings.
+// noTags ends a struct that has no tagged fields. It writes nothing in the non-flexible encoding.
 func (e *encoder) noTags() {
 	if e.flexible {
 		e.buf = append(e.buf, 0)

@@ -10,9 +10,9 @@ import (
 // instead of a map.
 const maxLinearSearch = 16
 
-// dedupPartitions normalizes a request as Kafka does, so that each topic and partition occurs once. For a repeated
-// partition, the last records apply, at the position of the first. Topics without partitions are removed. changed is
-// false in the usual case that there was nothing to do.
+// dedupPartitions normalizes a request as Kafka does, so that each topic and partition occurs once. A repeated
+// partition keeps the position of its first occurrence and the records of its last. Topics without partitions are
+// removed. changed is false in the usual case that there was nothing to do.
 func dedupPartitions(req *kmsg.ProduceRequest) (changed bool) {
 	if !hasDuplicates(req.Topics) {
 		return false
@@ -49,7 +49,7 @@ func dedupPartitions(req *kmsg.ProduceRequest) (changed bool) {
 
 // hasDuplicates reports whether a topic or partition is listed twice, or a topic has no partitions.
 func hasDuplicates(topics []kmsg.ProduceRequestTopic) bool {
-	var few [4 * maxLinearSearch]int32 // on the stack
+	var few [4 * maxLinearSearch]int32 // avoids a heap allocation for small requests
 	for i := range topics {
 		partitions := few[:0]
 		for j := range topics[i].Partitions {

@@ -20,8 +20,8 @@ func (h *Handlers) startQuotas() {
 	h.Metadata.Subscribe(h.quotas.ApplyDelta)
 }
 
-// Admit counts a new connection from an address. If the address exceeds its rate, it returns how long to wait before
-// closing the connection, and otherwise 0 (wire.Config).
+// Admit applies the connection creation rate quota to a new connection (see wire.Config). If the address has exceeded
+// its quota, Admit returns how long to wait before closing the connection. Otherwise it returns 0.
 func (h *Handlers) Admit(address netip.Addr) time.Duration {
 	if !h.quotas.Limits(quota.Connections) {
 		return 0
@@ -34,11 +34,11 @@ func quotaClient(r *wire.Request) quota.Client {
 	return quota.Client{User: r.Conn.Session().Principal.Name, ID: r.ClientID}
 }
 
-// charged handles a request whose client may have a quota.
+// charged handles a request and charges it to the client's quotas.
 func (h *Handlers) charged(a *API, r *wire.Request) { r.Charge(h.charge, func() { a.handle(h, r) }) }
 
-// charge records a request's usage, and returns its throttle time (wire.Quota). Fetch has already charged its records
-// (fetch_throttle.go).
+// charge records a request's usage, and returns its throttle time (wire.Quota). The records of a Fetch response have
+// already been charged (fetch_throttle.go).
 func (h *Handlers) charge(r *wire.Request, responseBytes int64) time.Duration {
 	client, wait := quotaClient(r), time.Duration(0)
 	switch kmsg.Key(r.Key) {
@@ -53,7 +53,7 @@ func (h *Handlers) charge(r *wire.Request, responseBytes int64) time.Duration {
 		}
 	case kmsg.ShareFetch:
 		wait = h.quotas.Use(quota.Fetched, client, float64(responseBytes))
-	case kmsg.WriteTxnMarkers: // a cluster action (QUOTA-08)
+	case kmsg.WriteTxnMarkers: // cluster actions are exempt from quotas (QUOTA-08)
 		return 0
 	}
 	return max(wait, h.chargeRequestTime(r, client)) // QUOTA-10

@@ -15,22 +15,24 @@ import (
 )
 
 const (
-	// removeVoterTimeout bounds RemoveRaftVoter, whose request has no timeout. Kafka's clients wait for 30 s.
+	// removeVoterTimeout is the timeout for RemoveRaftVoter, whose request has no timeout field. Kafka's clients wait for
+	// 30 s.
 	removeVoterTimeout = 20 * time.Second
-	// voterPollInterval is how often the quorum is checked for a requested change.
+	// voterPollInterval is how often changeVoter checks whether a change has taken effect.
 	voterPollInterval = 50 * time.Millisecond
 	// voterContactMillis is how recently the controller must have heard from a node for it to count as running.
 	voterContactMillis = 5_000
 )
 
-// inCluster reports whether this broker has cluster ports, through which other nodes can join.
+// inCluster reports whether this broker has an inter-broker listener, so that other nodes can join its cluster.
 func (h *Handlers) inCluster() bool {
 	self := h.Metadata.Image().Broker(h.NodeID)
 	return self != nil && self.Internal != ""
 }
 
-// voterDirectory returns the ID of a node's metadata directory, and the ID that clients are shown. For a broker that is
-// a hash, because SCRAM salts are derived from the real one. ok is false if the node is not registered.
+// voterDirectory returns the actual ID of a node's metadata directory, and the ID that is shown to clients. For a
+// broker, clients see a hash, because SCRAM salts are derived from the actual ID. ok is false if the node is not
+// registered.
 func voterDirectory(img *metadata.Image, id int32) (actual, shown [16]byte, ok bool) {
 	if c := img.Controller(id); c != nil {
 		return c.Directory, c.Directory, true
@@ -44,7 +46,8 @@ func voterDirectory(img *metadata.Image, id int32) (actual, shown [16]byte, ok b
 	return b.Directory, [16]byte(sum[:16]), true
 }
 
-// changeVoter pins a node as a voter or an observer, and waits until the quorum has changed accordingly.
+// changeVoter pins a node's role as voter or observer, which overrides the controller's automatic choice, and waits
+// until the quorum reflects the change.
 func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterPin, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(h.Context, min(timeout, maxAdminWait))
 	defer cancel()
@@ -78,7 +81,8 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 	}
 }
 
-// checkVoterChange rejects a new voter that is not running, and a removal after which no majority would be running.
+// checkVoterChange rejects adding a voter that is not running, and removing a voter if no majority of the remaining
+// voters is running.
 func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
 	var latest int64 // the latest contact time approximates the controller's clock
 	for _, p := range q.Progress {

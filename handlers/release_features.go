@@ -8,12 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A cluster stores the feature levels of the latest release, regardless of --kafka-version. They are translated to that
-// release's levels for clients.
+// The cluster metadata always stores the feature levels of the latest Kafka release. For clients, they are translated
+// to the levels of the release selected by --kafka-version.
 
 // releaseFeature is a feature as defined in one Kafka release.
 type releaseFeature struct {
-	since    config.KafkaVersion // 306 is Kafka 3.6
+	since    config.KafkaVersion // the release, such as 306 for Kafka 3.6
 	min, max int16
 	initial  int16 // the level of a new cluster
 }

@@ -10,17 +10,17 @@ import (
 
 // maxVersionChange is a Kafka release that changed the highest version of an API.
 type maxVersionChange struct {
-	since config.KafkaVersion // 306 is Kafka 3.6
+	since config.KafkaVersion // the release, such as 306 for Kafka 3.6
 	max   int16
 }
 
-// absent is the highest version of an API that a release doesn't have.
+// absent is used as the highest version of an API that a release doesn't support.
 const absent = -1
 
 // maxVersionChanges lists the changes of each API since Kafka 2.8, oldest first. An API is absent before its first
-// change, and one that isn't listed has never changed. The data is that of a broker's listener with the default
-// configuration, with ZooKeeper up to 3.2 and KRaft from 3.3 on. compat-tests/kafkaversion compares it with recorded
-// responses of those releases.
+// change, and one that isn't listed has never changed. The versions are those that a broker listener advertises with
+// the default configuration, in ZooKeeper mode up to 3.2 and in KRaft mode from 3.3 on. compat-tests/kafkaversion
+// compares them with recorded responses of those releases.
 var maxVersionChanges = map[kmsg.Key][]maxVersionChange{
 	kmsg.Produce:                               {{208, 9}, {307, 10}, {308, 11}, {400, 12}, {401, 13}},
 	kmsg.Fetch:                                 {{208, 12}, {301, 13}, {305, 15}, {307, 16}, {309, 17}, {401, 18}},
@@ -84,7 +84,8 @@ var maxVersionChanges = map[kmsg.Key][]maxVersionChange{
 	kmsg.PushTelemetry:                         {{307, 0}},
 }
 
-// forRelease returns the API as a release serves it. ok is false if the release doesn't have it.
+// forRelease returns the API with the version range of a Kafka release. ok is false if the release doesn't support the
+// API.
 func (a API) forRelease(release config.KafkaVersion) (_ API, ok bool) {
 	if changes, changed := maxVersionChanges[a.Key]; changed {
 		a.Max = absent
@@ -112,7 +113,8 @@ func APIsOf(release config.KafkaVersion) []API {
 	return apis
 }
 
-// VersionHint returns wire.Config's VersionHint for a release. It names the closest release that accepts a request.
+// VersionHint returns the wire.Config.VersionHint function for a Kafka release. For an unsupported request version,
+// that function returns a hint that names the closest release that supports it.
 func VersionHint(release config.KafkaVersion) func(key, version int16) string {
 	apis := APIs()
 	return func(key, version int16) string {

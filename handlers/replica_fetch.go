@@ -15,32 +15,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file handles follower fetches. They arrive on the inter-broker listener (REPL-16). They are Kafka's Fetch with a
-// session, and two additional rules, which make the partitions of a session independent and cost-free while idle:
+// This file handles follower fetches, which arrive on the inter-broker listener (REPL-16). They use Kafka's Fetch API
+// with a session, and two additional rules. These make the partitions of a session independent of each other, and avoid
+// any work for idle partitions:
 //
-//  - Once records or an error were sent for a partition, nothing more is sent for it until a request lists it again,
-//    because the follower is still processing them. If that request has the same offset as before, the follower
-//    could not append the records.
-//  - A new request completes the previous one, so that a follower with something to report need not wait for a
-//    long poll.
+//  - After the leader has sent records or an error for a partition, it sends nothing more for that partition until a
+//     request lists it again, because the follower is still processing the response. If that request has the same
+//     offset as before, the follower could not append the records.
+//  - A new request completes the previous one, so that a follower can report its new position without waiting for a
+//     long poll to end.
 //
-// A session watches its partitions until it is closed. A partition that changes is put into a queue, and a fetch reads
-// only the queue. So the cost of a fetch depends on how many partitions have changed, not on how many are followed. All
-// partitions are checked periodically anyway, so that the leader knows that its follower is caught up.
+// A session watches its partitions until it is closed. A partition that changes is added to a queue, and a fetch reads
+// only the queued partitions. The cost of a fetch therefore depends on how many partitions have changed, not on how
+// many the follower replicates. All partitions are still read periodically, so that the leader records that the
+// follower is caught up.
 //
 // A parked fetch is released when its connection closes, not when the broker stops, because the follower would only
 // fetch again immediately.
 //
-// A request that lists a partition reports the follower's position. That is recorded before anything else, regardless
-// of the limits of the request.
+// When a request lists a partition, the follower's position in it is always recorded, even if the request's size limit
+// leaves no space for the partition's records.
 
 const (
 	// highWatermarkLinger is how long a high watermark update waits to be piggybacked on records before it is sent on its
 	// own.
 	highWatermarkLinger = 5 * time.Millisecond
-	// maxReplicaWait bounds a replica's long poll.
+	// maxReplicaWait caps the max_wait of a follower fetch.
 	maxReplicaWait = 10 * time.Second
-	// maxReplicaPartitions bounds the partitions of a session.
+	// maxReplicaPartitions is the maximum number of partitions in a follower's session.
 	maxReplicaPartitions = 1_000_000
 	// maxRefresh is the maximum interval between two reads of an idle partition.
 	maxRefresh = 3 * time.Second
@@ -51,11 +53,11 @@ type replicaSessions struct {
 	mu        sync.Mutex
 	byReplica map[int32]*replicaSession
 
-	quota replica.ReplicationQuota // its rate is leader.replication.throttled.rate
+	quota replica.ReplicationQuota // limits throttled replicas to leader.replication.throttled.rate
 }
 
-// replicaSession has the partitions that another broker follows. mu guards its fields, except for those that queueMu
-// guards. mu is locked before queueMu. Watchers may lock only queueMu.
+// replicaSession is the fetch session of one follower. mu guards its fields, except for those that queueMu guards. mu
+// is locked before queueMu. Watchers may block only on queueMu.
 type replicaSession struct {
 	h       *Handlers
 	replica int32
@@ -72,30 +74,30 @@ type replicaSession struct {
 	pass        uint64              // counts the calls of readQueue
 	parked      *replicaFetch       // the parked request, or nil
 	timer       coord.Alarm
-	lingerUntil time.Time           // high watermark updates linger until this time; zero if there are none
+	lingerUntil time.Time           // when to send delayed high watermark updates; zero if there are none
 	refreshAt   time.Time           // when to read all partitions again
-	from        []*replicaPartition // the partitions of the entries that readQueue returned
+	from        []*replicaPartition // the partition of each entry that readQueue returned
 
 	queueMu sync.Mutex
 	queue   []*replicaPartition // partitions that have changed
-	spare   []*replicaPartition // an empty slice whose memory the queue uses next
+	spare   []*replicaPartition // an empty slice that is reused as the next queue
 	awake   bool                // no request is parked, or it is already being woken
 }
 
-// replicaPartition is a partition of a replica's session.
+// replicaPartition is a partition in a follower's session.
 type replicaPartition struct {
 	fetchPartition
 	s        *replicaSession
 	at       int       // its index in s.all
-	part     Partition // nil until find has found it, and after an error
+	part     Partition // nil until it is looked up, and after an error
 	logStart int64     // the follower's log start offset
 
-	highWatermark, leaderStart int64 // as last sent to the follower
+	highWatermark, leaderStart int64 // the values last sent to the follower
 	listed                     bool  // the follower's position isn't recorded yet
 	sent                       bool  // records were sent, and no request has listed the partition since
 	again                      bool  // the follower fetches the same records again, because it couldn't append them
 	removed                    bool
-	pass                       uint64      // the last pass that read it
+	pass                       uint64      // the last replicaSession.pass in which it was read
 	awaitingRequest            atomic.Bool // nothing is sent until a request lists it; only changed while s.mu is held
 
 	queued bool // guarded by s.queueMu
@@ -161,7 +163,7 @@ func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequ
 		}
 		return s, 0
 	}
-	if h.Metadata.Image().Broker(replica) == nil { // its registration is not known here yet, or it is not a broker
+	if h.Metadata.Image().Broker(replica) == nil { // not a broker, or its registration hasn't arrived here yet
 		return nil, kerr.BrokerIDNotRegistered.Code
 	}
 	s = &replicaSession{h: h, replica: replica, id: rand.Int32N(math.MaxInt32-1) + 1,
@@ -246,7 +248,7 @@ func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerE
 	}
 	s.release()
 	s.epoch = nextEpoch(max(req.SessionEpoch, initialEpoch))
-	// If the broker has registered again since its last request, leaders have to record its positions again.
+	// If the follower has a new broker epoch, its position must be recorded again in every partition.
 	registered := brokerEpoch != s.brokerEpoch
 	s.brokerEpoch = brokerEpoch
 	if !s.recordListed(req) {
@@ -284,7 +286,7 @@ func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 			} else if p.currentLeaderEpoch != ask.currentLeaderEpoch {
 				p.highWatermark, p.leaderStart = -1, -1
 			}
-			logStart := t.Partitions[j].LogStartOffset // if it has changed, the follower may not have received the records yet
+			logStart := t.Partitions[j].LogStartOffset // if it changed, the follower may not have received the records yet
 			p.again = p.sent && p.offset == ask.offset && p.logStart == logStart &&
 				p.currentLeaderEpoch == ask.currentLeaderEpoch
 			p.fetchPartition, p.logStart, p.listed, p.sent = ask, logStart, true, false
@@ -316,8 +318,8 @@ func (s *replicaSession) onWakeLocked() {
 	}
 }
 
-// proceed reads the queue. It responds if that yields enough or the request has timed out, and parks it otherwise. s.mu
-// is held.
+// proceed reads the queued partitions. It responds if there is enough data or the request has timed out, and otherwise
+// parks the request. s.mu is held.
 func (s *replicaSession) proceed(f *replicaFetch, now time.Time) {
 	s.parked = nil
 	for {
@@ -340,8 +342,8 @@ func (s *replicaSession) proceed(f *replicaFetch, now time.Time) {
 	}
 }
 
-// park parks a request until a partition changes, or until the time again if that is set. It returns false if a
-// partition has already changed. s.mu is held.
+// park parks a request until a partition changes or the request times out. If the argument again is not zero, the
+// request is woken no later than that time. park returns false if a partition has already changed. s.mu is held.
 func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
 	s.queueMu.Lock()
 	s.awake = len(s.queue) > 0
@@ -447,7 +449,7 @@ func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow 
 		row.read, err = p.part.ReadAsReplica(r)
 		row.code = s.h.code(err)
 		if err == nil && row.read.Diverging == nil && row.read.Records.Bytes == 0 && row.read.EndSegment > p.offset {
-			s.later = append(s.later, p) // the rest didn't fit: read it next time
+			s.later = append(s.later, p) // some records didn't fit; read them next time
 			l.throttled = l.throttled || held
 		}
 	}
@@ -467,7 +469,7 @@ func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow 
 	return append(rows, row)
 }
 
-// find looks up the partition and begins to watch it.
+// find looks up the partition and starts watching it.
 func (s *replicaSession) find(p *replicaPartition) (code int16) {
 	if p.part != nil {
 		return 0
@@ -523,7 +525,8 @@ func (f *replicaFetch) reply(session int32, rows []fetchRow) {
 	f.r.ReplyBody(f.body(session, rows))
 }
 
-// throttle returns the time until which throttled partitions must wait, in Unix milliseconds, or 0 if they needn't.
+// throttle returns the time until which throttled partitions must wait, in Unix milliseconds, or 0 if they may be read
+// now.
 func (c *replicaSessions) throttle(now time.Time) int64 {
 	if until := c.quota.Until(now.UnixMilli()); until > now.UnixMilli() {
 		return until

@@ -6,14 +6,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// SessionPartition is a partition of a fetch session. It has its topic's name or its ID, as the client's requests do.
+// SessionPartition is a partition of a fetch session. The topic is identified by name or by ID, as in the client's
+// requests.
 type SessionPartition struct {
 	Topic     string
 	TopicID   metadata.TopicID
 	Partition int32
 }
 
-// SessionOf lists the partitions in the session of a Fetch or ShareFetch, which the request reads without listing them.
+// SessionOf lists the partitions in the session of a Fetch or ShareFetch request. An incremental request reads these
+// partitions even though it doesn't list them.
 func (h *Handlers) SessionOf(fetch kmsg.Request) (all []SessionPartition) {
 	switch req := fetch.(type) {
 	case *kmsg.FetchRequest:
@@ -46,7 +48,7 @@ func (h *Handlers) SessionOf(fetch kmsg.Request) (all []SessionPartition) {
 	return all
 }
 
-// partitionsOf lists the partitions of another broker's session. ok is false if it has none with this ID.
+// partitionsOf lists the partitions in a follower's session. ok is false if the follower has no session with this ID.
 func (c *replicaSessions) partitionsOf(replica, id int32) (all []SessionPartition, ok bool) {
 	c.mu.Lock()
 	s := c.byReplica[replica]

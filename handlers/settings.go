@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// settings are the settings that requests need, parsed at startup or when they change.
+// settings holds the broker configs that the handlers use. They are parsed at startup and whenever they change.
 type settings struct {
 	autoCreateTopics bool
 	deleteTopics     bool
@@ -18,7 +18,8 @@ type settings struct {
 
 	fetchMaxBytes    int64
 	maxFetchSessions int
-	// remoteFetchMaxWait and remoteListOffsetsTimeout are how long requests wait for tiered storage, as time.Duration.
+	// remoteFetchMaxWait and remoteListOffsetsTimeout are how long requests wait for tiered storage. They hold
+	// time.Duration values.
 	remoteFetchMaxWait, remoteListOffsetsTimeout atomic.Int64
 	// rackAware directs consumers to replicas in their rack.
 	rackAware     bool
@@ -32,7 +33,7 @@ type settings struct {
 	throttledReplicas *metadata.TopicSetting[[]string]
 }
 
-// startSettings reads the broker's static settings, and subscribes to the dynamic ones.
+// startSettings reads the broker's static configs, and subscribes to changes of the dynamic ones.
 func (h *Handlers) startSettings() {
 	node := metadata.NodeSettings{NodeID: h.NodeID, Static: h.Static, Subscribe: h.Metadata.Subscribe}
 	h.settings = settings{
@@ -52,7 +53,7 @@ func (h *Handlers) startSettings() {
 	node.OnChange(h.readBrokerSettings)
 }
 
-// readBrokerSettings reads the broker's settings that can change at run time.
+// readBrokerSettings reads the broker's dynamic configs.
 func (h *Handlers) readBrokerSettings(l config.Layers) {
 	h.settings.verifyTransactions.Store(l.Bool(config.Broker, "transaction.partition.verification.enable"))
 	wait := func(name string) int64 {

@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// parkedShareFetch is a share fetch that is waiting for records. Its partitions wake such fetches one after another
-// when records may be available (share.Waiter). It responds once.
+// parkedShareFetch is a share fetch that is waiting for records. It implements share.Waiter: when a partition may have
+// records available, it wakes its parked fetches one at a time. The fetch responds exactly once.
 type parkedShareFetch struct {
 	*shareFetchCall
 	parking
@@ -27,7 +27,7 @@ func (f *shareFetchCall) park() {
 	p.Look()
 }
 
-// Look acquires records and responds if there are any.
+// Look tries to acquire records, and responds if it gets any.
 func (p *parkedShareFetch) Look() { p.retryFetch(false) }
 
 // expire ends the wait.
@@ -48,7 +48,7 @@ func (p *parkedShareFetch) retryFetch(last bool) {
 	p.finished()
 }
 
-// reauthorize rejects the partitions that the client was authorized to read when the fetch arrived, but no longer is.
+// reauthorize rejects the partitions for which the client has lost its read permission since the fetch arrived.
 func (p *parkedShareFetch) reauthorize() {
 	if p.h.Authorizer == nil {
 		return

@@ -131,7 +131,7 @@ func (e *fetchEncoder) shareRow(row *shareRow, leader, epoch int32) {
 	e.noTags()
 }
 
-// nullableString writes a string or, for nil, null.
+// nullableString writes a string, or null if s is nil.
 func (e *encoder) nullableString(s *string) {
 	if s == nil {
 		e.nullString()
@@ -159,7 +159,7 @@ func (f *shareFetchCall) shareEndpoints(out *fetchEncoder, leaders *shareLeaders
 	out.buf = append(out.buf, nodes.buf...)
 }
 
-// releaseShares returns the function that frees the entries' records. It keeps nothing else of the entries.
+// releaseShares returns a function that releases the records in rows. The function holds no other reference to rows.
 func releaseShares(rows []shareRow) func() {
 	var held []func()
 	for i := range rows {

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ShareGroups is the part of the group coordinator that share groups need (*groupcoord.Service). done is called as in
-// Groups.
+// ShareGroups is the part of the group coordinator that serves share groups (*groupcoord.Service). The rules for done
+// are the same as in Groups.
 type ShareGroups interface {
 	ShareGroupHeartbeat(c GroupCaller, r *kmsg.ShareGroupHeartbeatRequest, done func(*kmsg.ShareGroupHeartbeatResponse))
 	ShareGroupDescribe(c GroupCaller, r *kmsg.ShareGroupDescribeRequest, done func(*kmsg.ShareGroupDescribeResponse))
@@ -28,8 +28,8 @@ func shareGroupAPIs() []API {
 	}
 }
 
-// checkShareOffsetsRequest returns why the client can't change a share group's offsets, or nil if it can. op is the
-// required ACL operation on the group.
+// checkShareOffsetsRequest returns an error if share groups are disabled, or if the client isn't authorized to perform
+// op on the group.
 func (h *Handlers) checkShareOffsetsRequest(r *wire.Request, op kmsg.ACLOperation, group string) *kerr.Error {
 	switch {
 	case !h.hasShareGroups():

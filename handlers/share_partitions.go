@@ -23,11 +23,11 @@ func sharePartitionAPIs() []API {
 	}
 }
 
-// maxShareMemberID is the maximum length of a share group member ID in UTF-16 code units, which is the length of a
-// UUID.
+// maxShareMemberID is the maximum length of a share group member ID in UTF-16 code units. It is the length of a UUID in
+// text form.
 const maxShareMemberID = 36
 
-// validShareMember reports whether a member of a share group can have this ID.
+// validShareMember reports whether id is a valid share group member ID.
 func validShareMember(id string) bool {
 	if id == "" || len(id) > 3*maxShareMemberID {
 		return false
@@ -35,7 +35,7 @@ func validShareMember(id string) bool {
 	return len(id) <= maxShareMemberID || len(utf16.Encode([]rune(id))) <= maxShareMemberID
 }
 
-// checkShareRequest returns the error for a share group member's request that can't be served, or nil.
+// checkShareRequest validates and authorizes a request from a share group member.
 func (h *Handlers) checkShareRequest(r *wire.Request, group, member *string) *kerr.Error {
 	switch {
 	case !h.hasShareGroups():
@@ -55,10 +55,10 @@ type shareAcks struct {
 	group, member string
 	// maxType is the highest acknowledge type that the request's version supports.
 	maxType int8
-	// renews is set if the request renews locks. Other requests must not.
+	// renews is set if the request has the IsRenewAck flag. Only such requests may renew acquisition locks.
 	renews     bool
 	partitions []shareAckPartition
-	left       atomic.Int32 // partitions without a result, plus one while they are being started
+	left       atomic.Int32 // partitions without a result, plus one until all have been started
 }
 
 // newShareAcks starts collecting the acknowledgements of a request.
@@ -74,13 +74,14 @@ type shareAckPartition struct {
 	share.Key
 	acks []share.Acknowledgement
 	code int16
-	// hasMessage is set if the response includes an error message. Kafka sends one only after it has checked the records.
+	// hasMessage is set if the response includes an error message. Kafka sends one only for errors that occur while the
+	// acknowledgements are applied.
 	hasMessage bool
 	// omitted is set if the response omits the partition.
 	omitted bool
 }
 
-// message returns the text of the error, nil for none.
+// message returns the error message for the response, or nil if there is none.
 func (p *shareAckPartition) message() *string {
 	if err := kerr.TypedErrorForCode(p.code); err != nil && p.hasMessage {
 		return &err.Description
@@ -106,7 +107,7 @@ func (a *shareAcks) valid(p *shareAckPartition) bool {
 	return true
 }
 
-// acknowledgeShares applies acknowledgements. done is called when they are stored.
+// acknowledgeShares applies acknowledgements. done is called once they are persisted.
 func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func()) {
 	img := h.Metadata.Image()
 	held := make([]*share.GroupPartition, len(a.partitions))
@@ -133,7 +134,7 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 			}
 		}
 	}
-	if requested > 0 { // as in Kafka, the response then includes these partitions too
+	if requested > 0 { // as in Kafka, also report the partitions without acknowledgements
 		for i := range a.partitions {
 			a.partitions[i].omitted = false
 		}
@@ -160,7 +161,7 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 	end()
 }
 
-// notShared returns the error for a partition that has no state for the group on this broker.
+// notShared returns the error code for acknowledgements of a share partition that isn't loaded on this broker.
 func (h *Handlers) notShared(topic string, partition int32) int16 {
 	p, err := h.Partitions.Partition(topic, partition)
 	if err == nil {
@@ -178,8 +179,8 @@ type shareLeaders struct {
 	ids []int32
 }
 
-// of returns the leader of a partition. As in Kafka, it returns zeros if the error isn't about leadership or there is
-// no leader.
+// of returns the current leader of a partition, and adds it to l.ids. As in Kafka, it returns zeros if the error isn't
+// about leadership or there is no leader.
 func (l *shareLeaders) of(h *Handlers, code int16, k share.Key) (leader, epoch int32) {
 	info := h.leaderHint(l.img, code, "", k.Topic, k.Partition)
 	if info == nil {

@@ -17,8 +17,8 @@ type ShareStates interface {
 	Summary(r *kmsg.ReadShareGroupStateSummaryRequest, done func(*kmsg.ReadShareGroupStateSummaryResponse))
 }
 
-// shareCoordinator returns the share coordinator, subject to the authorization of r's client. Only brokers should use
-// it.
+// shareCoordinator returns the local share coordinator if the client has the ClusterAction permission, which only
+// brokers should have. Otherwise it returns a stub that rejects every operation.
 func (h *Handlers) shareCoordinator(r *wire.Request) ShareStates {
 	if h.mayCluster(r, kmsg.ACLOperationClusterAction) {
 		return h.ShareCoordinator

@@ -18,9 +18,10 @@ const (
 	// maxStreamsCreations is the maximum number of heartbeats that create topics concurrently. Other members retry with
 	// their next heartbeat.
 	maxStreamsCreations = 16
-	// maxStreamsFailures is how many failed topics are remembered.
+	// maxStreamsFailures is the maximum number of topics whose failed creation is remembered.
 	maxStreamsFailures = 1000
-	// streamsFailureTime is the backoff before retrying a topic that failed. Members get the reason in the meantime.
+	// streamsFailureTime is the backoff before a failed topic creation is retried. In the meantime, heartbeat responses
+	// report the cause of the failure.
 	streamsFailureTime = 10 * time.Second
 	// maxNamedFailures is the maximum number of failed topics that one status lists.
 	maxNamedFailures = 3
@@ -108,7 +109,8 @@ func (h *Handlers) createStreamsTopics(client quota.Client, topics []metadata.Ne
 	h.streams.done(topics, failed, h.Now())
 }
 
-// take returns the topics that can be created now, and why others have failed.
+// take returns the topics that can be created now, and marks them as being created. reasons describes the topics whose
+// creation has recently failed.
 func (s *streamsTopics) take(missing []metadata.NewTopic, now time.Time) (topics []metadata.NewTopic,
 	reasons []string) {
 	s.mu.Lock()

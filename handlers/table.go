@@ -9,23 +9,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// API is one API that this broker serves. wire's version check, the ApiVersions response and the compatibility table
-// are derived from the list of them.
+// API describes an API that this broker serves. The version check in package wire, the ApiVersions response and the
+// compatibility table in the docs are all derived from the list that APIs returns.
 type API struct {
 	Key kmsg.Key
 	// Min and Max are the lowest and highest accepted versions.
 	Min, Max int16
-	// AdvertisedMin is lower than Min only for Produce (checklist AV-03).
+	// AdvertisedMin is lower than Min only for Produce (AV-03).
 	AdvertisedMin int16
-	// Unadvertised APIs are served but not listed in the ApiVersions response. Kafka does this for client metrics unless
-	// a plugin receives them (checklist TELE-06).
+	// Unadvertised APIs are served but not listed in the ApiVersions response. Kafka does this for client metrics unless a
+	// plugin receives them (TELE-06).
 	Unadvertised bool
 
 	// elementBytes is the maximum memory that the handler and its response need for each element of the request's arrays,
 	// in addition to the decoded body.
 	elementBytes int
 
-	hot    bool // the handler retains nothing of the request, so its frame and struct are reused
+	hot    bool // the handler keeps no reference to the request, so its buffer and struct are reused
 	blocks bool // the handler may wait for the controller before it returns
 	handle func(*Handlers, *wire.Request)
 }
@@ -129,11 +129,10 @@ func APIs() []API {
 		streamsGroupAPIs())
 }
 
-// WireAPIs returns the APIs of the latest release, which brokers use among themselves, in the form that package wire
-// needs.
+// WireAPIs returns the APIs of the latest release, which brokers use among themselves, converted to wire.API.
 func WireAPIs() []wire.API { return WireAPIsOf(config.LatestKafka) }
 
-// WireAPIsOf returns the APIs of a release in the form that package wire needs.
+// WireAPIsOf returns the APIs of a Kafka release, converted to wire.API.
 func WireAPIsOf(release config.KafkaVersion) []wire.API {
 	var out []wire.API
 	for _, a := range APIsOf(release) {

@@ -10,15 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Tokens derives the secrets of delegation tokens (*tokens.Book).
+// Tokens derives the secrets (HMACs) of delegation tokens. Package tokens implements it.
 type Tokens interface {
 	Secret(id string) []byte
 	// Find returns the ID of the token with this secret; ok is false if there is none.
 	Find(secret []byte) (id string, ok bool)
 }
 
-// mayUseTokens rejects clients that aren't authenticated, or are authenticated by a token. Kafka checks this before it
-// checks whether tokens are enabled (DTOK-01, DTOK-02).
+// mayUseTokens rejects clients that aren't authenticated, or have authenticated with a delegation token. Kafka checks
+// this before it checks whether tokens are enabled (DTOK-01, DTOK-02).
 func mayUseTokens(r *wire.Request) error {
 	if s := r.Conn.Session(); s.Token != "" || s.Mechanism == "" && !s.Certificate {
 		return kerr.DelegationTokenRequestNotAllowed
@@ -47,7 +47,8 @@ func (h *Handlers) changeToken(r *wire.Request, secret []byte, millis int64) (ex
 	return result.(int64), 0
 }
 
-// tokenPeriod returns a token's lifetime according to a setting, or the requested one if that is shorter.
+// tokenPeriod returns the period in milliseconds that the given broker config specifies, or the requested period if
+// that is positive and shorter.
 func (h *Handlers) tokenPeriod(setting string, wanted int64) int64 {
 	millis := h.Static.Long(setting)
 	if wanted > 0 {
@@ -62,13 +63,14 @@ func splitPrincipal(s string) (kind, name string) {
 	return kind, name
 }
 
-// mayDescribeToken reports whether the client may see a token that it neither owns nor renews.
+// mayDescribeToken reports whether ACLs allow the client to describe a token for which it is neither the owner nor a
+// renewer.
 func (h *Handlers) mayDescribeToken(r *wire.Request, t *metadata.Token) bool {
 	return h.may(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeDelegationToken, t.ID) ||
 		h.may(r, kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser, t.Owner)
 }
 
-// userOr returns a principal, or the client's own if the request doesn't name one with both of its parts.
+// userOr returns the principal with the given type and name, or the client's own principal if either is missing.
 func userOr(kind, name *string, client auth.Principal) auth.Principal {
 	if kind == nil || name == nil || *name == "" {
 		return client

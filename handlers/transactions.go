@@ -24,8 +24,8 @@ type Transactions interface {
 	List() (list []txncoord.Description, loading bool)
 }
 
-// Admission verifies a transaction with its coordinator, on any broker, before this broker appends its records
-// (*txncoord.Admission).
+// Admission adds a partition to a transaction, or verifies that it was added, before this broker appends transactional
+// records to it (*txncoord.Admission). The coordinator may be on any broker.
 type Admission interface {
 	AddPartitions(r *txncoord.AddPartitions)
 	VerifyPartitions(r *txncoord.VerifyPartitions)
@@ -36,7 +36,7 @@ type Markers interface {
 	WriteMarker(tp storage.TopicPartition, m coord.Marker, done func(error))
 }
 
-// coordinatorTimeout is the longest total time that a produce waits for the transaction coordinator.
+// coordinatorTimeout is the longest total time that a produce request waits for the transaction coordinator.
 const coordinatorTimeout = 10 * time.Second
 
 // downgradeProducerFenced replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH for request versions before
@@ -55,8 +55,8 @@ const (
 	endTxnV2Since         = 5
 )
 
-// addOrVerify requests a transaction's coordinator to add partitions to it, or to verify that they belong to it. reply
-// gets an error code for each partition.
+// addOrVerify asks the transaction coordinator to add partitions to a transaction if add is set, and otherwise to
+// verify that they belong to it. reply receives an error code for each partition.
 func (h *Handlers) addOrVerify(id string, p txncoord.Producer, partitions []storage.TopicPartition, add bool,
 	reply func(codes []int16)) {
 	if add {
@@ -82,13 +82,13 @@ func (h *Handlers) addOrVerifySync(id string, p txncoord.Producer, partitions []
 	return slices.Repeat([]int16{kerr.CoordinatorNotAvailable.Code}, len(partitions))
 }
 
-// verifies reports whether the first writes of transactions are verified if they use the old protocol
-// (transaction.partition.verification.enable).
+// verifies returns transaction.partition.verification.enable, which controls whether the first write of a transaction
+// to a partition is verified in transaction version 1.
 func (h *Handlers) verifies() bool {
 	return h.settings.verifyTransactions.Load()
 }
 
-// authorizeTxnOffsets returns the error for a client that may not commit a group's offsets in a transaction, or nil.
+// authorizeTxnOffsets returns an error if the client isn't authorized to commit the group's offsets in a transaction.
 func (h *Handlers) authorizeTxnOffsets(r *wire.Request, id, group string) *kerr.Error {
 	switch {
 	case !h.mayTransaction(r, kmsg.ACLOperationWrite, id):

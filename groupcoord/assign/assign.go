@@ -51,9 +51,9 @@ type Group struct {
 	Members []Member
 	// NumPartitions holds the partition count of every subscribed topic.
 	NumPartitions map[[16]byte]int32
-	// Heterogeneous is set if the members' subscriptions differ in ways that Member.Topics doesn't show: in names of
-	// topics that don't exist, or because some subscribe by name and others by pattern. It need not be set if their Topics
-	// differ.
+	// Heterogeneous is set if the members' subscriptions differ in ways that Member.Topics doesn't show, for example
+	// because they name different nonexistent topics, or because some members subscribe by name and others by pattern. It
+	// need not be set if the members' Topics differ.
 	Heterogeneous bool
 	// Ready are the partitions that may be assigned, or nil for all. Only Simple uses it: a share group can read a
 	// partition once the share coordinator has initialized its state.

@@ -51,8 +51,8 @@ func (o *ownership) balance() {
 }
 
 // balancer orders a topic's subscribers by load. It tracks two ranges that grow towards each other: the least loaded
-// members, which have low partitions each, and the most loaded members, which have high partitions each. A member that
-// has already been picked from its range counts as having one partition more, or one fewer.
+// members, whose partition count is in the field low, and the most loaded members, whose partition count is in the
+// field high. A member that has already been picked from its range counts as having one partition more, or one fewer.
 type balancer struct {
 	*ownership
 	// subscribers are sorted by load.
@@ -100,7 +100,7 @@ func (s *balancer) nextLeastLoaded() int32 {
 func (s *balancer) nextMostLoaded() int32 {
 	for {
 		if s.highNext < s.highStart {
-			if s.highEnd <= s.highStart && s.highStart > 0 { // no member in the range has a partition to give
+			if s.highEnd <= s.highStart && s.highStart > 0 { // no member in the range has a partition to give up
 				s.high = s.load[s.subscribers[s.highStart-1]]
 			} else {
 				s.high--

@@ -18,8 +18,8 @@ func grownTableSize(n int) int { return powerOfTwo((max(n, 12)*4 + 2) / 3) }
 // copiedTableSize returns the number of buckets of a java.util.HashSet that was copied from n keys, in Java 17.
 func copiedTableSize(n int) int { return powerOfTwo(max(int(float32(n)/0.75)+1, 16)) }
 
-// presizedTableSize returns the number of buckets of a table that Kafka presized for n keys and that may have grown
-// since.
+// presizedTableSize returns the number of buckets of a table that Kafka presized for n keys, after the given number of
+// keys were inserted.
 func presizedTableSize(n, took int) int {
 	buckets := powerOfTwo(int(float32(n+1)/0.75 + 1))
 	for took*4 > buckets*3 {

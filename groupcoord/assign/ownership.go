@@ -65,7 +65,8 @@ func (o *ownership) setOwner(topic [16]byte, partition, member int32) {
 	}
 }
 
-// result returns the partitions by member ID. An unchanged member keeps its previous value.
+// result returns the partitions by member ID. For a member whose partitions haven't changed, it reuses the previous
+// Partitions value.
 func (o *ownership) result() map[string]Partitions {
 	out := make(map[string]Partitions, len(o.members))
 	for i, m := range o.members {

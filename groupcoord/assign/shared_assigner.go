@@ -94,7 +94,7 @@ func (s *sharedAssigner) assign(hash func(topicPartition) uint32) {
 		}
 	}
 	t.belowQuota = len(t.members)
-	numbers := make([]int32, len(s.partitions)) // computeIfAbsent inserts at the head of the bucket
+	numbers := make([]int32, len(s.partitions)) // reversed, because Java's computeIfAbsent prepends to a bucket
 	for i := range numbers {
 		numbers[i] = int32(len(numbers) - 1 - i)
 	}
@@ -140,7 +140,7 @@ type roundRobin struct {
 	seen []int32
 }
 
-// fill adds members to a partition's holders until there are want of them, and returns the result.
+// fill adds members to a partition's holders until it has the wanted number of holders, and returns the result.
 func (t *roundRobin) fill(n int32, holders []int32, want int) []int32 {
 	for _, i := range holders {
 		t.seen[i] = n + 1

@@ -27,7 +27,8 @@ func (o *ownership) assignHomogeneous(topics [][16]byte) {
 		total += len(o.owners[id])
 	}
 
-	// Each member gets a base quota. The remainder goes to the first members that can use an extra partition.
+	// Each member gets a base quota. The remaining partitions go, one each, to the first members that can take an extra
+	// partition.
 	quota, extras := total/len(o.members), total%len(o.members)
 	capacity := make([]int, len(o.members))
 	for i, m := range o.members {

@@ -57,7 +57,7 @@ func (c *classicCounts) add(m *ClassicMember, by int) {
 	c.bytes += by * m.size()
 }
 
-// size estimates the memory of the member's protocols.
+// size estimates the memory used by the member's protocols.
 func (m *ClassicMember) size() (n int) {
 	if m != nil {
 		for _, p := range m.Protocols {
@@ -125,9 +125,9 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 	h.writeClassic(j, done)
 }
 
-// findClassic finds a classic member or creates one. Any member ID is accepted, except that of a static member. A
-// client that reports owned partitions was a member before and must be told that it was removed, because others may own
-// them now.
+// findClassic finds a classic member or creates one. Any member ID is accepted, unless the client is a static member.
+// If an unknown client reports owned partitions, it was removed from the group. It gets UNKNOWN_MEMBER_ID, because
+// other members may own those partitions now.
 func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	g, r := h.g, h.r
 	known, static := g.Members[r.MemberID], g.StaticMember(r.InstanceID)

@@ -19,6 +19,6 @@
 // # Regular expressions
 //
 // Matching an expression against all topics is slow and must not block other requests, so a Group never does it.
-// Instead of responding, Heartbeat returns the expressions that must be resolved. Its caller resolves them (Match)
-// without the shard's lock, and calls again.
+// Instead of responding, Heartbeat returns the expressions that must be resolved. The caller resolves them with Match,
+// without holding the shard's lock, and then calls Heartbeat again.
 package consumer

@@ -13,7 +13,8 @@ import (
 type Group struct {
 	modern.BaseGroup[*member]
 	// Downgrade writes the records that convert the group to a classic one, and calls done like coord.Write.Done. It
-	// returns false if it does nothing. If it is nil, the group is never downgraded.
+	// returns false, and writes nothing, if the group can't be converted. If the field is nil, the group is never
+	// downgraded.
 	Downgrade func(out *coord.Output, c ClassicGroup, done func(*coord.Output, error)) bool
 
 	// epoch is bumped by each change that needs a new assignment. It is 1 in a new group, and 2 after the first member
@@ -32,13 +33,13 @@ type Group struct {
 
 	// topicsHash is the metadata hash of the subscribed topics. A change of the hash bumps the group epoch.
 	topicsHash int64
-	// topicsVersion is the modern.Topics.TopicsVersion for which topicsHash is valid, plus 1.
+	// topicsVersion is 1 plus the modern.Topics.TopicsVersion for which topicsHash was computed, or 0 if that is unknown.
 	topicsVersion uint64
 	// hasTopicsRecord is set if the log has a partition metadata record, which only Kafka before 4.1 wrote.
 	hasTopicsRecord bool
 
-	// matchedVersion and matchedUntil are the TopicsVersion and the time up to which all regular expressions are resolved.
-	// nextMatchAt is the earliest time (Output.Real) at which they may be resolved again.
+	// The resolved regular expressions are up to date while the TopicsVersion equals matchedVersion and the wall clock is
+	// before matchedUntil. nextMatchAt is the earliest time (Output.Real) at which they may be resolved again.
 	matchedVersion, matchedUntil, nextMatchAt int64
 }
 

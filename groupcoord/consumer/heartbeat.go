@@ -28,7 +28,7 @@ type heartbeat struct {
 	replaced *member
 	// topicsVersion is the new value of Group.topicsVersion.
 	topicsVersion uint64
-	// hasNewAssignment is set if the records contain a new target assignment, the only case in which they may need several
+	// hasNewAssignment is set if the records contain a new target assignment. Only then may they be split over several
 	// batches.
 	hasNewAssignment bool
 }
@@ -138,7 +138,7 @@ func (h *heartbeat) update(c modern.Caller) {
 			topics = r.SubscribedTopicNames
 		}
 		if r.SubscribedTopicRegex != nil {
-			pattern = *r.SubscribedTopicRegex // "" removes it (NGRP-20)
+			pattern = *r.SubscribedTopicRegex // an empty string removes the pattern (NGRP-20)
 		}
 		m.subscription = h.g.subs.find(topics, pattern)
 	}
@@ -186,14 +186,15 @@ func (h *heartbeat) bumpEpoch() (epoch int32) {
 	return epoch
 }
 
-// topicsHash returns the hash of the group's subscribed topics after a change.
+// topicsHash returns the hash of the group's subscribed topics after a subscription change.
 func (h *heartbeat) topicsHash(c subscriptionChange) int64 {
 	hash, version := h.g.topicsHashAfter(c)
 	h.topicsVersion = version
 	return hash
 }
 
-// topicsHashAfter returns Group.topicsHash and Group.topicsVersion as they are after a change.
+// topicsHashAfter returns the values that Group.topicsHash and Group.topicsVersion will have after a subscription
+// change.
 func (g *Group) topicsHashAfter(c subscriptionChange) (hash int64, version uint64) {
 	version = g.Host.Topics.TopicsVersion() + 1
 	topics, changed := g.subs.topicsAfter(c)

@@ -40,7 +40,7 @@ func (m *member) isReconciled(targetEpoch int32) bool {
 	return m.state == stable && m.Epoch == targetEpoch
 }
 
-// sameMetadata reports whether two states of a member are equal apart from their assignment.
+// sameMetadata reports whether two versions of a member are equal apart from their assignment.
 func (m *member) sameMetadata(n *member) bool {
 	return m.subscription == n.subscription && modern.EqualNullable(m.instanceID, n.instanceID) &&
 		modern.EqualNullable(m.rackID, n.rackID) &&
@@ -48,7 +48,7 @@ func (m *member) sameMetadata(n *member) bool {
 		m.rebalanceTimeoutMillis == n.rebalanceTimeoutMillis && m.classic == n.classic
 }
 
-// sameAssignment reports whether two states of a member have the same assignment.
+// sameAssignment reports whether two versions of a member have the same assignment.
 func (m *member) sameAssignment(n *member) bool {
 	return m.Epoch == n.Epoch && m.PreviousEpoch == n.PreviousEpoch && m.state == n.state &&
 		m.assigned.equal(n.assigned) && m.revoking.equal(n.revoking)
@@ -70,7 +70,8 @@ func (m *member) assignmentEpoch(topic [16]byte, partition int32) (epoch int32, 
 	return m.revoking.epoch(topic, partition)
 }
 
-// watchRevocation removes a member unless it revokes its partitions within its rebalance timeout (NGRP-08).
+// watchRevocation sets a deadline that removes the member unless it revokes its partitions within its rebalance timeout
+// (NGRP-08).
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	g.CancelDeadline(m)
 	if m.state == unrevokedPartitions && m.classic == nil {

@@ -13,7 +13,7 @@ import (
 
 const (
 	// maxPatternInstructions limits the size of a regular expression, in instructions of its compiled program. An
-	// expression that lists 300 topics has 10,000.
+	// expression that lists 300 topics compiles to about 10,000 instructions.
 	maxPatternInstructions = 10_000
 	// matchIntervalMillis is the minimum interval between two resolutions of a group's regular expressions that are
 	// triggered by topic creation or deletion.
@@ -31,9 +31,9 @@ type Matches struct {
 
 // Match resolves RE2 regular expressions to the topics whose entire name matches (NGRP-19). As in Kafka, the result is
 // limited to the topics that the triggering client may describe (all topics if canDescribe is nil), and is shared by
-// all members with the same expression. An error is returned only for requested, the expression in the client's
-// request, which may be nil. Other expressions may have been accepted by a broker with different syntax or limits; if
-// they are invalid, they match nothing.
+// all members with the same expression. Match returns an error only if the expression in the client's own request is
+// invalid; the argument requested points to that expression, and may be nil. Other expressions may have been accepted
+// by a broker with different syntax or limits; if they are invalid, they match nothing.
 func Match(patterns []string, requested *string, topics modern.Topics, canDescribe func(topic string) bool,
 	wall int64) (map[string]*Matches, error) {
 	version := int64(topics.TopicsVersion()) // read first, so that a concurrent change triggers a new match
@@ -81,8 +81,8 @@ func compile(pattern string) (*regexp.Regexp, error) {
 }
 
 // unresolvedPatterns returns the regular expressions that must be resolved before responding to a heartbeat with this
-// subscription: a new one immediately, and the group's existing ones if topics were created or deleted, or after
-// group.consumer.regex.refresh.interval.ms.
+// subscription. A new expression is resolved immediately. The group's existing expressions are resolved again after
+// topics were created or deleted, and every group.consumer.regex.refresh.interval.ms.
 func (g *Group) unresolvedPatterns(out *coord.Output, sub *subscription) []string {
 	var patterns []string
 	if p := sub.pattern; p != "" && g.subs.matches[p] == nil {

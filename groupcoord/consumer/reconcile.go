@@ -22,7 +22,7 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr
 		if resubscribed {
 			h.revokeUnsubscribed(has)
 		}
-	case m.state > unreleasedPartitions && (has == nil || len(has) > 0): // an unknown state
+	case m.state > unreleasedPartitions && (has == nil || len(has) > 0): // an unknown state, written by a newer version
 		return kerr.FencedMemberEpoch
 	default:
 		h.moveToTarget(target, targetEpoch, has)
@@ -36,7 +36,8 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr
 // setEpoch sets the member's epoch, which may be unchanged.
 func (m *member) setEpoch(epoch int32) { m.PreviousEpoch, m.Epoch = m.Epoch, epoch }
 
-// revokeUnsubscribed revokes topics that the member no longer subscribes to, before it gets its next target.
+// revokeUnsubscribed revokes the partitions of topics that the member no longer subscribes to, without waiting for the
+// next target assignment.
 func (h *heartbeat) revokeUnsubscribed(has reportedPartitions) {
 	m := h.after
 	var kept, unread owned
@@ -57,7 +58,8 @@ func (h *heartbeat) revokeUnsubscribed(has reportedPartitions) {
 	m.setEpoch(m.Epoch)
 }
 
-// moveToTarget assigns the member's target, once it has revoked all other partitions (NGRP-07).
+// moveToTarget gives the member its target assignment. If the member still owns partitions outside the target, it must
+// revoke those first (NGRP-07).
 func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, has reportedPartitions) {
 	g, m := h.g, h.after
 	var kept, surplus, all owned

@@ -13,19 +13,20 @@ type subscription struct {
 	topics []string // sorted, without duplicates
 	// pattern is the subscribed regular expression, or "".
 	pattern string
-	// members is the number of members with this subscription. At zero, the group drops it.
+	// members is the number of members with this subscription. The group drops the subscription when the count reaches
+	// zero.
 	members int
 }
 
 func (s *subscription) key() string { return strings.Join(s.topics, "\x00") + "\x00\x00" + s.pattern }
 
-// size estimates the memory of the subscription.
+// size estimates the memory used by the subscription.
 func (s *subscription) size() int { return 16*len(s.topics) + 2*len(s.key()) }
 
 // subscriptions holds the subscriptions of all members of a group.
 type subscriptions struct {
 	byKey map[string]*subscription
-	// patterns counts the subscriptions with a regular expression.
+	// patterns counts, for each regular expression, the subscriptions that use it.
 	patterns map[string]int
 	// matches are the topics that the regular expressions match, as recorded in the log.
 	matches map[string]*Matches
@@ -40,7 +41,7 @@ func newSubscriptions() subscriptions {
 		topics: map[string]int{}}
 }
 
-// find returns the subscription that members already share, or a new one.
+// find returns the existing subscription with these topics and this pattern, or a new one if there is none.
 func (s *subscriptions) find(topics []string, pattern string) *subscription {
 	n := &subscription{topics: slices.Clone(topics), pattern: pattern}
 	slices.Sort(n.topics)

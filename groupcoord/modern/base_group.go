@@ -83,7 +83,7 @@ type BaseGroup[M Member] struct {
 
 	hooks Hooks[M]
 	names *names
-	// lastAssignedAt is the time (Output.Real) of this coordinator's last assignment plus 1, or 0 if there was none.
+	// lastAssignedAt is 1 plus the time (Output.Real) of this coordinator's last assignment, or 0 if there was none.
 	lastAssignedAt int64
 	// expired are the IDs of members that are about to be removed.
 	expired []string
@@ -118,7 +118,8 @@ func (r *BaseGroup[M]) MemberRemovalRecords(memberID string) []coord.Record {
 		r.Record(r.names.member, memberID, nil)}
 }
 
-// RemovalRecords returns the records that remove members. changes are the records that bump the group epoch to epoch.
+// RemovalRecords returns the records that remove members. The result includes changes, the records that bump the group
+// epoch to the given epoch.
 func (r *BaseGroup[M]) RemovalRecords(members []M, epoch int32, changes ...coord.Record) (records []coord.Record) {
 	for _, m := range members {
 		records = append(records, r.MemberRemovalRecords(m.base().ID)...)
@@ -243,7 +244,8 @@ func (r *BaseGroup[M]) StartSession(out *coord.Output, m M) {
 	}
 }
 
-// SetDeadline removes the member after a delay, unless the deadline is canceled or replaced first.
+// SetDeadline schedules the removal of the member after a delay. Canceling or replacing the deadline prevents the
+// removal.
 func (r *BaseGroup[M]) SetDeadline(out *coord.Output, m M, millis int32, reason string) {
 	r.setDeadline(out, m, millis, func(out *coord.Output) { r.expire(out, m.base().ID, reason) })
 }
@@ -267,8 +269,8 @@ func (r *BaseGroup[M]) setDeadline(out *coord.Output, m M, millis int32, passed 
 // CancelDeadline cancels a member's deadline.
 func (r *BaseGroup[M]) CancelDeadline(m M) { r.Host.Timers.Cancel(m.base().deadline) }
 
-// expire removes a member whose session or deadline has expired, in one write with all others that expire in the same
-// tick.
+// expire removes a member whose session or deadline has expired. All members that expire in the same tick are removed
+// with one write.
 func (r *BaseGroup[M]) expire(out *coord.Output, id, reason string) {
 	r.Host.Log.Info("removing group member", "group", r.ID, "type", r.hooks.Type, "member", id, "reason", reason)
 	r.expired = append(r.expired, id)

@@ -32,7 +32,8 @@ type Group interface {
 	CheckFetch(memberID string, epoch int32) *kerr.Error
 	// Renew restarts a member's session timeout, as a heartbeat does. It does nothing if there is no such member.
 	Renew(out *coord.Output, memberID string)
-	// Replay applies one record. subkey is as in ReadKey; value is nil for a tombstone.
+	// Replay applies one record. subkey is the member ID or regular expression in the record's key, if any. value is nil
+	// for a tombstone.
 	Replay(kind int16, subkey string, value []byte) error
 	// IsDeleted reports whether all of the group's records are deleted. The shard then drops it.
 	IsDeleted() bool
@@ -86,10 +87,10 @@ type Host struct {
 	Topics Topics
 	// NewID returns a random UUID.
 	NewID func() string
-	// Settings returns the layered settings of a group: its own (config.Group) and the broker's.
+	// Settings returns a group's config layers: its own configs (config.Group) and the broker's.
 	Settings func(group string) config.Layers
-	// MaxMembers limits the size of every group, even if its settings allow more.
+	// MaxMembers limits the size of every group, even if its configs allow more.
 	MaxMembers int
-	// MaxBytes limits the request data that a group retains for its members.
+	// MaxBytes limits the memory that a group uses for its members' metadata.
 	MaxBytes int
 }

@@ -47,7 +47,7 @@ func appendTopic(b []byte, t Topics, id [16]byte, name string, partitions int32)
 	return b
 }
 
-// appendText appends a string as Java holds it: UTF-16, followed by its length.
+// appendText appends a string in the form in which Kafka hashes it: its UTF-16 code units, followed by their count.
 func appendText(b []byte, s string) (text []byte, length uint32) {
 	at := len(b)
 	for _, r := range s {

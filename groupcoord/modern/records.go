@@ -21,7 +21,7 @@ const (
 	ShareTarget          int16 = 12
 	ShareMemberTarget    int16 = 13
 	ShareAssignment      int16 = 14
-	ShareInitialized     int16 = 15 // the partitions whose state the share coordinator has
+	ShareInitialized     int16 = 15 // lists the partitions that have state in the share coordinator
 	ConsumerRegex        int16 = 16
 	StreamsMetadata      int16 = 17
 	StreamsTopics        int16 = 18 // written by Kafka before 4.2

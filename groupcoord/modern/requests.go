@@ -51,8 +51,8 @@ func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 	}
 }
 
-// WriteHeartbeat writes the records of a heartbeat and renews the member's session. splits and done are as in
-// coord.Write. appended is called with the member once the records are replayed.
+// WriteHeartbeat writes the records of a heartbeat and renews the member's session. splits and done correspond to the
+// fields of coord.Write. appended is called with the member once the records are replayed.
 func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, records []coord.Record, splits bool,
 	appended func(*coord.Output, M), done func(*coord.Output, error)) {
 	inLog := false

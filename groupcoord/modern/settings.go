@@ -7,7 +7,8 @@ import (
 // setting is a numeric group config whose minimum and maximum are broker configs.
 type setting struct{ name, minName, maxName string }
 
-// newSetting returns a setting of a group type. name is the part after the type, such as "session.timeout.ms".
+// newSetting returns the setting for a group type. name is the config name without the type prefix, such as
+// "session.timeout.ms".
 func newSetting(groupType, name string) setting {
 	return setting{groupType + "." + name, "group." + groupType + ".min." + name, "group." + groupType + ".max." + name}
 }
@@ -35,10 +36,10 @@ func newNames(groupType string, member, assignment, memberTarget, target int16) 
 		newSetting(groupType, "heartbeat.interval.ms"), newSetting(groupType, "assignment.interval.ms")}
 }
 
-// Settings returns the layers of the group's settings.
+// Settings returns the group's config layers.
 func (r *BaseGroup[M]) Settings() config.Layers { return r.Host.Settings(r.ID) }
 
-// HeartbeatIntervalMillis returns the heartbeat interval that is configured in the group's Settings.
+// HeartbeatIntervalMillis returns the heartbeat interval from the given config layers.
 func (r *BaseGroup[M]) HeartbeatIntervalMillis(settings config.Layers) int32 {
 	return int32(r.names.heartbeatInterval.valueIn(settings))
 }

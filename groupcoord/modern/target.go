@@ -31,8 +31,8 @@ func (r *BaseGroup[M]) NewAssignmentRecord(out *coord.Output, epoch int32, wall 
 	return r.TargetRecord(epoch, wall)
 }
 
-// MayAssign reports whether the assignment interval has elapsed since the last assignment (NGRP-28). It also checks
-// real time, because a test may have stopped the wall clock.
+// MayAssign reports whether the assignment interval has elapsed since the last assignment (NGRP-28). It also checks the
+// system clock, because a test may have stopped the wall clock.
 func (r *BaseGroup[M]) MayAssign(out *coord.Output) bool {
 	interval := r.names.assignmentInterval.valueIn(r.Settings())
 	return assignmentDue(r.Target.Wall, out.Wall, interval) ||

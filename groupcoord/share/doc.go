@@ -11,7 +11,7 @@
 //
 // The share coordinator stores a group's progress in each partition, and must initialize that state before a member may
 // read the partition. A Group does no I/O: its methods return a request, which the caller sends to the share
-// coordinator and then passes the result back (Initialized, Deleted). The record modern.ShareInitialized lists which
-// partitions are initializing, ready or being deleted. After a crash at any point, a new coordinator repeats the
+// coordinator. The caller then passes the result to Initialized or Deleted. The record modern.ShareInitialized lists
+// which partitions are initializing, ready or being deleted. After a crash at any point, a new coordinator repeats the
 // request for the partitions that are still initializing.
 package share

@@ -28,8 +28,8 @@ type Group struct {
 
 	// topicsHash is the metadata hash of the subscribed topics. A change of the hash bumps the group epoch.
 	topicsHash int64
-	// upToDateVersion is the modern.Topics.TopicsVersion, plus 1, at which all subscribed partitions were initialized and
-	// assigned. Any change to the group resets it to 0.
+	// upToDateVersion is 1 plus the modern.Topics.TopicsVersion at which all subscribed partitions were last found to be
+	// initialized and assigned. Any change to the group resets it to 0.
 	upToDateVersion uint64
 	// pending are the partitions for which a response from the share coordinator is outstanding.
 	pending assign.Partitions

@@ -35,7 +35,7 @@ type heartbeat struct {
 	// epoch is the group epoch after the heartbeat. bumped is set if the heartbeat changed it.
 	epoch  int32
 	bumped bool
-	// hasNewAssignment is set if the records contain a new target assignment, the only case in which they may need several
+	// hasNewAssignment is set if the records contain a new target assignment. Only then may they be split over several
 	// batches.
 	hasNewAssignment bool
 }

@@ -96,7 +96,7 @@ func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 			deleteReq.add(id, name, slices.Concat(next.ready[id].partitions, next.initializing[id].partitions))
 			next.deleting[id] = name
 			delete(next.ready, id)
-			delete(next.initializing, id) // otherwise the response to an earlier request would make them ready
+			delete(next.initializing, id) // or a late Initialize response would mark them as ready
 		case ok && deleting: // retry: an earlier request got no response, or the coordinator failed over
 			deleteReq.add(id, name, partitionsUpTo(n))
 		default:

@@ -28,7 +28,7 @@ type (
 	// assignmentValue is ShareGroupCurrentMemberAssignmentValue.
 	assignmentValue struct {
 		epoch, previousEpoch int32
-		state                int8 // always 0, stable
+		state                int8 // always 0 (stable)
 		assigned             assign.Partitions
 	}
 	// statesValue is ShareGroupStatePartitionMetadataValue.

@@ -159,7 +159,8 @@ func partitionNumbers(partitions []kmsg.InitializeShareGroupStateRequestTopicPar
 	return all
 }
 
-// RemoveDeletedTopics removes the group's state for deleted topics. The share coordinator does the same on its own.
+// RemoveDeletedTopics returns the records that remove the group's state for deleted topics. The share coordinator
+// deletes its own state for them independently.
 func (g *Group) RemoveDeletedTopics(gone func(id [16]byte, name string) bool) []coord.Record {
 	next, changed := g.states.clone(), false
 	for _, m := range []topics{next.ready, next.initializing} {

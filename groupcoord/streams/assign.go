@@ -16,8 +16,8 @@ type assigner struct {
 	// byPartition has the same tasks sorted by partition, then by subtopology. This keeps the tasks of one partition,
 	// which often have the same keys, adjacent.
 	byPartition []*taskState
-	// A member that has reached its quota of active tasks, or of all tasks, gets more only if all other members have
-	// reached theirs.
+	// activeQuota is the number of active tasks per member, and totalQuota the number of all tasks. A member that has
+	// reached a quota gets more tasks only if all other members have reached it too.
 	activeQuota, totalQuota taskQuota
 }
 
@@ -57,14 +57,14 @@ type worker struct {
 type process struct {
 	id            string
 	workers       []*worker
-	workersByLoad queue // of workers
+	workersByLoad queue // indexes into workers
 	count         int
 }
 
 // load returns the average number of tasks per member.
 func (p *process) load() float64 { return float64(p.count) / float64(len(p.workers)) }
 
-// stateCopy is a member that has the state of a task.
+// stateCopy is a member that has a local copy of a task's state.
 type stateCopy struct {
 	w *worker
 	// assigned is set if the member has it as a standby task, not only as leftover state files.
@@ -226,7 +226,7 @@ func (w *worker) role(i int) role {
 	return standby
 }
 
-// hasExactly reports whether the member's tasks are d.
+// hasExactly reports whether the member's assigned tasks equal d.
 func (w *worker) hasExactly(d tasksByRole) bool {
 	if len(d[active]) != w.numActive || len(d[standby]) != len(w.tasks)-w.numActive || len(d[warmup]) > 0 {
 		return false
@@ -239,7 +239,7 @@ func (w *worker) hasExactly(d tasksByRole) bool {
 	return true
 }
 
-// lists returns the member's tasks in the form of the records.
+// lists returns the member's tasks in the form used in records.
 func (w *worker) lists() (lists [numRoles][]taskIDs) {
 	all := make([]task, len(w.tasks))
 	for i, t := range w.tasks {
@@ -290,7 +290,7 @@ func (a *assigner) assignStandby(numStandbys int) {
 		}
 	}
 	idle := a.processesByLoad()
-	var passed queue // processes that have the task already
+	var passed queue // skipped processes, which already have the task
 	for i := len(a.tasks) - 1; i >= 0; i-- {
 		t := &a.tasks[i]
 		for t.missing > 0 && len(idle) > 0 {
@@ -308,8 +308,9 @@ func (a *assigner) assignStandby(numStandbys int) {
 	}
 }
 
-// leastLoaded returns the best member that has a copy of the task's state. A later member is preferred only if it has
-// fewer tasks and its process has a lower load. Processes that are already assigned the task are skipped.
+// leastLoaded returns the least loaded member that has a copy of the task's state. It keeps the order of t.copies
+// unless a later member has fewer tasks and its process also has a lower load. Processes that are already assigned the
+// task are skipped.
 func (t *taskState) leastLoaded() *worker {
 	var best *worker
 	for _, c := range t.copies {

@@ -4,9 +4,10 @@
 // # Topology and tasks
 //
 // The first member provides the application's topology: subtopologies with their source topics and the internal topics
-// that they need. resolveTopology derives from the existing topics how many tasks each subtopology has, and which
-// internal topics are missing. The group doesn't create them: Heartbeat returns them, and its caller has the controller
-// create them. While topics are missing, members have no tasks, and the status in their responses gives the reason.
+// that they need. resolveTopology compares it with the existing topics to determine how many tasks each subtopology
+// has, and which internal topics are missing. The group doesn't create them: Heartbeat returns them, and its caller has
+// the controller create them. While topics are missing, members have no tasks, and the status in their responses gives
+// the reason.
 //
 // # Epochs
 //

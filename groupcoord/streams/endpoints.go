@@ -13,7 +13,8 @@ type (
 	standbyPartition   = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition
 )
 
-// endpointCache caches the partitions that can be queried at a member's endpoint, for one plan.
+// endpointCache caches the partitions that can be queried at a member's endpoint. It is valid for one resolved topology
+// (plan).
 type endpointCache struct {
 	plan       *plan
 	partitions endpointPartitions
@@ -58,7 +59,7 @@ func (h *heartbeat) partitionsOf(m *member) endpointPartitions {
 	return l.partitions
 }
 
-// eachSource calls fn with the partitions that tasks read.
+// eachSource calls fn for each source topic of the tasks in t, with the partitions that those tasks read.
 func (h *heartbeat) eachSource(t tasks, fn func(topic string, partitions []int32)) {
 	for _, ids := range t.bySubtopology() {
 		s := h.topology.byID[ids.subtopology]

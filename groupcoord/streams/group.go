@@ -30,12 +30,13 @@ type Group struct {
 	activeOwners map[task]int
 	// processOwners counts, for each task, role and process, the members that own the task or have yet to revoke it.
 	processOwners map[processTask]int
-	// bytes estimates the memory of the members.
+	// bytes estimates the memory used by the members.
 	bytes int
 
 	// In-memory state, which is lost on coordinator failover:
 
-	// plan is the topology resolved against the existing topics. planVersion is their modern.Topics.TopicsVersion plus 1.
+	// plan is the topology resolved against the existing topics. planVersion is 1 plus the modern.Topics.TopicsVersion for
+	// which it was resolved.
 	plan        *plan
 	planVersion uint64
 	// delayedUntil is the time (Output.Real) at which the initial rebalance delay ends.

@@ -39,7 +39,7 @@ type heartbeat struct {
 	plan        *plan
 	planVersion uint64 // the new value of Group.planVersion
 	statuses    []kmsg.StreamsGroupHeartbeatResponseStatus
-	// hasNewAssignment is set if the records contain a new target assignment, the only case in which they may need several
+	// hasNewAssignment is set if the records contain a new target assignment. Only then may they be split over several
 	// batches.
 	hasNewAssignment bool
 }
@@ -332,7 +332,8 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	resp.TaskOffsetIntervalMillis = int32(settings.Int(config.Group, "streams.task.offset.interval.ms"))
 	resp.AcceptableRecoveryLag = settings.Long(config.Group, "streams.acceptable.recovery.lag")
 	changed := !before.assigned.equal(after.assigned)
-	// A member that reports tasks other than its own may have missed the response that assigned them (STRM-14).
+	// If a member reports tasks that differ from its assignment, it may have missed a response, so resend the assignment
+	// (STRM-14).
 	if r.MemberEpoch == modern.JoinEpoch || changed || h.ownedKnown && !h.owned.sameTasks(after.assigned) {
 		resp.ActiveTasks, resp.StandbyTasks = after.assigned[active].toResponse(), after.assigned[standby].toResponse()
 		resp.WarmupTasks = after.assigned[warmup].toResponse()

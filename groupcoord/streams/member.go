@@ -50,7 +50,7 @@ func (m *member) sameAssignment(n *member) bool {
 		m.assigned.equal(n.assigned) && m.revoking.equal(n.revoking)
 }
 
-// sameMetadata reports whether two states of a member have the same metadata.
+// sameMetadata reports whether two versions of a member have the same metadata.
 func (v *memberValue) sameMetadata(w *memberValue) bool {
 	return v.sameAssignmentInputs(w) && modern.EqualNullable(v.instanceID, w.instanceID) && v.clientID == w.clientID &&
 		v.clientHost == w.clientHost && v.rebalanceTimeoutMillis == w.rebalanceTimeoutMillis &&
@@ -76,7 +76,7 @@ func (g *Group) assignmentEpoch(m *member, topic [16]byte, partition int32) (epo
 	return epoch, has
 }
 
-// watchRevocation removes a member unless it revokes its tasks within its rebalance timeout.
+// watchRevocation sets a deadline that removes the member unless it revokes its tasks within its rebalance timeout.
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	g.CancelDeadline(m)
 	if m.state == unrevokedTasks {

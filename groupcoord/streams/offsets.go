@@ -28,13 +28,13 @@ func (o *taskOffsets) update(r *kmsg.StreamsGroupHeartbeatRequest) bool {
 	return unique
 }
 
-// size estimates the memory of the offsets.
+// size estimates the memory used by the offsets.
 func (o *taskOffsets) size() int {
 	const entry = 64
 	return entry * (len(o.current) + len(o.end))
 }
 
-// size estimates the memory of the member. Its assignment isn't counted, because the client doesn't control it.
+// size estimates the memory used by the member. Its assignment isn't counted, because the client doesn't control it.
 func (m *member) size() int {
 	const fixed, each = 512, 48
 	n := fixed + len(m.ID) + len(m.clientID) + len(m.clientHost) + len(m.processID) + m.offsets.size()

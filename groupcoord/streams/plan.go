@@ -31,7 +31,7 @@ func (s status) withDetail(detail string) kmsg.StreamsGroupHeartbeatResponseStat
 
 // plan is a topology resolved against the existing topics.
 type plan struct {
-	// problem is why there are no tasks yet; nil if the topology is ready.
+	// problem is the status that explains why there are no tasks yet, or nil if the topology is ready.
 	problem *kmsg.StreamsGroupHeartbeatResponseStatus
 	// numTasks has the number of tasks of each subtopology. It is nil if there is a problem other than missing internal
 	// topics.
@@ -48,7 +48,7 @@ func (p *plan) ready() bool { return p.problem == nil }
 type topologyResolver struct {
 	t      *topology
 	topics modern.Topics
-	// decided are the internal topics whose partition count is known.
+	// decided holds the partition counts of internal topics that have been determined so far.
 	decided map[string]int32
 }
 
@@ -136,7 +136,7 @@ func (a *topologyResolver) decideRepartition() *metadata.APIError {
 	undecided := func(topic string) bool { return a.decided[topic] == 0 }
 	undecidedSource := func(r kmsg.TopicInfo) bool { return undecided(r.Topic) }
 	for i := range subs {
-		// No subtopology writes to the topic, except for those that also read it.
+		// A count is still unknown if no subtopology writes to the topic, or only those that also read it.
 		if slices.ContainsFunc(subs[i].RepartitionSinkTopics, undecided) ||
 			slices.ContainsFunc(subs[i].RepartitionSourceTopics, undecidedSource) {
 			return metadata.NewAPIError(kerr.StreamsInvalidTopology,
@@ -215,7 +215,8 @@ func (a *topologyResolver) sameCount(topics []string) (n int32, same bool) {
 	return n, true
 }
 
-// plan counts tasks, and compares the internal topics with those that exist.
+// plan computes the number of tasks of each subtopology, and checks that the internal topics exist with the right
+// partition counts.
 func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
 	p := &plan{numTasks: map[string]int32{}, partitions: a.decided}
 	var internal []*kmsg.TopicInfo

@@ -4,8 +4,8 @@ import (
 	"maps"
 )
 
-// reconcile returns the member's next state on the way to its target assignment. has holds the tasks that the member
-// reports, if known. ok is false if the member must rejoin.
+// reconcile returns the member's next state on the way to its target assignment. The argument has holds the tasks that
+// the member reports, and is valid only if known is set. ok is false if the member must rejoin.
 func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has tasksByRole,
 	known bool) (_ *member, ok bool) {
 	gaveUp := func(d tasksByRole) bool { return known && !has.intersects(d) }

@@ -24,7 +24,7 @@ func checkFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	if r.Topology != nil {
 		for i := range r.Topology.Subtopologies {
 			if len(r.Topology.Subtopologies[i].SourceTopicRegex) > 0 {
-				return "Regular expressions for source topics are not supported yet." // nor in Kafka
+				return "Regular expressions for source topics are not supported yet." // Kafka doesn't support them either
 			}
 		}
 	}

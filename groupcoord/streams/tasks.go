@@ -94,7 +94,7 @@ type taskIDs struct {
 	epochs []int32
 }
 
-// bySubtopology returns the tasks sorted.
+// bySubtopology returns the tasks sorted and grouped by subtopology.
 func (t tasks) bySubtopology() []taskIDs {
 	all := make([]task, 0, len(t))
 	for x := range t {
@@ -103,7 +103,8 @@ func (t tasks) bySubtopology() []taskIDs {
 	return groupBySubtopology(all, t)
 }
 
-// groupBySubtopology sorts tasks and groups them by subtopology. Their epochs are taken from since, and default to 0.
+// groupBySubtopology sorts tasks and groups them by subtopology. Their epochs are taken from the map since, and default
+// to 0.
 func groupBySubtopology(all []task, since tasks) []taskIDs {
 	slices.SortFunc(all, compareTasks)
 	ids, numbers := []taskIDs{}, make([]int32, 2*len(all))

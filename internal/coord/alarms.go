@@ -12,8 +12,8 @@ type Alarms struct {
 	calls  map[*Alarm]func(closed bool)
 }
 
-// After calls f exactly once, with no lock held: after d has elapsed in real time, or on Close if that comes first. The
-// closed argument is true in the latter case.
+// After calls f exactly once, with no lock held: after d has elapsed on the system clock, or on Close if that comes
+// first. The closed argument is true in the latter case.
 func (a *Alarms) After(h Host, d time.Duration, f func(closed bool)) {
 	a.mu.Lock()
 	if a.closed {

@@ -13,13 +13,14 @@
 //   - Every Write's Done is called exactly once: when the write is committed, fails or times out, or when the shard is
 //     unloaded.
 //   - A state machine sees only records that are in the log, and sees each one before the next operation runs.
-//   - Each shard has two timers. One fires at the state machine's earliest deadline. The other runs on real time, which
-//     tests cannot stop, and fires at the earliest real-time deadline of the state machine or of an uncommitted write.
+//   - Each shard has two timers. One uses the clock that tests can advance (Output.Now), and fires at the state
+//     machine's earliest deadline. The other uses the system clock (Output.Real), and fires at the earliest system
+//     clock deadline of the state machine or of an uncommitted write.
 //
 // A shard is tied to one leader epoch of its partition. ApplyDelta loads the shard when this broker becomes the leader
 // in that epoch, and unloads it when the metadata shows that the epoch has ended. The partition may learn of the leader
-// change before the shard does. In that window, the partition rejects the shard's batches and new requests are
-// rejected. Requests that are already running get a response only after a barrier (a Write without records) has
+// change before the shard does. In that window, the partition rejects the shard's appends, and the shard rejects new
+// requests. Requests that are already running get a response only after a barrier (a Write without records) has
 // confirmed that the epoch is still current.
 //
 // Requests to a loading shard fail with ErrLoading. If the log cannot be read, the load is retried and requests keep
@@ -66,7 +67,8 @@ type Machine interface {
 	Loaded(out *Output)
 	// Unloaded is called once, after the last operation. It must respond to all delayed requests.
 	Unloaded(out *Output)
-	// Deadline returns the time (in terms of Output.Now) at which Tick must be called next; ok is false if there is none.
+	// Deadline returns the time (in terms of Output.Now) at which Tick must be called next; ok is false if no timer is
+	// set.
 	Deadline() (nowMillis int64, ok bool)
 	// RealDeadline is like Deadline, in terms of Output.Real.
 	RealDeadline() (realMillis int64, ok bool)
@@ -93,7 +95,7 @@ type Log interface {
 	MaxBatchBytes() int
 }
 
-// Batch is a batch to be appended.
+// Batch is an encoded record batch and the options for appending it.
 type Batch struct {
 	Bytes []byte
 	// Verified and RaisedEpoch have the same meaning as in storage.LeaderAppend.
@@ -120,7 +122,8 @@ type Marker struct {
 	CoordinatorEpoch int32
 	// RaisedEpoch is set if the epoch was bumped, so that Epoch is higher than the epoch of the transaction's records.
 	RaisedEpoch bool
-	// Lazy is set if the marker only has to be appended, not committed. It is committed together with later records.
+	// Lazy is set if the write completes as soon as the marker is appended. The marker is committed together with later
+	// records.
 	Lazy bool
 }
 

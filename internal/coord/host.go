@@ -20,7 +20,8 @@ type Host struct {
 	AfterReal  func(d time.Duration, f func()) Alarm
 	// Go runs f in a goroutine that group waits for. A simulation runs f immediately.
 	Go func(group *sync.WaitGroup, f func())
-	// Clock is the test clock, which waits for and counts time-triggered work. It is nil if time cannot be controlled.
+	// Clock is the clock that tests can advance. An advance waits for the work that it triggers, and counts it. Clock is
+	// nil if time cannot be controlled.
 	Clock *clock.Clock
 }
 
@@ -76,7 +77,7 @@ func (h *Host) Hold() clock.Hold {
 	return h.Clock.Hold()
 }
 
-// RecordDue reports time-triggered events to the test clock.
+// RecordDue reports time-triggered events, such as expired sessions, to the test clock.
 func (h *Host) RecordDue(d clock.Due) {
 	if h.Clock != nil {
 		h.Clock.RecordDue(d)

@@ -23,8 +23,8 @@ type Topic struct {
 //
 // The delta is compared with the runtime's current shards, not with the previous metadata image, so applying merged
 // deltas has the same result as applying them one by one. Calls must be serialized and in metadata order. newInCluster
-// is true if a partition that is new in this delta was just created in the cluster. That does not hold at broker
-// startup, when the partition's log may have records from an earlier run.
+// is true if the partitions that first appear in this delta have just been created, so that their logs are empty. It
+// must be false at broker startup, when a log may have records from an earlier run.
 func ApplyDelta[M Machine](r *Runtime[M], t *Topic, d metadata.Delta, newInCluster bool) {
 	for _, topic := range d.DeletedTopics {
 		if topic.Name != t.Name {

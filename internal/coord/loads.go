@@ -13,7 +13,7 @@ const (
 	// parallelLongLoads limits the concurrent loads of logs larger than shortLogBytes. These do not count towards
 	// Config.ParallelLoads.
 	parallelLongLoads = 2
-	// shortLogBytes is the largest log that is expected to load within 100 ms.
+	// shortLogBytes is the size of the largest log that is expected to load within 100 ms.
 	shortLogBytes = 16 << 20
 )
 
@@ -29,8 +29,8 @@ func newLoadQueues(parallel int) *loadQueues {
 		long: longLoadQueue{free: parallelLongLoads}}
 }
 
-// acquire opens a log and waits until it may be loaded. The caller must call release after the load. release is nil if
-// canceled is closed first. For a large log, isLong is called before waiting.
+// acquire opens a log and waits until it may be loaded. The caller must call release after the load. If the canceled
+// channel is closed first, acquire returns nil. For a large log, isLong is called before waiting.
 func (l *loadQueues) acquire(log Log, canceled <-chan struct{}, isLong func()) (release func()) {
 	if !acquireSlot(l.openings, canceled) {
 		return nil

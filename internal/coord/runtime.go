@@ -37,7 +37,7 @@ const (
 	noSpaceLoadRetry = time.Second
 	// failedLoadRetry is the backoff after a load failed for any other reason.
 	failedLoadRetry = time.Minute
-	// loadReadBytes is how much of a log a load reads at a time.
+	// loadReadBytes is the number of bytes per read while a log is loaded.
 	loadReadBytes = 1 << 20
 	// maxDecompressedBytes limits the decompressed size of one batch of an internal topic.
 	maxDecompressedBytes = 64 << 20
@@ -49,7 +49,7 @@ type Runtime[M Machine] struct {
 	newMachine func(partition, leaderEpoch int32) M
 	loadQueues *loadQueues
 	loads      sync.WaitGroup
-	shortLoads sync.WaitGroup // loads not known to have a large log
+	shortLoads sync.WaitGroup // tracks all loads except those found to have a large log
 	watchers   watchers
 	unloading  atomic.Pointer[func(partition, leaderEpoch int32, m M)]
 
@@ -97,11 +97,11 @@ func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 		defer counted()
 		release := r.loadQueues.acquire(log, s.loaded, counted)
 		if release == nil {
-			return // already loaded by a request, or unloaded
+			return // a request has already triggered the load, or the shard was unloaded
 		}
 		defer release()
 		s.load()
-		<-s.loaded // a request may have started the load
+		<-s.loaded // hold the slot until the load ends, even if a request started it
 	})
 }
 

@@ -30,13 +30,13 @@ type shard[M Machine] struct {
 	leaderEpoch int32
 	log         Log
 
-	loadRequestedAt int64 // when Load or LoadEmpty was called, in the host's real time
-	// claimed is set once a goroutine has taken on the load.
+	loadRequestedAt int64 // when Load or LoadEmpty was called (Host.RealMillis)
+	// claimed is set once a goroutine has started the load.
 	claimed atomic.Bool
 	// loaded is closed when the first load has finished, successfully or not, or the shard is unloaded.
 	loaded      chan struct{}
 	closeLoaded sync.Once
-	hold        clock.Hold // held until loaded is closed; restored timers may have expired
+	hold        clock.Hold // makes the test clock wait until the load ends, since loaded timers may be overdue
 
 	// unloading is set by unload before it acquires mu, so that a running load stops early.
 	unloading atomic.Bool
@@ -83,11 +83,11 @@ func (b *shardTimer) stop() {
 // pendingWrite is a write that has been appended but is not committed yet.
 type pendingWrite struct {
 	offset     int64
-	deadline   int64 // Output.Real
+	deadline   int64 // when the write times out (Output.Real)
 	done       func(*Output, error)
 	cancelWait func()
 	failure    atomic.Pointer[error]
-	hold       clock.Hold // held until the responses from done are delivered
+	hold       clock.Hold // makes the test clock wait until the responses from done are delivered
 }
 
 func (p *pendingWrite) complete(out *Output, err error) {
@@ -120,7 +120,7 @@ func (s *shard[M]) do(op func(M, *Output), fromClient bool) error {
 	out := s.runtime.output()
 	panics := true
 	defer func() {
-		if panics { // a panic closes this client's connection; the shard must stay usable
+		if panics { // the server recovers from the panic, so the shard must not stay locked
 			s.mu.Unlock()
 		}
 	}()
@@ -220,7 +220,7 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 	if w.Marker != nil {
 		return s.appendMarker(w.Marker, out)
 	}
-	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) { // see schema.Key
+	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) { // a nil key was too long
 		return fmt.Errorf("the ID is too long for a record key: %w", kerr.InvalidRequest)
 	}
 	limit := s.log.MaxBatchBytes()
@@ -434,7 +434,7 @@ func (s *shard[M]) activate(m M, lastOffset int64) {
 	s.finish(out)
 }
 
-// load replays the log, unless another goroutine already does.
+// load replays the log, unless another goroutine has already started to.
 func (s *shard[M]) load() {
 	if !s.claimed.CompareAndSwap(false, true) {
 		return
@@ -456,8 +456,8 @@ func (s *shard[M]) load() {
 	}
 }
 
-// retryLoad retries a failed load after a backoff. No other broker can coordinate the partition while this one leads
-// it.
+// retryLoad schedules another attempt after a load has failed. It never gives up, because no other broker can take over
+// as coordinator while this one leads the partition.
 func (s *shard[M]) retryLoad(err error) {
 	if s.unloading.Load() {
 		return
@@ -497,7 +497,7 @@ func (s *shard[M]) replayAll(m M) (records int, end int64, err error) {
 			return records, end, fmt.Errorf("reading from offset %d: %w", offset, err)
 		}
 		if len(b) == 0 {
-			break // the records at the log's end were compacted away
+			break // compaction has removed the remaining records
 		}
 		for len(b) > 0 {
 			h, err := batch.ParseHeader(b)

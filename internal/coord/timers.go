@@ -5,7 +5,7 @@ import "github.com/kbroker/kbroker/internal/base/timeheap"
 // Timer is one deadline of a state machine. Every heartbeat postpones a timer, so postponing is O(1): the timer keeps
 // its position in the heap, and is reinserted only when it reaches the top.
 type Timer struct {
-	at int64 // Output.Now or Output.Real at which it fires
+	at int64 // when the timer fires, in terms of Output.Now or Output.Real
 	// entry is the timer's heap entry. Its time is never later than at.
 	entry timeheap.Entry[*Timer]
 	in    *timerHeap // the heap that contains, or last contained, the timer
@@ -65,7 +65,7 @@ func (t *Timers) Cancel(x *Timer) {
 // Earliest returns a lower bound, in terms of Output.Now, for the next deadline. It returns false if no timer is set.
 func (t *Timers) Earliest() (int64, bool) { return earliest(t.deadlines) }
 
-// EarliestReal is Earliest for Output.Real.
+// EarliestReal is like Earliest, in terms of Output.Real.
 func (t *Timers) EarliestReal() (int64, bool) { return earliest(t.waits) }
 
 func earliest(h timerHeap) (int64, bool) {

@@ -4,7 +4,7 @@
 // itself (format, size, timestamps, sequence numbers) are enforced by the log, and leadership is checked by the
 // partition.
 //
-// The package has no state. It reads a topic's settings from the metadata image that it is given.
+// The package has no state. It reads a topic's configs from the metadata image that it is given.
 package ingest
 
 import (

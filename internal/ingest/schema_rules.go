@@ -17,10 +17,10 @@ const (
 	TopicRecordName                 // TOPIC-NAME
 )
 
-// SchemaRule is a topic's schema validation rule for its keys or its values. Null always passes.
+// SchemaRule is a topic's schema validation rule for its keys or its values. A null key or value is always valid.
 type SchemaRule struct {
-	// ID requires the ID of a schema that is registered under the subject. Payload, which implies ID, also requires that
-	// the data decodes with that schema.
+	// ID requires the data to carry the ID of a schema that is registered under the subject. Payload, which implies ID,
+	// also requires that the data can be decoded with that schema.
 	ID, Payload bool
 	Strategy    Strategy
 }
@@ -43,7 +43,7 @@ var (
 		"redpanda.value.subject.name.strategy"}
 )
 
-// SchemaRulesOf returns the rules that a topic's settings define. These settings have no broker-wide defaults.
+// SchemaRulesOf returns the rules that a topic's configs define. These configs have no broker-wide defaults.
 func SchemaRulesOf(img *metadata.Image, topic string) SchemaRules {
 	set := img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic})
 	if len(set) == 0 {

@@ -23,8 +23,8 @@ const (
 	minNodes = 3
 )
 
-// Decommission moves all replicas off the brokers, which may be down, and unregisters them. It returns when they no
-// longer vote in the metadata quorum, so that they can be stopped.
+// Decommission moves all replicas off the given brokers, which may be down, and unregisters them. It returns once they
+// are no longer voters in the metadata quorum, so that they can be stopped safely.
 func Decommission(ctx context.Context, o Options, brokers []int32) error {
 	return explain(ctx, newRun(o).decommission(ctx, brokers))
 }
@@ -50,7 +50,8 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 	if err := r.printPlan(st, moves); err != nil || r.DryRun {
 		return err
 	}
-	// The cordon also keeps a broker from registering again after it has been unregistered.
+	// Cordon the brokers, so that they get no new replicas. This also keeps a broker from registering again after it has
+	// been unregistered.
 	for _, id := range without(leaving, st.fenced) {
 		if !st.registered(id) {
 			continue
@@ -96,13 +97,13 @@ func (r *run) evacuate(ctx context.Context, plan planner) error {
 			return err
 		}
 		if len(st.moving) > 0 {
-			moves = nil // plan again once they have completed
+			moves = nil // wait for the ongoing reassignments, then plan again
 		}
 		if _, err := r.execute(ctx, st, moves, plan); err != nil {
 			return err
 		}
 		if len(moves)+len(st.moving) == 0 {
-			return r.electPreferred(ctx, st.notLedByPreferred()) // left over from an interrupted run
+			return r.electPreferred(ctx, st.notLedByPreferred()) // an interrupted run may have skipped the elections
 		}
 	}
 	return fmt.Errorf("another client keeps reassigning partitions: %w", errRunAgain)
@@ -205,7 +206,7 @@ func (r *run) unregister(ctx context.Context, brokers []int32) error {
 		if err == nil {
 			err = kafkaError(resp.ErrorCode, resp.ErrorMessage)
 		}
-		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) { // a retry may find it already gone
+		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) { // expected if the request was retried
 			return fmt.Errorf("cannot unregister broker %d: %w", id, err)
 		}
 		r.printf("Unregistered broker %d. Waiting for it to leave the metadata quorum.\n", id)

@@ -1,5 +1,5 @@
 // Package reassign moves the partitions of a running cluster: Spread, Rebalance and Decommission. Package balance plans
-// the moves, and this one executes them as a Kafka client, like kafka-reassign-partitions and kafka-configs.
+// the moves, and this package executes them as a Kafka client, like kafka-reassign-partitions and kafka-configs.
 //
 //   - It keeps no state. Every run starts from the cluster's current state, so it can be interrupted at any time and
 //     run again. Reassignments in progress continue, and the next run waits for them.
@@ -23,13 +23,14 @@ import (
 )
 
 const (
-	// AnyBroker is the broker ID of requests that every broker can serve.
+	// AnyBroker is the destination for requests that any broker can handle.
 	AnyBroker int32 = -1
-	// RequestTimeout is how long a client should wait for a response. A change has to wait for the controller.
+	// RequestTimeout is how long a client should wait for a response. It is long because requests that change metadata
+	// wait for the controller.
 	RequestTimeout = 40 * time.Second
 
-	// maxAttempts is the maximum number of attempts per request. With retryBackoff between them, they outlast a broker
-	// restart.
+	// maxAttempts is the maximum number of attempts per request. With retryBackoff between attempts, the retries last
+	// longer than a typical broker restart.
 	maxAttempts  = 10
 	retryBackoff = time.Second
 )
@@ -40,14 +41,14 @@ type Sender func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Respon
 // Options configure a run.
 type Options struct {
 	Send Sender
-	// Topics selects the topics of Spread by name. nil selects all.
+	// Topics selects, by name, the topics that Spread changes. If it is nil, all topics are selected.
 	Topics func(name string) bool
 	// Throttle is how many bytes per second each broker may copy. 0 means no limit.
 	Throttle int64
-	// DryRun stops after the plan is printed.
+	// DryRun prints the plan without executing it.
 	DryRun bool
 	Out    io.Writer
-	// Meter shows the bytes that have been copied. It may be nil.
+	// Meter displays how many bytes have been copied. It may be nil.
 	Meter *progress.Meter
 }
 
@@ -63,7 +64,7 @@ type run struct {
 	sleep func(ctx context.Context, d time.Duration) bool
 	// throttled is true while this run has set a throttle rate on the brokers.
 	throttled bool
-	// copied and total are the bytes of the finished batches and of the whole run.
+	// copied is the number of bytes that the finished batches have copied. total is the number for the whole run.
 	copied, total int64
 }
 
@@ -89,8 +90,8 @@ func send[R kmsg.Response](ctx context.Context, r *run, broker int32, req kmsg.R
 	return resp.(R), nil
 }
 
-// Retrying returns a Sender that repeats a request after any error that is not permanent. All requests of this package
-// are safe to repeat.
+// Retrying returns a Sender that retries a request after any error that is not permanent. All requests that this
+// package sends are safe to retry.
 func Retrying(client *interbroker.Client, permanent func(error) bool) Sender {
 	type result struct {
 		resp kmsg.Response

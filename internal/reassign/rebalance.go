@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/reassign/balance"
 )
 
-// maxMovesShown is how many moves a plan lists. A dry run lists all.
+// maxMovesShown is the maximum number of moves that are printed for a plan. A dry run prints all moves.
 const maxMovesShown = 20
 
 // Rebalance balances replicas, disk usage and leaders across brokers and racks. All brokers must be running.
@@ -71,7 +71,7 @@ func (st *state) checkHealthy(leaving []int32) error {
 	return nil
 }
 
-// printPlan prints the load of each broker before and after the moves, and the moves.
+// printPlan prints the load of each broker before and after the plan, followed by the moves.
 func (r *run) printPlan(st *state, moves []balance.Move) error {
 	before, after := balance.Loads(st.partitions, nil), balance.Loads(st.partitions, moves)
 	fromTo := func(from, to string) string {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// requestMillis is the timeout in requests that the controller handles.
+	// requestMillis is the TimeoutMillis field of requests that the controller handles.
 	requestMillis = 30_000
 	// maxDescribed is the maximum number of topics per DescribeConfigs request.
 	maxDescribed = 500
@@ -31,12 +31,12 @@ func kafkaError(code int16, message *string) error {
 
 // state is a snapshot of the cluster.
 type state struct {
-	brokers []balance.Broker // by ID
+	brokers []balance.Broker // sorted by ID
 	fenced  []int32
 	// partitions is sorted. A partition that is being reassigned is listed with its target replicas.
 	partitions []balance.Partition
 	details    map[partitionID]detail
-	// internal has an entry for every topic, which is true for internal topics.
+	// internal maps every topic name to whether the topic is internal.
 	internal map[string]bool
 	// moving has the partitions that are being reassigned.
 	moving map[partitionID]balance.Move
@@ -112,7 +112,7 @@ func (r *run) listReassignments(ctx context.Context, st *state) error {
 
 func (r *run) describeTopics(ctx context.Context, st *state) error {
 	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.Topics = 12, nil // all topics
+	req.Version, req.Topics = 12, nil // null means all topics
 	resp, err := send[*kmsg.MetadataResponse](ctx, r, AnyBroker, req)
 	if err != nil {
 		return err
@@ -163,8 +163,8 @@ func (r *run) describeLogs(ctx context.Context, st *state) error {
 	return nil
 }
 
-// logSizes returns the sizes of some replicas on a broker, or of all if only is nil. cordoned reports whether all of
-// the broker's log directories are cordoned.
+// logSizes returns the sizes of a broker's replicas of the partitions listed in only, or of all its replicas if only is
+// nil. cordoned reports whether all of the broker's log directories are cordoned.
 func (r *run) logSizes(ctx context.Context, broker int32, only []partitionID) (sizes map[partitionID]int64,
 	cordoned bool, err error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
@@ -193,7 +193,7 @@ func (r *run) logSizes(ctx context.Context, broker int32, only []partitionID) (s
 	return sizes, cordoned, nil
 }
 
-// without returns the IDs that are not among others.
+// without returns the elements of ids that are not in others.
 func without(ids, others []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(others, id) })
 }

@@ -19,11 +19,11 @@ import (
 const (
 	minISRKey       = "min.insync.replicas"
 	consumerOffsets = "__consumer_offsets"
-	// maxTopicsShown is how many topics the plan of Spread lists.
+	// maxTopicsShown is the maximum number of topics that Spread prints in its plan.
 	maxTopicsShown = 100
 )
 
-// spreader is a run of Spread.
+// spreader holds the state of one call of Spread.
 type spreader struct {
 	*run
 	// replicas and minISR are the defaults for new topics.
@@ -48,7 +48,7 @@ func (s *spreader) spread(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The controller adds the replicas of internal topics.
+	// Skip internal topics, because the controller raises their replication factor automatically.
 	s.selected = func(topic string) bool { return s.Topics(topic) && !st.internal[topic] }
 	plan := func(st *state) ([]balance.Move, error) {
 		return balance.Spread(st.brokers, st.partitions, s.selected, s.replicas), nil
@@ -159,7 +159,8 @@ func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 	}), nil
 }
 
-// finish raises min.insync.replicas of the topics that have enough replicas, and reports what is still missing.
+// finish raises min.insync.replicas of the topics that have enough replicas. It returns an error if some topics are
+// still below the defaults.
 func (s *spreader) finish(ctx context.Context) error {
 	st, err := s.describe(ctx)
 	if err != nil {

@@ -20,9 +20,9 @@ const (
 	followerRateKey = "follower.replication.throttled.rate"
 )
 
-// throttle sets the replication throttle for these moves. If there is no limit, it removes any throttle that an earlier
-// run set for them. A throttled replica list with the value * is kept, because an operator set it and it already covers
-// the moves.
+// throttle sets the replication throttle for these moves. If Options.Throttle is 0, it removes any throttle that an
+// earlier run set for them. A throttled replica list with the value * is kept, because an operator set it and it
+// already covers the moves.
 func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 	lists := map[string]map[string][]string{} // by topic and key
 	for _, m := range moves {
@@ -51,7 +51,7 @@ func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 			case r.Throttle > 0:
 				changes = append(changes, change{topic, key, strings.Join(lists[topic][key], ",")})
 			case is.own:
-				r.throttled = true // so that the earlier run's rate is removed in the end
+				r.throttled = true // so that removeThrottles also removes the earlier run's rate
 				changes = append(changes, change{resource: topic, key: key})
 			}
 		}

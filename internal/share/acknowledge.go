@@ -139,8 +139,8 @@ type stateWrite struct {
 	Ranges   []Stored
 }
 
-// takeWrite returns the changes since the last call; ok is false if there are none. The caller must report the result
-// of the write before it calls takeWrite again.
+// takeWrite returns the changes since the last call; ok is false if there are none. The caller must pass the result of
+// the write to onWriteDone before it calls takeWrite again.
 func (p *Partition) takeWrite() (w stateWrite, ok bool) {
 	w.Start = p.start
 	complete := int64(0)
@@ -188,7 +188,7 @@ func (p *Partition) onWriteDone(ok bool) (more bool) {
 				case ok:
 					r.setState(r.next)
 					more = more || r.state == Available
-				case r.state != Acquired: // dead-lettered, or its last lock expired: the next write retries it
+				case r.state != Acquired: // dead-lettered, or its last lock expired; retry with the next write
 					r.writing = false
 				default:
 					r.next, r.writing, r.rejected = unchanged, false, false

@@ -12,7 +12,7 @@ type Batch struct {
 	Aborted bool
 }
 
-// Acquisition requests records for a member.
+// Acquisition is a request to acquire records for a member.
 type Acquisition struct {
 	Member string
 	Now    time.Duration
@@ -22,9 +22,9 @@ type Acquisition struct {
 	Exact      bool
 	// BatchSize is the preferred number of new records that are acquired, and later released, as a unit.
 	BatchSize int64
-	// Offset is the offset that Next returned.
+	// Offset is the offset that Partition.Next returned.
 	Offset int64
-	// Batches are the log's batches from Offset on, at least up to the end that Next returned.
+	// Batches are the log's batches from Offset on, at least up to the last offset that Partition.Next returned.
 	Batches []Batch
 }
 
@@ -38,7 +38,8 @@ type Delivery struct {
 type acquirer struct {
 	*Acquisition
 	p *Partition
-	// modified are the modified ranges, in offset order. They include ranges that remain available because of Exact.
+	// modified are the modified ranges, in offset order. If Exact splits a batch, they include the part that remains
+	// available.
 	modified []run
 	// deliveries are the ranges that the member acquires.
 	deliveries []Delivery
@@ -77,7 +78,7 @@ func (p *Partition) acquire(a Acquisition) []Delivery {
 	return w.deliveries
 }
 
-// archiveMissing archives the available records before offset to, which log compaction has removed.
+// archiveMissing archives the available records in the offset range [from, to), which log compaction has removed.
 func (p *Partition) archiveMissing(from, to int64) {
 	from, to = max(from, p.start), min(to, p.end)
 	if from >= to {
@@ -122,8 +123,8 @@ func (w *acquirer) reacquire(from, last, limit int64) bool {
 	return true
 }
 
-// acquiredTogether returns the end of the runs that were originally acquired together with run i, and the highest
-// delivery count among their available records between from and last.
+// acquiredTogether returns the index after the last run that was originally acquired together with run i, and the
+// highest delivery count among the available records of those runs between the offsets from and last.
 func (p *Partition) acquiredTogether(i int, from, last int64) (end int, limit int16) {
 	for end = i; end < len(p.runs); end++ {
 		r := &p.runs[end]
@@ -137,7 +138,8 @@ func (p *Partition) acquiredTogether(i int, from, last int64) (end int, limit in
 	return end, limit
 }
 
-// throttledFrom returns the delivery count from which each attempt delivers a record with fewer others.
+// throttledFrom returns the delivery count at which throttling starts. From then on, each attempt delivers a record
+// together with fewer other records.
 func (r *Rules) throttledFrom() int16 { return max(2, (r.DeliveryLimit+1)/2) }
 
 // acquireUnit acquires the available records of runs i to j, which were originally acquired together.
@@ -181,7 +183,8 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 	return got
 }
 
-// deliver adds a range to the deliveries. It extends the last delivery if that one's index is at least begin.
+// deliver adds a range to the deliveries. It merges the range into the last delivery if possible, but never into one
+// whose index is below begin.
 func (w *acquirer) deliver(first, last int64, deliveries int16, begin int) {
 	w.count += last - first + 1
 	if n := len(w.deliveries); n > begin {
@@ -226,8 +229,8 @@ func (w *acquirer) acquireNew(first, last, limit int64) {
 	w.acquireFirstTime(begin, last, last)
 }
 
-// acquireFirstTime acquires the records from first to last for the first time. They form one unit with the records up
-// to end.
+// acquireFirstTime acquires the records from first to last, which were never acquired before. For redelivery, they are
+// treated as acquired together with all records up to end.
 func (w *acquirer) acquireFirstTime(first, end, last int64) {
 	r := run{first: first, last: last, next: unchanged, deliveries: 1, batch: first, size: size32(first, end)}
 	w.modified = append(w.modified, w.locked(r))

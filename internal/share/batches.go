@@ -105,7 +105,7 @@ func ReadChunks(chunks []vfs.Chunk, b []byte, pos int64) error {
 	return io.ErrUnexpectedEOF
 }
 
-// sliceChunks returns the bytes between two positions. It modifies chunks in place.
+// sliceChunks returns the chunks that cover the byte range [from, to). It modifies chunks in place.
 func sliceChunks(chunks []vfs.Chunk, from, to int64) []vfs.Chunk {
 	kept := chunks[:0]
 	at := int64(0)

@@ -9,7 +9,7 @@ type DeadRecords struct {
 }
 
 // takeDead returns the records that must be written to the dead-letter topic. It returns each range only once, and the
-// caller must report when each has been written.
+// caller must call onDeadLettered for each range after the write.
 func (p *Partition) takeDead(rules *Rules) (dead []DeadRecords) {
 	for i := range p.runs {
 		r := &p.runs[i]

@@ -15,12 +15,14 @@
 //
 // # Invariants
 //
-//   - The runs of a Partition cover its offsets from start to end without gaps. Adjacent records with the same state
-//     are merged into one run, so memory and time depend on the number of distinct states, not on the number of
-//     records.
+//   - The runs of a Partition cover its offsets from start to end without gaps. A run is a range of adjacent records
+//     with the same state, so memory and time depend on the number of distinct states, not on the number of records.
 //   - An acknowledgement changes a record's state only once the share coordinator has persisted it. Until then, the
 //     record can be neither acquired nor acknowledged again.
 //   - The start offset advances only over complete records. For records that have reached the delivery count limit, it
 //     advances only once the share coordinator has persisted that.
 //   - As in Kafka, delivery counts are persisted on acknowledgement or lock expiration, not on delivery.
+//
+// A record is complete once it is Acknowledged or Archived. IDs such as SHARE-14 refer to the rules in
+// docs/contributing/kafka-rules.md.
 package share

@@ -49,10 +49,10 @@ type GroupPartition struct {
 	saving bool
 	// saveAgain is set if another write may be needed after the current one.
 	saveAgain bool
-	// savingCallbacks holds the callbacks of the in-flight write, and unsaved those of the next write.
+	// savingCallbacks holds the callbacks of the in-flight write, and nextCallbacks those of the next write.
 	savingCallbacks, nextCallbacks []func(*kerr.Error)
-	// mayDeadLetter is set if there may be records for the dead-letter topic. burying counts the ranges that are being
-	// written to it.
+	// mayDeadLetter is set if there may be records for the dead-letter topic. deadLettering counts the ranges that are
+	// being written to it.
 	mayDeadLetter bool
 	deadLettering int
 
@@ -62,13 +62,14 @@ type GroupPartition struct {
 	// waiters holds the delayed fetches (Waiter), oldest first.
 	waiters list.List
 	waiting atomic.Int32 // the length of waiters
-	// serving is set while a goroutine is serving the waiters. again is set if more records may have arrived for them.
+	// serving is set while a goroutine is serving the waiters. serveAgain is set if more records may have arrived for
+	// them.
 	serving, serveAgain bool
 }
 
 // Waiter is a delayed fetch that is waiting for records.
 type Waiter interface {
-	// Look makes the fetch check for records again. It may complete the fetch and cancel its waits.
+	// Look makes the fetch try to acquire records again. If that completes the fetch, it calls EndWait on its partitions.
 	Look()
 }
 
@@ -81,7 +82,7 @@ func (p *GroupPartition) Wait(w Waiter) *list.Element {
 	return p.waiters.PushBack(w)
 }
 
-// EndWait cancels a wait.
+// EndWait unregisters a waiter. e is the result of Wait.
 func (p *GroupPartition) EndWait(e *list.Element) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -194,11 +195,11 @@ type FetchRequest struct {
 	// MaxBytes may be exceeded by the first batch if AtLeastOne is set.
 	MaxBytes   int64
 	AtLeastOne bool
-	// MaxRecords, Exact and BatchSize are as in Acquisition.
+	// MaxRecords, Exact and BatchSize have the same meaning as in Acquisition.
 	MaxRecords int64
 	Exact      bool
 	BatchSize  int64
-	// Acknowledged is as in replica.ReadRequest.
+	// Acknowledged has the same meaning as in replica.ReadRequest.
 	Acknowledged bool
 }
 
@@ -209,8 +210,8 @@ type Fetched struct {
 	Count      int64 // number of acquired records
 }
 
-// Fetch acquires records for a member. It doesn't wait for any: the result may be empty. Errors are those of the log,
-// or a *kerr.Error.
+// Fetch acquires records for a member. It doesn't wait for any: the result may be empty. The error is either a log
+// error or a *kerr.Error.
 func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 	p.reading.Lock()
 	defer p.reading.Unlock()
@@ -231,7 +232,7 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 		r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: f.MaxBytes, AtLeastOne: f.AtLeastOne,
 			Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Acknowledged: f.Acknowledged,
 			Enough: upTo})
-		if errors.Is(err, replica.ErrRemotePending) { // the log wakes the partition once they are downloaded
+		if errors.Is(err, replica.ErrRemotePending) { // Wake is called once the records are downloaded
 			return Fetched{}, nil
 		}
 		if errors.Is(err, storage.ErrOffsetOutOfRange) {
@@ -258,11 +259,11 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 				Release: r.Records.Release}
 			return got, nil
 		}
-		r.Records.Release() // all records were aborted, or an expired lock made earlier ones available
+		r.Records.Release() // nothing acquired: all records were aborted, or earlier ones became available
 	}
 }
 
-// failure returns the reason why the partition can't be used, nil while it is being loaded.
+// failure returns the error that has made the partition unusable, or nil if there is none, as during the load.
 func (p *GroupPartition) failure() error {
 	if p.failed != nil {
 		return p.failed
@@ -359,8 +360,9 @@ func (p *GroupPartition) expire() {
 	}
 }
 
-// Available returns how many bytes a member could acquire, given its minimum (enough) and maximum (most) fetch size. It
-// returns enough if waiting would not yield more data soon, or if there is an error to report.
+// Available returns how many bytes a member could acquire. The arguments are the minimum and maximum fetch size. It
+// returns the minimum, so that the fetch completes, if waiting would not yield more data soon or if there is an error
+// to report.
 func (p *GroupPartition) Available(enough, most int64) int64 {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {

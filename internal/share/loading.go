@@ -77,7 +77,7 @@ func (p *GroupPartition) onLoaded(row *kmsg.ReadShareGroupStateResponseTopicPart
 	p.mu.Unlock()
 	p.writeDeadLetters(dead)
 	p.serve(false)
-	p.svc.retire(p) // the group may have left meanwhile
+	p.svc.retire(p) // the group's last session may have ended during the load
 	return nil
 }
 
@@ -98,5 +98,5 @@ func (p *GroupPartition) firstOffset() (int64, error) {
 	if err != nil || found.Offset >= 0 {
 		return found.Offset, err
 	}
-	return highWatermark, nil // all records are older
+	return highWatermark, nil // all records are older than the by_duration limit
 }

@@ -59,8 +59,8 @@ type Stored struct {
 
 var errStored = errors.New("invalid stored share partition state")
 
-// New builds a Partition from the share coordinator's persisted state. Offsets between the persisted ranges were
-// delivered, but their outcome is unknown, so they are treated as available and never delivered.
+// New builds a Partition from the share coordinator's persisted state. Records in the gaps between persisted ranges may
+// have been delivered, but their outcome is unknown, so they become available with a delivery count of 0.
 func New(start int64, stored []Stored) (*Partition, error) {
 	p := &Partition{start: start, end: start}
 	for _, s := range stored {
@@ -96,7 +96,7 @@ func (p *Partition) add(r run) {
 	p.end = r.last + 1
 }
 
-// fill extends the runs to offset to with records that were never acquired.
+// fill appends a run of never-acquired records in state s, from the end offset up to, but not including, the offset to.
 func (p *Partition) fill(to int64, s State) {
 	if to > p.end {
 		p.add(run{first: p.end, last: to - 1, state: s, next: unchanged})
@@ -192,7 +192,7 @@ func (p *Partition) expire(now time.Duration, rules *Rules) (released bool, next
 			if r.state == Available {
 				r.unsaved = true
 			} else {
-				r.next = r.state // the start offset must not pass it until that is persisted
+				r.next = r.state // the start offset must not pass it until this state is persisted
 			}
 		}
 		add(r)

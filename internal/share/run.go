@@ -35,15 +35,15 @@ type run struct {
 	writing bool
 	// unsaved is set if the records have become available again, and that has not been persisted yet.
 	unsaved bool
-	// rejected is set if a member has rejected the records. buried is set while they are being written to the dead-letter
-	// topic.
+	// rejected is set if a member has rejected the records. deadLettering is set while they are being written to the
+	// dead-letter topic.
 	rejected, deadLettering bool
 	deliveries              int16
-	// batch and size are the first offset and the number of the records that were originally acquired together, and are
+	// batch is the first offset, and size the number, of the records that were originally acquired together and are
 	// therefore redelivered together. size is 0 if the records were never acquired.
 	size  int32
 	batch int64
-	// member holds the records until deadline, while they are Acquired.
+	// While the records are Acquired, member is the member that holds their lock, and deadline is when the lock expires.
 	member   string
 	deadline time.Duration
 }
@@ -70,7 +70,7 @@ func (r run) sameTreatment(o run) bool {
 	return r == o
 }
 
-// find returns the run that contains offset, which lies between start and end.
+// find returns the index of the run that contains offset, which must lie between start and end.
 func (p *Partition) find(offset int64) int {
 	return sort.Search(len(p.runs), func(i int) bool { return p.runs[i].first > offset }) - 1
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // States reads and writes share partition state through the share coordinator, like Kafka's Persister. Calls are
-// retried for a while if the coordinator is moving. done is called exactly once, from any goroutine, possibly before
-// the method returns.
+// retried, up to a timeout, during a coordinator failover. done is called exactly once, from any goroutine, possibly
+// before the method returns.
 type States interface {
 	Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse))
 	Write(r *kmsg.WriteShareGroupStateRequest, done func(*kmsg.WriteShareGroupStateResponse))
@@ -85,15 +85,15 @@ type group struct {
 	partitions map[Key]*GroupPartition
 }
 
-// NewService returns the service. settings returns a group's current settings. maxSessions is
+// NewService returns the service. settings returns a group's current configs. maxSessions is
 // group.share.max.share.sessions.
 func NewService(states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
 	return NewHosted(coord.Host{}, states, deadLetters, settings, maxSessions)
 }
 
-// NewHosted is like NewService, but uses the host argument to read the clock, set timers and start goroutines. host.Go
-// must run its function asynchronously.
+// NewHosted is like NewService, but takes a coord.Host, which supplies the clock, timers and goroutines. host.Go must
+// run its function asynchronously.
 func NewHosted(host coord.Host, states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
 	return &Service{states: states, deadLetters: deadLetters, settingsOf: settings, maxSessions: maxSessions,
@@ -106,7 +106,7 @@ func (s *Service) now() time.Duration { return time.Duration(s.host.NowMillis())
 // start runs a function in the background.
 func (s *Service) start(f func()) { s.host.Go(&s.background, f) }
 
-// Settings returns the settings of a group.
+// Settings returns the configs of a group.
 func (s *Service) Settings(id string) *Settings {
 	s.mu.Lock()
 	g := s.groups[id]
@@ -117,7 +117,7 @@ func (s *Service) Settings(id string) *Settings {
 	return s.settingsOf(id)
 }
 
-// SettingsChanged reloads the settings of a group, or of all groups if id is "".
+// SettingsChanged reloads the configs of a group, or of all groups if id is "".
 func (s *Service) SettingsChanged(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,7 +156,7 @@ func (s *Service) Partition(groupID string, key Key, log Log) *GroupPartition {
 	p.mu.Lock()
 	over := p.failed != nil
 	p.mu.Unlock()
-	if over { // the share partition may have failed before log.Watch, too early to unregister itself
+	if over { // if it failed before log.Watch was called, its own Unwatch call had no effect
 		log.Unwatch(p)
 	}
 	p.load(0)

@@ -36,7 +36,7 @@ type SessionPartition struct {
 }
 
 // Open opens a member's session, replacing its previous one. If there is no capacity for the new session, the previous
-// one is kept. onClose registers a callback for when the member's connection closes.
+// one is kept. Open uses onClose to register a callback that closes the session when the member's connection closes.
 func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) (cancel func())) *kerr.Error {
 	if len(groupID) > maxGroupID {
 		return kerr.InvalidRequest
@@ -92,7 +92,7 @@ func (s *Service) remove(x *session) {
 	s.sessions--
 	s.partitions -= len(x.partitions)
 	if x.cancelOnClose != nil {
-		s.start(x.cancelOnClose) // it takes the connection's lock
+		s.start(x.cancelOnClose) // in a goroutine, because it takes the connection's lock
 	}
 }
 
@@ -176,7 +176,8 @@ func (x *session) change(add, forget []Key) {
 	}
 }
 
-// Reported records the partitions for which the member was sent errors, so that the next response includes them too.
+// Reported records the partitions for which a response had errors, so that the session's next response includes them
+// again.
 func (s *Service) Reported(groupID, member string, failed []Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -229,7 +230,7 @@ func (s *Service) end(x *session) {
 	s.remove(x)
 	held := make([]*GroupPartition, 0, len(x.partitions))
 	if len(x.group.sessions) == 0 {
-		for _, p := range x.group.partitions { // including those removed from the session
+		for _, p := range x.group.partitions { // including partitions that were removed from the session
 			held = append(held, p)
 		}
 		slices.SortFunc(held, func(p, q *GroupPartition) int { return p.key.compare(q.key) }) // for a deterministic order

@@ -63,7 +63,7 @@ func (p *GroupPartition) save() {
 	w, ok := p.state.takeWrite()
 	done := p.nextCallbacks
 	p.nextCallbacks = nil
-	if !ok { // the records were deleted, or the last write included the changes
+	if !ok { // nothing to write: the records were deleted, or the last write included the changes
 		p.mu.Unlock()
 		completeAll(done, nil)
 		p.svc.retire(p) // the last session may have ended during the last write
@@ -84,7 +84,7 @@ func (p *GroupPartition) save() {
 	req.Version, req.GroupID = 1, p.group.id
 	req.Topics = []kmsg.WriteShareGroupStateRequestTopic{{TopicID: p.key.Topic,
 		Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{row}}}
-	hold := p.svc.host.Hold() // the write may have been triggered by a lock expiration
+	hold := p.svc.host.Hold() // a test clock advance may have triggered the write by expiring a lock
 	p.svc.states.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) {
 		defer hold.Release()
 		err := kerr.UnknownServerError
@@ -118,14 +118,14 @@ func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 	case err == nil:
 	case isStaleState(err):
 		p.fail(err)
-	case usable: // nothing else would retry the write for records that finished without an acknowledgement
+	case usable: // no client retries state changes that didn't come from an acknowledgement
 		p.svc.host.AfterReal(saveRetry, p.save)
 	}
 	completeAll(done, err)
 	p.writeDeadLetters(dead)
 	if again {
 		hold := p.svc.host.Hold()
-		p.svc.start(func() { // in the background: a synchronous response would recurse
+		p.svc.start(func() { // in a goroutine, because a synchronous response would recurse
 			defer hold.Release()
 			p.save()
 		})
@@ -143,7 +143,7 @@ func (p *GroupPartition) takeDead() []DeadRecords {
 	if !g.DeadLetters && !p.mayDeadLetter || p.failed != nil {
 		return nil
 	}
-	p.mayDeadLetter = true // keep going even if the config is disabled, until none are left
+	p.mayDeadLetter = true // finish pending records even if dead-lettering is disabled later
 	dead := p.state.takeDead(&g.Rules)
 	p.deadLettering += len(dead)
 	return dead

@@ -42,9 +42,9 @@ type Coordinator interface {
 // (KIP-890), like Kafka's AddPartitionsToTxnManager. It either adds the partition to the transaction or verifies that
 // it has been added. The coordinator may be on any broker.
 //
-// Queries for the same remote broker are batched into one AddPartitionsToTxn request. Admission retries while the
-// coordinator is moving or is still writing the previous transaction's markers. After a timeout, it returns the
-// coordinator's last response.
+// Queries for the same remote broker are batched into one AddPartitionsToTxn request. Admission retries during a
+// coordinator failover, and while the coordinator is still writing the previous transaction's markers. After a timeout,
+// it returns the coordinator's last response.
 type Admission struct {
 	nodeID int32
 	local  Coordinator
@@ -64,7 +64,7 @@ type coordinatorQuery struct {
 	// add is set if the partitions are to be added to the transaction rather than only verified.
 	add       bool
 	reply     func(codes []int16)
-	startedAt int64         // when the query was first sent, in ms on the host's clock
+	startedAt int64         // when the query was first sent (Host.RealMillis)
 	backoff   time.Duration // how long to wait before the next attempt
 }
 
@@ -165,7 +165,7 @@ func (a *Admission) handleResult(x *coordinatorQuery, codes []int16) {
 func retryTimeoutFor(code int16) (millis int64) {
 	switch code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code,
-		kerr.UnknownTopicOrPartition.Code: // we lead the partition, so the coordinator's metadata is stale
+		kerr.UnknownTopicOrPartition.Code: // this broker leads the partition, so the coordinator's metadata is stale
 		return admissionTimeoutMillis
 	case kerr.ConcurrentTransactions.Code:
 		return concurrentTimeoutMillis

@@ -26,8 +26,9 @@ func (s *Shard) Owners() []Owner {
 	return all
 }
 
-// Adopt registers a producer that was initialized by an earlier coordinator and is still running, for example after a
-// test reset. Its last transaction is treated as aborted. done receives an error code.
+// Adopt registers a running producer that was initialized by another coordinator, for example before a test broker was
+// reset or on the source cluster of a cluster link. Its last transaction is treated as aborted. done receives an error
+// code.
 func (s *Service) Adopt(o Owner, done func(code int16)) {
 	if err := s.do(o.TransactionalID, func(m *Shard, out *coord.Output) { m.adopt(out, o, done) }); err != nil {
 		done(coord.ResponseCode(err))
@@ -53,7 +54,7 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	case t.isPrepared():
 		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, respond)
 		return
-	case t.state == Ongoing: // markers with a bumped epoch would fence the producer
+	case t.state == Ongoing: // abort without bumping the epoch, which would fence the producer
 		aborted := t.txnMetadata
 		aborted.state, aborted.version = PrepareAbort, 0
 		s.writeDecision(out, t, aborted, noProducerEpoch, func(out *coord.Output, err error) {

@@ -1,6 +1,6 @@
 package txncoord
 
-// Config holds the coordinator's settings. Each comment names the Kafka property.
+// Config holds the coordinator's configuration. Each comment names the Kafka property.
 type Config struct {
 	// NumPartitions is transaction.state.log.num.partitions. It is used only until the topic exists.
 	NumPartitions int32

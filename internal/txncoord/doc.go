@@ -14,8 +14,9 @@
 // again. Duplicate markers are harmless.
 //
 // A standalone broker omits some of these records and performs fewer fsyncs; see the type unwritten. With transaction
-// version 2, each of a series of small transactions then needs only one __transaction_state record. It waits for two
-// fsyncs: one for its data records, together with the previous transaction's marker, and one for its decision.
+// version 2, back-to-back small transactions then need only one __transaction_state record each. Such a transaction
+// waits for two fsyncs: one for its data records, which also covers the previous transaction's marker, and one for its
+// decision.
 //
 // The request version determines the transaction protocol. In transaction version 1 (EndTxn below v5), many
 // transactions share a producer epoch, so the partition leader verifies with the coordinator that the first write
@@ -43,4 +44,6 @@
 // Limits caps the transactional IDs per shard, and the partitions and delayed requests per transaction.
 // transaction.max.timeout.ms limits how long a transaction may stay open, and transactional.id.expiration.ms limits how
 // long an ID may be idle.
+//
+// IDs such as TXN-13 refer to the rules in docs/contributing/kafka-rules.md.
 package txncoord

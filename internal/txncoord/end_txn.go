@@ -53,7 +53,7 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	case r.V2 && !s.validEpoch(t, r, repeated), !r.V2 && t.producerEpoch != r.Producer.Epoch:
 		r.respond(out, noProducer, kerr.ProducerFenced.Code)
 	case repeated && t.producerEpoch > epochLimit && t.nextProducerID < 0:
-		r.respond(out, noProducer, kerr.ProducerFenced.Code) // fenced by the reserved maximum epoch
+		r.respond(out, noProducer, kerr.ProducerFenced.Code) // the producer was fenced with the reserved maximum epoch
 	case t.state == Ongoing:
 		s.prepareEnd(out, t, r)
 	case t.isPrepared() && (t.state == PrepareCommit) == r.Commit:
@@ -244,7 +244,8 @@ func (s *Shard) onMarkersWritten(out *coord.Output, id string, decision uint64, 
 	}
 }
 
-// awaitsMarkers reports whether a decision still waits for markers.
+// awaitsMarkers reports whether the given decision is the transaction's current one, and its markers are still being
+// written.
 func (s *Shard) awaitsMarkers(id string, decision uint64) bool {
 	t := s.transactions[id]
 	return t != nil && t.decision == decision && t.isPrepared()

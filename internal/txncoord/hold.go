@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// maxHeld is the maximum number of EndTxn requests that are held back. Further requests are processed normally.
+// maxHeld is the maximum number of EndTxn requests that HoldEnds delays. Further requests are processed normally.
 const maxHeld = 100_000
 
-// endTxnHold holds back EndTxn requests.
+// endTxnHold queues EndTxn requests while HoldEnds is in effect.
 type endTxnHold struct {
 	on      atomic.Bool
 	mu      sync.Mutex
@@ -17,9 +17,8 @@ type endTxnHold struct {
 	waiting []EndTxn
 }
 
-// HoldEnds holds back EndTxn requests until ReleaseEnds is called or limit elapses. A backup uses it to briefly stop
-// the coordinator's logs from growing. This is best effort: timeouts and InitProducerId requests still end
-// transactions.
+// HoldEnds delays EndTxn requests until ReleaseEnds is called or limit elapses. A backup uses it to briefly stop the
+// coordinator's logs from growing. This is best effort: timeouts and InitProducerId requests still end transactions.
 func (s *Service) HoldEnds(limit time.Duration) {
 	h := &s.hold
 	h.mu.Lock()

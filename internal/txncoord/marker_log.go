@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// MarkerPartition has the methods of *replica.Partition that writing a marker needs.
+// MarkerPartition has the methods of *replica.Partition that are needed to write a marker.
 type MarkerPartition interface {
 	Append(r replica.AppendRequest) (storage.AppendInfo, error)
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())

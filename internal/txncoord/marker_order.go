@@ -20,7 +20,7 @@ type markerSender struct {
 	latestConnection uint64 // the newest connection on which a request arrived
 }
 
-// maxMarkerSenders limits how many senders are remembered. No cluster has that many brokers.
+// maxMarkerSenders limits how many senders are remembered. It is far above the size of any real cluster.
 const maxMarkerSenders = 10_000
 
 // Write calls write, which appends the markers of one request. If the sender has already used a newer connection, Write

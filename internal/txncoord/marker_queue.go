@@ -24,7 +24,8 @@ const (
 	markerRetryMin = 20 * time.Millisecond
 	// markerRetryMax is the maximum backoff.
 	markerRetryMax = 500 * time.Millisecond
-	// lazyMarkerSyncDelay is how long the fsync of a lazy marker is delayed, so that it can be shared with a later append.
+	// lazyMarkerSyncDelay is how long the fsync of a lazy marker is delayed, so that a later append can share it. A lazy
+	// marker is one that the coordinator doesn't wait to be committed (Markers.Lazy).
 	lazyMarkerSyncDelay = time.Millisecond
 	// unreadMarkerSyncDelay is the same delay for partitions in which no consumer waits for the transaction's records.
 	unreadMarkerSyncDelay = 10 * time.Millisecond
@@ -161,7 +162,7 @@ func (q *markerQueue) await(m Markers) {
 
 // retryFailed retries the markers that could not be written.
 func (q *markerQueue) retryFailed(m Markers, failed []TopicPartition, wait time.Duration, hold clock.Hold) {
-	if len(failed) == 0 || wait == markerRetryMax { // a partition may be offline for a long time
+	if len(failed) == 0 || wait == markerRetryMax { // don't block the test clock while a partition stays offline
 		hold.Release()
 		hold = clock.Hold{}
 	}

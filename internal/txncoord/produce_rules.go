@@ -19,7 +19,7 @@ type ProduceRules struct {
 	KnowsAbortable bool
 }
 
-// Apply reports whether batches need verification. If not, they are appended without a TxnPoint.
+// Apply reports whether batches need verification. If not, they are appended without a storage.TxnPoint.
 func (r ProduceRules) Apply() bool { return r.V2 || r.Verify }
 
 // Verification returns the Verification of one batch.

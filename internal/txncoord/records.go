@@ -27,7 +27,7 @@ func (m *txnMetadata) record(id string) coord.Record {
 		m.previousProducerID, m.nextProducerID
 	v.TimeoutMillis, v.State, v.ClientTransactionVersion = m.timeoutMillis, kmsg.TransactionState(m.state), m.version
 	v.StartTimestamp, v.LastUpdateTimestamp = m.startWall, m.updateWall
-	if m.state != Empty { // null only for Empty; Kafka can't read it otherwise
+	if m.state != Empty { // Kafka accepts a null topic list only in the Empty state
 		v.Topics = []kmsg.TxnMetadataValueTopic{}
 	}
 	for i, p := range m.partitions {

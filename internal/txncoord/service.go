@@ -62,7 +62,7 @@ type Service struct {
 	log     *slog.Logger
 	deps    Deps
 	runtime *coord.Runtime[*Shard]
-	// incarnations is the counter for Shard.incarnation.
+	// incarnations generates the values of Shard.incarnation.
 	incarnations atomic.Uint32
 	// ctx is canceled when Close is called.
 	ctx    context.Context
@@ -235,13 +235,13 @@ func (s *Service) Stats() (stats []Stats) {
 	return stats
 }
 
-// WriteMarkers implements effects.
+// WriteMarkers implements the effects interface.
 func (s *Service) WriteMarkers(m Markers) { s.markers.write(m) }
 
-// AwaitMarkers implements effects.
+// AwaitMarkers implements the effects interface.
 func (s *Service) AwaitMarkers(m Markers) { s.markers.await(m) }
 
-// MarkersCommitted implements effects.
+// MarkersCommitted implements the effects interface.
 func (s *Service) MarkersCommitted(producerID int64, partitions []TopicPartition) bool {
 	for _, tp := range partitions {
 		if !s.deps.Own.Committed(tp, producerID) {
@@ -251,7 +251,7 @@ func (s *Service) MarkersCommitted(producerID int64, partitions []TopicPartition
 	return true
 }
 
-// Standalone implements effects.
+// Standalone implements the effects interface.
 func (s *Service) Standalone() bool { return s.deps.Own != nil }
 
 var _ effects = (*Service)(nil)

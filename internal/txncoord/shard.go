@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Markers describes the markers to write for one decision. The results are passed to Shard.onMarkersWritten.
+// Markers describes the markers to write for one decision to commit or abort. The results are passed to
+// Shard.onMarkersWritten.
 type Markers struct {
 	// Shard is the partition of __transaction_state that holds the transactional ID.
 	Shard int32
@@ -151,8 +152,9 @@ func (s *Shard) startTimeout(out *coord.Output, t *transaction) {
 	s.timers.Set(t.timeout, out.Now+max(left, 0))
 }
 
-// write writes a transaction's next state, which becomes current as soon as it is appended. then is called right after
-// the append. done is called once the record is committed or the write has failed. Both may be nil.
+// write writes a transaction's next state, which becomes current as soon as it is appended. The then callback is called
+// right after the append. The done callback is called once the record is committed or the write has failed. Both may be
+// nil.
 func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then func(out *coord.Output),
 	done func(out *coord.Output, err error)) {
 	next.updateWall = out.Wall
@@ -191,9 +193,9 @@ func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then 
 // partition, because of its tagged fields.
 const endReserveBytes = 64
 
-// deferIfWriting defers an operation if an earlier one has a state transition pending that is not appended yet. again
-// is called to rerun the operation after that write, or end if the operation cannot run. If no write is pending, it
-// calls neither and returns false.
+// deferIfWriting defers an operation if an earlier operation has requested a state transition that is not appended yet.
+// After that append, the again callback reruns the operation. If the operation cannot be rerun, the end callback
+// receives the error code instead. If no write is pending, deferIfWriting calls neither and returns false.
 func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !t.writing {
@@ -220,7 +222,7 @@ func (s *Shard) awaitCommitted(out *coord.Output, done func(out *coord.Output, e
 }
 
 // delay holds a request until the transaction's markers are written, then calls resume. If that takes longer than
-// waitMillis, it calls end with CONCURRENT_TRANSACTIONS.
+// waitMillis, it calls the end callback with CONCURRENT_TRANSACTIONS.
 func (s *Shard) delay(out *coord.Output, t *transaction, waitMillis int64, resume func(out *coord.Output),
 	end func(out *coord.Output, code int16)) {
 	if len(t.delayed) >= s.cfg.Limits.DelayedPerTransaction {

@@ -39,7 +39,7 @@ func KnownState(name string) bool { return slices.Contains(stateNames[:], name) 
 const (
 	noProducerID    = int64(-1)
 	noProducerEpoch = int16(-1)
-	// epochLimit is the largest epoch that a client gets. The one above is reserved for fencing that client.
+	// epochLimit is the highest epoch that a client is given. The next higher epoch is reserved for fencing that client.
 	epochLimit = math.MaxInt16 - 1
 )
 
@@ -68,14 +68,14 @@ func (m *txnMetadata) producer() Producer { return Producer{m.producerID, m.prod
 type transaction struct {
 	id string
 	txnMetadata
-	// lastProducerEpoch is the epoch before the last bump, with which a client that got no response may retry its request.
-	// It is -1 if no retry is allowed. As in Kafka, it is not persisted.
+	// lastProducerEpoch is the epoch before the last bump. A client that got no response may retry its request with this
+	// epoch. It is -1 if no retry is allowed. As in Kafka, it is not persisted.
 	lastProducerEpoch int16
 
 	// pendingMarkers holds the partitions whose markers have yet to be written for the current decision.
 	pendingMarkers map[TopicPartition]struct{}
-	// decision is the sequence number of the last decision. It distinguishes the results of its marker writes from those
-	// of earlier decisions.
+	// decision is the sequence number of the last decision to commit or abort. It distinguishes the results of its marker
+	// writes from those of earlier decisions.
 	decision uint64
 	delayed  []delayedRequest
 	// writing is set while a state transition has been requested but not yet appended to the log.

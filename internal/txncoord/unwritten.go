@@ -6,11 +6,11 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// unwritten describes transaction state that has not been written to the log yet, so that the last record there is
-// still the last decision. Two records can be omitted: the completion of that decision, and the start of the next
-// transaction, provided that all of its partitions received markers for that decision. After a restart, the coordinator
-// finds the decision and writes its markers again. A partition where the next transaction has started rejects its
-// marker, which tells the coordinator about that transaction (ErrNextTxnStarted).
+// unwritten describes transaction state that exists only in memory. The ID's last record in the log is still its last
+// decision (PrepareCommit or PrepareAbort). Two records can be omitted after a decision: its completion, and the start
+// of the next transaction, provided that all partitions of that transaction received markers for the decision. After a
+// restart, the coordinator finds the decision and writes its markers again. A partition where the next transaction has
+// started rejects its marker, which tells the coordinator about that transaction (ErrNextTxnStarted).
 //
 // This requires transaction version 2, in which the next transaction's records have the same epoch as those markers. A
 // partition that the client added with an explicit AddPartitionsToTxn request is always persisted, because the client
@@ -50,15 +50,16 @@ func (u *unwritten) coversAll(partitions []TopicPartition) bool {
 	return true
 }
 
-// hasUnsyncedMarkers reports whether a power loss could still lose markers of the last decision, although later records
-// may be omitted. Until they are committed, that decision must stay the last record.
+// hasUnsyncedMarkers reports whether the transaction has unwritten state, and markers of its last decision could still
+// be lost in a power failure. Until those markers are committed, the decision must remain the ID's last record, so that
+// a restart writes them again.
 func (s *Shard) hasUnsyncedMarkers(t *transaction) bool {
 	return t.unwritten != nil && !s.effects.MarkersCommitted(t.producerID, t.unwritten.partitions)
 }
 
-// waitForMarkerSync delays an operation that may write a record while the transaction has unflushed markers. again is
-// called to rerun the operation once they are flushed, or end if that takes too long. If there is nothing to wait for,
-// it calls neither and returns false.
+// waitForMarkerSync delays an operation that may write a record while the transaction has unflushed markers. The again
+// callback reruns the operation once they are flushed. If that takes too long, the end callback receives an error code
+// instead. If there is nothing to wait for, it calls neither and returns false.
 func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !s.hasUnsyncedMarkers(t) {

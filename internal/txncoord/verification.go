@@ -7,8 +7,9 @@ import "github.com/kbroker/kbroker/storage"
 const maxQueries = 2
 
 // Verification decides when the transaction coordinator must be queried before an append, and which TxnPoint guards the
-// append, like Kafka's VerificationGuard (KIP-890). ProduceRules and OffsetRules create one for each append. The zero
-// value is for appends that need no verification.
+// append, like Kafka's VerificationGuard (KIP-890). A TxnPoint is a snapshot of the producer's state in the partition;
+// the log rejects the append if that state has changed. ProduceRules and OffsetRules create one for each append. The
+// zero value is for appends that need no verification.
 //
 // The caller calls Decide. As long as it returns true, the caller queries the coordinator and, on success, calls Decide
 // again. It then appends with Point.

@@ -119,7 +119,7 @@ func NewDriver[G modern.Group](t *testing.T, newGroup func(string, modern.Host) 
 	return d
 }
 
-// On runs an operation on the group.
+// On runs op on the group.
 func (d *Driver[G]) On(op func(g G, out *coord.Output)) {
 	d.Do(func(s *Shard[G], out *coord.Output) { op(s.Group, out) })
 }

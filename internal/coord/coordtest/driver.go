@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Logged is a record or marker that a machine has written.
+// Logged is a record or marker that a state machine has written.
 type Logged struct {
 	ProducerID int64 // -1 if it isn't part of a transaction
 	Record     coord.Record
@@ -19,9 +19,9 @@ type Logged struct {
 // until Take is called.
 type Driver[M coord.Machine] struct {
 	Machine M
-	// NewMachine returns an empty machine. Restart needs it.
+	// NewMachine returns an empty state machine. It is used by Restart.
 	NewMachine func() M
-	// Now is the machine's time in ms, for all of its clocks.
+	// Now is the current time in milliseconds. It is used for all of the state machine's clocks.
 	Now int64
 	Log []Logged
 
@@ -130,7 +130,8 @@ func (d *Driver[M]) Complete(err error) {
 // FailNext makes the next append fail.
 func (d *Driver[M]) FailNext(err error) { d.failNext = err }
 
-// Tick advances the time. Each timer fires at its own deadline, which its events record.
+// Tick advances the time. Each timer fires at its own deadline, and the events that it causes are prefixed with the
+// elapsed time.
 func (d *Driver[M]) Tick(millis int64) {
 	start := d.Now
 	for {
@@ -200,7 +201,7 @@ func (d *Driver[M]) Player(run func(command string)) scenario.Driver {
 	}
 }
 
-// CodeName returns the name of an error code, as scenarios show it.
+// CodeName returns the name of an error code, as it appears in scenario output.
 func CodeName(code int16) string {
 	if code == 0 {
 		return "NONE"

@@ -37,7 +37,7 @@ func (l *Log) Hold() {
 	l.held = true
 }
 
-// Release moves the high watermark to the log's end. Later appends are committed immediately.
+// Release moves the high watermark to the log end offset. Later appends are committed immediately.
 func (l *Log) Release() {
 	l.mu.Lock()
 	l.held = false
@@ -49,13 +49,13 @@ func (l *Log) Release() {
 	}
 }
 
-// Advance moves the high watermark to the log's end once. Later appends are held again.
+// Advance moves the high watermark to the log end offset once. Later appends stay uncommitted, as after Hold.
 func (l *Log) Advance() {
 	l.Release()
 	l.Hold()
 }
 
-// FailWaiters fails all waits for a commit.
+// FailWaiters fails all pending AwaitCommitted calls.
 func (l *Log) FailWaiters(err error) {
 	l.mu.Lock()
 	waiters := l.waiters
@@ -117,7 +117,7 @@ func (l *Log) Batches() int {
 	return len(l.batches)
 }
 
-// Waiters returns how many callers wait for a commit.
+// Waiters returns the number of pending AwaitCommitted calls.
 func (l *Log) Waiters() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

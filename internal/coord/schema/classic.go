@@ -32,7 +32,7 @@ func ReadOffsetCommitKey(b []byte) (k kmsg.OffsetCommitKey, ok bool, err error) 
 	return k, ok, err
 }
 
-// ReadTxnMetadataKey decodes a key of __transaction_state. ok is false on an error, and for an unknown kind of record.
+// ReadTxnMetadataKey decodes a key of __transaction_state. ok is false on an error, and for an unknown record type.
 func ReadTxnMetadataKey(b []byte) (k kmsg.TxnMetadataKey, ok bool, err error) {
 	ok, err = readKey(b, k.ReadFrom, KindTxnMetadata)
 	return k, ok, err
@@ -48,7 +48,7 @@ func readKey(b []byte, read func([]byte) error, kinds ...int16) (ok bool, err er
 	return true, nil
 }
 
-// GroupOf returns the group ID in a key of __consumer_offsets. In every kind of record, it is the first field.
+// GroupOf returns the group ID in a key of __consumer_offsets. In every record type, it is the first field.
 func GroupOf(key []byte) (group string, err error) {
 	c, kind := Codec{b: key, reading: true}, int16(0)
 	c.Int16(&kind)

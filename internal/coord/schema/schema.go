@@ -8,8 +8,9 @@
 //		c.Tags()
 //	}
 //
-// A record's key starts with its kind, its value with its version. Keys use the non-flexible encoding. Values use the
-// flexible encoding, with compact lengths and tagged fields at the end of each struct. Numbers are big endian.
+// A record's key starts with the record type, called kind here, and its value starts with a version. Keys use the
+// non-flexible encoding. Values use the flexible encoding, with compact lengths and tagged fields at the end of each
+// struct. Numbers are big endian.
 //
 // The records of committed offsets, classic groups and transactions have several versions, and kmsg has generated types
 // for them. The Read functions in classic.go decode those.
@@ -25,7 +26,7 @@ import (
 // ErrMalformed is the error for a record that can't be decoded.
 var ErrMalformed = errors.New("malformed record")
 
-// Record lists its fields, in their encoded order.
+// Record is a key or value that can be encoded. Fields visits its fields in their encoded order.
 type Record interface{ Fields(c *Codec) }
 
 // FieldsFunc adapts a function to the Record interface.
@@ -53,7 +54,7 @@ func Key(kind int16, key Record) []byte {
 	return c.b
 }
 
-// KindOf returns the kind of record that a key belongs to.
+// KindOf returns the record type that a key starts with.
 func KindOf(key []byte) (int16, error) {
 	if len(key) < 2 {
 		return 0, fmt.Errorf("%w: the key has only %d bytes", ErrMalformed, len(key))
@@ -92,7 +93,8 @@ func ReadValue(b []byte, value Record) error {
 	return c.err
 }
 
-// fixed reads or writes n bytes. The slice is valid until the next call; it is nil after an error.
+// fixed returns the next n bytes, for the caller to decode or to fill in. The slice is valid until the next call. It is
+// nil after an error.
 func (c *Codec) fixed(n int) []byte {
 	switch {
 	case c.err != nil:

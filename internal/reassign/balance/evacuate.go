@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// NoTargetError reports a replica that cannot leave its broker without lowering its partition's fault tolerance.
+// NoTargetError reports a replica that cannot be moved off its broker without lowering its partition's fault tolerance.
 type NoTargetError struct {
 	Partition Partition
 	// LosesRack is true if target brokers exist, but moving the replica to any of them would reduce rack diversity.
@@ -23,8 +23,8 @@ func (e *NoTargetError) Error() string {
 		p.Topic, p.Partition, len(p.Replicas))
 }
 
-// Evacuate returns the moves that take all replicas off the leaving brokers, which need not be registered. It moves no
-// other replica. The error is a *NoTargetError.
+// Evacuate returns the moves that remove all replicas from the leaving brokers, which need not be registered. It moves
+// no other replica. Any error is a *NoTargetError.
 func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move, error) {
 	brokers = slices.Clone(brokers)
 	for i, b := range brokers {

@@ -48,7 +48,7 @@ func (l *layout) balanceLeaders(reorderable []*plannedPartition) {
 	}
 }
 
-// handover makes another replica the preferred leader of a partition.
+// handover is a change of a partition's preferred leader.
 type handover struct {
 	partition *plannedPartition
 	to        int32

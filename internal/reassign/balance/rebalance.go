@@ -10,8 +10,8 @@ const (
 	// by less than minByteGap. Sizes change all the time, and a second rebalance should find nothing to do.
 	byteTolerancePercent = 10
 	minByteGap           = 16 << 20
-	// maxCandidates is how many movable replicas of a broker are compared for one move. It keeps planning fast with
-	// very many partitions.
+	// maxCandidates limits how many of a broker's replicas are considered for one move. It keeps planning fast in clusters
+	// with many partitions.
 	maxCandidates = 128
 )
 
@@ -86,8 +86,8 @@ func (l *layout) balancePairs(order func(a, b *node) int, step func(from, to *no
 	return changed
 }
 
-// movable returns up to maxCandidates partitions whose replica may move between two brokers. Each call continues where
-// the last one for that broker stopped.
+// movable returns up to maxCandidates partitions whose replica may move between two brokers. Each call resumes the scan
+// of the source broker's replicas where the previous call stopped.
 func (l *layout) movable(from, to *node) (found []*plannedPartition) {
 	for range from.hosted {
 		from.cursor = (from.cursor + 1) % len(from.hosted)

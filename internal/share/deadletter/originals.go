@@ -8,14 +8,15 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// originals rereads the original records for dead-letter records that copy them. It caches one batch.
+// originals reads original records from the source log, so that their keys and values can be copied into dead-letter
+// records. It caches one batch.
 type originals struct {
-	ctx context.Context // ends waits for tiered storage
+	ctx context.Context // cancels reads from tiered storage
 	log share.Log
 	// maxBytes limits the compressed and decompressed size of a batch. Larger records don't fit into the dead-letter
 	// topic.
 	maxBytes    int
-	first, last int64 // the offsets of the batch
+	first, last int64 // offset range of the cached batch
 	records     map[int64]batch.Record
 }
 

@@ -22,7 +22,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// The headers of a dead letter, as in Kafka.
+// The headers of a dead-letter record, as in Kafka.
 const (
 	headerTopic      = "__dlq.errors.topic"
 	headerPartition  = "__dlq.errors.partition"
@@ -42,10 +42,10 @@ type Topic struct {
 	CopyRecords bool
 }
 
-// Cluster is what a Writer needs of the broker. Its methods may block until ctx is canceled.
+// Cluster is the Writer's interface to the broker. Its methods may block until ctx is canceled.
 type Cluster interface {
-	// Topic returns the dead-letter topic of a group, and creates it if that is allowed. The error explains why there is
-	// none.
+	// Topic returns the dead-letter topic of a group, and creates it if that is allowed. It returns an error if the group
+	// has no usable dead-letter topic.
 	Topic(ctx context.Context, group string) (Topic, error)
 	// TopicName returns the name of a topic, or its ID if it was deleted.
 	TopicName(id [16]byte) string
@@ -57,7 +57,7 @@ type Cluster interface {
 // ErrTryAgain means that a partition is temporarily unable to accept records.
 var ErrTryAgain = errors.New("the dead-letter partition has no leader")
 
-// Writer writes dead letters (share.DeadLetterTopics).
+// Writer writes dead-letter records. It implements share.DeadLetterTopics.
 type Writer struct {
 	ctx     context.Context
 	cluster Cluster

@@ -4,14 +4,14 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Config holds the coordinator's settings. Each comment names the Kafka property.
+// Config holds the coordinator's configuration. Each comment names the Kafka property.
 type Config struct {
 	// NumPartitions is share.coordinator.state.topic.num.partitions. It is used only until the topic exists.
 	NumPartitions int32
 	// UpdatesPerSnapshot is share.coordinator.snapshot.update.records.per.snapshot.
 	UpdatesPerSnapshot int
 	// ColdSnapshotMillis is share.coordinator.cold.partition.snapshot.interval.ms, PruneMillis is
-	// share.coordinator.state.topic.prune.interval.ms. Both are internal settings in Kafka.
+	// share.coordinator.state.topic.prune.interval.ms. Both are internal configs in Kafka.
 	ColdSnapshotMillis, PruneMillis int64
 	// WriteTimeoutMillis is share.coordinator.write.timeout.ms.
 	WriteTimeoutMillis int64

@@ -23,7 +23,7 @@
 //
 // Records use Kafka's format. A snapshot contains the complete state of a share partition. It is followed by up to
 // share.coordinator.snapshot.update.records.per.snapshot updates, and then by the next snapshot. An update contains
-// only the changes, and is safe to apply twice or out of order; see combine.
+// only the changes, and is safe to apply twice or out of order; see the function combine.
 //
 // The topic isn't compacted. Instead, records before the oldest live snapshot are pruned periodically. The snapshots of
 // idle share partitions are rewritten so that they don't block pruning.

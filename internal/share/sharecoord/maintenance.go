@@ -24,7 +24,7 @@ func (s *Shard) scheduleMaintenance(out *coord.Output) {
 }
 
 // runMaintenance prunes all records before the oldest snapshot. An idle share partition would block pruning, so its
-// snapshot is rewritten, unless the log is short anyway.
+// snapshot is rewritten if most of the log is obsolete.
 func (s *Shard) runMaintenance(out *coord.Output) {
 	s.removeMissingTopics(out)
 	var records []coord.Record
@@ -52,9 +52,9 @@ func (s *Shard) runMaintenance(out *coord.Output) {
 	}})
 }
 
-// removeMissingTopics removes topics that were deleted while no broker coordinated the shard. It isn't called right
-// after a load: a broker that has just started may not know the latest topics yet. It keeps the state of topics that
-// are about to be imported (kbroker adopt).
+// removeMissingTopics deletes the state of topics that were deleted while no broker coordinated the shard. It isn't
+// called right after a load, because a broker that has just started may not know the latest topics yet. It keeps the
+// state of topics that are about to be imported from Kafka by kbroker adopt.
 func (s *Shard) removeMissingTopics(out *coord.Output) {
 	gone := map[[16]byte]bool{}
 	for id := range s.countByTopic {

@@ -21,8 +21,8 @@ const (
 	routeRetryMax = 320 * time.Millisecond
 	// maxRouted is the maximum number of operations waiting for a coordinator.
 	maxRouted = 100_000
-	// Lanes is the maximum number of in-flight requests per remote broker. A request covers one group, and a group always
-	// uses the same lane, so its operations stay in order.
+	// Lanes is the maximum number of in-flight requests per remote broker. Each lane is a queue with at most one request
+	// in flight. A request covers one group, and a group always uses the same lane, so its operations stay in order.
 	Lanes = 256
 )
 
@@ -38,7 +38,7 @@ type Cluster interface {
 // Router executes operations on any share partition, whichever broker coordinates it. The first operation creates the
 // state topic.
 //
-// The Router retries while a coordinator is moving, and returns the last response after a timeout. Retrying a Write is
+// The Router retries during a coordinator failover, and returns the last response after a timeout. Retrying a Write is
 // safe even if the original request also arrives, possibly later. That is not true of Initialize and Delete, so they
 // are not retried if their outcome is unknown.
 type Router struct {
@@ -52,17 +52,17 @@ type Router struct {
 	retries coord.Alarms
 }
 
-// routed is an operation in flight.
+// routed is an operation that the Router has accepted and not yet completed.
 type routed struct {
 	Operation
 	done      func(Result)
-	startedAt int64         // when it was first sent, in ms on the host's clock
+	startedAt int64         // when it was first sent (Host.RealMillis)
 	backoff   time.Duration // how long to wait before the next attempt
 }
 
-// NewRouter returns a Router for a broker with its own coordinator. peers must reject requests that the remote broker
-// doesn't support, because earlier versions have no share groups. A zero Host uses the system clock and real
-// goroutines.
+// NewRouter returns a Router for the broker nodeID, whose own coordinator is local. peers must reject requests that the
+// remote broker doesn't support, because older kbroker versions have no share groups. A zero Host uses the system clock
+// and real goroutines.
 func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.Requester, host coord.Host) *Router {
 	r := &Router{nodeID: nodeID, local: local, cluster: cluster, host: host.OrDefault()}
 	r.remote.Peers, r.remote.MaxWaiting = peers, maxRouted

@@ -21,7 +21,7 @@ type Deps struct {
 	// Partitions returns how many partitions the state topic has; 0 if it doesn't exist yet.
 	Partitions func() int32
 	Topics     Topics
-	// Expected may be nil if no topics are about to be imported.
+	// Expected lists the topics that are about to be imported. It may be nil.
 	Expected Expected
 	// Prune deletes the records of a partition of the state topic before an offset.
 	Prune func(partition int32, before int64)

@@ -40,7 +40,8 @@ type Shard struct {
 // state is the in-memory state of a share partition.
 type state struct {
 	snapshot
-	// fence is the highest leader epoch that was recorded. It is above leaderEpoch after an Initialize.
+	// fence is the highest leader epoch that was ever recorded, and is used to fence older leaders. It can be higher than
+	// leaderEpoch, which an Initialize resets.
 	fence int32
 	// updates is how many updates were written since the last snapshot.
 	updates int
@@ -83,7 +84,7 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 func (s *Shard) replay(offset int64, key, value []byte) error {
 	kind, err := schema.KindOf(key)
 	if err != nil || kind != snapshotRecord && kind != updateRecord {
-		return err // later Kafka versions may write other record types
+		return err // skip unknown record types, which later Kafka versions may write
 	}
 	var k Key
 	if err := schema.ReadKey(key, &k); err != nil {
@@ -122,7 +123,7 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 		return err
 	}
 	st := s.states[k]
-	if st == nil { // its snapshot was pruned, so a later snapshot supersedes it
+	if st == nil { // its snapshot was pruned, so a newer snapshot follows in the log
 		st = &state{snapshot: snapshot{snapshotEpoch: v.snapshotEpoch, startOffset: -1}, snapshotOffset: offset}
 		s.states[k] = st
 		s.countByTopic[k.TopicID]++
