@@ -299,7 +299,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 	case completingRebalance:
 		// The leader may already be assigning partitions to the old member ID (CGRP-30).
 		takeOver(out)
-		s.prepareRebalance(out, g, "static member rejoined before the assignment")
+		s.prepareRebalance(out, g, "static member rejoined while the group was awaiting its assignment")
 	default:
 		takeOver(out)
 		s.maybeCompleteJoin(out, g)

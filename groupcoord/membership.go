@@ -17,7 +17,8 @@ func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMill
 			if !m.isNew && (m.join != nil || m.sync != nil) {
 				return // the timer is restarted when the delayed request completes (CGRP-23)
 			}
-			s.log.Info("group member failed, removing it", "group", g.id, "member", m.id, "generation", g.generation)
+			s.log.Info("removing group member because its session timeout expired", "group", g.id, "member", m.id,
+				"generation", g.generation)
 			settled := g.in(stable, completingRebalance)
 			s.removeMember(out, g, m)
 			out.Due.MembersExpired++

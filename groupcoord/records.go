@@ -107,7 +107,7 @@ func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
 	case schema.KindOffsetCommitV0, schema.KindOffsetCommit:
 		k, _, err := schema.ReadOffsetCommitKey(key)
 		if err != nil {
-			return nil, nil, fmt.Errorf("offset commit: %w", err)
+			return nil, nil, fmt.Errorf("decoding an offset commit record: %w", err)
 		}
 		r := &replayedOffset{group: k.Group, topic: k.Topic, partition: k.Partition}
 		if value == nil {
@@ -115,7 +115,7 @@ func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
 		}
 		v, err := schema.ReadOffsetCommit(value)
 		if err != nil {
-			return nil, nil, fmt.Errorf("offset commit: %w", err)
+			return nil, nil, fmt.Errorf("decoding an offset commit record: %w", err)
 		}
 		r.value = &offset{offset: v.Offset, leaderEpoch: -1, metadata: v.Metadata, commitWall: v.CommitTimestamp,
 			expireWall: -1, topicID: v.TopicID}
@@ -137,7 +137,7 @@ func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
 		}
 		v, err := schema.ReadGroupMetadata(value)
 		if err != nil {
-			return nil, nil, fmt.Errorf("group metadata: %w", err)
+			return nil, nil, fmt.Errorf("decoding a group metadata record: %w", err)
 		}
 		// The members must not retain the record's buffer.
 		for i := range v.Members {

@@ -137,14 +137,14 @@ func (s *Shard) allIDs() []string {
 func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	if kind, err := schema.KindOf(key); err == nil && modern.TypeOf(kind) != "" {
 		if err := s.replayModern(key, value); err != nil {
-			s.log.Error("skipping a record of __consumer_offsets", "offset", at.Offset, "error", err)
+			s.log.Error("skipping an unreadable record in __consumer_offsets", "offset", at.Offset, "error", err)
 		}
 		return nil
 	}
 	o, g, err := decodeRecord(key, value)
 	switch {
 	case err != nil:
-		s.log.Error("skipping a record of __consumer_offsets", "offset", at.Offset, "error", err)
+		s.log.Error("skipping an unreadable record in __consumer_offsets", "offset", at.Offset, "error", err)
 	case o != nil:
 		s.replayOffset(at, o)
 	case g != nil:

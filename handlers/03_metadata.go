@@ -342,12 +342,12 @@ func (h *Handlers) logCreated(t metadata.CreatedTopic, how string) {
 	switch {
 	case t.Refusal != nil && t.Refusal.Kafka == kerr.TopicAlreadyExists:
 	case t.Refusal != nil:
-		h.Log.Debug("topic not created", "how", how, "topic", t.Name, "error", t.Refusal)
+		h.Log.Debug("failed to create topic", "how", how, "topic", t.Name, "error", t.Refusal)
 	default:
 		h.Log.Info("topic created", "how", how, "topic", t.Name, "partitions", t.Partitions, "replicas", t.Replicas)
 		if t.Clamped > 0 {
-			h.Log.Info("reduced the topic's replication factor to the number of brokers", "topic", t.Name, "asked",
-				t.Clamped, "replicas", t.Replicas)
+			h.Log.Info("reduced the topic's replication factor to the number of brokers", "topic", t.Name,
+				"requested", t.Clamped, "replicas", t.Replicas)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func (h *Handlers) withoutStaticUsers(op metadata.AlterScramCredentials) (others
 			seen[user] = true
 			rejected = append(rejected, metadata.ScramResult{User: user,
 				Refusal: metadata.NewAPIError(kerr.UnacceptableCredential,
-					"The user is set by the broker's --user or --user-file. Change it there and restart the broker.")})
+					"This user is defined by the broker's --user or --user-file flag. Change it there and restart the broker.")})
 		}
 		return is
 	}

@@ -19,7 +19,7 @@ func (h *Handlers) unregisterBroker(r *wire.Request) {
 	if _, err := h.decideWithin(maxAdminWait, metadata.UnregisterBroker{BrokerID: req.BrokerID}); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
 	} else {
-		h.Log.Warn("broker unregistered on request", "broker", req.BrokerID)
+		h.Log.Warn("broker unregistered by an admin request", "broker", req.BrokerID)
 	}
 	r.Reply(resp)
 }

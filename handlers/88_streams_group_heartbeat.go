@@ -18,7 +18,7 @@ import (
 func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupHeartbeatRequest)
 	if h.streamsOff() {
-		r.Reply(streams.ErrorResponse(req, metadata.NewAPIError(kerr.UnsupportedVersion, "Streams groups are turned off.")))
+		r.Reply(streams.ErrorResponse(req, metadata.NewAPIError(kerr.UnsupportedVersion, "Streams groups are disabled.")))
 		return
 	}
 	var rejected *kerr.Error

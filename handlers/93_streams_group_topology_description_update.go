@@ -13,7 +13,7 @@ func (h *Handlers) streamsGroupTopologyDescriptionUpdate(r *wire.Request) {
 	resp := req.ResponseKind().(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse)
 	if h.streamsOff() || h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp.ErrorCode = kerr.UnsupportedVersion.Code
-		resp.ErrorMessage = text("This broker keeps no descriptions of topologies.")
+		resp.ErrorMessage = text("This broker does not store topology descriptions.")
 	} else {
 		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code
 	}

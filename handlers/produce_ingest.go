@@ -22,5 +22,5 @@ func (p *produceCall) checkRecords(part Partition, topic string, sent *sentBatch
 			log.RecordRejectedBatch(&header)
 		}
 	}
-	return &rowError{err, "The topic validates schemas, and the schema registry is unavailable."}
+	return &rowError{err, "The topic requires schema validation, but the schema registry is unavailable."}
 }

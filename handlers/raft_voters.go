@@ -94,15 +94,16 @@ func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
 	}
 	if pin == metadata.VoterAdded {
 		if !running(id) {
-			return metadata.NewAPIError(kerr.InvalidRequest, "Node %d is not running. Start it first.", id)
+			return metadata.NewAPIError(kerr.InvalidRequest, "Cannot add node %d as a voter: it is not running. Start it first.",
+				id)
 		}
 		return nil
 	}
 	remaining := slices.DeleteFunc(slices.Clone(q.Voters), func(v int32) bool { return v == id })
 	up := len(slices.DeleteFunc(slices.Clone(remaining), func(v int32) bool { return !running(v) }))
 	if len(remaining) > 0 && up <= len(remaining)/2 {
-		return metadata.NewAPIError(kerr.InvalidRequest, "Without node %d, only %d of %d voters would be running. Start the "+
-			"others first.", id, up, len(remaining))
+		return metadata.NewAPIError(kerr.InvalidRequest, "Cannot remove voter %d: only %d of the remaining %d voters "+
+			"are running, which is not a majority. Start the other voters first.", id, up, len(remaining))
 	}
 	return nil
 }

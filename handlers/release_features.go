@@ -68,14 +68,14 @@ func storedUpdates(release config.KafkaVersion, stored map[string]int16, updates
 		case u.Type < metadata.Upgrade || u.Type > metadata.UnsafeDowngrade || u.Level < 0:
 			continue // the controller rejects it
 		case !known || u.Level < f.min || u.Level > f.max:
-			problem = "Kafka " + release.String() + " does not support it."
+			problem = "Kafka " + release.String() + " does not support this feature level."
 		case u.Level == current:
 			updates[i].Level = stored[u.Name]
 			continue
 		case (u.Level > current) != (u.Type == metadata.Upgrade):
 			problem = "The upgrade type does not match the direction of the change."
 		case visibleLevel(release, u.Name, u.Level) != u.Level:
-			problem = "It cannot be set with --kafka-version " + release.String() + "."
+			problem = "This level cannot be set with --kafka-version " + release.String() + "."
 		}
 		if problem != "" {
 			return nil, metadata.NewAPIError(kerr.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", u.Level,

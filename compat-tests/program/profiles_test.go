@@ -60,7 +60,7 @@ func TestProfiles(t *testing.T) {
 			}
 			clamped := p.log.with("reduced the topic's replication factor")
 			if dev && (len(clamped) != 1 || !strings.Contains(clamped[0], "topic=replicated") ||
-				!strings.Contains(clamped[0], "asked=3")) || !dev && len(clamped) > 0 {
+				!strings.Contains(clamped[0], "requested=3")) || !dev && len(clamped) > 0 {
 				t.Errorf("it says of replicas: %q", clamped)
 			}
 		})

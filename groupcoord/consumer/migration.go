@@ -32,7 +32,7 @@ type ClassicGroupMember struct {
 }
 
 var (
-	errUserData  = errors.New("the members' custom assignor stores user data in assignments, which would be lost")
+	errUserData  = errors.New("the members use a custom assignor whose user data would be lost")
 	errTwoOwners = errors.New("a partition is assigned to two members")
 )
 

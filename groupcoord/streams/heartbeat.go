@@ -115,7 +115,7 @@ func (h *heartbeat) checkEpoch() *metadata.APIError {
 
 func (h *heartbeat) fenced() *metadata.APIError {
 	return metadata.NewAPIError(kerr.FencedMemberEpoch,
-		"The member epoch is %d, but the request has %d. The member must abandon all its tasks and rejoin.",
+		"The current member epoch is %d, but the request has %d. The member must abandon all its tasks and rejoin.",
 		h.before.Epoch, h.r.MemberEpoch)
 }
 

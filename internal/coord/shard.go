@@ -241,7 +241,7 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 			b.Append(out.Wall, rest[n].Key, rest[n].Value)
 			n++
 			if b.Size()+w.ReserveBytes > limit {
-				return fmt.Errorf("%w: more than %d bytes", ErrTooLarge, limit)
+				return fmt.Errorf("%w: the limit is %d bytes", ErrTooLarge, limit)
 			}
 		}
 		last, err := s.log.Append(Batch{Bytes: b.Build(), Verified: verified, Lazy: w.Lazy})
@@ -502,7 +502,7 @@ func (s *shard[M]) replayAll(m M) (records int, end int64, err error) {
 		for len(b) > 0 {
 			h, err := batch.ParseHeader(b)
 			if err != nil {
-				return records, end, fmt.Errorf("batch at offset %d: %w", offset, err)
+				return records, end, fmt.Errorf("parsing the batch at offset %d: %w", offset, err)
 			}
 			if h.Size() > len(b) {
 				return records, end, fmt.Errorf("batch at offset %d is truncated: got %d of %d bytes", offset, len(b), h.Size())
@@ -533,13 +533,13 @@ func replayBatch[M Machine](m M, b []byte, h batch.Header, from int64) (records 
 		records++
 		if !h.IsControl() {
 			if err := m.Replay(at, r.Key, r.Value); err != nil {
-				return fmt.Errorf("record at offset %d: %w", at.Offset, err)
+				return fmt.Errorf("replaying the record at offset %d: %w", at.Offset, err)
 			}
 			return nil
 		}
 		switch kind, err := batch.ParseControl(r.Key); {
 		case err != nil:
-			return fmt.Errorf("control record at offset %d: %w", at.Offset, err)
+			return fmt.Errorf("parsing the control record at offset %d: %w", at.Offset, err)
 		case kind == batch.ControlCommit:
 			m.EndTransaction(h.ProducerID, true)
 		case kind == batch.ControlAbort:

@@ -143,20 +143,20 @@ func (r *run) checkMembers(ctx context.Context, st *state, leaving []int32) erro
 	members, loads := slices.Concat(voters, observers), balance.Loads(st.partitions, nil)
 	for _, id := range leaving {
 		if !st.registered(id) && loads[id].Replicas == 0 && !slices.Contains(members, id) {
-			return fmt.Errorf("there is no broker %d, or it is already decommissioned. kbroker cluster status lists the "+
-				"brokers", id)
+			return fmt.Errorf("there is no broker %d, or it is already decommissioned. Run kbroker cluster status to "+
+				"list the brokers", id)
 		}
 	}
 	remaining := len(without(members, leaving))
 	switch {
 	case !slices.ContainsFunc(st.brokers, func(b balance.Broker) bool { return !slices.Contains(leaving, b.ID) }):
-		return errors.New("no broker would remain")
+		return errors.New("cannot decommission all brokers: at least one must remain")
 	case len(members) >= minNodes && remaining < minNodes:
-		return fmt.Errorf("only %d nodes would remain, too few for a metadata quorum that survives a failure. Add a broker "+
-			"first", remaining)
+		return fmt.Errorf("only %d nodes would remain, too few for the metadata quorum to tolerate a node failure. "+
+			"Add a broker first", remaining)
 	case len(without(voters, leaving)) == 0:
-		return errors.New("no voter of the metadata quorum would remain. Add another voter with kafka-metadata-quorum " +
-			"add-controller first")
+		return errors.New("the metadata quorum would have no voters left. First add another voter with " +
+			"kafka-metadata-quorum add-controller")
 	}
 	return nil
 }

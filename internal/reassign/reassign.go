@@ -77,7 +77,7 @@ func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.Out, format, ar
 // explain replaces the error of an interrupted run with one that explains how to resume.
 func explain(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("interrupted; reassignments in progress continue, with their throttle: %w", errRunAgain)
+		return fmt.Errorf("interrupted. Reassignments in progress keep running and stay throttled; %w", errRunAgain)
 	}
 	return err
 }

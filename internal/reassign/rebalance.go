@@ -60,8 +60,8 @@ func (st *state) checkHealthy(leaving []int32) error {
 			continue
 		}
 		if st.details[idOf(p)].leader < 0 {
-			return fmt.Errorf("%s is offline, so it cannot be copied. Start one of its replicas %v, or delete the topic",
-				idOf(p), p.Replicas)
+			return fmt.Errorf("partition %s is offline, so it cannot be moved. Start one of the brokers %v that host it, or "+
+				"delete the topic", idOf(p), p.Replicas)
 		}
 		if i := slices.IndexFunc(staying, func(id int32) bool { return !st.registered(id) }); i >= 0 {
 			return fmt.Errorf("%s has a replica on broker %d, which is not registered. Start that broker, or decommission it",
@@ -105,7 +105,7 @@ func (r *run) printPlan(st *state, moves []balance.Move) error {
 			progress.Bytes(m.BytesToCopy()))
 	}
 	if len(shown) < len(moves) {
-		fmt.Fprintf(w, "and %d more; --dry-run lists all\n", len(moves)-len(shown))
+		fmt.Fprintf(w, "and %d more; use --dry-run to list all moves\n", len(moves)-len(shown))
 	}
 	fmt.Fprintf(w, "\n%s\n", r.summary(moves))
 	if len(st.moving) > 0 {

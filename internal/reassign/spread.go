@@ -66,7 +66,7 @@ func (s *spreader) spread(ctx context.Context) error {
 		return err
 	}
 	if changed > 0 {
-		s.printf("done: all of them are in sync\n")
+		s.printf("Added the new replicas; all of them are in sync.\n")
 	}
 	return s.finish(ctx)
 }
@@ -75,7 +75,7 @@ func (s *spreader) spread(ctx context.Context) error {
 func (s *spreader) readDefaults(ctx context.Context) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.ValidateOnly, req.TimeoutMillis = 7, true, requestMillis
-	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "kbroker-cluster-spread-looks-what-a-new-topic-gets",
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "kbroker-cluster-spread-validate-only-probe",
 		NumPartitions: 1, ReplicationFactor: -1}}
 	resp, err := send[*kmsg.CreateTopicsResponse](ctx, s.run, AnyBroker, req)
 	if err != nil {
@@ -93,7 +93,7 @@ func (s *spreader) readDefaults(ctx context.Context) error {
 		}
 	}
 	if s.replicas < 1 || s.minISR < 1 {
-		return errors.New("the broker does not report the defaults for new topics")
+		return errors.New("the broker did not report a default replication factor and min.insync.replicas")
 	}
 	return nil
 }
@@ -204,8 +204,8 @@ func (s *spreader) finish(ctx context.Context) error {
 		return fmt.Errorf("replicas of %s are missing because too few brokers are available. Add one, then %w",
 			text.Counted(missing, "partition"), errRunAgain)
 	case len(late) > 0:
-		return fmt.Errorf("min.insync.replicas of %s, such as %s, is unchanged. When the replicas are in sync, %w",
-			text.Counted(len(late), "topic"), late[0], errRunAgain)
+		return fmt.Errorf("min.insync.replicas was not raised for %s, such as %s, because too few replicas are in sync. "+
+			"When they have caught up, %w", text.Counted(len(late), "topic"), late[0], errRunAgain)
 	}
 	return nil
 }

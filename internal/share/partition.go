@@ -66,9 +66,10 @@ func New(start int64, stored []Stored) (*Partition, error) {
 	for _, s := range stored {
 		switch {
 		case s.Last < s.First || s.First < p.end && p.end > start || s.Last == math.MaxInt64:
-			return nil, fmt.Errorf("%w: offsets %d to %d after %d", errStored, s.First, s.Last, p.end)
+			return nil, fmt.Errorf("%w: offset range %d to %d is invalid or starts before offset %d", errStored, s.First,
+				s.Last, p.end)
 		case s.State < Available || s.State > Archived || s.State == Acquired:
-			return nil, fmt.Errorf("%w: state %d", errStored, s.State)
+			return nil, fmt.Errorf("%w: unexpected delivery state %d", errStored, s.State)
 		case s.Last < start:
 			continue
 		}

@@ -157,7 +157,7 @@ func (s *Shard) abortTimedOut(out *coord.Output, t *transaction) {
 		switch {
 		case err == nil:
 			out.Due.TransactionsAborted++
-			s.log.Info("aborting transaction after its timeout", "transactional_id", id, "producer_id", producer.ID,
+			s.log.Info("aborting transaction because it timed out", "transactional_id", id, "producer_id", producer.ID,
 				"producer_epoch", producer.Epoch)
 		case t.state == Ongoing: // the PrepareAbort record was not appended
 			s.log.Warn("failed to abort timed-out transaction; retrying", "transactional_id", id, "error", err)

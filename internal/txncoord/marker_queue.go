@@ -12,11 +12,11 @@ import (
 )
 
 // ErrMarkerNotNeeded means that the partition was deleted, or that the producer already has a later epoch there.
-var ErrMarkerNotNeeded = errors.New("the partition needs no marker")
+var ErrMarkerNotNeeded = errors.New("the partition does not need the transaction marker")
 
 // ErrNextTxnStarted means that the partition already has the marker, and that the producer's next transaction has
 // started there.
-var ErrNextTxnStarted = fmt.Errorf("%w: the producer's next transaction has begun in the partition",
+var ErrNextTxnStarted = fmt.Errorf("%w: the producer's next transaction has already started in the partition",
 	storage.ErrInvalidProducerEpoch)
 
 const (

@@ -53,7 +53,7 @@ func decodeRecord(key, value []byte) (id string, m *txnMetadata, err error) {
 	}
 	v, err := schema.ReadTxnMetadata(value)
 	if err != nil {
-		return "", nil, fmt.Errorf("transaction metadata: %w", err)
+		return "", nil, fmt.Errorf("decoding a transaction metadata record: %w", err)
 	}
 	m = &txnMetadata{
 		producerID: v.ProducerID, producerEpoch: v.ProducerEpoch, previousProducerID: v.PreviousProducerID,

@@ -96,7 +96,8 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	id, m, err := decodeRecord(key, value)
 	switch {
 	case err != nil:
-		s.log.Error("skipping a record of __transaction_state", "partition", s.partition, "offset", at.Offset, "error", err)
+		s.log.Error("skipping an unreadable record in __transaction_state", "partition", s.partition,
+			"offset", at.Offset, "error", err)
 	case id == "":
 	case m == nil:
 		delete(s.transactions, id)

@@ -43,7 +43,7 @@ func readKey(b []byte, read func([]byte) error, kinds ...int16) (ok bool, err er
 		return false, err
 	}
 	if err := read(b); err != nil {
-		return false, fmt.Errorf("%w: key: %w", ErrMalformed, err)
+		return false, fmt.Errorf("%w: invalid key: %w", ErrMalformed, err)
 	}
 	return true, nil
 }
@@ -83,7 +83,7 @@ func ReadTxnMetadata(b []byte) (v kmsg.TxnMetadataValue, err error) {
 // checkVersion rejects a value whose version is missing or later than latest.
 func checkVersion(value []byte, latest int16) error {
 	if len(value) < 2 {
-		return fmt.Errorf("%w: the value has only %d bytes", ErrMalformed, len(value))
+		return fmt.Errorf("%w: the value has only %d bytes, too few for a version", ErrMalformed, len(value))
 	}
 	if v := int16(binary.BigEndian.Uint16(value)); v < 0 || v > latest {
 		return fmt.Errorf("%w: unsupported value version %d (the latest is %d)", ErrMalformed, v, latest)

@@ -57,7 +57,7 @@ func Key(kind int16, key Record) []byte {
 // KindOf returns the record type that a key starts with.
 func KindOf(key []byte) (int16, error) {
 	if len(key) < 2 {
-		return 0, fmt.Errorf("%w: the key has only %d bytes", ErrMalformed, len(key))
+		return 0, fmt.Errorf("%w: the key has only %d bytes, too few for a record type", ErrMalformed, len(key))
 	}
 	return int16(binary.BigEndian.Uint16(key)), nil
 }
@@ -69,7 +69,7 @@ func ReadKey(b []byte, key Record) error {
 	c.Int16(&kind)
 	key.Fields(&c)
 	if c.err != nil {
-		return fmt.Errorf("%w: key of kind %d", c.err, kind)
+		return fmt.Errorf("%w (in a key of record type %d)", c.err, kind)
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (c *Codec) fixed(n int) []byte {
 		c.b = append(c.b, make([]byte, n)...)
 		return c.b[at:]
 	case n > len(c.b):
-		c.err = fmt.Errorf("%w: truncated by %d bytes", ErrMalformed, n-len(c.b))
+		c.err = fmt.Errorf("%w: a field is truncated; %d bytes are missing", ErrMalformed, n-len(c.b))
 		return nil
 	}
 	b := c.b[:n]
@@ -185,7 +185,7 @@ func (c *Codec) uvarint(v uint64) uint64 {
 	}
 	v, n := binary.Uvarint(c.b)
 	if n <= 0 || v > math.MaxUint32 {
-		c.err = fmt.Errorf("%w: invalid length", ErrMalformed)
+		c.err = fmt.Errorf("%w: invalid varint", ErrMalformed)
 		return 0
 	}
 	c.b = c.b[n:]

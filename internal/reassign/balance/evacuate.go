@@ -16,10 +16,10 @@ type NoTargetError struct {
 func (e *NoTargetError) Error() string {
 	p := e.Partition
 	if e.LosesRack {
-		return fmt.Sprintf("the replicas of %s-%d would be concentrated in fewer racks. Add a broker to the rack first",
-			p.Topic, p.Partition)
+		return fmt.Sprintf("the replicas of %s-%d would be concentrated in fewer racks. First add a broker to the rack of "+
+			"the broker that is being removed", p.Topic, p.Partition)
 	}
-	return fmt.Sprintf("%s-%d has %d replicas, and too few available brokers would remain for them. Add a broker first",
+	return fmt.Sprintf("partition %s-%d has %d replicas, and too few available brokers would remain. Add a broker first",
 		p.Topic, p.Partition, len(p.Replicas))
 }
 

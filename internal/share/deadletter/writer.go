@@ -109,7 +109,7 @@ func (w *Writer) run(group string) {
 func (w *Writer) write(group string, all []pendingRange) {
 	topic, err := w.cluster.Topic(w.ctx, group)
 	if err != nil {
-		w.log.Error("archiving rejected share group records without writing them to the dead-letter topic",
+		w.log.Error("dead-letter topic is unavailable; archiving share group records without writing them to it",
 			"group", group, "error", err)
 	}
 	byPartition := map[int32][]pendingRange{}
@@ -206,7 +206,7 @@ func (p *batchWriter) flush() {
 		}
 		if err != nil {
 			p.w.log.Error("failed to write to the dead-letter topic", "topic", p.topic.Name, "partition", p.to,
-				"letters", p.builder.Len(), "error", err)
+				"records", p.builder.Len(), "error", err)
 		}
 		p.builder.Reset()
 	}

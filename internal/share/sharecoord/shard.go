@@ -76,7 +76,8 @@ func (s *Shard) EndTransaction(int64, bool) {}
 func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	s.end = at.Offset + 1
 	if err := s.replay(at.Offset, key, value); err != nil {
-		s.log.Error("skipping a record of __share_group_state", "partition", s.partition, "offset", at.Offset, "error", err)
+		s.log.Error("skipping an unreadable record in __share_group_state", "partition", s.partition,
+			"offset", at.Offset, "error", err)
 	}
 	return nil
 }
