@@ -38,7 +38,7 @@ func (s *Shard) joinModern(out *coord.Output, id string, j *joinContext) bool {
 func (s *Shard) joinConsumerGroup(out *coord.Output, g *consumer.Group, j *joinContext) {
 	join := &consumer.ClassicJoin{
 		MemberID: j.memberID, InstanceID: j.instanceID, RebalanceTimeoutMillis: j.rebalanceTimeoutMillis,
-		ProtocolType: j.protocolType, NeedsID: j.response.version >= 4,
+		ProtocolType: j.protocolType, RequiresKnownID: j.response.version >= 4,
 		ClassicMember: consumer.ClassicMember{SessionTimeoutMillis: j.sessionTimeoutMillis},
 	}
 	for _, p := range j.protocols {

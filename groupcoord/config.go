@@ -77,11 +77,12 @@ const (
 	// heartbeats in that time, so the coordinator can't notice that its client is gone.
 	newMemberJoinTimeoutMillis = 5 * 60 * 1000
 
-	// initialSettleMillis is the minimum initial rebalance delay, measured from the arrival of the latest member. It
+	// shortInitialDelayMillis is the minimum initial rebalance delay, measured from the arrival of the latest member. It
 	// applies if group.initial.rebalance.delay.ms is shorter, so that members that start at the same time share the first
 	// generation. Otherwise the first member would form a generation alone, and would learn of the others only from its
 	// next heartbeat, seconds later.
-	initialSettleMillis = 20
-	// initialSettleMaxMillis limits the total duration of the initialSettleMillis delay, which each new member extends.
-	initialSettleMaxMillis = 60
+	shortInitialDelayMillis = 20
+	// maxShortInitialDelayMillis limits the total duration of the shortInitialDelayMillis delay, which each new member
+	// extends.
+	maxShortInitialDelayMillis = 60
 )

@@ -87,7 +87,7 @@ func (s *Shard) consumerHeartbeat(out *coord.Output, c Caller, r *kmsg.ConsumerG
 		s.upgrade(out, g, r, fail, func(out *coord.Output, g *consumer.Group) { g.Heartbeat(out, c, r, matched, done) })
 		return nil
 	}
-	g, kafkaErr := s.modernFor(out, modern.Consumer, r.Group, r.MemberEpoch == 0)
+	g, kafkaErr := s.getOrCreateModern(out, modern.Consumer, r.Group, r.MemberEpoch == 0)
 	if kafkaErr != nil {
 		fail(out, kafkaErr.Code, groupErrorMessage(kafkaErr, modern.Consumer, r.Group))
 		return nil

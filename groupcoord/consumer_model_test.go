@@ -30,7 +30,7 @@ func TestConsumerGroup_NGRP_10_NGRP_31_model(t *testing.T) {
 		for range 150 {
 			m.step()
 		}
-		m.quiet()
+		m.converge()
 	}
 }
 
@@ -207,8 +207,8 @@ func (m *consumerModel) send(r *kmsg.ConsumerGroupHeartbeatRequest, done func(*k
 	}
 }
 
-// quiet lets all members send heartbeats until nothing changes, and checks that each partition has an owner.
-func (m *consumerModel) quiet() {
+// converge lets all members send heartbeats until nothing changes, and checks that each partition has an owner.
+func (m *consumerModel) converge() {
 	m.note("quiet")
 	for range 60 { // longer than the session timeout, which expires static members whose join response was lost
 		m.Tick(1000)

@@ -18,7 +18,7 @@ import (
 
 func TestRebalance_MakesTheMembersOfAClassicGroupRejoin(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
-		j := w.alone(t, "classic")
+		j := w.singleMemberGroup(t, "classic")
 		call(w.ConsumerGroupHeartbeat, &kmsg.ConsumerGroupHeartbeatRequest{Group: "modern", RebalanceTimeoutMillis: 1000,
 			SubscribedTopicNames: []string{"t"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}})
 		for group, want := range map[string]error{"classic": nil, "modern": kerr.InvalidRequest,
@@ -57,7 +57,7 @@ func TestRestoreMembership_KeepsTheMembersOfAStableGroup(t *testing.T) {
 			testkit.Check(t, w.Runtime().Do(0, func(s *Shard, _ *coord.Output) { m = s.Membership(group) }))
 			return m
 		}
-		j := w.alone(t, "g")
+		j := w.singleMemberGroup(t, "g")
 		stable := membership("g")
 		testkit.Check(t, w.Rebalance("g", "a test"))
 		if stable == nil || membership("g") != nil || membership("absent") != nil {

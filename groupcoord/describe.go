@@ -103,7 +103,7 @@ func (s *Shard) delete(out *coord.Output, ids []string, done func([]kmsg.DeleteG
 		}
 		results = append(results, a)
 	}
-	out.Write(coord.Write{Records: records, Splits: true, Done: func(out *coord.Output, err error) {
+	out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(out *coord.Output, err error) {
 		if err != nil {
 			for i := range results {
 				results[i].ErrorCode = responseCode(err)

@@ -39,7 +39,7 @@ func (s *Shard) expire(out *coord.Output) {
 		}
 	}
 	if len(records) > 0 {
-		out.Write(coord.Write{Records: records, Splits: true, Done: func(out *coord.Output, err error) {
+		out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(out *coord.Output, err error) {
 			if err != nil {
 				s.log.Warn("failed to delete expired offsets; retrying", "error", err)
 			} else {
@@ -90,11 +90,11 @@ func (s *Shard) expiredOffsetsOf(group string, wall int64, subscribed func(topic
 		}
 		for _, p := range offsets.partitions(topic) {
 			o := offsets.get(topic, p)
-			over := wall-since(o) >= s.cfg.OffsetsRetentionMillis
+			expired := wall-since(o) >= s.cfg.OffsetsRetentionMillis
 			if o.expireWall >= 0 {
-				over = wall >= o.expireWall
+				expired = wall >= o.expireWall
 			}
-			if !over || s.offsets.isPending(group, topic, p) { // OFFS-15
+			if !expired || s.offsets.isPending(group, topic, p) { // OFFS-15
 				all = false
 				continue
 			}
@@ -115,30 +115,30 @@ func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
 // (metadata.ExpectedTopic).
 func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	type topicStatus struct {
-		id       [16]byte
-		is, will bool // whether the topic exists, and whether it is about to be created
+		id               [16]byte
+		exists, expected bool // whether the topic exists, and whether it is about to be created
 	}
 	known := map[string]topicStatus{}
 	s.tombstoneDeletedTopics(out, func(topic string, o *offset) bool {
 		a, requested := known[topic]
 		if !requested {
-			if a.id, a.is = s.topic(topic); !a.is {
+			if a.id, a.exists = s.topic(topic); !a.exists {
 				var e metadata.ExpectedTopic
-				e, a.will = s.expected(topic)
+				e, a.expected = s.expected(topic)
 				a.id = e.ID
 			}
 			known[topic] = a
 		}
-		if a.is {
+		if a.exists {
 			return isRecreatedTopic(s.committedTopicID(topic, o), a.id)
 		}
-		return !a.will || s.committedTopicID(topic, o) != a.id
+		return !a.expected || s.committedTopicID(topic, o) != a.id
 	})
 	s.deleteShareTopics(out)
 }
 
 // tombstoneDeletedTopics writes tombstones for the offsets of deleted topics, including those of open transactions.
-func (s *Shard) tombstoneDeletedTopics(out *coord.Output, gone func(topic string, o *offset) bool) {
+func (s *Shard) tombstoneDeletedTopics(out *coord.Output, isDeleted func(topic string, o *offset) bool) {
 	type row struct {
 		group, topic string
 		partition    int32
@@ -146,7 +146,7 @@ func (s *Shard) tombstoneDeletedTopics(out *coord.Output, gone func(topic string
 	seen := map[row]bool{}
 	var records []coord.Record
 	add := func(group, topic string, partition int32, x *offset) {
-		if r := (row{group, topic, partition}); !seen[r] && gone(topic, x) {
+		if r := (row{group, topic, partition}); !seen[r] && isDeleted(topic, x) {
 			seen[r] = true
 			records = append(records, offsetTombstone(group, topic, partition))
 		}
@@ -165,7 +165,7 @@ func (s *Shard) tombstoneDeletedTopics(out *coord.Output, gone func(topic string
 	if len(records) == 0 {
 		return
 	}
-	out.Write(coord.Write{Records: records, Splits: true, Done: func(_ *coord.Output, err error) {
+	out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(_ *coord.Output, err error) {
 		if err != nil {
 			s.log.Warn("failed to delete offsets of deleted topics; retrying", "offsets", len(records), "error",
 				err)

@@ -67,7 +67,7 @@ type group struct {
 
 	// newMemberAdded is set if a member joined during a new group's initial rebalance delay.
 	newMemberAdded bool
-	// initialDelayLimit is the time (Output.Real) beyond which the initialSettleMillis delay is not extended.
+	// initialDelayLimit is the time (Output.Real) beyond which the shortInitialDelayMillis delay is not extended.
 	initialDelayLimit int64
 
 	joinTimer, syncTimer *coord.Timer

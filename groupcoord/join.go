@@ -43,7 +43,7 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 		return
 	}
 	if g == nil {
-		if g = s.groupOrNew(r.Group, out); g == nil {
+		if g = s.getOrCreateGroup(r.Group, out); g == nil {
 			delayed.fail(out, "", kerr.GroupMaxSizeReached)
 			return
 		}

@@ -61,7 +61,7 @@ func TestJoinGroup_ChecksTheGroupSizeOnJoinAndOnLoad(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		w.cfg.Limits.MembersPerGroup = 1
 		w.restart()
-		j := w.alone(t, "g")
+		j := w.singleMemberGroup(t, "g")
 		wantErrorCode(t, "a second member", call(w.JoinGroup, joinRequest("g", "", 3)).ErrorCode, kerr.GroupMaxSizeReached)
 		w.cfg.MaxSize = 1
 		w.restart()
@@ -76,7 +76,7 @@ func (w *world) heartbeatOf(group string, j *kmsg.JoinGroupResponse) int16 {
 
 func TestShareGroupHeartbeat_RejectsInvalidRequestsAndClassicGroups(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
-		w.alone(t, "stable")
+		w.singleMemberGroup(t, "stable")
 		call(w.JoinGroup, joinRequest("pending", "", 9))
 		type request = kmsg.ShareGroupHeartbeatRequest
 		for name, change := range map[string]func(*request){

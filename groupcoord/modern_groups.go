@@ -35,9 +35,9 @@ func (s *Shard) modernGroup(id string) modern.Group {
 	return nil
 }
 
-// modernFor returns the group with this ID and type. If create is set, it creates the group if the ID is unused or
-// belongs to an empty classic group (MIGR-01). A new group is persisted by its first record.
-func (s *Shard) modernFor(out *coord.Output, groupType, id string, create bool) (modern.Group, *kerr.Error) {
+// getOrCreateModern returns the group with this ID and type. If create is set, it creates the group if the ID is unused
+// or belongs to an empty classic group (MIGR-01). A new group is persisted by its first record.
+func (s *Shard) getOrCreateModern(out *coord.Output, groupType, id string, create bool) (modern.Group, *kerr.Error) {
 	if g := s.modernGroup(id); g != nil {
 		if g.Type() != groupType {
 			return nil, kerr.GroupIDNotFound
@@ -86,7 +86,7 @@ func (s *Shard) putModern(id string, g modern.Group) {
 // replayModern applies a record of a modern group. If an empty classic group has the same ID, the modern group replaces
 // it.
 func (s *Shard) replayModern(key, value []byte) error {
-	kind, id, about, err := modern.ReadKey(key)
+	kind, id, subkey, err := modern.ReadKey(key)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (s *Shard) replayModern(key, value []byte) error {
 		}
 		s.putModern(id, g)
 	}
-	if err := g.Replay(kind, about, value); err != nil {
+	if err := g.Replay(kind, subkey, value); err != nil {
 		return err
 	}
 	if !g.IsDeleted() {

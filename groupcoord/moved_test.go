@@ -134,7 +134,7 @@ func TestDeletedTopics_does_not_wait_for_loading_shards(t *testing.T) {
 func TestMoved_CGRP_41_CGRP_40_delayed_joins_move_to_the_new_coordinator(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
-	first := w.alone(t, "g")
+	first := w.singleMemberGroup(t, "g")
 	answers := make(chan int16, 1)
 	w.JoinGroup(Caller{}, joinRequest("g", "", 3), func(resp *kmsg.JoinGroupResponse) { answers <- resp.ErrorCode })
 	w.Runtime().Unload(0)
@@ -196,7 +196,7 @@ func TestOffsetFetch_OFFS_01_waits_for_the_read_barrier(t *testing.T) {
 // remains the coordinator, its groups continue with the members that rejoin.
 func TestLeaseEnded_fails_delayed_requests_with_NOT_COORDINATOR(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
-		first := w.alone(t, "g")
+		first := w.singleMemberGroup(t, "g")
 		parked := make(chan int16, 1)
 		w.JoinGroup(Caller{}, joinRequest("g", "", 3), func(resp *kmsg.JoinGroupResponse) { parked <- resp.ErrorCode })
 		w.LeaseEnded()

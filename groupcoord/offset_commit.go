@@ -58,8 +58,8 @@ func (a commitCodes) reject(out *coord.Output, code int16) {
 	out.Reply(func() { a.done(a.codes) })
 }
 
-// written sends the response. It is the Done callback of the write.
-func (a commitCodes) written(out *coord.Output, err error) {
+// onWriteDone sends the response. It is the Done callback of the write.
+func (a commitCodes) onWriteDone(out *coord.Output, err error) {
 	if err != nil {
 		a.reject(out, responseCode(err))
 		return
@@ -97,10 +97,10 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	}
 	records := s.offsetRecords(out, r.Group, rows, a.codes, expireWall, r.Version >= 6)
 	out.Write(coord.Write{
-		Records:  records,
-		Splits:   true, // partitions are committed independently
-		Appended: s.scheduleCleanup,
-		Done:     a.written,
+		Records:    records,
+		AllowSplit: true, // partitions are committed independently
+		Appended:   s.scheduleCleanup,
+		Done:       a.onWriteDone,
 	})
 }
 
@@ -194,14 +194,14 @@ func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitReque
 	}
 	records := s.offsetRecords(out, r.Group, rows, a.codes, -1, r.Version >= 2)
 	if len(records) == 0 {
-		a.written(out, nil)
+		a.onWriteDone(out, nil)
 		return
 	}
 	out.Write(coord.Write{
 		Records:     records,
 		Transaction: &coord.Transaction{ProducerID: r.ProducerID, Epoch: r.ProducerEpoch, Verified: verified},
 		Appended:    s.scheduleCleanup,
-		Done:        a.written,
+		Done:        a.onWriteDone,
 	})
 }
 
@@ -273,7 +273,7 @@ func (s *Shard) deleteOffsets(out *coord.Output, groupID string, topics []kmsg.O
 		}
 		results = append(results, a)
 	}
-	out.Write(coord.Write{Records: records, Splits: true, Done: func(out *coord.Output, err error) {
+	out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(out *coord.Output, err error) {
 		out.Reply(func() {
 			if err != nil {
 				done(nil, responseCode(err))

@@ -47,17 +47,17 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	g.newMemberAdded = false
 	s.timers.Cancel(g.joinTimer)
 	delay := int64(s.cfg.InitialRebalanceDelayMillis)
-	if delay < initialSettleMillis {
-		limit := out.Real + initialSettleMaxMillis
+	if delay < shortInitialDelayMillis {
+		limit := out.Real + maxShortInitialDelayMillis
 		g.joinTimer = coord.NewTimer(func(out *coord.Output) {
 			if len(g.pending) > 0 && out.Real < limit { // pending members are about to join
-				s.timers.SetReal(g.joinTimer, min(out.Real+initialSettleMillis, limit))
+				s.timers.SetReal(g.joinTimer, min(out.Real+shortInitialDelayMillis, limit))
 				return
 			}
 			s.completeJoin(out, g)
 		})
 		g.initialDelayLimit = limit
-		s.timers.SetReal(g.joinTimer, out.Real+initialSettleMillis)
+		s.timers.SetReal(g.joinTimer, out.Real+shortInitialDelayMillis)
 		return
 	}
 	left := max(g.rebalanceTimeoutMillis()-delay, 0)
@@ -76,11 +76,11 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	s.timers.SetReal(g.joinTimer, out.Real+delay)
 }
 
-// extendInitialDelay restarts the initialSettleMillis delay of a new group when another client starts to join.
+// extendInitialDelay restarts the shortInitialDelayMillis delay of a new group when another client starts to join.
 func (s *Shard) extendInitialDelay(out *coord.Output, g *group) {
-	if s.cfg.InitialRebalanceDelayMillis < initialSettleMillis && g.state == preparingRebalance && g.previous == empty &&
-		g.joinTimer.Pending() {
-		s.timers.SetReal(g.joinTimer, min(out.Real+initialSettleMillis, g.initialDelayLimit))
+	if s.cfg.InitialRebalanceDelayMillis < shortInitialDelayMillis && g.state == preparingRebalance &&
+		g.previous == empty && g.joinTimer.Pending() {
+		s.timers.SetReal(g.joinTimer, min(out.Real+shortInitialDelayMillis, g.initialDelayLimit))
 	}
 }
 

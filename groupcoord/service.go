@@ -64,7 +64,7 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 // never served by a coordinator that had already been replaced when the request arrived.
 //
 // It must be called before the first request. A standalone broker does not need a barrier.
-func (s *Service) SetReadBarrier(newest func(done func(error))) { s.readBarrier = newest }
+func (s *Service) SetReadBarrier(barrier func(done func(error))) { s.readBarrier = barrier }
 
 func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 	id, _, ok = s.topics.TopicByName(name)

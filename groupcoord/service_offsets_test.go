@@ -138,10 +138,10 @@ func TestOffsetFetch_OFFS_07_OFFS_18_offsets_of_a_recreated_topic(t *testing.T) 
 	})
 }
 
-// remadeTopics deletes a topic and creates it again, right after it was looked up by its id.
-type remadeTopics struct{ topicTable }
+// recreatedTopics deletes a topic and creates it again, right after it was looked up by its id.
+type recreatedTopics struct{ topicTable }
 
-func (t remadeTopics) TopicByID(id [16]byte) (string, bool) {
+func (t recreatedTopics) TopicByID(id [16]byte) (string, bool) {
 	name, ok := t.topicTable.TopicByID(id)
 	t.topicTable[name]++
 	return name, ok
@@ -150,7 +150,7 @@ func (t remadeTopics) TopicByID(id [16]byte) (string, bool) {
 func TestOffsetCommit_OFFS_06_topic_is_recreated_concurrently(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		old := w.topics.id("t")
-		w.Service.topics = remadeTopics{w.topics}
+		w.Service.topics = recreatedTopics{w.topics}
 		r := commitRequest("g", "", 0, 7)
 		r.Version, r.Topics[0].TopicID = 10, old
 		topic := call(w.OffsetCommit, r).Topics[0]

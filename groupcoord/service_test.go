@@ -121,8 +121,8 @@ func joinRequest(group, member string, version int16) *kmsg.JoinGroupRequest {
 	return r
 }
 
-// alone creates a stable group with one member.
-func (w *world) alone(t *testing.T, group string) *kmsg.JoinGroupResponse {
+// singleMemberGroup creates a stable group with one member.
+func (w *world) singleMemberGroup(t *testing.T, group string) *kmsg.JoinGroupResponse {
 	t.Helper()
 	j := call(w.JoinGroup, joinRequest(group, "", 3))
 	if j.ErrorCode != 0 {
@@ -249,7 +249,7 @@ func TestSyncGroup_CGRP_36_version_5_names_the_protocol(t *testing.T) {
 
 func TestLeaveGroup_CGRP_37_reasons_are_never_required(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
-		j := w.alone(t, "g")
+		j := w.singleMemberGroup(t, "g")
 		r := kmsg.NewPtrLeaveGroupRequest()
 		r.Version, r.Group = 5, "g"
 		r.Members = []kmsg.LeaveGroupRequestMember{{MemberID: "x", Reason: new("because")}, {MemberID: j.MemberID}}
@@ -267,7 +267,7 @@ func TestLeaveGroup_CGRP_37_reasons_are_never_required(t *testing.T) {
 
 func TestService_CGRP_39_while_its_shard_loads(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
-		j := w.alone(t, "g")
+		j := w.singleMemberGroup(t, "g")
 		w.commit(t, "simple", "t", 0, 5)
 		w.Close()
 		open := w.logs[0].GateReads()
@@ -323,7 +323,7 @@ func TestService_CGRP_38_returns_NOT_COORDINATOR_for_other_shards(t *testing.T) 
 		if r := call(w.JoinGroup, joinRequest(theirs, "", 3)); r.ErrorCode != kerr.NotCoordinator.Code {
 			t.Errorf("there: %v", kerr.ErrorForCode(r.ErrorCode))
 		}
-		w.alone(t, ours)
+		w.singleMemberGroup(t, ours)
 		d := kmsg.NewPtrDescribeGroupsRequest()
 		d.Groups = []string{theirs, ours}
 		r := call(w.DescribeGroups, d)
@@ -347,7 +347,7 @@ func TestService_CGRP_40_resumes_after_a_restart(t *testing.T) {
 		groups := map[string]member{}
 		for i := range 12 {
 			g := fmt.Sprint("group-", i)
-			j := w.alone(t, g)
+			j := w.singleMemberGroup(t, g)
 			groups[g] = member{j.MemberID, j.Generation}
 			r := commitRequest(g, "t", 1, int64(100+i))
 			r.MemberID, r.Generation = j.MemberID, j.Generation

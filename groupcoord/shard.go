@@ -60,8 +60,8 @@ func (s *Shard) RealDeadline() (int64, bool) { return s.timers.EarliestReal() }
 // Tick implements coord.Machine.
 func (s *Shard) Tick(out *coord.Output) { s.timers.Tick(out) }
 
-// groupOrNew returns a group, and creates it if necessary. It returns nil if the shard is full.
-func (s *Shard) groupOrNew(id string, out *coord.Output) *group {
+// getOrCreateGroup returns a group, and creates it if necessary. It returns nil if the shard is full.
+func (s *Shard) getOrCreateGroup(id string, out *coord.Output) *group {
 	if g := s.groups[id]; g != nil {
 		return g
 	}

@@ -119,7 +119,7 @@ func (s *Shard) shareGroup(out *coord.Output, id string, create bool) (*share.Gr
 	if c := s.groups[id]; c != nil && (c.inLog || c.state != empty || len(c.pending) > 0) {
 		return nil, kerr.GroupIDNotFound
 	}
-	g, kafkaErr := s.modernFor(out, modern.Share, id, create)
+	g, kafkaErr := s.getOrCreateModern(out, modern.Share, id, create)
 	if kafkaErr != nil {
 		return nil, kafkaErr
 	}
@@ -136,14 +136,14 @@ func groupErrorMessage(kafkaErr *kerr.Error, groupType, id string) string {
 
 // onShareGroup runs an operation on a group, unless the shard was unloaded or the group deleted meanwhile.
 func (s *Service) onShareGroup(id string, g *share.Group, op func(out *coord.Output)) error {
-	there := false
+	exists := false
 	err := s.runtime.DoLoaded(s.PartitionFor(id), func(m *Shard, out *coord.Output) {
-		there = m.modern[id] == modern.Group(g)
-		if there {
+		exists = m.modern[id] == modern.Group(g)
+		if exists {
 			op(out)
 		}
 	})
-	if err == nil && !there {
+	if err == nil && !exists {
 		err = kerr.GroupIDNotFound
 	}
 	return err

@@ -31,8 +31,8 @@ func (s *Service) describeShareOffsets(r *kmsg.DescribeShareGroupOffsetsRequestG
 	done func(kmsg.DescribeShareGroupOffsetsResponseGroup)) {
 	d := kmsg.NewDescribeShareGroupOffsetsResponseGroup()
 	d.GroupID = r.GroupID
-	ask := kmsg.NewPtrReadShareGroupStateSummaryRequest()
-	ask.Version, ask.GroupID = ask.MaxVersion(), r.GroupID
+	req := kmsg.NewPtrReadShareGroupStateSummaryRequest()
+	req.Version, req.GroupID = req.MaxVersion(), r.GroupID
 	add := func(id [16]byte, partitions []int32) {
 		t := kmsg.NewReadShareGroupStateSummaryRequestTopic()
 		t.TopicID = id
@@ -41,7 +41,7 @@ func (s *Service) describeShareOffsets(r *kmsg.DescribeShareGroupOffsetsRequestG
 			row.Partition = p
 			t.Partitions = append(t.Partitions, row)
 		}
-		ask.Topics = append(ask.Topics, t)
+		req.Topics = append(req.Topics, t)
 	}
 	if r.Topics == nil {
 		err := s.runtime.Do(s.PartitionFor(r.GroupID), func(m *Shard, _ *coord.Output) {
@@ -72,12 +72,12 @@ func (s *Service) describeShareOffsets(r *kmsg.DescribeShareGroupOffsetsRequestG
 		}
 		unknown = append(unknown, row)
 	}
-	if len(ask.Topics) == 0 {
+	if len(req.Topics) == 0 {
 		d.Topics = unknown
 		done(d)
 		return
 	}
-	s.share.States.Summary(ask, func(result *kmsg.ReadShareGroupStateSummaryResponse) {
+	s.share.States.Summary(req, func(result *kmsg.ReadShareGroupStateSummaryResponse) {
 		s.withLag(result, func(topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
 			d.Topics = append(topics, unknown...)
 			done(d)
@@ -320,7 +320,7 @@ func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.D
 		failed := map[string]int16{}
 		all := newResultCollector(len(groups), func() { s.deleteRemainingGroups(partition, ids, failed, done) })
 		for _, id := range slices.Sorted(maps.Keys(groups)) {
-			over := func(code int16) {
+			finish := func(code int16) {
 				all.add(func() {
 					if code != 0 {
 						failed[id] = code
@@ -329,7 +329,7 @@ func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.D
 			}
 			groups[id].PrepareDeletion(out, func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error) {
 				if deleteReq == nil {
-					over(responseCode(err))
+					finish(responseCode(err))
 					return
 				}
 				s.share.States.Delete(deleteReq, func(result *kmsg.DeleteShareGroupStateResponse) {
@@ -339,7 +339,7 @@ func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.D
 							code = firstError(&result.Topics[i])
 						}
 					}
-					over(code)
+					finish(code)
 				})
 			})
 		}
@@ -387,12 +387,12 @@ func (s *Shard) deleteShareTopics(out *coord.Output) {
 				if _, ok := s.host.Topics.TopicByID(id); ok {
 					return false
 				}
-				e, will := s.expected(name)
-				return !will || e.ID != id
+				e, expected := s.expected(name)
+				return !expected || e.ID != id
 			})...)
 		}
 	}
 	if len(records) > 0 {
-		out.Write(coord.Write{Records: records, Splits: true})
+		out.Write(coord.Write{Records: records, AllowSplit: true})
 	}
 }

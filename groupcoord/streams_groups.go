@@ -26,7 +26,7 @@ func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatR
 // streamsHeartbeat looks up the request's group and passes the request to streams.Group.Heartbeat.
 func (s *Shard) streamsHeartbeat(out *coord.Output, c Caller, r *kmsg.StreamsGroupHeartbeatRequest,
 	done streams.HeartbeatCallback) {
-	g, kafkaErr := s.modernFor(out, modern.Streams, r.Group, r.MemberEpoch == 0)
+	g, kafkaErr := s.getOrCreateModern(out, modern.Streams, r.Group, r.MemberEpoch == 0)
 	if kafkaErr != nil {
 		resp := streams.ErrorResponse(r, metadata.NewAPIError(kafkaErr, "%s",
 			groupErrorMessage(kafkaErr, modern.Streams, r.Group)))

@@ -23,8 +23,8 @@ import (
 //	v9   flexible                      v10  current leader, if it is another broker (KIP-951)
 //	v13  topic IDs instead of names
 
-// zstdSince is the first version that supports zstd (KIP-110).
-const zstdSince = 7
+// produceZstdSince is the first version that supports zstd (KIP-110).
+const produceZstdSince = 7
 
 // maxStackBatches is the maximum number of batches per request that can be parsed without a heap allocation.
 const maxStackBatches = 4
@@ -58,8 +58,8 @@ type produceCall struct {
 	topics  []produceTopic
 	pending []pendingAppend
 	// verifications holds the transaction verification result of each partition, in request order. It may be empty.
-	verifications []admission
-	errs          bool // at least one partition has failed
+	verifications []batchVerification
+	hasErrors     bool // at least one partition has failed
 	plain         bool // no entry has an error message or record errors, so plainProduceBody can encode the response
 }
 
@@ -84,11 +84,11 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, r, req := p.h, p.r, p.r.Body.(*kmsg.ProduceRequest)
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
 	img := h.produceImage(r)
-	var few [maxStackBatches]sentBatch // avoids a heap allocation for small requests
-	batches := h.appendBatches(few[:0], req)
+	var few [maxStackBatches]parsedBatch // avoids a heap allocation for small requests
+	batches := h.parseBatches(few[:0], req)
 	rejected := h.rejectsTransaction(r, req, batches)
 	if dedupPartitions(req) {
-		batches = h.appendBatches(batches[:0], req)
+		batches = h.parseBatches(batches[:0], req)
 	}
 	p.topics = p.topics[:len(req.Topics)]
 	nameOf := func(i int) string {
@@ -105,7 +105,7 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 		p.rejectUnauthorizedTopics(req, nameOf)
 	}
 	if req.TransactionID != nil && !rejected {
-		p.verifications = p.admissions(req, batches, nameOf)
+		p.verifications = p.verifyBatches(req, batches, nameOf)
 	}
 	at, before := 0, len(appends)
 	for i := range req.Topics {
@@ -122,9 +122,9 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 			row := &out.rows[j]
 			row.partition = t.Partitions[j].Partition
 			sent := &batches[at]
-			var admitted *admission
+			var verification *batchVerification
 			if at < len(p.verifications) {
-				admitted = &p.verifications[at]
+				verification = &p.verifications[at]
 			}
 			at++
 			switch {
@@ -133,14 +133,14 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 			case r.Version >= 13 && name == "":
 				row.setError(kerr.UnknownTopicID.Code)
 			default:
-				part, verified, err := p.check(req, name, i, j, sent, admitted)
+				part, verified, err := p.check(req, name, i, j, sent, verification)
 				if err == nil {
 					appends = append(appends, rowAppend{p, i, j, part, verified, sent.Batch})
 					continue
 				}
 				p.fail(row, err)
 			}
-			p.errs = true
+			p.hasErrors = true
 		}
 	}
 	if h.Links != nil && img.HasLinks() {
@@ -153,7 +153,7 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 func (p *produceCall) finish() {
 	req := p.r.Body.(*kmsg.ProduceRequest)
 	if req.Acks == 0 {
-		if p.errs {
+		if p.hasErrors {
 			p.r.Close(p.firstError()) // PROD-02: with acks=0, a disconnect is the only way to report an error
 		} else {
 			p.r.NoReply()
@@ -186,7 +186,7 @@ func (p *produceCall) firstError() error {
 
 // rejectsTransaction reports whether the request has transactional batches although its transactional ID is missing, or
 // the client isn't authorized to use that ID (TXN-18).
-func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest, batches []sentBatch) bool {
+func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest, batches []parsedBatch) bool {
 	if req.TransactionID == nil {
 		return transactional(batches)
 	}
@@ -207,13 +207,13 @@ func (p *produceCall) rejectUnauthorizedTopics(req *kmsg.ProduceRequest, nameOf 
 			rows[j].partition = req.Topics[i].Partitions[j].Partition
 			rows[j].setError(kerr.TopicAuthorizationFailed.Code)
 		}
-		p.topics[i].rows, p.errs = rows, true
+		p.topics[i].rows, p.hasErrors = rows, true
 	}
 }
 
 // check returns the partition to append a batch to, or the reason for rejecting the batch.
-func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, sent *sentBatch,
-	admitted *admission) (Partition, *storage.TxnPoint, error) {
+func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, sent *parsedBatch,
+	verification *batchVerification) (Partition, *storage.TxnPoint, error) {
 	part, err := p.h.Partitions.Partition(topic, req.Topics[i].Partitions[j].Partition)
 	switch {
 	case err != nil:
@@ -229,12 +229,12 @@ func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, se
 		return nil, nil, err
 	}
 	switch {
-	case admitted == nil || !sent.IsTransactional():
+	case verification == nil || !sent.IsTransactional():
 		return part, nil, nil
-	case admitted.err != nil:
-		return nil, nil, admitted.err
+	case verification.err != nil:
+		return nil, nil, verification.err
 	}
-	return part, admitted.Point(), nil
+	return part, verification.Point(), nil
 }
 
 // rowError is an error with a message that is sent to the client along with the error code.
@@ -280,7 +280,7 @@ func (p *produceCall) wait(timeout time.Duration) bool {
 	if open == 0 {
 		return false
 	}
-	parked := &parkedProduce{produceCall: *p, open: open}
+	parked := &parkedProduce{produceCall: *p, uncommitted: open}
 	parked.pending = p.pending[:open]
 	for i := range parked.topics { // the names point into the request buffer, which is about to be reused
 		parked.topics[i].name = strings.Clone(parked.topics[i].name)

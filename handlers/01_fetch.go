@@ -97,13 +97,13 @@ func (h *Handlers) fetch(r *wire.Request) {
 	f.maxBytes = h.maxFetchBytes(r, f.maxBytes)
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
 	img := h.Metadata.Image()
-	asked, code := f.open(req, img)
+	requested, code := f.open(req, img)
 	r.Body = nil // the request may be parked for a long time, and the body is no longer needed
 	if code != 0 {
 		f.respondError(code, nil)
 		return
 	}
-	f.resolve(asked, img)
+	f.resolve(requested, img)
 	if len(f.rows) > 0 && f.isolation != replica.ReadUncommitted && f.isolation != replica.ReadCommitted {
 		f.respondError(kerr.InvalidRequest.Code, errorRows(req, kerr.InvalidRequest.Code))
 		return
@@ -121,19 +121,19 @@ func (h *Handlers) fetch(r *wire.Request) {
 }
 
 // resolve finds the partitions of the request that exist and that the client is authorized to read.
-func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
-	f.all = make([]fetchRow, len(asked))
+func (f *fetchCall) resolve(requested []fetchPartition, img *metadata.Image) {
+	f.all = make([]fetchRow, len(requested))
 	type missing struct {
 		at   int32
 		code int16
 	}
 	var unknownIDs, unknown []missing // unknown also has the unauthorized partitions
-	rights := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
+	permissions := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
 	isReplica := f.replicaID >= 0
 	unauthorizedReplica := isReplica && !f.h.mayCluster(f.r, kmsg.ACLOperationClusterAction)
 	found := 0
-	for i := range asked {
-		a := &asked[i]
+	for i := range requested {
+		a := &requested[i]
 		row := &f.all[found]
 		if unauthorizedReplica {
 			unknown = append(unknown, missing{int32(i), kerr.TopicAuthorizationFailed.Code})
@@ -149,7 +149,7 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 			}
 			name = a.resolved
 		}
-		if !isReplica && !rights.may(name) {
+		if !isReplica && !permissions.may(name) {
 			unknown = append(unknown, missing{int32(i), kerr.TopicAuthorizationFailed.Code})
 			continue
 		}
@@ -171,7 +171,7 @@ func (f *fetchCall) resolve(asked []fetchPartition, img *metadata.Image) {
 	f.rows = f.all[:found:found]
 	for i, m := range append(unknownIDs, unknown...) { // Kafka lists unknown topic IDs first
 		row := &f.all[found+i]
-		row.request, row.code = &asked[m.at], m.code
+		row.request, row.code = &requested[m.at], m.code
 		row.read.Aborted = []storage.AbortedTxn{} // Kafka sends an empty list here, but null for other errors
 	}
 }
@@ -196,7 +196,7 @@ func (f *fetchCall) read() {
 		}
 		var err error
 		limit := min(int64(row.request.maxBytes), left)
-		ask := replica.ReadRequest{
+		readReq := replica.ReadRequest{
 			Offset: row.request.offset, MaxBytes: max(limit, 0), AtLeastOne: atLeastOne, Isolation: f.isolation,
 			CurrentLeaderEpoch: row.request.currentLeaderEpoch, LastFetchedEpoch: row.request.lastFetchedEpoch,
 			ToLogEnd:     f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted,
@@ -205,16 +205,16 @@ func (f *fetchCall) read() {
 		}
 		if image != nil {
 			if row.preferred, row.hasPreferred = f.preferred(row, image); row.hasPreferred {
-				ask.MaxBytes, ask.AtLeastOne = 0, false // the consumer must read from the preferred replica (FETCH-26)
+				readReq.MaxBytes, readReq.AtLeastOne = 0, false // the consumer must read from the preferred replica (FETCH-26)
 			}
 		}
 		switch {
 		case f.r.Version < fetchZstdSince && f.rejectsZstdTopic(row.request.topic):
 			row.read, err = replica.ReadResult{}, kerr.UnsupportedCompressionType
 		case f.r.Version < fetchBatchesSince:
-			row.read, err = f.readLegacy(row, ask)
+			row.read, err = f.readLegacy(row, readReq)
 		default:
-			row.read, err = row.part.Read(ask)
+			row.read, err = row.part.Read(readReq)
 		}
 		if err != nil && errors.Is(err, replica.ErrRemotePending) {
 			f.downloading = f.downloading || !errors.Is(err, replica.ErrRemoteThrottled)
@@ -251,7 +251,7 @@ func (f *fetchCall) satisfied() bool {
 	for i := range f.rows {
 		row := &f.rows[i]
 		if row.code != 0 || row.hasPreferred || row.read.Diverging != nil || row.read.OlderSegment ||
-			row.read.EndSegment > row.endSegment || row.full(f.isolation) {
+			row.read.EndSegment > row.endSegment || row.exceedsLimit(f.isolation) {
 			return true
 		}
 		bytes += row.read.Records.Bytes
@@ -259,9 +259,9 @@ func (f *fetchCall) satisfied() bool {
 	return bytes >= f.minBytes
 }
 
-// full reports whether the partition has more data than its size limit allows, in which case waiting would not add
-// anything to the response (FETCH-11).
-func (row *fetchRow) full(iso replica.Isolation) bool {
+// exceedsLimit reports whether the partition has more data than its size limit allows, in which case waiting would not
+// add anything to the response (FETCH-11).
+func (row *fetchRow) exceedsLimit(iso replica.Isolation) bool {
 	readable := row.read.HighWatermark
 	if iso == replica.ReadCommitted {
 		readable = row.read.LastStableOffset
@@ -274,14 +274,14 @@ func (f *fetchCall) reauthorize() {
 	if f.h.Authorizer == nil || f.replicaID >= 0 {
 		return
 	}
-	rights := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
+	permissions := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
 	for i := range f.rows {
 		row := &f.rows[i]
 		name := row.request.topic
 		if f.r.Version >= 13 {
 			name = row.request.resolved
 		}
-		if !rights.may(name) {
+		if !permissions.may(name) {
 			row.release()
 			row.code, row.hasPreferred, row.read.Aborted = kerr.TopicAuthorizationFailed.Code, false, []storage.AbortedTxn{}
 		}

@@ -68,11 +68,11 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 		}
 	}
 	rowsOf := map[string]int{} // as in Kafka, the response has one entry for each topic that has partitions
-	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	permissions := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	var rejected []kmsg.ListOffsetsResponseTopic
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		if !rights.may(t.Topic) {
+		if !permissions.may(t.Topic) {
 			rejected = append(rejected, unauthorizedListOffsets(t))
 			r.SetResult(kerr.TopicAuthorizationFailed.Code)
 			continue

@@ -36,7 +36,7 @@ func (h *Handlers) metadata(r *wire.Request) {
 	}
 
 	v := metadataView{h: h, r: r, resp: resp, withTopicOperations: r.Version >= 8 && req.IncludeTopicAuthorizedOperations}
-	v.img, v.standing = h.Metadata.Image(), h.standing()
+	v.img, v.status = h.Metadata.Image(), h.metadataStatus()
 	switch {
 	case all:
 		for _, name := range v.img.TopicNames() {
@@ -56,10 +56,10 @@ func (h *Handlers) metadata(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// standing reports whether the partition leaders in this broker's metadata image can be assumed to be up to date. They
-// may be stale if the broker is disconnected from the controller or its disk is stalled, because it then doesn't learn
-// that it has been fenced.
-func (h *Handlers) standing() quorum.Standing {
+// metadataStatus reports whether the partition leaders in this broker's metadata image can be assumed to be up to date.
+// They may be stale if the broker is disconnected from the controller or its disk is stalled, because it then doesn't
+// learn that it has been fenced.
+func (h *Handlers) metadataStatus() quorum.Standing {
 	if node, ok := h.Metadata.(interface{ Standing() quorum.Standing }); ok {
 		return node.Standing()
 	}
@@ -110,13 +110,13 @@ type metadataView struct {
 	resp                *kmsg.MetadataResponse
 	withTopicOperations bool
 	reachable           reachableBrokers
-	standing            quorum.Standing
+	status              quorum.Standing
 }
 
 func (v *metadataView) brokers() {
 	for _, b := range v.img.Brokers() {
 		host, port, ok := v.h.endpointIn(v.img, v.r, b.ID)
-		if !ok || b.ID == v.h.NodeID && v.standing == quorum.StandingFenced && len(v.img.Brokers()) > 1 {
+		if !ok || b.ID == v.h.NodeID && v.status == quorum.StandingFenced && len(v.img.Brokers()) > 1 {
 			continue
 		}
 		row := kmsg.NewMetadataResponseBroker()
@@ -226,16 +226,16 @@ func (v *metadataView) topic(t *metadata.TopicInfo) {
 func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int32, p *metadata.PartitionInfo) {
 	row.Partition, row.Leader, row.LeaderEpoch = n, p.Leader, p.LeaderEpoch
 	row.Replicas, row.ISR, row.OfflineReplicas = p.Replicas, p.ISR, v.reachable.offline(v.h, v.img, v.r, p)
-	if !v.reaches(p.Leader) {
+	if !v.isReachable(p.Leader) {
 		row.Leader, row.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 		if v.r.Version >= 6 && v.img.Broker(p.Leader) != nil {
 			row.ErrorCode = kerr.ListenerNotFound.Code
 		}
-	} else if p.Leader == v.h.NodeID && v.standing != quorum.StandingCurrent {
+	} else if p.Leader == v.h.NodeID && v.status != quorum.StandingCurrent {
 		row.Leader, row.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 	}
 	if v.r.Version == 0 { // v0 clients fail on replicas that aren't in the broker list
-		reaches := func(id int32) bool { return v.reaches(id) }
+		reaches := func(id int32) bool { return v.isReachable(id) }
 		row.Replicas, row.ISR = filtered(p.Replicas, reaches), filtered(p.ISR, reaches)
 		if row.ErrorCode == 0 && (len(row.Replicas) < len(p.Replicas) || len(row.ISR) < len(p.ISR)) {
 			row.ErrorCode = kerr.ReplicaNotAvailable.Code
@@ -243,7 +243,7 @@ func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int
 	}
 }
 
-func (v *metadataView) reaches(id int32) bool { return v.reachable.has(v.h, v.img, v.r, id) }
+func (v *metadataView) isReachable(id int32) bool { return v.reachable.has(v.h, v.img, v.r, id) }
 
 // reachableBrokers caches which brokers the client of a request can reach: those that are alive and have the request's
 // listener. It is valid for one image.
@@ -309,7 +309,7 @@ func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []stri
 	if len(op.Topics) == 0 {
 		return img
 	}
-	result, err := h.createFor(quotaClient(r), maxAdminWait, op)
+	result, err := h.autoCreateFor(quotaClient(r), maxAdminWait, op)
 	if err != nil {
 		h.Log.Warn("failed to auto-create topics", "topics", len(op.Topics), "error", err)
 		return h.Metadata.Image()

@@ -35,7 +35,7 @@ const malformedRequest = "This most likely occurs because of a request being mal
 func (h *Handlers) findCoordinator(r *wire.Request) {
 	req := r.Body.(*kmsg.FindCoordinatorRequest)
 	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
-	find := coordinators{h: h, r: r, kind: req.CoordinatorType}
+	find := coordinatorFinder{h: h, r: r, kind: req.CoordinatorType}
 	if r.Version == 0 {
 		find.kind = coordinatorGroup
 	}
@@ -80,23 +80,23 @@ func kafkaMessage(code int16) string {
 	}
 }
 
-// coordinators looks up the coordinators for the keys in one request.
-type coordinators struct {
+// coordinatorFinder looks up the coordinators for the keys in one request.
+type coordinatorFinder struct {
 	h    *Handlers
 	r    *wire.Request
 	kind int8
 	// info is the internal topic for this coordinator type, set when the first key needs it. It is nil if the topic is
 	// unavailable.
-	info   *metadata.TopicInfo
-	looked bool
+	info     *metadata.TopicInfo
+	resolved bool
 }
 
 // topic returns the internal topic for this coordinator type, and creates it if necessary.
-func (f *coordinators) topic() *metadata.TopicInfo {
-	if f.looked {
+func (f *coordinatorFinder) topic() *metadata.TopicInfo {
+	if f.resolved {
 		return f.info
 	}
-	f.looked = true
+	f.resolved = true
 	name := offsetsTopic
 	switch f.kind {
 	case coordinatorTransaction:
@@ -115,7 +115,7 @@ func (f *coordinators) topic() *metadata.TopicInfo {
 
 // checkKey returns an error if the key is invalid or the client isn't authorized to look up its coordinator. message is
 // nil for the errors that have no message in version 4 and later.
-func (f *coordinators) checkKey(key string) (rejected *kerr.Error, message *string) {
+func (f *coordinatorFinder) checkKey(key string) (rejected *kerr.Error, message *string) {
 	switch f.kind {
 	case coordinatorGroup:
 		if !f.h.mayGroup(f.r, kmsg.ACLOperationDescribe, key) {
@@ -139,7 +139,7 @@ func (f *coordinators) checkKey(key string) (rejected *kerr.Error, message *stri
 }
 
 // coordinator returns the coordinator of a key.
-func (f *coordinators) coordinator(key string) kmsg.FindCoordinatorResponseCoordinator {
+func (f *coordinatorFinder) coordinator(key string) kmsg.FindCoordinatorResponseCoordinator {
 	c := kmsg.NewFindCoordinatorResponseCoordinator()
 	c.Key, c.NodeID, c.Port = key, -1, -1
 	if rejected, message := f.checkKey(key); rejected != nil {

@@ -11,8 +11,9 @@ import (
 //	v3  instance ID (KIP-345)   v4  flexible   v5  protocol type and name, in request and response (KIP-559)
 func (h *Handlers) syncGroup(r *wire.Request) {
 	req := r.Body.(*kmsg.SyncGroupRequest)
-	named := r.Version < 5 || req.ProtocolType != nil && req.Protocol != nil // if not, it is rejected later (CGRP-36)
-	if named && !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
+	// The coordinator rejects a request without a protocol, and that error takes precedence (CGRP-36).
+	hasProtocol := r.Version < 5 || req.ProtocolType != nil && req.Protocol != nil
+	if hasProtocol && !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.SyncGroupResponse)
 		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code
 		r.SetResult(resp.ErrorCode)

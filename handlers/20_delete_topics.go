@@ -30,7 +30,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	case h.settings.deleteTopics:
 		op.Topics, rejected, err = h.deletable(r, requested, req.TimeoutMillis)
 		if err == nil && (len(op.Topics) > 0 || len(rejected) == 0 || req.TimeoutMillis <= 0) {
-			result, err = h.mutate(r, req.TimeoutMillis, op)
+			result, err = h.submitWithQuota(r, req.TimeoutMillis, op)
 		}
 	case r.Version < 3:
 		err = kerr.InvalidRequest
@@ -72,7 +72,7 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 			img.TopicByID(t.ID) == nil
 	}) {
 		// The topic may not be in this broker's metadata yet. Submitting an empty operation brings the metadata up to date.
-		if _, err := h.decide(timeoutMillis, metadata.DeleteTopics{}); err != nil {
+		if _, err := h.submit(timeoutMillis, metadata.DeleteTopics{}); err != nil {
 			return nil, nil, err
 		}
 		img = h.Metadata.Image()

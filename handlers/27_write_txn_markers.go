@@ -43,7 +43,7 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 		}
 		resp.Markers = append(resp.Markers, marker)
 	}
-	response := &markersResponse{left: rows, reply: func() { r.Reply(resp) }}
+	response := &markersResponse{remaining: rows, reply: func() { r.Reply(resp) }}
 	if rejected || rows == 0 {
 		response.reply()
 		return
@@ -90,22 +90,22 @@ type markersResponse struct {
 	reply   func()
 	timeout coord.Alarm // nil if there is no timeout
 
-	mu   sync.Mutex
-	left int
-	over bool
+	mu        sync.Mutex
+	remaining int
+	responded bool
 }
 
 // done records the result for one partition, and sends the response if it was the last one outstanding.
 func (a *markersResponse) done(row *int16, code int16) {
 	a.mu.Lock()
-	if a.over {
+	if a.responded {
 		a.mu.Unlock()
 		return
 	}
 	*row = code
-	a.left--
-	a.over = a.left == 0
-	last := a.over
+	a.remaining--
+	a.responded = a.remaining == 0
+	last := a.responded
 	a.mu.Unlock()
 	if last {
 		if a.timeout != nil {
@@ -119,16 +119,16 @@ func (a *markersResponse) done(row *int16, code int16) {
 func (a *markersResponse) sent() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.over
+	return a.responded
 }
 
 // expire sends the response with the results that have arrived so far.
 func (a *markersResponse) expire() {
 	a.mu.Lock()
-	over := a.over
-	a.over = true
+	responded := a.responded
+	a.responded = true
 	a.mu.Unlock()
-	if !over {
+	if !responded {
 		a.reply()
 	}
 }

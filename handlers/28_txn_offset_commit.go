@@ -57,7 +57,7 @@ func (h *Handlers) commitTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRe
 		rejectTxnOffsets(r, req, kerr.NotCoordinator.Code, reply)
 		return
 	}
-	rules := txncoord.OffsetRules{Version: r.Version, Verify: h.verifies()}
+	rules := txncoord.OffsetRules{Version: r.Version, Verify: h.verificationEnabled()}
 	verification := rules.Verification()
 	var admit func()
 	admit = func() {

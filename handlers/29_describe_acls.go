@@ -31,7 +31,7 @@ func (h *Handlers) describeACLs(r *wire.Request) {
 	resp.ErrorMessage = text("")
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationDescribe):
-		resp.ErrorCode, resp.ErrorMessage = kerr.ClusterAuthorizationFailed.Code, text(clusterNotAllowed)
+		resp.ErrorCode, resp.ErrorMessage = kerr.ClusterAuthorizationFailed.Code, text(clusterAuthMessage)
 	case h.Authorizer == nil:
 		resp.ErrorCode, resp.ErrorMessage = kerr.SecurityDisabled.Code, text("No Authorizer is configured on the broker")
 	default:

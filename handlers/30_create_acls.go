@@ -9,16 +9,16 @@ import (
 
 const (
 	noAuthorizer = "No Authorizer is configured."
-	// clusterNotAllowed is the message for CLUSTER_AUTHORIZATION_FAILED. Kafka's own message is not used because it
+	// clusterAuthMessage is the message for CLUSTER_AUTHORIZATION_FAILED. Kafka's own message is not used because it
 	// exposes internal details.
-	clusterNotAllowed = "Cluster authorization failed."
+	clusterAuthMessage = "Cluster authorization failed."
 )
 
-// mayAlterACLs returns an error if the client isn't authorized to change ACLs, or if there is no authorizer.
-func (h *Handlers) mayAlterACLs(r *wire.Request) error {
+// authorizeAlterACLs returns an error if the client isn't authorized to change ACLs, or if there is no authorizer.
+func (h *Handlers) authorizeAlterACLs(r *wire.Request) error {
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):
-		return metadata.NewAPIError(kerr.ClusterAuthorizationFailed, clusterNotAllowed)
+		return metadata.NewAPIError(kerr.ClusterAuthorizationFailed, clusterAuthMessage)
 	case h.Authorizer == nil:
 		return metadata.NewAPIError(kerr.SecurityDisabled, noAuthorizer)
 	}
@@ -42,10 +42,10 @@ func (h *Handlers) createACLs(r *wire.Request) {
 		})
 	}
 	results := make([]*metadata.APIError, len(op.ACLs))
-	err := h.mayAlterACLs(r)
+	err := h.authorizeAlterACLs(r)
 	if err == nil && len(op.ACLs) > 0 {
 		var result any
-		if result, err = h.decideWithin(maxAdminWait, op); err == nil {
+		if result, err = h.submitWithin(maxAdminWait, op); err == nil {
 			results = result.([]*metadata.APIError)
 		}
 	}
@@ -54,7 +54,7 @@ func (h *Handlers) createACLs(r *wire.Request) {
 		row := kmsg.NewCreateACLsResponseResult()
 		switch {
 		case err != nil:
-			row.ErrorCode, row.ErrorMessage = h.failure(err)
+			row.ErrorCode, row.ErrorMessage = h.topLevelError(err)
 		case rejected != nil:
 			row.ErrorCode, row.ErrorMessage = codeAndMessage(rejected)
 		default:

@@ -21,10 +21,10 @@ func (h *Handlers) deleteACLs(r *wire.Request) {
 		})
 	}
 	results := make([]metadata.DeletedACLs, len(op.Filters))
-	err := h.mayAlterACLs(r)
+	err := h.authorizeAlterACLs(r)
 	if err == nil && len(op.Filters) > 0 {
 		var result any
-		if result, err = h.decideWithin(maxAdminWait, op); err == nil {
+		if result, err = h.submitWithin(maxAdminWait, op); err == nil {
 			results = result.([]metadata.DeletedACLs)
 		}
 	}
@@ -32,7 +32,7 @@ func (h *Handlers) deleteACLs(r *wire.Request) {
 	for _, deleted := range results {
 		row := kmsg.NewDeleteACLsResponseResult()
 		if err != nil {
-			row.ErrorCode, row.ErrorMessage = h.failure(err)
+			row.ErrorCode, row.ErrorMessage = h.topLevelError(err)
 		} else {
 			row.ErrorCode, row.ErrorMessage = codeAndMessage(deleted.Refusal)
 		}

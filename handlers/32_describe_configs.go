@@ -50,7 +50,7 @@ func (h *Handlers) describeConfigs(r *wire.Request) {
 			described += len(row.Configs)
 		}
 		if err != nil {
-			code, message := h.failure(err)
+			code, message := h.topLevelError(err)
 			row.ErrorCode, row.Configs = code, nil
 			if message != nil {
 				row.ErrorMessage = message

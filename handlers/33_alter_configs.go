@@ -50,9 +50,9 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 			return h.authorizeAlterConfigs(r, res.Type, res.Name)
 		})
 	}
-	result, err := h.decideWithin(maxAdminWait, op)
+	result, err := h.submitWithin(maxAdminWait, op)
 	if err != nil {
-		code, message := h.failure(err)
+		code, message := h.topLevelError(err)
 		for i := range outcomes {
 			outcomes[i] = outcome{code, message}
 		}
@@ -62,7 +62,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	for i, rejected := range result.([]*metadata.APIError) {
 		outcomes[i].code, outcomes[i].message = codeAndMessage(rejected)
 		if res := op.Resources[i].Resource; !maps.Equal(before.Configs(res), after.Configs(res)) {
-			h.Log.Info("settings altered", "type", resourceTypeName(res.Type), "name", res.Name, "settings",
+			h.Log.Info("configs altered", "type", resourceTypeName(res.Type), "name", res.Name, "configs",
 				len(op.Resources[i].Changes))
 		}
 	}

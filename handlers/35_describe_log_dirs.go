@@ -31,7 +31,7 @@ func (h *Handlers) describeLogDirs(r *wire.Request) {
 		if err != nil {
 			return
 		}
-		at := slices.IndexFunc(dirs, func(d LogDir) bool { return holds(d.Path, p.Dir()) })
+		at := slices.IndexFunc(dirs, func(d LogDir) bool { return containsPartition(d.Path, p.Dir()) })
 		if at < 0 {
 			return
 		}
@@ -106,8 +106,8 @@ func requestedPartitions(img *metadata.Image, topics []kmsg.DescribeLogDirsReque
 	return wanted
 }
 
-// holds reports whether a partition's directory is in a log directory.
-func holds(dir, partitionDir string) bool {
+// containsPartition reports whether a partition's directory is in a log directory.
+func containsPartition(dir, partitionDir string) bool {
 	partitionDir = filepath.Clean(partitionDir)
 	return filepath.Clean(dir) == filepath.Dir(partitionDir) || filepath.Clean(dir) == partitionDir
 }

@@ -38,7 +38,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	var result any = []metadata.GrownTopic(nil)
 	var err error
 	if len(op.Topics) > 0 || len(rejected) == 0 {
-		result, err = h.mutate(r, req.TimeoutMillis, op)
+		result, err = h.submitWithQuota(r, req.TimeoutMillis, op)
 	}
 	if err != nil {
 		code := h.code(err)

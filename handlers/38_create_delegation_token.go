@@ -13,7 +13,7 @@ func (h *Handlers) createDelegationToken(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateDelegationTokenRequest)
 	resp := req.ResponseKind().(*kmsg.CreateDelegationTokenResponse)
 	client := r.Conn.Session().Principal
-	owner := userOr(req.OwnerPrincipalType, req.OwnerPrincipalName, client)
+	owner := principalOrClient(req.OwnerPrincipalType, req.OwnerPrincipalName, client)
 	resp.PrincipalType, resp.PrincipalName = owner.Type, owner.Name
 	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = client.Type, client.Name
 	resp.HMAC = []byte{}
@@ -34,9 +34,9 @@ func (h *Handlers) createDelegationToken(r *wire.Request) {
 	}
 	op.LifeMillis = h.tokenPeriod("delegation.token.max.lifetime.ms", req.MaxLifetimeMillis)
 	op.RenewMillis = h.tokenPeriod("delegation.token.expiry.time.ms", 0)
-	result, err := h.decideWithin(maxAdminWait, op)
+	result, err := h.submitWithin(maxAdminWait, op)
 	if err != nil {
-		resp.ErrorCode, _ = h.failure(err)
+		resp.ErrorCode, _ = h.topLevelError(err)
 		r.Reply(resp)
 		return
 	}
@@ -49,7 +49,7 @@ func (h *Handlers) createDelegationToken(r *wire.Request) {
 // authorizeCreateToken returns an error if the client isn't allowed to create a token for owner.
 func (h *Handlers) authorizeCreateToken(r *wire.Request, owner auth.Principal,
 	renewers []kmsg.CreateDelegationTokenRequestRenewer) *kerr.Error {
-	if mayUseTokens(r) != nil {
+	if checkTokenRequest(r) != nil {
 		return kerr.DelegationTokenRequestNotAllowed
 	}
 	if owner != r.Conn.Session().Principal &&

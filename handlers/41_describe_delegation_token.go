@@ -15,7 +15,7 @@ func (h *Handlers) describeDelegationToken(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeDelegationTokenRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeDelegationTokenResponse)
 	switch {
-	case mayUseTokens(r) != nil:
+	case checkTokenRequest(r) != nil:
 		resp.ErrorCode = kerr.DelegationTokenRequestNotAllowed.Code
 	case h.Tokens == nil:
 		resp.ErrorCode = kerr.DelegationTokenAuthDisabled.Code

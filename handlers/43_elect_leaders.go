@@ -29,9 +29,9 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	result, err := h.decide(req.TimeoutMillis, op)
+	result, err := h.submit(req.TimeoutMillis, op)
 	if err != nil {
-		code, message := h.failure(err)
+		code, message := h.topLevelError(err)
 		rejectElections(r, code, message)
 		return
 	}

@@ -31,9 +31,9 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 		}
 		op.Topics = append(op.Topics, topic)
 	}
-	result, err := h.decide(req.TimeoutMillis, op)
+	result, err := h.submit(req.TimeoutMillis, op)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
+		resp.ErrorCode, resp.ErrorMessage = h.topLevelError(err)
 		rejectReassignments(r, resp)
 		return
 	}

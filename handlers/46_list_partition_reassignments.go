@@ -43,7 +43,7 @@ func (h *Handlers) listPartitionReassignments(r *wire.Request) {
 	}
 	if req.Topics == nil {
 		for _, name := range img.TopicNames() {
-			list(name, everyPartition(img.Topic(name)))
+			list(name, allPartitions(img.Topic(name)))
 		}
 	}
 	for _, t := range req.Topics {
@@ -52,7 +52,7 @@ func (h *Handlers) listPartitionReassignments(r *wire.Request) {
 	r.Reply(resp)
 }
 
-func everyPartition(t *metadata.TopicInfo) []int32 {
+func allPartitions(t *metadata.TopicInfo) []int32 {
 	numbers := make([]int32, len(t.Partitions))
 	for n := range numbers {
 		numbers[n] = int32(n)

@@ -21,11 +21,11 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	var err error
 	if h.mayCluster(r, kmsg.ACLOperationAlterConfigs) {
 		var result any
-		if result, err = h.decideWithin(maxAdminWait, quotaAlterations(req)); err == nil {
+		if result, err = h.submitWithin(maxAdminWait, quotaAlterations(req)); err == nil {
 			rejected = result.([]*metadata.APIError)
 		}
 	} else {
-		err = metadata.NewAPIError(kerr.ClusterAuthorizationFailed, clusterNotAllowed)
+		err = metadata.NewAPIError(kerr.ClusterAuthorizationFailed, clusterAuthMessage)
 	}
 	responded := map[string]bool{}
 	for i := range req.Entries {
@@ -36,7 +36,7 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 		responded[name] = true
 		row := kmsg.NewAlterClientQuotasResponseEntry()
 		if err != nil {
-			row.ErrorCode, row.ErrorMessage = h.failure(err)
+			row.ErrorCode, row.ErrorMessage = h.topLevelError(err)
 		} else {
 			row.ErrorCode, row.ErrorMessage = codeAndMessage(rejected[i])
 		}

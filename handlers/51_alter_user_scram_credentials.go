@@ -19,7 +19,7 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	if h.mayCluster(r, kmsg.ACLOperationAlter) {
 		others, rejected := h.withoutStaticUsers(op)
 		var result any
-		if result, err = h.decideWithin(maxAdminWait, others); err == nil {
+		if result, err = h.submitWithin(maxAdminWait, others); err == nil {
 			results = append(result.([]metadata.ScramResult), rejected...)
 		}
 	} else {
@@ -44,7 +44,7 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 		row := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		row.User = result.User
 		if err != nil {
-			row.ErrorCode, row.ErrorMessage = h.failure(err)
+			row.ErrorCode, row.ErrorMessage = h.topLevelError(err)
 		} else {
 			row.ErrorCode, row.ErrorMessage = codeAndMessage(result.Refusal)
 		}

@@ -33,7 +33,7 @@ func (h *Handlers) updateFeatures(r *wire.Request) {
 	if !atomic {
 		resp.ErrorMessage = text("")
 	} else if err := h.applyFeatureUpdates(release, op); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
+		resp.ErrorCode, resp.ErrorMessage = h.topLevelError(err)
 		r.Reply(resp)
 		return
 	}
@@ -44,7 +44,7 @@ func (h *Handlers) updateFeatures(r *wire.Request) {
 		if atomic {
 			row.ErrorMessage = text("NONE") // Kafka's message if there is no error
 		} else if err := h.applyFeatureUpdates(release, one); err != nil {
-			row.ErrorCode, row.ErrorMessage = h.failure(err)
+			row.ErrorCode, row.ErrorMessage = h.topLevelError(err)
 		}
 		resp.Results = append(resp.Results, row)
 	}
@@ -57,6 +57,6 @@ func (h *Handlers) applyFeatureUpdates(release config.KafkaVersion, op metadata.
 			return err
 		}
 	}
-	_, err = h.decideWithin(maxAdminWait, op)
+	_, err = h.submitWithin(maxAdminWait, op)
 	return err
 }

@@ -16,8 +16,8 @@ func (h *Handlers) unregisterBroker(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	if _, err := h.decideWithin(maxAdminWait, metadata.UnregisterBroker{BrokerID: req.BrokerID}); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = h.failure(err)
+	if _, err := h.submitWithin(maxAdminWait, metadata.UnregisterBroker{BrokerID: req.BrokerID}); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = h.topLevelError(err)
 	} else {
 		h.Log.Warn("broker unregistered by an admin request", "broker", req.BrokerID)
 	}

@@ -14,7 +14,7 @@ func (h *Handlers) consumerGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.ConsumerGroupHeartbeatRequest)
 	var rejected *kerr.Error
 	switch {
-	case h.consumerGroupsOff():
+	case h.consumerGroupsDisabled():
 		rejected = kerr.UnsupportedVersion
 	case !h.mayGroup(r, kmsg.ACLOperationRead, req.Group):
 		rejected = kerr.GroupAuthorizationFailed

@@ -13,7 +13,7 @@ import (
 //	v1  the member's type
 func (h *Handlers) consumerGroupDescribe(r *wire.Request) {
 	req := r.Body.(*kmsg.ConsumerGroupDescribeRequest)
-	if h.consumerGroupsOff() {
+	if h.consumerGroupsDisabled() {
 		resp := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
 		for _, id := range req.Groups {
 			resp.Groups = append(resp.Groups, consumerGroupError(id, kerr.UnsupportedVersion))
@@ -41,8 +41,9 @@ func (h *Handlers) consumerGroupDescribe(r *wire.Request) {
 	})
 }
 
-// hiddenTopics is Kafka's message for a consumer or share group whose topics the client isn't authorized to describe.
-const hiddenTopics = "The group has described topic(s) that the client is not authorized to describe."
+// hiddenTopicsMessage is Kafka's message for a consumer or share group whose topics the client isn't authorized to
+// describe.
+const hiddenTopicsMessage = "The group has described topic(s) that the client is not authorized to describe."
 
 // hideConsumerGroups replaces a group's description with an error if the client isn't authorized to describe one of its
 // topics.
@@ -58,7 +59,7 @@ func (h *Handlers) hideConsumerGroups(r *wire.Request, resp *kmsg.ConsumerGroupD
 			return hidden(m.Assignment) || hidden(m.TargetAssignment)
 		}) {
 			*g = consumerGroupError(g.Group, kerr.TopicAuthorizationFailed)
-			g.ErrorMessage = text(hiddenTopics)
+			g.ErrorMessage = text(hiddenTopicsMessage)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func (h *Handlers) hideShareGroups(r *wire.Request, resp *kmsg.ShareGroupDescrib
 				})
 		}) {
 			*g = shareGroupError(g.GroupID, kerr.TopicAuthorizationFailed)
-			g.ErrorMessage = text(hiddenTopics)
+			g.ErrorMessage = text(hiddenTopicsMessage)
 		}
 	}
 }

@@ -25,11 +25,11 @@ import (
 // shareRow is the response entry for one partition.
 type shareRow struct {
 	share.SessionPartition
-	part Partition
-	held *share.GroupPartition
-	code int16
-	got  share.Fetched
-	wait *list.Element // set while the fetch is parked
+	part      Partition
+	sharePart *share.GroupPartition
+	code      int16
+	fetched   share.Fetched
+	wait      *list.Element // set while the fetch is parked
 
 	ack *shareAckPartition // nil if the request has no acknowledgements for the partition
 }
@@ -63,8 +63,8 @@ func (h *Handlers) shareFetch(r *wire.Request) {
 		maxRecords: int64(req.MaxRecords), batchSize: int64(req.BatchSize), exact: req.ShareAcquireMode == 1}
 	f.maxBytes = min(int64(req.MaxBytes), h.settings.fetchMaxBytes)
 	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
-	if refused := h.checkShareRequest(r, req.GroupID, req.MemberID); refused != nil {
-		f.reject(refused)
+	if rejected := h.checkShareRequest(r, req.GroupID, req.MemberID); rejected != nil {
+		f.reject(rejected)
 		return
 	}
 	renews := r.Version >= 2 && req.IsRenewAck
@@ -73,8 +73,8 @@ func (h *Handlers) shareFetch(r *wire.Request) {
 		return
 	}
 	f.group, f.member = *req.GroupID, *req.MemberID
-	asked, acknowledges := f.partitions(req)
-	session, err := f.session(req, asked, acknowledges)
+	requested, acknowledges := f.partitions(req)
+	session, err := f.session(req, requested, acknowledges)
 	if err == kerr.ShareSessionLimitReached && f.maxWait > 0 {
 		f.rejectLater(err)
 		return
@@ -102,7 +102,7 @@ func (h *Handlers) shareFetch(r *wire.Request) {
 }
 
 // partitions returns the partitions in the request, and collects its acknowledgements.
-func (f *shareFetchCall) partitions(req *kmsg.ShareFetchRequest) (asked []share.Key, acknowledges bool) {
+func (f *shareFetchCall) partitions(req *kmsg.ShareFetchRequest) (requested []share.Key, acknowledges bool) {
 	f.acks = newShareAcks(f.group, f.member, f.r.Version, req.IsRenewAck)
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -114,14 +114,14 @@ func (f *shareFetchCall) partitions(req *kmsg.ShareFetchRequest) (asked []share.
 			}
 			acknowledges = acknowledges || len(p.acks) > 0
 			f.acks.partitions = append(f.acks.partitions, p)
-			asked = append(asked, p.Key)
+			requested = append(requested, p.Key)
 		}
 	}
-	return asked, acknowledges
+	return requested, acknowledges
 }
 
 // session opens or continues the member's session, and returns the partitions to read (SHARE-10, SHARE-11).
-func (f *shareFetchCall) session(req *kmsg.ShareFetchRequest, asked []share.Key, acknowledges bool) (
+func (f *shareFetchCall) session(req *kmsg.ShareFetchRequest, requested []share.Key, acknowledges bool) (
 	[]share.SessionPartition, *kerr.Error) {
 	s := f.h.SharePartitions
 	if f.epoch != share.OpenEpoch {
@@ -131,16 +131,16 @@ func (f *shareFetchCall) session(req *kmsg.ShareFetchRequest, asked []share.Key,
 				forgotten = append(forgotten, share.Key{Topic: req.ForgottenTopicsData[i].TopicID, Partition: n})
 			}
 		}
-		return s.Continue(f.group, f.member, f.epoch, asked, forgotten)
+		return s.Continue(f.group, f.member, f.epoch, requested, forgotten)
 	}
 	if acknowledges {
 		return nil, kerr.InvalidRequest
 	}
-	if err := s.Open(f.group, f.member, asked, f.r.Conn.OnClose); err != nil {
+	if err := s.Open(f.group, f.member, requested, f.r.Conn.OnClose); err != nil {
 		return nil, err
 	}
-	all := make([]share.SessionPartition, len(asked))
-	for i, k := range asked {
+	all := make([]share.SessionPartition, len(requested))
+	for i, k := range requested {
 		all[i] = share.SessionPartition{Key: k, Added: true} // the first response includes every partition
 	}
 	return all, nil
@@ -176,14 +176,14 @@ func (f *shareFetchCall) find(row *shareRow, img *metadata.Image) int16 {
 	if err = row.part.Serving(); err != nil {
 		return f.h.code(err)
 	}
-	row.held = f.h.SharePartitions.Partition(f.group, row.Key, row.part)
+	row.sharePart = f.h.SharePartitions.Partition(f.group, row.Key, row.part)
 	return 0
 }
 
 // poll acquires records. It reports whether the fetch can complete: there are records, every partition has an error, or
 // last is set.
 func (f *shareFetchCall) poll(last bool) bool {
-	if !last && f.minBytes > 1 && !f.enough() {
+	if !last && f.minBytes > 1 && !f.hasMinBytes() {
 		return false
 	}
 	left, records, failed := f.maxBytes, f.maxRecords, 0
@@ -198,24 +198,24 @@ func (f *shareFetchCall) poll(last bool) bool {
 			break
 		}
 		var err error
-		row.got, err = row.held.Fetch(share.FetchRequest{Member: f.member, MaxBytes: min(each, left),
+		row.fetched, err = row.sharePart.Fetch(share.FetchRequest{Member: f.member, MaxBytes: min(each, left),
 			AtLeastOne: left == f.maxBytes, MaxRecords: records, Exact: f.exact, BatchSize: f.batchSize, Acknowledged: last})
 		if err != nil {
 			row.code = f.h.code(err)
 			failed++
 			continue
 		}
-		left -= row.got.Records.Bytes
-		records -= row.got.Count
+		left -= row.fetched.Records.Bytes
+		records -= row.fetched.Count
 	}
 	return last || left < f.maxBytes || failed == len(f.readable)
 }
 
-// enough reports whether at least min_bytes are available to the member across the partitions.
-func (f *shareFetchCall) enough() bool {
+// hasMinBytes reports whether at least min_bytes are available to the member across the partitions.
+func (f *shareFetchCall) hasMinBytes() bool {
 	bytes := int64(0)
 	for _, i := range f.readable {
-		bytes += f.rows[i].held.Available(f.minBytes, f.maxBytes)
+		bytes += f.rows[i].sharePart.Available(f.minBytes, f.maxBytes)
 		if bytes >= f.minBytes {
 			return true
 		}

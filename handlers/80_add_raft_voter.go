@@ -23,11 +23,11 @@ func (h *Handlers) addRaftVoter(r *wire.Request) {
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):
 		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
-	case h.otherCluster(req.ClusterID):
+	case h.isOtherCluster(req.ClusterID):
 		resp.ErrorCode, resp.ErrorMessage = h.inconsistentCluster(*req.ClusterID)
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
 		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code, text("Add voter request didn't include a valid voter")
-	case len(req.Listeners) == 0 || !h.inCluster() && !listens(req.Listeners, controllerListener):
+	case len(req.Listeners) == 0 || !h.inCluster() && !hasListener(req.Listeners, controllerListener):
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		resp.ErrorMessage = text(
 			fmt.Sprintf("Add voter request didn't include the endpoint (%s) for the default listener ListenerName(%s)",
@@ -36,7 +36,7 @@ func (h *Handlers) addRaftVoter(r *wire.Request) {
 		err := h.changeVoter(req.VoterID, req.VoterDirectoryID, metadata.VoterAdded,
 			time.Duration(req.TimeoutMillis)*time.Millisecond)
 		if err != nil {
-			resp.ErrorCode, resp.ErrorMessage = h.failure(err)
+			resp.ErrorCode, resp.ErrorMessage = h.topLevelError(err)
 		}
 	default:
 		resp.ErrorCode, resp.ErrorMessage = kerr.UnsupportedVersion.Code,
@@ -45,8 +45,8 @@ func (h *Handlers) addRaftVoter(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// otherCluster reports whether id is set and differs from this cluster's ID.
-func (h *Handlers) otherCluster(id *string) bool {
+// isOtherCluster reports whether id is set and differs from this cluster's ID.
+func (h *Handlers) isOtherCluster(id *string) bool {
 	return id != nil && *id != h.Metadata.Image().ClusterID
 }
 
@@ -55,7 +55,7 @@ func (h *Handlers) inconsistentCluster(id string) (code int16, message *string) 
 		text(fmt.Sprintf("The given id %q doesn't match the cluster id %q", id, h.Metadata.Image().ClusterID))
 }
 
-func listens(listeners []kmsg.AddRaftVoterRequestListener, name string) bool {
+func hasListener(listeners []kmsg.AddRaftVoterRequestListener, name string) bool {
 	return slices.ContainsFunc(listeners, func(l kmsg.AddRaftVoterRequestListener) bool { return l.Name == name })
 }
 

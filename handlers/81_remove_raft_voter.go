@@ -15,14 +15,14 @@ func (h *Handlers) removeRaftVoter(r *wire.Request) {
 	switch {
 	case !h.mayCluster(r, kmsg.ACLOperationAlter):
 		resp.ErrorCode, resp.ErrorMessage = clusterAuthorizationError()
-	case h.otherCluster(req.ClusterID):
+	case h.isOtherCluster(req.ClusterID):
 		resp.ErrorCode, resp.ErrorMessage = h.inconsistentCluster(*req.ClusterID)
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
 		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code,
 			text("Remove voter request didn't include a valid voter")
 	case h.inCluster():
 		if err := h.changeVoter(req.VoterID, req.VoterDirectoryID, metadata.VoterRemoved, removeVoterTimeout); err != nil {
-			resp.ErrorCode, resp.ErrorMessage = h.failure(err)
+			resp.ErrorCode, resp.ErrorMessage = h.topLevelError(err)
 		}
 	default:
 		resp.ErrorCode, resp.ErrorMessage = kerr.UnsupportedVersion.Code,

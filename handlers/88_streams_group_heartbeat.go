@@ -17,7 +17,7 @@ import (
 //	v1  64-bit acceptable recovery lag; a status code for missing client tags
 func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupHeartbeatRequest)
-	if h.streamsOff() {
+	if h.streamsGroupsDisabled() {
 		r.Reply(streams.ErrorResponse(req, metadata.NewAPIError(kerr.UnsupportedVersion, "Streams groups are disabled.")))
 		return
 	}

@@ -16,7 +16,7 @@ const topologyNotStored = 1
 //	v1  the assignor's name; a description of the topology, which requires a Java plugin
 func (h *Handlers) streamsGroupDescribe(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupDescribeRequest)
-	if h.streamsOff() {
+	if h.streamsGroupsDisabled() {
 		resp := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
 		for _, id := range req.Groups {
 			resp.Groups = append(resp.Groups, streamsGroupError(id, kerr.UnsupportedVersion))

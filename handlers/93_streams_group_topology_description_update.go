@@ -11,7 +11,7 @@ import (
 func (h *Handlers) streamsGroupTopologyDescriptionUpdate(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupTopologyDescriptionUpdateRequest)
 	resp := req.ResponseKind().(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse)
-	if h.streamsOff() || h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
+	if h.streamsGroupsDisabled() || h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp.ErrorCode = kerr.UnsupportedVersion.Code
 		resp.ErrorMessage = text("This broker does not store topology descriptions.")
 	} else {

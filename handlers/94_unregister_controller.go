@@ -22,8 +22,8 @@ func (h *Handlers) unregisterController(r *wire.Request) {
 		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code,
 			text("Controller cannot unregister itself while it is active.")
 	case h.Metadata.Image().Controller(req.ControllerID) != nil:
-		if _, err := h.decideWithin(maxAdminWait, metadata.UnregisterBroker{BrokerID: req.ControllerID}); err != nil {
-			resp.ErrorCode, resp.ErrorMessage = h.failure(err)
+		if _, err := h.submitWithin(maxAdminWait, metadata.UnregisterBroker{BrokerID: req.ControllerID}); err != nil {
+			resp.ErrorCode, resp.ErrorMessage = h.topLevelError(err)
 		}
 	default:
 		resp.ErrorCode, resp.ErrorMessage = kerr.ControllerIDNotRegistered.Code,

@@ -26,16 +26,16 @@ const (
 	invalidLowWatermark    int64 = -1
 )
 
-// decide submits an operation to the controller, and waits up to the request's timeout. With a timeout of zero, it
+// submit submits an operation to the controller, and waits up to the request's timeout. With a timeout of zero, it
 // returns a timeout error and changes nothing.
-func (h *Handlers) decide(timeoutMillis int32, op metadata.Operation) (any, error) {
+func (h *Handlers) submit(timeoutMillis int32, op metadata.Operation) (any, error) {
 	if timeoutMillis <= 0 {
 		return nil, kerr.RequestTimedOut
 	}
-	return h.decideWithin(time.Duration(timeoutMillis)*time.Millisecond, op)
+	return h.submitWithin(time.Duration(timeoutMillis)*time.Millisecond, op)
 }
 
-func (h *Handlers) decideWithin(timeout time.Duration, op metadata.Operation) (any, error) {
+func (h *Handlers) submitWithin(timeout time.Duration, op metadata.Operation) (any, error) {
 	ctx, cancel := context.WithTimeout(h.Context, min(timeout, maxAdminWait))
 	defer cancel()
 	return h.Metadata.Do(ctx, op)
@@ -52,8 +52,8 @@ func codeAndMessage(r *metadata.APIError) (code int16, message *string) {
 	return r.Kafka.Code, message
 }
 
-// failure returns the error code and message of an operation that failed as a whole.
-func (h *Handlers) failure(err error) (code int16, message *string) {
+// topLevelError returns the error code and message of an operation that failed as a whole.
+func (h *Handlers) topLevelError(err error) (code int16, message *string) {
 	var r *metadata.APIError
 	if errors.As(err, &r) {
 		return codeAndMessage(r)

@@ -115,10 +115,10 @@ func (b *adminBroker) dial(listener string) net.Conn {
 // ask sends a request and returns the response. Both are encoded as on the network.
 func ask[R kmsg.Response](b *adminBroker, version int16, req kmsg.Request) R {
 	b.t.Helper()
-	return askOn[R](b, b.conn, version, req)
+	return requestOn[R](b, b.conn, version, req)
 }
 
-func askOn[R kmsg.Response](b *adminBroker, conn net.Conn, version int16, req kmsg.Request) R {
+func requestOn[R kmsg.Response](b *adminBroker, conn net.Conn, version int16, req kmsg.Request) R {
 	b.t.Helper()
 	req.SetVersion(version)
 	testkit.Check(b.t, conn.SetDeadline(time.Now().Add(20*time.Second)))

@@ -38,27 +38,27 @@ type topicPermissions struct {
 	r  *wire.Request
 	op kmsg.ACLOperation
 
-	asked   bool
+	hasLast bool
 	last    string // the most recently checked topic; allowed is its result
 	allowed bool
-	before  map[string]bool // results for earlier topics; nil until a second topic is checked
+	earlier map[string]bool // results for earlier topics; nil until a second topic is checked
 }
 
 func (t *topicPermissions) may(topic string) bool {
-	if t.h.Authorizer == nil || t.asked && t.last == topic {
+	if t.h.Authorizer == nil || t.hasLast && t.last == topic {
 		return t.h.Authorizer == nil || t.allowed
 	}
-	if t.asked {
-		if t.before == nil {
-			t.before = map[string]bool{}
+	if t.hasLast {
+		if t.earlier == nil {
+			t.earlier = map[string]bool{}
 		}
-		t.before[t.last] = t.allowed
+		t.earlier[t.last] = t.allowed
 	}
-	allowed, known := t.before[topic]
+	allowed, known := t.earlier[topic]
 	if !known {
 		allowed = t.h.mayTopic(t.r, t.op, topic)
 	}
-	t.asked, t.last, t.allowed = true, topic, allowed
+	t.hasLast, t.last, t.allowed = true, topic, allowed
 	return allowed
 }
 

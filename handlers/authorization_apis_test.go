@@ -57,7 +57,7 @@ func TestAPIs_ACL_06_nothing_is_done_without_a_right(t *testing.T) {
 			case p := <-panics:
 				t.Errorf("%s v%d went on without a right: %v", a.Key.Name(), version, p)
 			default:
-				if !refusedAnswer(reflect.ValueOf(resp).Elem()) {
+				if !rejectedResponse(reflect.ValueOf(resp).Elem()) {
 					t.Errorf("%s v%d: %+v", a.Key.Name(), version, resp)
 				}
 			}
@@ -173,16 +173,17 @@ func fill(v reflect.Value, id metadata.TopicID) {
 	}
 }
 
-// refusedAnswer reports whether a response rejects the whole request or each of its rows, or has a list without rows.
-func refusedAnswer(v reflect.Value) bool {
+// rejectedResponse reports whether a response rejects the whole request or each of its rows, or has a list without
+// rows.
+func rejectedResponse(v reflect.Value) bool {
 	code := v.FieldByName("ErrorCode")
-	rejected, rows, lists := refusedRow(v)
+	rejected, rows, lists := rejectedRow(v)
 	return rejected || rows == 0 && lists > 0 && (!code.IsValid() || code.Int() == 0)
 }
 
-// refusedRow reports whether a row has the error of a rejection, or has rows and each of these has. Addresses of
+// rejectedRow reports whether a row has the error of a rejection, or has rows and each of these has. Addresses of
 // brokers aren't rows.
-func refusedRow(v reflect.Value) (rejected bool, rows, lists int) {
+func rejectedRow(v reflect.Value) (rejected bool, rows, lists int) {
 	if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 {
 		return slices.Contains(refusals, int16(code.Int())), 0, 0
 	}
@@ -195,7 +196,7 @@ func refusedRow(v reflect.Value) (rejected bool, rows, lists int) {
 		lists++
 		for j := range field.Len() {
 			rows++
-			row, _, _ := refusedRow(field.Index(j))
+			row, _, _ := rejectedRow(field.Index(j))
 			rejected = rejected && row
 		}
 	}

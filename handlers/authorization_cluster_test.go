@@ -128,35 +128,35 @@ func TestAdmin_ACL_06_what_needs_a_right_on_the_cluster(t *testing.T) {
 	elect.TimeoutMillis = 5000
 	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0, 1}}}
 	elected := ask[*kmsg.ElectLeadersResponse](b, 2, elect)
-	wantCode(t, "ElectLeaders", elected.ErrorCode, clusterRefused)
-	wantCode(t, "ElectLeaders, a row", elected.Topics[0].Partitions[1].ErrorCode, clusterRefused)
+	wantCode(t, "ElectLeaders", elected.ErrorCode, clusterDenied)
+	wantCode(t, "ElectLeaders, a row", elected.Topics[0].Partitions[1].ErrorCode, clusterDenied)
 	wantText(t, "ElectLeaders", elected.Topics[0].Partitions[1].ErrorMessage, "Cluster authorization failed.")
 	elect.Topics = []kmsg.ElectLeadersRequestTopic{}
-	wantCode(t, "ElectLeaders of nothing", ask[*kmsg.ElectLeadersResponse](b, 1, elect).ErrorCode, clusterRefused)
+	wantCode(t, "ElectLeaders of nothing", ask[*kmsg.ElectLeadersResponse](b, 1, elect).ErrorCode, clusterDenied)
 
 	reassign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	reassign.TimeoutMillis = 5000
 	wantCode(t, "reassigning nothing", ask[*kmsg.AlterPartitionAssignmentsResponse](b, 0, reassign).ErrorCode,
-		clusterRefused)
+		clusterDenied)
 	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
 	topic.Topic = "t"
 	topic.Partitions = append(topic.Partitions, kmsg.NewAlterPartitionAssignmentsRequestTopicPartition())
 	reassign.Topics = append(reassign.Topics, topic)
 	reassigned := ask[*kmsg.AlterPartitionAssignmentsResponse](b, 1, reassign)
-	wantCode(t, "AlterPartitionReassignments", reassigned.ErrorCode, clusterRefused)
-	wantCode(t, "AlterPartitionReassignments, a row", reassigned.Topics[0].Partitions[0].ErrorCode, clusterRefused)
+	wantCode(t, "AlterPartitionReassignments", reassigned.ErrorCode, clusterDenied)
+	wantCode(t, "AlterPartitionReassignments, a row", reassigned.Topics[0].Partitions[0].ErrorCode, clusterDenied)
 
 	move := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	move.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: "/x",
 		Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{0, 1}}}}}
 	for _, row := range ask[*kmsg.AlterReplicaLogDirsResponse](b, 2, move).Topics[0].Partitions {
-		wantCode(t, "AlterReplicaLogDirs", row.ErrorCode, clusterRefused)
+		wantCode(t, "AlterReplicaLogDirs", row.ErrorCode, clusterDenied)
 	}
 
 	dirs := kmsg.NewPtrDescribeLogDirsRequest()
 	for _, version := range []int16{1, 3} {
 		resp := ask[*kmsg.DescribeLogDirsResponse](b, version, dirs)
-		if len(resp.Dirs) > 0 || version >= 3 && resp.ErrorCode != clusterRefused {
+		if len(resp.Dirs) > 0 || version >= 3 && resp.ErrorCode != clusterDenied {
 			t.Errorf("DescribeLogDirs v%d: %+v", version, resp)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// willing is a group coordinator that does everything it is asked, so that a response's errors are those of the
+// accepting is a group coordinator that does everything it is asked, so that a response's errors are those of the
 // handler. Each group has offsets of the topics open and hidden, and one member that reads them.
-type willing struct {
+type accepting struct {
 	Groups
 	caller GroupCaller // of the last heartbeat
 }
@@ -54,46 +54,46 @@ func same(from, to reflect.Value) {
 	}
 }
 
-func (w *willing) PartitionFor(string) int32 { return 0 }
+func (w *accepting) PartitionFor(string) int32 { return 0 }
 
-func (w *willing) JoinGroup(_ GroupCaller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
+func (w *accepting) JoinGroup(_ GroupCaller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
 	resp := with[*kmsg.JoinGroupResponse](r)
 	resp.Protocol = text("")
 	done(resp)
 }
-func (w *willing) SyncGroup(_ GroupCaller, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
+func (w *accepting) SyncGroup(_ GroupCaller, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
 	done(with[*kmsg.SyncGroupResponse](r))
 }
-func (w *willing) Heartbeat(_ GroupCaller, r *kmsg.HeartbeatRequest, done func(*kmsg.HeartbeatResponse)) {
+func (w *accepting) Heartbeat(_ GroupCaller, r *kmsg.HeartbeatRequest, done func(*kmsg.HeartbeatResponse)) {
 	done(with[*kmsg.HeartbeatResponse](r))
 }
-func (w *willing) LeaveGroup(_ GroupCaller, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
+func (w *accepting) LeaveGroup(_ GroupCaller, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
 	done(with[*kmsg.LeaveGroupResponse](r))
 }
-func (w *willing) OffsetCommit(_ GroupCaller, r *kmsg.OffsetCommitRequest, done func(*kmsg.OffsetCommitResponse)) {
+func (w *accepting) OffsetCommit(_ GroupCaller, r *kmsg.OffsetCommitRequest, done func(*kmsg.OffsetCommitResponse)) {
 	done(with[*kmsg.OffsetCommitResponse](r))
 }
-func (w *willing) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, _ *storage.TxnPoint,
+func (w *accepting) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, _ *storage.TxnPoint,
 	done func(*kmsg.TxnOffsetCommitResponse)) {
 	done(with[*kmsg.TxnOffsetCommitResponse](r))
 }
-func (w *willing) OffsetDelete(_ GroupCaller, r *kmsg.OffsetDeleteRequest, done func(*kmsg.OffsetDeleteResponse)) {
+func (w *accepting) OffsetDelete(_ GroupCaller, r *kmsg.OffsetDeleteRequest, done func(*kmsg.OffsetDeleteResponse)) {
 	done(with[*kmsg.OffsetDeleteResponse](r))
 }
-func (w *willing) DescribeGroups(_ GroupCaller, r *kmsg.DescribeGroupsRequest,
+func (w *accepting) DescribeGroups(_ GroupCaller, r *kmsg.DescribeGroupsRequest,
 	done func(*kmsg.DescribeGroupsResponse)) {
 	done(with[*kmsg.DescribeGroupsResponse](r))
 }
-func (w *willing) DeleteGroups(_ GroupCaller, r *kmsg.DeleteGroupsRequest, done func(*kmsg.DeleteGroupsResponse)) {
+func (w *accepting) DeleteGroups(_ GroupCaller, r *kmsg.DeleteGroupsRequest, done func(*kmsg.DeleteGroupsResponse)) {
 	done(with[*kmsg.DeleteGroupsResponse](r))
 }
-func (w *willing) ListGroups(_ GroupCaller, r *kmsg.ListGroupsRequest, done func(*kmsg.ListGroupsResponse)) {
+func (w *accepting) ListGroups(_ GroupCaller, r *kmsg.ListGroupsRequest, done func(*kmsg.ListGroupsResponse)) {
 	resp := r.ResponseKind().(*kmsg.ListGroupsResponse)
 	resp.Groups = []kmsg.ListGroupsResponseGroup{{Group: "g"}, {Group: "other"}}
 	done(resp)
 }
 
-func (w *willing) OffsetFetch(_ GroupCaller, r *kmsg.OffsetFetchRequest, done func(*kmsg.OffsetFetchResponse)) {
+func (w *accepting) OffsetFetch(_ GroupCaller, r *kmsg.OffsetFetchRequest, done func(*kmsg.OffsetFetchResponse)) {
 	all := []int32{0}
 	if r.Topics == nil {
 		r.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "open", Partitions: all}, {Topic: "hidden", Partitions: all}}
@@ -109,13 +109,13 @@ func (w *willing) OffsetFetch(_ GroupCaller, r *kmsg.OffsetFetchRequest, done fu
 	done(resp)
 }
 
-func (w *willing) ConsumerGroupHeartbeat(c GroupCaller, r *kmsg.ConsumerGroupHeartbeatRequest,
+func (w *accepting) ConsumerGroupHeartbeat(c GroupCaller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	w.caller = c
 	done(r.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse))
 }
 
-func (w *willing) ConsumerGroupDescribe(_ GroupCaller, r *kmsg.ConsumerGroupDescribeRequest,
+func (w *accepting) ConsumerGroupDescribe(_ GroupCaller, r *kmsg.ConsumerGroupDescribeRequest,
 	done func(*kmsg.ConsumerGroupDescribeResponse)) {
 	resp := with[*kmsg.ConsumerGroupDescribeResponse](r)
 	for i := range resp.Groups {
@@ -127,12 +127,12 @@ func (w *willing) ConsumerGroupDescribe(_ GroupCaller, r *kmsg.ConsumerGroupDesc
 	done(resp)
 }
 
-func (w *willing) ShareGroupHeartbeat(_ GroupCaller, r *kmsg.ShareGroupHeartbeatRequest,
+func (w *accepting) ShareGroupHeartbeat(_ GroupCaller, r *kmsg.ShareGroupHeartbeatRequest,
 	done func(*kmsg.ShareGroupHeartbeatResponse)) {
 	done(r.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse))
 }
 
-func (w *willing) ShareGroupDescribe(_ GroupCaller, r *kmsg.ShareGroupDescribeRequest,
+func (w *accepting) ShareGroupDescribe(_ GroupCaller, r *kmsg.ShareGroupDescribeRequest,
 	done func(*kmsg.ShareGroupDescribeResponse)) {
 	resp := r.ResponseKind().(*kmsg.ShareGroupDescribeResponse)
 	for _, id := range r.GroupIDs {
@@ -146,7 +146,7 @@ func (w *willing) ShareGroupDescribe(_ GroupCaller, r *kmsg.ShareGroupDescribeRe
 	done(resp)
 }
 
-func (w *willing) DescribeShareGroupOffsets(r *kmsg.DescribeShareGroupOffsetsRequest,
+func (w *accepting) DescribeShareGroupOffsets(r *kmsg.DescribeShareGroupOffsetsRequest,
 	done func(*kmsg.DescribeShareGroupOffsetsResponse)) {
 	resp := with[*kmsg.DescribeShareGroupOffsetsResponse](r)
 	for i := range resp.Groups {
@@ -157,22 +157,22 @@ func (w *willing) DescribeShareGroupOffsets(r *kmsg.DescribeShareGroupOffsetsReq
 	done(resp)
 }
 
-func (w *willing) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
+func (w *accepting) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
 	done func(*kmsg.AlterShareGroupOffsetsResponse)) {
 	done(with[*kmsg.AlterShareGroupOffsetsResponse](r))
 }
 
-func (w *willing) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest,
+func (w *accepting) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest,
 	done func(*kmsg.DeleteShareGroupOffsetsResponse)) {
 	done(with[*kmsg.DeleteShareGroupOffsetsResponse](r))
 }
 
-func (w *willing) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest,
+func (w *accepting) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest,
 	done streams.HeartbeatCallback) {
 	done(r.ResponseKind().(*kmsg.StreamsGroupHeartbeatResponse), nil)
 }
 
-func (w *willing) StreamsGroupDescribe(_ GroupCaller, r *kmsg.StreamsGroupDescribeRequest,
+func (w *accepting) StreamsGroupDescribe(_ GroupCaller, r *kmsg.StreamsGroupDescribeRequest,
 	done func(*kmsg.StreamsGroupDescribeResponse)) {
 	resp := with[*kmsg.StreamsGroupDescribeResponse](r)
 	for i := range resp.Groups {

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// rightsCase is a request of a client with these rights, and the error codes that it gets, in the form of codes.
-type rightsCase struct {
+// permissionCase is a request of a client with these rights, and the error codes that it gets, in the form of codes.
+type permissionCase struct {
 	about    string
 	rules    []string
 	versions []int16
@@ -15,7 +15,7 @@ type rightsCase struct {
 	want     string
 }
 
-func (b *dataBroker) checkRights(cases []rightsCase) {
+func (b *dataBroker) checkPermissions(cases []permissionCase) {
 	b.t.Helper()
 	for _, c := range cases {
 		b.h.Authorizer = allow(c.rules...)
@@ -37,18 +37,18 @@ func between(first, last int16) (all []int16) {
 }
 
 // guarded runs a test with the topics open and hidden, and a group coordinator that is willing to do everything.
-func guarded(t *testing.T, test func(b *dataBroker, w *willing, open, hidden [16]byte), settings ...string) {
+func guarded(t *testing.T, test func(b *dataBroker, w *accepting, open, hidden [16]byte), settings ...string) {
 	t.Helper()
 	bubble(t, func(b *dataBroker) {
 		open, hidden := b.create("open", 1), b.create("hidden", 1)
-		w := &willing{}
+		w := &accepting{}
 		b.h.Groups, b.h.ConsumerGroups, b.h.ShareGroups, b.h.StreamsGroups = w, w, w, w
 		test(b, w, open, hidden)
 	}, settings...)
 }
 
 func TestAuthorization_ACL_06_classic_members_need_to_read_their_group(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *willing, _, _ [16]byte) {
+	guarded(t, func(b *dataBroker, _ *accepting, _, _ [16]byte) {
 		join := func() kmsg.Request { r := kmsg.NewPtrJoinGroupRequest(); r.Group = "g"; return r }
 		heartbeat := func() kmsg.Request { r := kmsg.NewPtrHeartbeatRequest(); r.Group = "g"; return r }
 		leave := func() kmsg.Request { r := kmsg.NewPtrLeaveGroupRequest(); r.Group = "g"; return r }
@@ -58,7 +58,7 @@ func TestAuthorization_ACL_06_classic_members_need_to_read_their_group(t *testin
 			return r
 		}
 		describe, read := []string{"describe group g"}, []string{"read group g"}
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"refused", describe, between(0, 9), join, "30"},
 			{"allowed", read, between(0, 9), join, "0"},
 			{"refused", describe, between(0, 4), heartbeat, "30"},
@@ -72,7 +72,7 @@ func TestAuthorization_ACL_06_classic_members_need_to_read_their_group(t *testin
 }
 
 func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *willing, open, hidden [16]byte) {
+	guarded(t, func(b *dataBroker, _ *accepting, open, hidden [16]byte) {
 		commit := func() kmsg.Request {
 			r := kmsg.NewPtrOffsetCommitRequest()
 			r.Group = "g"
@@ -103,7 +103,7 @@ func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
 			return r
 		}
 		some := []string{"read group g", "read topic open", "delete group g"}
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"no group", []string{"describe group g", "read topic *"}, between(2, 9), commit, "(hidden(0:30) open(0:30))"},
 			{"a topic refused", some, between(2, 9), commit, "(hidden(0:29) open(0:0))"},
 			{"by id", some, between(10, 10), commit, "((0:0) (0:29))"},
@@ -127,7 +127,7 @@ func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
 }
 
 func TestAuthorization_ACL_06_lists_and_descriptions_of_groups(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *willing, _, _ [16]byte) {
+	guarded(t, func(b *dataBroker, _ *accepting, _, _ [16]byte) {
 		describe := func() kmsg.Request {
 			r := kmsg.NewPtrDescribeGroupsRequest()
 			r.Groups = []string{"other", "g"}
@@ -156,7 +156,7 @@ func TestAuthorization_ACL_06_lists_and_descriptions_of_groups(t *testing.T) {
 		}
 		some := []string{"describe group g", "describe topic open"}
 		all := append(some, "describe topic hidden")
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"a group refused", some, between(0, 6), describe, "(g:0 other:30)"},
 			{"no group", nil, between(0, 5), list, "0"},
 			{"a group hidden", some, between(0, 5), list, "(g)"},

@@ -13,7 +13,7 @@ import (
 const memberUUID = "11111111-1111-1111-1111-111111111111"
 
 func TestAuthorization_ACL_06_members_name_only_topics_that_they_may_describe(t *testing.T) {
-	guarded(t, func(b *dataBroker, w *willing, _, _ [16]byte) {
+	guarded(t, func(b *dataBroker, w *accepting, _, _ [16]byte) {
 		consumer := func(topics ...string) func() kmsg.Request {
 			return func() kmsg.Request {
 				r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -29,7 +29,7 @@ func TestAuthorization_ACL_06_members_name_only_topics_that_they_may_describe(t 
 			}
 		}
 		some := []string{"read group g", "describe topic open"}
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"no group", some[1:], between(0, 1), consumer("open"), "30"},
 			{"a topic hidden", some, between(0, 1), consumer("open", "hidden"), "29"},
 			{"a topic missing", some, between(0, 1), consumer("open", "missing"), "29"},
@@ -79,7 +79,8 @@ func application(topics ...string) func() kmsg.Request {
 // none is created.
 func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
-		b.h.StreamsGroups = &needy{missing: []metadata.NewTopic{{Name: "app-a", Partitions: 1, ReplicationFactor: -1},
+		b.h.StreamsGroups = &missingTopicsGroup{missing: []metadata.NewTopic{
+			{Name: "app-a", Partitions: 1, ReplicationFactor: -1},
 			{Name: "app-b", Partitions: 1, ReplicationFactor: -1}}}
 		for _, c := range []struct {
 			rules  []string
@@ -104,7 +105,7 @@ func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
 }
 
 func TestAuthorization_ACL_06_offsets_of_share_groups(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *willing, _, _ [16]byte) {
+	guarded(t, func(b *dataBroker, _ *accepting, _, _ [16]byte) {
 		describe := func(topics ...string) func() kmsg.Request {
 			return func() kmsg.Request {
 				r := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
@@ -130,7 +131,7 @@ func TestAuthorization_ACL_06_offsets_of_share_groups(t *testing.T) {
 			return r
 		}
 		some := []string{"read group g", "read topic open"}
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"a topic refused", some, between(0, 1), describe("hidden", "open"), "(g(hidden(0:29) open(0:0)) other:30)"},
 			{"all topics are those that it may describe", some, between(0, 1), describe(), "(g(open) other:30)"},
 			{"no topic isn't all topics", some, between(0, 1), describe("hidden"), "(g(hidden(0:29)) other:30)"},
@@ -209,7 +210,7 @@ func TestAuthorization_ACL_06_share_coordinators_serve_brokers(t *testing.T) {
 			Partitions: make([]kmsg.ReadShareGroupStateSummaryRequestTopicPartition, 1)}}
 		for _, req := range []kmsg.Request{initialize, read, write, remove, summary} {
 			request := func() kmsg.Request { return req }
-			b.checkRights([]rightsCase{
+			b.checkPermissions([]permissionCase{
 				{"refused", []string{"alter cluster", "all group g"}, between(0, req.MaxVersion()), request, "((0:31))"},
 				{"allowed", []string{"cluster_action cluster"}, between(0, req.MaxVersion()), request, "((0:0))"},
 			})

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	topicRefused   = 29 // TOPIC_AUTHORIZATION_FAILED
-	groupRefused   = 30 // GROUP_AUTHORIZATION_FAILED
-	clusterRefused = 31 // CLUSTER_AUTHORIZATION_FAILED
+	topicDenied   = 29 // TOPIC_AUTHORIZATION_FAILED
+	groupDenied   = 30 // GROUP_AUTHORIZATION_FAILED
+	clusterDenied = 31 // CLUSTER_AUTHORIZATION_FAILED
 )
 
 // produceCodes returns the error of each partition, in the order of the response.
@@ -37,7 +37,7 @@ func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
 			req := produceRequestTo("mine", mine, values([]byte("v")), values([]byte("v")))
 			req.Topics = append(req.Topics, produceRequestTo("other", other, values([]byte("v")), values([]byte("v"))).Topics...)
 			resp := do[*kmsg.ProduceResponse](b.client, version, req)
-			if got := produceCodes(resp); !slices.Equal(got, []int16{0, 0, topicRefused, topicRefused}) {
+			if got := produceCodes(resp); !slices.Equal(got, []int16{0, 0, topicDenied, topicDenied}) {
 				t.Errorf("v%d: errors %v", version, got)
 			}
 			if p := resp.Topics[1].Partitions[1]; p.Partition != 1 || p.BaseOffset != -1 || p.LogAppendTime != -1 {
@@ -52,8 +52,8 @@ func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
 		}
 
 		// The right is checked before everything that is wrong with a row, but after an unknown ID.
-		wantCode(t, "no such topic", b.client.produced(9, "none", values([]byte("v"))).ErrorCode, topicRefused)
-		wantCode(t, "no batch", b.client.produced(9, "other", []byte("no batch")).ErrorCode, topicRefused)
+		wantCode(t, "no such topic", b.client.produced(9, "none", values([]byte("v"))).ErrorCode, topicDenied)
+		wantCode(t, "no batch", b.client.produced(9, "other", []byte("no batch")).ErrorCode, topicDenied)
 		unknown := produceRequestTo("", [16]byte{1}, values([]byte("v")))
 		wantCode(t, "no such id", produceCodes(do[*kmsg.ProduceResponse](b.client, 13, unknown))[0], kerr.UnknownTopicID.Code)
 
@@ -72,7 +72,7 @@ func TestProduce_ACL_06_PROD_30_internal_topics_need_a_right_of_the_admin_client
 		admin := b.dial()
 		admin.id = "__admin_client"
 		produced := func(c *client) int16 { return c.produced(9, "__consumer_offsets", values([]byte("v"))).ErrorCode }
-		wantCode(t, "without a right", produced(admin), topicRefused)
+		wantCode(t, "without a right", produced(admin), topicDenied)
 		may.set("write topic __consumer_offsets")
 		wantCode(t, "another client", produced(b.client), kerr.InvalidTopicException.Code)
 		if end := b.logEnd("__consumer_offsets", 0); end != 0 {
@@ -100,13 +100,13 @@ func TestProduce_ACL_06_TXN_18_transactions_need_their_id(t *testing.T) {
 		if got := produced(record, "other"); !slices.Equal(got, []int16{53, 53}) {
 			t.Errorf("without a right on the id: errors %v", got)
 		}
-		if got := produced(values([]byte("v")), "other"); !slices.Equal(got, []int16{0, topicRefused}) {
+		if got := produced(values([]byte("v")), "other"); !slices.Equal(got, []int16{0, topicDenied}) {
 			t.Errorf("records outside a transaction: errors %v", got)
 		}
 		may.set("write topic t", "write transactional_id txn")
 		coordinator := &busyCoordinator{}
 		b.h.Admission = coordinator
-		if got := produced(record, "other"); got[0] == 53 || got[1] != topicRefused {
+		if got := produced(record, "other"); got[0] == 53 || got[1] != topicDenied {
 			t.Errorf("with a right on the id: errors %v", got)
 		}
 		wantRows(t, "added to the transaction", coordinator.added, "t-0")
@@ -170,7 +170,7 @@ func TestFetch_ACL_06_unauthorized_topics_come_last(t *testing.T) {
 
 		req := fetchOf(0, fetchTopicOf("other", 0, 0))
 		req.IsolationLevel = 7
-		wantCode(t, "an unknown isolation level", b.client.fetched(11, req).ErrorCode, topicRefused)
+		wantCode(t, "an unknown isolation level", b.client.fetched(11, req).ErrorCode, topicDenied)
 	})
 }
 

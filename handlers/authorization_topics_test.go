@@ -75,20 +75,20 @@ func TestMetadata_META_06_ACL_08_creation_on_first_use_needs_a_right(t *testing.
 		req.AllowAutoTopicCreation = true
 		return metadataRows(ask[*kmsg.MetadataResponse](b, 9, req))
 	}
-	const notAsked = ", id false, operations -2147483648"
-	wantRows(t, "one of three", use("mine", "other", "bad!name"), "bad!name: 29, 0 partitions"+notAsked,
-		"mine: 0, 1 partitions"+notAsked, "other: 29, 0 partitions"+notAsked)
+	const notChecked = ", id false, operations -2147483648"
+	wantRows(t, "one of three", use("mine", "other", "bad!name"), "bad!name: 29, 0 partitions"+notChecked,
+		"mine: 0, 1 partitions"+notChecked, "other: 29, 0 partitions"+notChecked)
 	if b.node.Image().Topic("other") != nil {
 		t.Error("a topic was created without a right")
 	}
 	req := metadataOf("__consumer_offsets")
 	req.AllowAutoTopicCreation = true
-	if row := ask[*kmsg.MetadataResponse](b, 9, req).Topics[0]; row.ErrorCode != topicRefused || !row.IsInternal {
+	if row := ask[*kmsg.MetadataResponse](b, 9, req).Topics[0]; row.ErrorCode != topicDenied || !row.IsInternal {
 		t.Errorf("an internal topic: %+v", row)
 	}
 	may.set("create cluster", "describe topic other")
-	wantRows(t, "by the right on the cluster", use("other", "hidden"), "hidden: 29, 0 partitions"+notAsked,
-		"other: 0, 1 partitions"+notAsked)
+	wantRows(t, "by the right on the cluster", use("other", "hidden"), "hidden: 29, 0 partitions"+notChecked,
+		"other: 0, 1 partitions"+notChecked)
 
 	// The broker needs no right for what it makes itself.
 	may.set()
@@ -311,7 +311,7 @@ func TestDescribeProducers_ACL_06_ADM_08(t *testing.T) {
 	for _, topic := range resp.Topics {
 		codes = append(codes, topic.Partitions[0].ErrorCode)
 	}
-	if !slices.Equal(codes, []int16{0, topicRefused, topicRefused, kerr.InvalidTopicException.Code}) {
+	if !slices.Equal(codes, []int16{0, topicDenied, topicDenied, kerr.InvalidTopicException.Code}) {
 		t.Errorf("errors %v", codes)
 	}
 	wantText(t, "the refusal", resp.Topics[1].Partitions[0].ErrorMessage, "Topic authorization failed.")

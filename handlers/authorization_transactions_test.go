@@ -9,36 +9,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// willingTransactions is a transaction coordinator that does everything it is asked. It has the transaction t, with
+// acceptingTransactions is a transaction coordinator that does everything it is asked. It has the transaction t, with
 // the topics open and hidden.
-type willingTransactions struct{}
+type acceptingTransactions struct{}
 
-func (willingTransactions) InitProducerID(r txncoord.InitProducerID) { r.Reply(txncoord.Producer{}, 0) }
-func (willingTransactions) AddPartitions(r *txncoord.AddPartitions)  { r.Reply(0) }
-func (willingTransactions) VerifyPartitions(r *txncoord.VerifyPartitions) {
+func (acceptingTransactions) InitProducerID(r txncoord.InitProducerID) {
+	r.Reply(txncoord.Producer{}, 0)
+}
+func (acceptingTransactions) AddPartitions(r *txncoord.AddPartitions) { r.Reply(0) }
+func (acceptingTransactions) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	r.Reply(make([]int16, len(r.Partitions)))
 }
-func (willingTransactions) EndTxn(r txncoord.EndTxn) { r.Reply(txncoord.Producer{}, 0) }
+func (acceptingTransactions) EndTxn(r txncoord.EndTxn) { r.Reply(txncoord.Producer{}, 0) }
 
-func (willingTransactions) Describe(id string) (d txncoord.Description, found bool, err error) {
+func (acceptingTransactions) Describe(id string) (d txncoord.Description, found bool, err error) {
 	return txncoord.Description{ID: id,
 		Partitions: []storage.TopicPartition{{Topic: "hidden"}, {Topic: "open"}, {Topic: "open", Partition: 1}}}, true, nil
 }
 
-func (willingTransactions) List() (list []txncoord.Description, loading bool) {
+func (acceptingTransactions) List() (list []txncoord.Description, loading bool) {
 	return []txncoord.Description{{ID: "t"}, {ID: "other"}}, false
 }
 
-// willingMarkers writes no marker, and says that it has.
-type willingMarkers struct{}
+// acceptingMarkers writes no marker, and says that it has.
+type acceptingMarkers struct{}
 
-func (willingMarkers) WriteMarker(_ storage.TopicPartition, _ coord.Marker, done func(error)) {
+func (acceptingMarkers) WriteMarker(_ storage.TopicPartition, _ coord.Marker, done func(error)) {
 	done(nil)
 }
 
 func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *willing, _, _ [16]byte) {
-		b.h.Transactions = willingTransactions{}
+	guarded(t, func(b *dataBroker, _ *accepting, _, _ [16]byte) {
+		b.h.Transactions = acceptingTransactions{}
 		idempotent := func() kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() }
 		wrong := func() kmsg.Request {
 			r := kmsg.NewPtrInitProducerIDRequest()
@@ -52,7 +54,7 @@ func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
 				return r
 			}
 		}
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"no right", []string{"read topic open", "alter cluster"}, between(0, 5), idempotent, "31"},
 			{"any topic", []string{"write topic something"}, between(0, 5), idempotent, "0"},
 			{"the cluster", []string{"idempotent_write cluster"}, between(0, 5), idempotent, "0"},
@@ -65,8 +67,8 @@ func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
 }
 
 func TestAuthorization_ACL_06_transactions(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *willing, open, hidden [16]byte) {
-		b.h.Transactions, b.h.Admission, b.h.Markers = willingTransactions{}, willingTransactions{}, willingMarkers{}
+	guarded(t, func(b *dataBroker, _ *accepting, open, hidden [16]byte) {
+		b.h.Transactions, b.h.Admission, b.h.Markers = acceptingTransactions{}, acceptingTransactions{}, acceptingMarkers{}
 		b.create(offsetsTopic, 1)
 		add := func(topics ...string) func() kmsg.Request {
 			return func() kmsg.Request {
@@ -113,7 +115,7 @@ func TestAuthorization_ACL_06_transactions(t *testing.T) {
 		}
 		list := func() kmsg.Request { return kmsg.NewPtrListTransactionsRequest() }
 		txn, group, topic := "write transactional_id t", "read group g", "write topic open"
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"no transaction", []string{topic}, between(0, 3), add("open", "hidden"), "(hidden(0:53) open(0:53))"},
 			{"a topic refused", []string{txn, topic}, between(0, 3), add("open", "hidden"), "(hidden(0:29) open(0:55))"},
 			{"a missing topic looks like a hidden one", []string{txn, topic}, between(0, 3), add("open", "missing"),
@@ -159,7 +161,7 @@ func TestAuthorization_ACL_06_coordinators(t *testing.T) {
 			}
 		}
 		const shared = "g:AAAAAAAAAAAAAAAAAAAAAA:0"
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"no group", []string{"describe transactional_id *"}, between(0, 3), find(coordinatorGroup, "g"), "30"},
 			{"no group", nil, between(4, 6), find(coordinatorGroup, "g"), "(g:30 other:30)"},
 			{"no transaction", []string{"describe group *"}, between(1, 3), find(coordinatorTransaction, "t"), "53"},
@@ -172,7 +174,7 @@ func TestAuthorization_ACL_06_coordinators(t *testing.T) {
 				t.Errorf("%s is created for a client without rights", name)
 			}
 		}
-		b.checkRights([]rightsCase{
+		b.checkPermissions([]permissionCase{
 			{"allowed", []string{"describe group g"}, between(0, 3), find(coordinatorGroup, "g"), "0"},
 			{"one allowed", []string{"describe group g"}, between(4, 6), find(coordinatorGroup, "g"), "(g:0 other:30)"},
 			{"one allowed", []string{"write transactional_id t"}, between(4, 6), find(coordinatorTransaction, "t"),

@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota"
 )
 
-// createFor auto-creates topics for a client. It skips topics whose names are reserved by a cluster link.
-func (h *Handlers) createFor(client quota.Client, timeout time.Duration, op metadata.CreateTopics) (any, error) {
+// autoCreateFor auto-creates topics for a client. It skips topics whose names are reserved by a cluster link.
+func (h *Handlers) autoCreateFor(client quota.Client, timeout time.Duration, op metadata.CreateTopics) (any, error) {
 	if op.Topics = h.withoutLinkedTopics(op.Topics); len(op.Topics) == 0 {
 		return []metadata.CreatedTopic(nil), nil
 	}
@@ -21,11 +21,11 @@ func (h *Handlers) createFor(client quota.Client, timeout time.Duration, op meta
 // anyway.
 func (h *Handlers) createWithinQuota(client quota.Client, timeout time.Duration,
 	op metadata.CreateTopics) (any, error) {
-	do := func(op metadata.CreateTopics) (any, error) { return h.decideWithin(timeout, op) }
+	do := func(op metadata.CreateTopics) (any, error) { return h.submitWithin(timeout, op) }
 	if !h.quotas.Limits(quota.Mutations) {
 		return do(op)
 	}
-	m := mutations{client: client, quotas: h.quotas, img: h.Metadata.Image(), strict: true,
+	m := mutationQuota{client: client, quotas: h.quotas, img: h.Metadata.Image(), strict: true,
 		env: metadata.Env{NowMillis: h.Now().UnixMilli(), NewUUID: metadata.RandomUUIDs(rand.Reader), NodeID: h.NodeID,
 			Static: h.Static}}
 	return m.create(op, do)

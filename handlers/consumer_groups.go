@@ -23,11 +23,13 @@ func consumerGroupAPIs() []API {
 	}
 }
 
-// protocolOff reports whether a group protocol is disabled by a cluster feature or by
+// protocolDisabled reports whether a group protocol is disabled by a cluster feature or by
 // group.coordinator.rebalance.protocols. Its requests then get UNSUPPORTED_VERSION (AV-12).
-func (h *Handlers) protocolOff(feature, protocol string) bool {
+func (h *Handlers) protocolDisabled(feature, protocol string) bool {
 	return h.Metadata.Image().Features()[feature] < 1 ||
 		!slices.Contains(h.Static.List("group.coordinator.rebalance.protocols"), protocol)
 }
 
-func (h *Handlers) consumerGroupsOff() bool { return h.protocolOff("group.version", "consumer") }
+func (h *Handlers) consumerGroupsDisabled() bool {
+	return h.protocolDisabled("group.version", "consumer")
+}

@@ -86,29 +86,29 @@ func startDataIn(t *testing.T, paths []string, change func(*cluster.Config), set
 // faults can replace partitions by others that a test prepares.
 type faults struct {
 	Partitions
-	mu    sync.Mutex
-	faces map[storage.TopicPartition]func(Partition) (Partition, error)
+	mu       sync.Mutex
+	wrappers map[storage.TopicPartition]func(Partition) (Partition, error)
 }
 
 func (f *faults) Partition(topic string, partition int32) (Partition, error) {
 	p, err := f.Partitions.Partition(topic, partition)
 	f.mu.Lock()
-	face := f.faces[storage.TopicPartition{Topic: topic, Partition: partition}]
+	wrapper := f.wrappers[storage.TopicPartition{Topic: topic, Partition: partition}]
 	f.mu.Unlock()
-	if face != nil && err == nil {
-		return face(p)
+	if wrapper != nil && err == nil {
+		return wrapper(p)
 	}
 	return p, err
 }
 
 // give makes face return what stands for a partition from now on. With nil it is the partition itself again.
-func (f *faults) give(topic string, partition int32, face func(Partition) (Partition, error)) {
+func (f *faults) give(topic string, partition int32, wrapper func(Partition) (Partition, error)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.faces == nil {
-		f.faces = map[storage.TopicPartition]func(Partition) (Partition, error){}
+	if f.wrappers == nil {
+		f.wrappers = map[storage.TopicPartition]func(Partition) (Partition, error){}
 	}
-	f.faces[storage.TopicPartition{Topic: topic, Partition: partition}] = face
+	f.wrappers[storage.TopicPartition{Topic: topic, Partition: partition}] = wrapper
 }
 
 // broken makes every lookup of a partition fail.
@@ -211,8 +211,8 @@ func (c *client) closed() {
 	}
 }
 
-// silent fails the test if the broker sends anything within d.
-func (c *client) silent(d time.Duration) {
+// wantNoResponse fails the test if the broker sends anything within d.
+func (c *client) wantNoResponse(d time.Duration) {
 	c.t.Helper()
 	_ = c.conn.SetReadDeadline(time.Now().Add(d))
 	if n, err := c.conn.Read(make([]byte, 1)); n != 0 || err == nil {

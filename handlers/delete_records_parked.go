@@ -40,9 +40,10 @@ func (p *parkedDeletion) park(timeout time.Duration) {
 	for i := range p.pending {
 		p.pending[i].part.WatchStarts(p)
 	}
-	p.enter(p.h, timeout, p.over)
+	p.startWait(p.h, timeout, p.expire)
 	p.mu.Unlock()
-	p.r.OnDisconnect(p.gone) // called without the mutex: OnDisconnect calls back immediately if the connection is closed
+	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
+	p.r.OnDisconnect(p.onDisconnect)
 	p.poll(false)
 }
 
@@ -53,13 +54,13 @@ func (p *parkedDeletion) Wake(int64, bool) {
 	}
 }
 
-func (p *parkedDeletion) over() { p.poll(true) }
+func (p *parkedDeletion) expire() { p.poll(true) }
 
 // poll responds if all entries are complete, or if last is set.
 func (p *parkedDeletion) poll(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.left {
+	if p.waitEnded {
 		return
 	}
 	p.woken.Store(false) // later changes start another poll
@@ -89,13 +90,13 @@ func (p *parkedDeletion) poll(last bool) {
 	if !all && !last {
 		return
 	}
-	p.leave()
+	p.endWait()
 	p.unwatch()
 	p.r.Reply(p.resp)
 }
 
-// gone drops the request because its connection has closed.
-func (p *parkedDeletion) gone() { p.drop(p.unwatch) }
+// onDisconnect drops the request because its connection has closed.
+func (p *parkedDeletion) onDisconnect() { p.abortWait(p.unwatch) }
 
 func (p *parkedDeletion) unwatch() {
 	for i := range p.pending {

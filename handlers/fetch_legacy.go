@@ -39,7 +39,7 @@ func (f *fetchCall) rejectsZstdTopic(topic string) bool {
 }
 
 // readLegacy is like Partition.Read, for clients that need message sets.
-func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.ReadResult, error) {
+func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (replica.ReadResult, error) {
 	enabled := f.h.layers(f.h.Metadata.Image(), row.request.topic).Topic[config.DownConversionEnable]
 	if strings.EqualFold(strings.TrimSpace(enabled), "false") {
 		return replica.ReadResult{}, kerr.UnsupportedVersion
@@ -51,24 +51,24 @@ func (f *fetchCall) readLegacy(row *fetchRow, ask replica.ReadRequest) (replica.
 	// Older clients detect that a message exceeds their fetch size when the response contains only part of it.
 	truncate := f.r.Version < fetchProgressSince
 	if truncate {
-		ask.AtLeastOne = ask.MaxBytes > 0
+		readReq.AtLeastOne = readReq.MaxBytes > 0
 	}
 	for skipped := 0; ; skipped++ {
-		read, err := row.part.Read(ask)
+		read, err := row.part.Read(readReq)
 		stored := read.Records
 		if err != nil || stored.Bytes == 0 {
 			return read, err
 		}
-		set, next, err := f.h.toLegacy(stored, magic, ask.Offset, ask.MaxBytes)
+		set, next, err := f.h.toLegacy(stored, magic, readReq.Offset, readReq.MaxBytes)
 		if err != nil {
 			return replica.ReadResult{}, err
 		}
-		if truncate && stored.Bytes > ask.MaxBytes && int64(len(set)) > int64(row.request.maxBytes) {
+		if truncate && stored.Bytes > readReq.MaxBytes && int64(len(set)) > int64(row.request.maxBytes) {
 			set = set[:row.request.maxBytes]
 		}
 		// A client only advances its position after a message, so it would fetch the same markers forever.
 		if len(set) == 0 && skipped < maxSkippedReads {
-			ask.Offset = next
+			readReq.Offset = next
 			continue
 		}
 		read.Records = storage.Records{Bytes: int64(len(set)), Next: next, Release: func() {}}

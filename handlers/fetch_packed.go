@@ -67,11 +67,11 @@ func (p *parkedFetch) unpack() {
 	p.all = make([]fetchRow, len(k.rows))
 	p.rows = p.all[:k.found:k.found]
 	for i := range k.rows {
-		from, ask, row := &k.rows[i], &requested[i], &p.all[i]
-		*ask = k.topics[from.topic]
-		ask.partition, ask.offset, ask.maxBytes = from.partition, from.offset, from.maxBytes
-		ask.currentLeaderEpoch, ask.lastFetchedEpoch = from.currentLeaderEpoch, from.lastFetchedEpoch
-		row.request, row.part, row.code, row.endSegment, row.wasRead = ask, from.part, from.code, from.endSegment, i < k.found
+		from, fp, row := &k.rows[i], &requested[i], &p.all[i]
+		*fp = k.topics[from.topic]
+		fp.partition, fp.offset, fp.maxBytes = from.partition, from.offset, from.maxBytes
+		fp.currentLeaderEpoch, fp.lastFetchedEpoch = from.currentLeaderEpoch, from.lastFetchedEpoch
+		row.request, row.part, row.code, row.endSegment, row.wasRead = fp, from.part, from.code, from.endSegment, i < k.found
 		if i >= k.found {
 			row.read.Aborted = []storage.AbortedTxn{} // the same value that resolve sets
 		}

@@ -20,7 +20,7 @@ func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *te
 			ids := []kmsg.FetchRequestTopic{{TopicID: b.create("t", partitions)}, {TopicID: b.create("u", partitions)}}
 			var watcher replica.Watcher
 			b.faults.give("u", 3, func(p Partition) (Partition, error) {
-				return meddling{Partition: p, beforeWatch: func(w replica.Watcher) { watcher = w }}, nil
+				return hookedPartition{Partition: p, beforeWatch: func(w replica.Watcher) { watcher = w }}, nil
 			})
 			requested := []int64{1000, 5} // there is no such partition
 			for p := range int64(partitions) {

@@ -27,10 +27,11 @@ func (f *fetchCall) park() {
 	for i := range f.rows {
 		f.rows[i].part.Watch(p)
 	}
-	p.enter(f.h, f.maxWait, p.expire)
+	p.startWait(f.h, f.maxWait, p.expire)
 	current := p.ctx.setParked(p)
 	p.mu.Unlock()
-	f.r.OnDisconnect(p.gone) // called without the mutex: OnDisconnect calls back immediately if the connection is closed
+	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
+	f.r.OnDisconnect(p.onDisconnect)
 	if !current {
 		p.superseded()
 		return
@@ -63,7 +64,7 @@ func (p *parkedFetch) poll(last bool) {
 
 // pollLocked is like poll, for callers that hold p.mu.
 func (p *parkedFetch) pollLocked(last bool) {
-	if p.left {
+	if p.waitEnded {
 		return
 	}
 	p.unpack()
@@ -75,7 +76,7 @@ func (p *parkedFetch) pollLocked(last bool) {
 		p.last = last
 		p.read()
 		if last || p.satisfied() {
-			p.leave()
+			p.endWait()
 			p.end()
 			p.reauthorize()
 			p.respond()
@@ -93,12 +94,12 @@ func (p *parkedFetch) pollLocked(last bool) {
 	}
 }
 
-// gone drops the fetch because its connection has closed (CONN-19).
-func (p *parkedFetch) gone() { p.drop(p.discard) }
+// onDisconnect drops the fetch because its connection has closed (CONN-19).
+func (p *parkedFetch) onDisconnect() { p.abortWait(p.discard) }
 
 // superseded rejects the fetch because its session has received a later request (SESS-13).
 func (p *parkedFetch) superseded() {
-	if p.drop(p.discard) {
+	if p.abortWait(p.discard) {
 		p.respondError(kerr.InvalidFetchSessionEpoch.Code, nil)
 	}
 }

@@ -61,8 +61,8 @@ func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 	})
 }
 
-// meddling is a partition that calls functions of the test in the middle of its methods.
-type meddling struct {
+// hookedPartition is a partition that calls functions of the test in the middle of its methods.
+type hookedPartition struct {
 	Partition
 	reads       *atomic.Int32
 	afterRead   func(n int32)
@@ -70,7 +70,7 @@ type meddling struct {
 	after       func()
 }
 
-func (m meddling) Read(r replica.ReadRequest) (replica.ReadResult, error) {
+func (m hookedPartition) Read(r replica.ReadRequest) (replica.ReadResult, error) {
 	result, err := m.Partition.Read(r)
 	if m.afterRead != nil {
 		m.afterRead(m.reads.Add(1))
@@ -78,7 +78,7 @@ func (m meddling) Read(r replica.ReadRequest) (replica.ReadResult, error) {
 	return result, err
 }
 
-func (m meddling) Watch(w replica.Watcher) {
+func (m hookedPartition) Watch(w replica.Watcher) {
 	if m.beforeWatch != nil {
 		m.beforeWatch(w)
 	}
@@ -90,27 +90,27 @@ func (m meddling) Watch(w replica.Watcher) {
 
 // Something happens while a fetch is about to wait, or looks again. This must end the wait as if it had happened later.
 func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
-	for name, meddle := range map[string]func(b *dataBroker, m *meddling){
+	for name, meddle := range map[string]func(b *dataBroker, m *hookedPartition){
 		"before it watches": func(b *dataBroker,
-			m *meddling) {
+			m *hookedPartition) {
 			m.beforeWatch = func(replica.Watcher) { b.fill("t", 0, 100) }
 		},
-		"after it watches": func(b *dataBroker, m *meddling) { m.after = func() { b.fill("t", 0, 100) } },
-		"after the first read": func(b *dataBroker, m *meddling) {
+		"after it watches": func(b *dataBroker, m *hookedPartition) { m.after = func() { b.fill("t", 0, 100) } },
+		"after the first read": func(b *dataBroker, m *hookedPartition) {
 			m.afterRead = func(n int32) {
 				if n == 1 {
 					b.fill("t", 0, 100)
 				}
 			}
 		},
-		"after the second read": func(b *dataBroker, m *meddling) {
+		"after the second read": func(b *dataBroker, m *hookedPartition) {
 			m.afterRead = func(n int32) {
 				if n == 2 {
 					b.fill("t", 0, 100)
 				}
 			}
 		},
-		"piece by piece": func(b *dataBroker, m *meddling) {
+		"piece by piece": func(b *dataBroker, m *hookedPartition) {
 			m.afterRead = func(n int32) {
 				if n <= 4 {
 					b.fill("t", 0, 1)
@@ -118,7 +118,7 @@ func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 			}
 			m.after = func() { b.fill("t", 0, 1) }
 		},
-		"the topic goes after the second read": func(b *dataBroker, m *meddling) {
+		"the topic goes after the second read": func(b *dataBroker, m *hookedPartition) {
 			m.afterRead = func(n int32) {
 				if n == 2 {
 					b.remove("t")
@@ -129,12 +129,12 @@ func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *dataBroker) {
 				b.create("t", 1)
-				m := &meddling{reads: &atomic.Int32{}}
+				m := &hookedPartition{reads: &atomic.Int32{}}
 				meddle(b, m)
 				b.faults.give("t", 0, func(p Partition) (Partition, error) {
-					face := *m
-					face.Partition = p
-					return face, nil
+					wrapper := *m
+					wrapper.Partition = p
+					return wrapper, nil
 				})
 				req := fetchOf(60_000, fetchTopicOf("t", 0, 0))
 				req.MinBytes = int32(len(values(make([]byte, 100))))
@@ -388,7 +388,7 @@ func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
 		reads := &atomic.Int32{}
 		var fetch replica.Watcher
 		b.faults.give("t", 0, func(p Partition) (Partition, error) {
-			return meddling{Partition: p, reads: reads, beforeWatch: func(w replica.Watcher) { fetch = w },
+			return hookedPartition{Partition: p, reads: reads, beforeWatch: func(w replica.Watcher) { fetch = w },
 				afterRead: func(n int32) {
 					if n == 3 {
 						b.fill("t", 0, 100)
@@ -399,15 +399,15 @@ func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
 		req := fetchOf(60_000, fetchTopicOf("t", 0, 1))
 		req.MinBytes = int32(3 * len(values(make([]byte, 100))))
 		w := send[*kmsg.FetchResponse](c, 12, req)
-		c.silent(time.Second)
+		c.wantNoResponse(time.Second)
 		synctest.Wait()
 		fetch.Wake(0, false) // something else has happened, so the fetch looks again
-		c.silent(time.Second)
+		c.wantNoResponse(time.Second)
 		if n := reads.Load(); n != 3 {
 			b.t.Fatalf("%d reads", n)
 		}
 		b.fill("t", 0, 100)
-		c.silent(time.Second)
+		c.wantNoResponse(time.Second)
 		b.fill("t", 0, 100)
 		if resp, took := w.get(); took != 3*time.Second || offsets(t, resp) != "0:[1 2 3] " {
 			t.Errorf("after %v: %s", took, offsets(t, resp))

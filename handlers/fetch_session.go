@@ -21,8 +21,8 @@ const (
 	finalEpoch   int32 = -1 // the request has no session, or closes it
 	initialEpoch int32 = 0  // the request opens a session
 
-	// sessionUnusedTime is how long a session must be idle before a new one may evict it (SESS-11).
-	sessionUnusedTime = 2 * time.Minute
+	// sessionEvictionAge is how long a session must be idle before a new one may evict it (SESS-11).
+	sessionEvictionAge = 2 * time.Minute
 	// maxSessionPartitions limits the total number of partitions in all sessions. A fetch that would exceed the limit is
 	// still served, but without a session.
 	maxSessionPartitions = 300_000
@@ -52,10 +52,10 @@ type fetchSession struct {
 	created time.Time
 
 	// fetchSessionCache.mu guards these.
-	size        int // the partition count that is included in fetchSessionCache.partitions
-	lastUsed    time.Time
-	used        *list.Element
-	established bool // older than sessionUnusedTime at its last use, so a larger session may evict it
+	size      int // the partition count that is included in fetchSessionCache.partitions
+	lastUsed  time.Time
+	used      *list.Element
+	evictable bool // older than sessionEvictionAge at its last use, so a larger session may evict it
 
 	mu    sync.Mutex
 	epoch int32 // expected epoch of the next request
@@ -82,7 +82,7 @@ func nextEpoch(epoch int32) int32 {
 }
 
 // open finds the session of a request, applies the request's changes to it, and returns the partitions to read.
-func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (asked []fetchPartition, code int16) {
+func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested []fetchPartition, code int16) {
 	f.ctx = fetchContext{h: f.h, byID: req.Version >= 13}
 	if req.SessionEpoch == initialEpoch || req.SessionEpoch == finalEpoch || req.Version < 7 {
 		if req.SessionID != 0 {
@@ -120,7 +120,7 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (asked []f
 		f.h.Host.Go(s.parked.superseded) // in a goroutine, because the session's mutex is held here
 		s.parked = nil
 	}
-	asked = make([]fetchPartition, 0, len(s.partitions))
+	requested = make([]fetchPartition, 0, len(s.partitions))
 	for i := range s.order {
 		p := &s.order[i]
 		if p.removed {
@@ -132,9 +132,9 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (asked []f
 				t.resolved = known.Name
 			}
 		}
-		asked = append(asked, p.toFetchPartition(t))
+		requested = append(requested, p.toFetchPartition(t))
 	}
-	return asked, 0
+	return requested, 0
 }
 
 // fullFetch lists the partitions in a request. If one is listed more than once, the last occurrence applies, at the
@@ -145,22 +145,22 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 		n += len(req.Topics[i].Partitions)
 	}
 	requested := make([]fetchPartition, 0, n)
-	var places map[sessionKey]int
+	var indexes map[sessionKey]int
 	if n > maxLinearSearch {
-		places = make(map[sessionKey]int, n)
+		indexes = make(map[sessionKey]int, n)
 	}
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			ask := requestedPartition(t, &t.Partitions[j])
-			if at := indexOfPartition(requested, places, &ask); at >= 0 {
-				requested[at] = ask
+			fp := requestedPartition(t, &t.Partitions[j])
+			if at := indexOfPartition(requested, indexes, &fp); at >= 0 {
+				requested[at] = fp
 				continue
 			}
-			if places != nil {
-				places[ask.key()] = len(requested)
+			if indexes != nil {
+				indexes[fp.key()] = len(requested)
 			}
-			requested = append(requested, ask)
+			requested = append(requested, fp)
 		}
 	}
 	return requested
@@ -168,9 +168,9 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 
 // indexOfPartition returns the index of p in requested, or -1. It uses the places map if that isn't nil, and otherwise
 // a linear search.
-func indexOfPartition(requested []fetchPartition, places map[sessionKey]int, p *fetchPartition) int {
-	if places != nil {
-		if at, ok := places[p.key()]; ok {
+func indexOfPartition(requested []fetchPartition, indexes map[sessionKey]int, p *fetchPartition) int {
+	if indexes != nil {
+		if at, ok := indexes[p.key()]; ok {
 			return at
 		}
 		return -1
@@ -199,12 +199,12 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 			return false
 		}
 		for j := range t.Partitions {
-			ask := requestedPartition(t, &t.Partitions[j])
-			if at := s.find(ask.topic, ask.id, ask.partition); at >= 0 {
-				s.order[at].applyRequest(&ask)
+			fp := requestedPartition(t, &t.Partitions[j])
+			if at := s.find(fp.topic, fp.id, fp.partition); at >= 0 {
+				s.order[at].applyRequest(&fp)
 				continue
 			}
-			s.add(&ask)
+			s.add(&fp)
 		}
 	}
 	for _, t := range req.ForgottenTopics {
@@ -214,7 +214,7 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 			}
 		}
 	}
-	s.sweep()
+	s.compact()
 	return true
 }
 
@@ -284,7 +284,7 @@ func (s *fetchSession) finish(epoch int32, rows *[]fetchRow) (id int32, code int
 	for _, at := range last {
 		s.moveToEnd(at)
 	}
-	s.sweep()
+	s.compact()
 	return s.id, 0
 }
 
@@ -321,7 +321,7 @@ func (c *fetchSessionCache) touch(s *fetchSession, size int, now time.Time) bool
 		return false
 	}
 	c.partitions += size - s.size
-	s.size, s.lastUsed, s.established = size, now, now.Sub(s.created) > sessionUnusedTime
+	s.size, s.lastUsed, s.evictable = size, now, now.Sub(s.created) > sessionEvictionAge
 	c.byUse.MoveToBack(s.used)
 	return true
 }
@@ -364,13 +364,13 @@ func (c *fetchSessionCache) evict(s *fetchSession) bool {
 	if first == nil {
 		return false
 	}
-	if oldest := first.Value.(*fetchSession); s.created.Sub(oldest.lastUsed) > sessionUnusedTime {
+	if oldest := first.Value.(*fetchSession); s.created.Sub(oldest.lastUsed) > sessionEvictionAge {
 		c.drop(oldest)
 		return true
 	}
 	var smallest *fetchSession
 	for e := first; e != nil; e = e.Next() {
-		if o := e.Value.(*fetchSession); o.established && o.size < s.size && (smallest == nil || o.size < smallest.size) {
+		if o := e.Value.(*fetchSession); o.evictable && o.size < s.size && (smallest == nil || o.size < smallest.size) {
 			smallest = o
 		}
 	}

@@ -5,14 +5,14 @@ import "github.com/kbroker/kbroker/cluster/metadata"
 // sessionPartitions has the partitions of a session. A fetch session can hold thousands of partitions for the client's
 // lifetime, so entries use slice indexes instead of pointers and topic names, which more than halves the memory.
 type sessionPartitions struct {
-	// order has the partitions in the order in which they are read. Removed ones stay in it until sweep.
+	// order has the partitions in the order in which they are read. Removed ones stay in it until compact is called.
 	order      []sessionPartition
 	partitions map[sessionPartitionKey]int32 // indexes into order
 
-	topics  []sessionTopic
-	topicAt map[topicKey]int32 // indexes into topics
-	unused  []int32            // indexes of the free slots in topics
-	latest  int32              // last topic looked up; consecutive partitions usually belong to the same topic
+	topics    []sessionTopic
+	topicAt   map[topicKey]int32 // indexes into topics
+	unused    []int32            // indexes of the free slots in topics
+	lastTopic int32              // last topic looked up; consecutive partitions usually belong to the same topic
 }
 
 // sessionPartition is a partition of a session, with the state that was last sent to the client.
@@ -46,11 +46,11 @@ func newSessionPartitions(n int) sessionPartitions {
 }
 
 func (s *sessionPartitions) findTopic(key topicKey) (at int32, ok bool) {
-	if int(s.latest) < len(s.topics) && s.topics[s.latest].partitions > 0 && s.topics[s.latest].topicKey == key {
-		return s.latest, true
+	if int(s.lastTopic) < len(s.topics) && s.topics[s.lastTopic].partitions > 0 && s.topics[s.lastTopic].topicKey == key {
+		return s.lastTopic, true
 	}
 	if at, ok = s.topicAt[key]; ok {
-		s.latest = at
+		s.lastTopic = at
 	}
 	return at, ok
 }
@@ -66,8 +66,8 @@ func (s *sessionPartitions) find(topic string, id metadata.TopicID, partition in
 }
 
 // add adds a partition that the session doesn't have. The result is valid until the next call.
-func (s *sessionPartitions) add(ask *fetchPartition) *sessionPartition {
-	key := topicKey{ask.topic, ask.id}
+func (s *sessionPartitions) add(fp *fetchPartition) *sessionPartition {
+	key := topicKey{fp.topic, fp.id}
 	t, ok := s.findTopic(key)
 	if !ok {
 		if n := len(s.unused); n > 0 {
@@ -76,15 +76,15 @@ func (s *sessionPartitions) add(ask *fetchPartition) *sessionPartition {
 			t = int32(len(s.topics))
 			s.topics = append(s.topics, sessionTopic{})
 		}
-		s.topics[t] = sessionTopic{topicKey: key, resolved: ask.resolved}
-		s.topicAt[key], s.latest = t, t
+		s.topics[t] = sessionTopic{topicKey: key, resolved: fp.resolved}
+		s.topicAt[key], s.lastTopic = t, t
 	}
 	s.topics[t].partitions++
-	place := sessionPartitionKey{t, ask.partition}
+	place := sessionPartitionKey{t, fp.partition}
 	s.partitions[place] = int32(len(s.order))
 	s.order = append(s.order, sessionPartition{sessionPartitionKey: place, highWatermark: -1, logStart: -1})
 	p := &s.order[len(s.order)-1]
-	p.applyRequest(ask)
+	p.applyRequest(fp)
 	return p
 }
 
@@ -110,8 +110,8 @@ func (s *sessionPartitions) moveToEnd(at int) {
 	s.order = append(s.order, moved)
 }
 
-// sweep compacts s.order once it has about half as many removed partitions as remaining ones.
-func (s *sessionPartitions) sweep() {
+// compact compacts s.order once it has about half as many removed partitions as remaining ones.
+func (s *sessionPartitions) compact() {
 	if len(s.order) < len(s.partitions)*3/2+16 {
 		return
 	}
@@ -126,9 +126,9 @@ func (s *sessionPartitions) sweep() {
 }
 
 // applyRequest stores the partition's fields from a request.
-func (p *sessionPartition) applyRequest(ask *fetchPartition) {
-	p.offset, p.maxBytes = ask.offset, ask.maxBytes
-	p.currentLeaderEpoch, p.lastFetchedEpoch = ask.currentLeaderEpoch, ask.lastFetchedEpoch
+func (p *sessionPartition) applyRequest(fp *fetchPartition) {
+	p.offset, p.maxBytes = fp.offset, fp.maxBytes
+	p.currentLeaderEpoch, p.lastFetchedEpoch = fp.currentLeaderEpoch, fp.lastFetchedEpoch
 }
 
 // toFetchPartition converts the cached partition to its form in a sessionless fetch request. t is its topic.
@@ -145,11 +145,11 @@ func (p *sessionPartition) recordSent(row *fetchRow) bool {
 		p.highWatermark = -1 // so that the next response without an error counts as a change
 		return true
 	}
-	news := row.read.Records.Bytes > 0 || row.hasPreferred || row.read.HighWatermark != p.highWatermark ||
+	changed := row.read.Records.Bytes > 0 || row.hasPreferred || row.read.HighWatermark != p.highWatermark ||
 		row.read.LogStartOffset != p.logStart || row.read.Diverging != nil
 	p.highWatermark, p.logStart = row.read.HighWatermark, row.read.LogStartOffset
 	if row.read.Diverging != nil {
 		p.highWatermark = -1
 	}
-	return news
+	return changed
 }

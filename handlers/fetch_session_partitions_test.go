@@ -37,7 +37,7 @@ func TestSessionPartitions_are_those_of_a_plain_list(t *testing.T) {
 			s.remove(at)
 			want = slices.Delete(want, i, i+1)
 		}
-		s.sweep()
+		s.compact()
 		var got []fetchPartition
 		for _, p := range s.order {
 			if !p.removed {

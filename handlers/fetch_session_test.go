@@ -49,8 +49,8 @@ func (c *client) wantRows(what string, version int16, req *kmsg.FetchRequest, wa
 	return resp
 }
 
-// wantRefused checks that the whole request fails with an error, without any rows.
-func (c *client) wantRefused(what string, version int16, req *kmsg.FetchRequest, code *kerr.Error) {
+// wantRejected checks that the whole request fails with an error, without any rows.
+func (c *client) wantRejected(what string, version int16, req *kmsg.FetchRequest, code *kerr.Error) {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)
 	if resp.ErrorCode != code.Code || resp.SessionID != 0 || len(resp.Topics) != 0 {
@@ -79,13 +79,13 @@ func TestFetchSession_SESS_01_02_03_session_creation_and_closing(t *testing.T) {
 			if resp.SessionID == first || resp.SessionID == 0 || b.sessions() != 1 {
 				t.Errorf("v%d: the session %d should have made room for %d, %d kept", v, first, resp.SessionID, b.sessions())
 			}
-			b.client.wantRefused("the first", v, inSession(first, 1), kerr.FetchSessionIDNotFound)
+			b.client.wantRejected("the first", v, inSession(first, 1), kerr.FetchSessionIDNotFound)
 			second := resp.SessionID
 			if resp = b.client.wantRows("epoch -1 with an id", v, inSession(second, -1, topic),
 				"0:[0] "); resp.SessionID != 0 || b.sessions() != 0 {
 				t.Errorf("v%d: session %d, %d kept", v, resp.SessionID, b.sessions())
 			}
-			b.client.wantRefused("the second", v, inSession(second, 1), kerr.FetchSessionIDNotFound)
+			b.client.wantRejected("the second", v, inSession(second, 1), kerr.FetchSessionIDNotFound)
 		})
 	}
 	bubble(t, func(b *dataBroker) { // versions below 7 have no sessions
@@ -151,14 +151,14 @@ func TestFetchSession_SESS_05_SESS_07_epochs(t *testing.T) {
 	for _, v := range []int16{7, 12, 13, 18} {
 		bubble(t, func(b *dataBroker) {
 			topic := byID(fetchTopicOf("t", 0, 0), b.create("t", 1))
-			b.client.wantRefused("unknown", v, inSession(123, 1), kerr.FetchSessionIDNotFound)
-			b.client.wantRefused("id 0", v, inSession(0, 1, topic), kerr.FetchSessionIDNotFound)
-			b.client.wantRefused("epoch -2", v, inSession(0, -2, topic), kerr.FetchSessionIDNotFound)
+			b.client.wantRejected("unknown", v, inSession(123, 1), kerr.FetchSessionIDNotFound)
+			b.client.wantRejected("id 0", v, inSession(0, 1, topic), kerr.FetchSessionIDNotFound)
+			b.client.wantRejected("epoch -2", v, inSession(0, -2, topic), kerr.FetchSessionIDNotFound)
 			id := b.client.opened(v, topic)
-			b.client.wantRefused("a later epoch", v, inSession(id, 2), kerr.InvalidFetchSessionEpoch)
+			b.client.wantRejected("a later epoch", v, inSession(id, 2), kerr.InvalidFetchSessionEpoch)
 			b.client.wantRows("the epoch", v, inSession(id, 1), "")
-			b.client.wantRefused("the epoch again", v, inSession(id, 1), kerr.InvalidFetchSessionEpoch)
-			b.client.wantRefused("a negative one", v, inSession(id, -2), kerr.InvalidFetchSessionEpoch)
+			b.client.wantRejected("the epoch again", v, inSession(id, 1), kerr.InvalidFetchSessionEpoch)
+			b.client.wantRejected("a negative one", v, inSession(id, -2), kerr.InvalidFetchSessionEpoch)
 			b.h.fetches.sessions[id].epoch = math.MaxInt32
 			b.client.wantRows("the last epoch", v, inSession(id, math.MaxInt32), "")
 			b.client.wantRows("and the one after it", v, inSession(id, 1), "")
@@ -170,8 +170,8 @@ func TestFetchSession_SESS_06_names_and_ids_do_not_mix(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		topic := byID(fetchTopicOf("t", 0, 0), b.create("t", 1))
 		byName, byIDs := b.client.opened(12, topic), b.client.opened(13, topic)
-		b.client.wantRefused("ids in a session of names", 13, inSession(byName, 1, topic), kerr.FetchSessionTopicIDError)
-		b.client.wantRefused("names in a session of ids", 12, inSession(byIDs, 1, topic), kerr.FetchSessionTopicIDError)
+		b.client.wantRejected("ids in a session of names", 13, inSession(byName, 1, topic), kerr.FetchSessionTopicIDError)
+		b.client.wantRejected("names in a session of ids", 12, inSession(byIDs, 1, topic), kerr.FetchSessionTopicIDError)
 		b.client.wantRows("neither harmed it", 12, inSession(byName, 1), "")
 		b.client.wantRows("nor it", 13, inSession(byIDs, 1), "")
 	})
@@ -243,7 +243,7 @@ func TestFetchSession_SESS_04_10_forgotten_partitions(t *testing.T) {
 		if resp.SessionID != 0 || b.sessions() != 0 {
 			t.Errorf("session %d, %d kept", resp.SessionID, b.sessions())
 		}
-		b.client.wantRefused("afterwards", 12, inSession(id, 5), kerr.FetchSessionIDNotFound)
+		b.client.wantRejected("afterwards", 12, inSession(id, 5), kerr.FetchSessionIDNotFound)
 	})
 }
 
@@ -280,7 +280,7 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 			epochs[id]++
 			b.client.wantRows("in use", 12, inSession(id, epochs[id]), "")
 		}
-		time.Sleep(sessionUnusedTime)
+		time.Sleep(sessionEvictionAge)
 		use(first)
 		use(second)
 		rejected("not older than the limit", large)
@@ -300,11 +300,11 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 		if alive != 1 {
 			t.Errorf("%d of two small sessions are alive", alive)
 		}
-		time.Sleep(sessionUnusedTime / 2)
+		time.Sleep(sessionEvictionAge / 2)
 		use(third)
-		time.Sleep(sessionUnusedTime/2 + time.Second)
+		time.Sleep(sessionEvictionAge/2 + time.Second)
 		fourth := b.client.opened(12, fetchTopicOf("t", 0, 0)) // replaces first, which is unused for long
-		b.client.wantRefused("the unused one", 12, inSession(first, epochs[first]+1), kerr.FetchSessionIDNotFound)
+		b.client.wantRejected("the unused one", 12, inSession(first, epochs[first]+1), kerr.FetchSessionIDNotFound)
 		use(third)
 		use(fourth)
 		if n := b.sessions(); n != 2 {
@@ -328,7 +328,7 @@ func TestFetchSession_memory_is_bounded(t *testing.T) {
 			inSession(0, 0, fetchTopicOf("t", 0, 0, 1, 0))); resp.SessionID != 0 {
 			t.Error("a session beyond the limit")
 		}
-		b.client.wantRefused("one that grows beyond it", 12, inSession(id, 1, fetchTopicOf("t", 1, 0, 2, 0)),
+		b.client.wantRejected("one that grows beyond it", 12, inSession(id, 1, fetchTopicOf("t", 1, 0, 2, 0)),
 			kerr.FetchSessionIDNotFound)
 		if b.sessions() != 0 || b.h.fetches.partitions != maxSessionPartitions-2 {
 			t.Errorf("%d sessions, %d partitions", b.sessions(), b.h.fetches.partitions)
@@ -339,7 +339,7 @@ func TestFetchSession_memory_is_bounded(t *testing.T) {
 			t.Errorf("a name that no topic can have: %+v", resp)
 		}
 		id = b.client.opened(12, fetchTopicOf("t", 0, 0))
-		b.client.wantRefused("one more such name", 12, inSession(id, 1, fetchTopicOf(long, 0, 0)),
+		b.client.wantRejected("one more such name", 12, inSession(id, 1, fetchTopicOf(long, 0, 0)),
 			kerr.FetchSessionIDNotFound)
 	})
 }

@@ -285,10 +285,10 @@ func TestFetch_FETCH_08_09_a_parked_fetch_is_woken_when_enough_is_there(t *testi
 		req.MinBytes = int32(3 * one)
 		w := send[*kmsg.FetchResponse](b.client, 12, req)
 		for _, p := range []int32{0, 1} {
-			b.client.silent(time.Second)
+			b.client.wantNoResponse(time.Second)
 			b.fill("t", p, 100)
 		}
-		b.client.silent(time.Second)
+		b.client.wantNoResponse(time.Second)
 		b.fill("t", 1, 100)
 		resp, took := w.get()
 		if got := offsets(t, resp); took != 3*time.Second || got != "0:[0] 1:[0 1] " {
@@ -360,7 +360,7 @@ func TestFetch_FETCH_32_META_34_other_events_that_complete_a_long_poll(t *testin
 					req := fetchOf(60_000, byID(fetchTopicOf("t", 0, 0, 1, 0), id))
 					req.MinBytes = 1000
 					w := send[*kmsg.FetchResponse](waiter, v, req)
-					waiter.silent(time.Second)
+					waiter.wantNoResponse(time.Second)
 					c.happens(b)
 					resp, took := w.get()
 					if took != time.Second {
@@ -391,7 +391,7 @@ func TestFetch_FETCH_21_the_end_of_a_transaction_wakes_read_committed(t *testing
 		req := fetchOf(60_000, fetchTopicOf("t", 0, 0))
 		req.IsolationLevel = 1
 		w := send[*kmsg.FetchResponse](b.client, 12, req)
-		b.client.silent(time.Second)
+		b.client.wantNoResponse(time.Second)
 		marker := batch.EndTxnMarker(now(), 9, 0, batch.ControlCommit, 0)
 		if _, err := p.Append(replica.AppendRequest{Batch: batchtest.Parse(marker), Acks: 1,
 			Origin: storage.OriginCoordinator}); err != nil {
@@ -433,7 +433,7 @@ func TestFetch_CONN_08_10_19_20_a_parked_fetch_and_its_connection(t *testing.T) 
 		ctx, stop := context.WithCancel(context.Background())
 		b.h.Context = ctx
 		w = send[*kmsg.FetchResponse](parked, 12, fetchOf(60_000, fetchTopicOf("t", 0, 1)))
-		parked.silent(time.Second)
+		parked.wantNoResponse(time.Second)
 		stop()
 		if resp, took = w.get(); took != time.Second || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 			t.Errorf("CONN-20: after %v %+v", took, resp)

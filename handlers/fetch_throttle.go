@@ -13,8 +13,8 @@ func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	if !h.quotas.Limits(quota.Fetched) || r.Internal() {
 		return maxBytes
 	}
-	if most, ok := h.quotas.MaxBurst(quota.Fetched, quotaClient(r)); ok && most < float64(maxBytes) {
-		return int64(most)
+	if burst, ok := h.quotas.MaxBurst(quota.Fetched, quotaClient(r)); ok && burst < float64(maxBytes) {
+		return int64(burst)
 	}
 	return maxBytes
 }
@@ -41,14 +41,14 @@ func (f *fetchCall) throttled() bool {
 	}
 	f.r.Charged()
 	f.h.quotas.Use(quota.Fetched, client, -bytes)
-	if most, ok := f.h.quotas.MaxBurst(quota.Fetched, client); ok && bytes > most &&
+	if burst, ok := f.h.quotas.MaxBurst(quota.Fetched, client); ok && bytes > burst &&
 		f.h.quotas.Use(quota.Fetched, client, 0) == 0 {
 		f.r.Throttle(f.h.quotas.Use(quota.Fetched, client, bytes))
 		return false
 	}
 	f.release()
 	f.r.Throttle(wait)
-	id, code := f.ctx.skip()
+	id, code := f.ctx.finishEmpty()
 	if code != 0 {
 		f.respondError(code, nil)
 		return true
@@ -59,9 +59,9 @@ func (f *fetchCall) throttled() bool {
 	return true
 }
 
-// skip returns the session ID for a response without partitions, which leaves the session unchanged. A nonzero code is
-// a top-level error.
-func (c *fetchContext) skip() (id int32, code int16) {
+// finishEmpty returns the session ID for a response without partitions, which leaves the session unchanged. A nonzero
+// code is a top-level error.
+func (c *fetchContext) finishEmpty() (id int32, code int16) {
 	s := c.session
 	if s == nil {
 		return 0, 0

@@ -150,7 +150,7 @@ func (h *Handlers) endpoint(r *wire.Request, nodeID int32) (host string, port in
 func (h *Handlers) Handle(r *wire.Request) {
 	if a := h.table[r.Key]; a != nil { // package wire has already rejected unknown API keys
 		if h.quotas.Limits(quota.Produced, quota.Fetched, quota.Time) && !r.Internal() {
-			h.charged(a, r)
+			h.handleWithQuota(a, r)
 			return
 		}
 		a.handle(h, r)

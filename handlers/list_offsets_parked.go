@@ -82,10 +82,10 @@ func (c *offsetLookups) respond(timeoutMillis int32) {
 			c.watched = append(c.watched, part)
 		}
 	}
-	c.enter(c.h, timeout, func() { c.poll(true) })
+	c.startWait(c.h, timeout, func() { c.poll(true) })
 	c.mu.Unlock()
 	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
-	c.r.OnDisconnect(func() { c.drop(c.unwatch) })
+	c.r.OnDisconnect(func() { c.abortWait(c.unwatch) })
 	c.poll(false)
 }
 
@@ -100,7 +100,7 @@ func (c *offsetLookups) Wake(more int64, _ bool) {
 func (c *offsetLookups) poll(last bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.left {
+	if c.waitEnded {
 		return
 	}
 	c.woken.Store(false)
@@ -111,7 +111,7 @@ func (c *offsetLookups) poll(last bool) {
 	for _, l := range c.pending {
 		c.fail(l, kerr.RequestTimedOut.Code)
 	}
-	c.leave()
+	c.endWait()
 	c.unwatch()
 	c.r.Reply(c.resp)
 }

@@ -16,15 +16,15 @@ import (
 
 const listOffsetsMin, listOffsetsMax = 1, 11
 
-// offsetAsk is one row of a request.
-type offsetAsk struct {
+// offsetQuery is one row of a request.
+type offsetQuery struct {
 	topic     string
 	partition int32
 	epoch     int32
 	timestamp int64
 }
 
-func listOf(isolation int8, asks ...offsetAsk) *kmsg.ListOffsetsRequest {
+func listOf(isolation int8, asks ...offsetQuery) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel, req.TimeoutMillis = -1, isolation, 1000
 	for _, a := range asks {
@@ -109,7 +109,7 @@ func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version(t *testing.T) {
 				{"LOFF_07 no such thing", "t", -7, 99, -1, -1, -1},
 				{"LOFF_07 no such thing at all", "t", -1 << 63, 99, -1, -1, -1},
 			} {
-				row := b.client.listed(v, listOf(0, offsetAsk{c.topic, 0, -1, c.timestamp}))
+				row := b.client.listed(v, listOf(0, offsetQuery{c.topic, 0, -1, c.timestamp}))
 				if v < c.since { // LOFF_07
 					wantOffset(b.client, v, c.name, row, kerr.UnsupportedVersion.Code, -1, -1, -1)
 					continue
@@ -147,32 +147,32 @@ func TestListOffsets_LOFF_02_04_05_isolation(t *testing.T) {
 			for _, c := range []struct {
 				name      string
 				isolation int8
-				ask       offsetAsk
+				ask       offsetQuery
 				offset    int64
 				time      int64
 			}{
-				{"LOFF_02 latest committed", 1, offsetAsk{"t", 0, -1, -1}, stable, -1},
-				{"LOFF_02 latest", 0, offsetAsk{"t", 0, -1, -1}, 3, -1},
-				{"LOFF_02 latest is the high watermark", 0, offsetAsk{"held", 0, -1, -1}, 1, -1},
-				{"LOFF_04 beyond what is stable", 1, offsetAsk{"t", 0, -1, t0 + 1}, found[0], found[1]},
-				{"LOFF_04 the same uncommitted", 0, offsetAsk{"t", 0, -1, t0 + 1}, 1, t0 + 10},
-				{"LOFF_04 beyond the high watermark", 0, offsetAsk{"held", 0, -1, t0 + 1}, -1, -1},
-				{"LOFF_03 what is stable", 1, offsetAsk{"t", 0, -1, t0}, 0, t0},
+				{"LOFF_02 latest committed", 1, offsetQuery{"t", 0, -1, -1}, stable, -1},
+				{"LOFF_02 latest", 0, offsetQuery{"t", 0, -1, -1}, 3, -1},
+				{"LOFF_02 latest is the high watermark", 0, offsetQuery{"held", 0, -1, -1}, 1, -1},
+				{"LOFF_04 beyond what is stable", 1, offsetQuery{"t", 0, -1, t0 + 1}, found[0], found[1]},
+				{"LOFF_04 the same uncommitted", 0, offsetQuery{"t", 0, -1, t0 + 1}, 1, t0 + 10},
+				{"LOFF_04 beyond the high watermark", 0, offsetQuery{"held", 0, -1, t0 + 1}, -1, -1},
+				{"LOFF_03 what is stable", 1, offsetQuery{"t", 0, -1, t0}, 0, t0},
 			} {
 				row := b.client.listed(v, listOf(c.isolation, c.ask))
 				wantOffset(b.client, v, c.name, row, 0, c.offset, c.time, epoch(c.offset))
 			}
 			if v >= 7 {
-				wantOffset(b.client, v, "LOFF_05 uncommitted", b.client.listed(v, listOf(0, offsetAsk{"t", 0, -1, -3})), 0, 1,
+				wantOffset(b.client, v, "LOFF_05 uncommitted", b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, -3})), 0, 1,
 					t0+10, 0)
-				wantOffset(b.client, v, "LOFF_05 beyond what is stable", b.client.listed(v, listOf(1, offsetAsk{"t", 0, -1, -3})),
+				wantOffset(b.client, v, "LOFF_05 beyond what is stable", b.client.listed(v, listOf(1, offsetQuery{"t", 0, -1, -3})),
 					0, -1, -1, -1)
 				wantOffset(b.client, v, "LOFF_05 beyond the high watermark",
-					b.client.listed(v, listOf(0, offsetAsk{"held", 0, -1, -3})), 0, -1, -1, -1)
+					b.client.listed(v, listOf(0, offsetQuery{"held", 0, -1, -3})), 0, -1, -1, -1)
 			}
 			if v >= 2 {
 				wantOffset(b.client, v, "an isolation level that isn't one",
-					b.client.listed(v, listOf(7, offsetAsk{"t", 0, -1, -1})), kerr.InvalidRequest.Code, -1, -1, -1)
+					b.client.listed(v, listOf(7, offsetQuery{"t", 0, -1, -1})), kerr.InvalidRequest.Code, -1, -1, -1)
 			}
 		}
 	})
@@ -182,8 +182,8 @@ func TestListOffsets_LOFF_08_what_is_named_twice_has_one_row(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
-			req := listOf(0, offsetAsk{"t", 0, -1, -1}, offsetAsk{"missing", 0, -1, -1}, offsetAsk{"t", 1, -1, -1},
-				offsetAsk{"t", 0, -1, -2})
+			req := listOf(0, offsetQuery{"t", 0, -1, -1}, offsetQuery{"missing", 0, -1, -1}, offsetQuery{"t", 1, -1, -1},
+				offsetQuery{"t", 0, -1, -2})
 			req.Topics = append(req.Topics, kmsg.NewListOffsetsRequestTopic())
 			got := ""
 			for _, rt := range do[*kmsg.ListOffsetsResponse](b.client, v, req).Topics {
@@ -210,14 +210,14 @@ func TestListOffsets_LOFF_09_10_which_replicas_respond(t *testing.T) {
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
 			for epoch, code := range map[int32]int16{-1: 0, 5: 0, 4: kerr.FencedLeaderEpoch.Code,
 				-2: kerr.FencedLeaderEpoch.Code, 6: kerr.UnknownLeaderEpoch.Code} {
-				row := b.client.listed(v, listOf(0, offsetAsk{"t", 0, epoch, -1}))
+				row := b.client.listed(v, listOf(0, offsetQuery{"t", 0, epoch, -1}))
 				if v < 4 || code == 0 {
 					wantOffset(b.client, v, fmt.Sprint("epoch ", epoch), row, 0, 1, -1, 5)
 				} else {
 					wantOffset(b.client, v, fmt.Sprint("epoch ", epoch), row, code, -1, -1, -1)
 				}
 			}
-			debug := listOf(0, offsetAsk{"t", 0, -1, -1})
+			debug := listOf(0, offsetQuery{"t", 0, -1, -1})
 			debug.ReplicaID = -2
 			wantOffset(b.client, v, "a debugging consumer sees the log's end", b.client.listed(v, debug), 0, 2, -1, 5)
 		}
@@ -226,9 +226,9 @@ func TestListOffsets_LOFF_09_10_which_replicas_respond(t *testing.T) {
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
 			for _, timestamp := range []int64{-1, -2, 0} {
 				wantOffset(b.client, v, fmt.Sprint("led elsewhere, time ", timestamp),
-					b.client.listed(v, listOf(0, offsetAsk{"t", 0, -1, timestamp})), kerr.NotLeaderForPartition.Code, -1, -1, -1)
+					b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, timestamp})), kerr.NotLeaderForPartition.Code, -1, -1, -1)
 			}
-			debug := listOf(0, offsetAsk{"t", 0, -1, -1})
+			debug := listOf(0, offsetQuery{"t", 0, -1, -1})
 			debug.ReplicaID = -2
 			wantOffset(b.client, v, "a debugging consumer of a follower", b.client.listed(v, debug), 0, 2, -1, 6)
 			debug.Topics[0].Partitions[0].Timestamp = t0
@@ -238,7 +238,7 @@ func TestListOffsets_LOFF_09_10_which_replicas_respond(t *testing.T) {
 				wantOffset(b.client, v, "a debugging consumer of a follower, the largest time", b.client.listed(v, debug), 0, 0,
 					t0, 0)
 			}
-			wantOffset(b.client, v, "no such partition", b.client.listed(v, listOf(0, offsetAsk{"t", 7, -1, -1})),
+			wantOffset(b.client, v, "no such partition", b.client.listed(v, listOf(0, offsetQuery{"t", 7, -1, -1})),
 				kerr.UnknownTopicOrPartition.Code, -1, -1, -1)
 		}
 	})
@@ -262,7 +262,7 @@ func TestListOffsets_PROD_34_a_log_that_cant_be_opened_has_no_offsets(t *testing
 		})
 		for _, timestamp := range []int64{-1, -2, -3, 0} {
 			wantOffset(b.client, 7, fmt.Sprint("time ", timestamp),
-				b.client.listed(7, listOf(0, offsetAsk{"t", 0, -1, timestamp})), kerr.KafkaStorageError.Code, -1, -1, -1)
+				b.client.listed(7, listOf(0, offsetQuery{"t", 0, -1, timestamp})), kerr.KafkaStorageError.Code, -1, -1, -1)
 		}
 	})
 }
@@ -284,7 +284,7 @@ func TestListOffsets_LOFF_12_no_time_is_too_short(t *testing.T) {
 			for _, millis := range []int32{-1, 0, 1, 30_000} {
 				for timestamp, want := range map[int64]int64{timestampLatest: 2, timestampEarliest: 0, timestampLatestTiered: -1,
 					0: 0} {
-					req := listOf(0, offsetAsk{"t", 0, -1, timestamp})
+					req := listOf(0, offsetQuery{"t", 0, -1, timestamp})
 					req.TimeoutMillis = millis
 					if row := b.client.listed(v, req); row.ErrorCode != 0 || row.Offset != want {
 						t.Errorf("v%d, %d ms, %d: error %d, offset %d, want %d", v, millis, timestamp, row.ErrorCode, row.Offset, want)

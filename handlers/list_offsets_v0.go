@@ -11,7 +11,7 @@ import (
 // base offsets of the segments that were last written before the timestamp. kbroker treats the log as a single segment.
 func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) {
 	resp := kmsg.NewPtrListOffsetsResponse()
-	rights := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
+	permissions := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}
 	lookups := &offsetLookups{h: h, r: r, resp: resp}
 	for i, t := range req.Topics {
 		topic := kmsg.NewListOffsetsResponseTopic()
@@ -23,7 +23,7 @@ func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) 
 			resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, entry)
 			lookups.start(offsetLookup{topic: t.Topic, partition: p.Partition, row: [2]int{i, j},
 				find: func(row *kmsg.ListOffsetsResponseTopicPartition) error {
-					if !rights.may(t.Topic) {
+					if !permissions.may(t.Topic) {
 						return kerr.TopicAuthorizationFailed
 					}
 					offsets, err := h.offsetsBefore(t.Topic, p.Partition, p.Timestamp, req.ReplicaID)

@@ -60,10 +60,10 @@ func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transac
 // If the marker of one partition isn't committed, the coordinator's other transactions must not wait for it (TXN-23).
 func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
 	for _, c := range []struct {
-		name       string
-		secondAt   time.Duration // 0: never
-		want       int16
-		answeredAt time.Duration
+		name        string
+		secondAt    time.Duration // 0: never
+		want        int16
+		respondedAt time.Duration
 	}{{"in time", markersTimeout / 2, 0, markersTimeout / 2},
 		{"too late", 2 * markersTimeout, kerr.RequestTimedOut.Code, markersTimeout},
 		{"never", 0, kerr.RequestTimedOut.Code, markersTimeout}} {
@@ -72,7 +72,7 @@ func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
 				start, answered := time.Now(), time.Duration(-1)
 				rows := []int16{kerr.RequestTimedOut.Code, kerr.RequestTimedOut.Code}
 				var got []int16
-				a := &markersResponse{left: 2, reply: func() {
+				a := &markersResponse{remaining: 2, reply: func() {
 					if answered >= 0 {
 						t.Error("answered twice")
 					}
@@ -86,8 +86,8 @@ func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
 				}
 				time.Sleep(3 * markersTimeout)
 				synctest.Wait() // so that what the timer's goroutine wrote may be read
-				if answered != c.answeredAt || got[0] != 0 || got[1] != c.want {
-					t.Errorf("%v after %v, want %v after %v", got, answered, c.want, c.answeredAt)
+				if answered != c.respondedAt || got[0] != 0 || got[1] != c.want {
+					t.Errorf("%v after %v, want %v after %v", got, answered, c.want, c.respondedAt)
 				}
 			})
 		})
@@ -118,7 +118,7 @@ func TestWriteTxnMarkers_TXN_23_nothing_is_written_after_the_response(t *testing
 	resp.Markers = []kmsg.WriteTxnMarkersResponseMarker{
 		{Topics: []kmsg.WriteTxnMarkersResponseMarkerTopic{
 			{Partitions: make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, 2)}}}}
-	answer := &markersResponse{left: 2, reply: func() { close(answered) }}
+	answer := &markersResponse{remaining: 2, reply: func() { close(answered) }}
 	m.giveUp = answer.expire
 	(&Handlers{Markers: m}).writeMarkers(req, resp, answer)
 	if len(m.written) != 1 {

@@ -237,7 +237,7 @@ func TestMetadata_CONN_15_CONN_16_endpoints_are_those_of_the_listener(t *testing
 	other := b.dial("OTHER")
 	for v, code := range map[int16]int16{0: kerr.LeaderNotAvailable.Code, 5: kerr.LeaderNotAvailable.Code,
 		6: kerr.ListenerNotFound.Code, 13: kerr.ListenerNotFound.Code} {
-		resp := askOn[*kmsg.MetadataResponse](b, other, v, metadataOf("t"))
+		resp := requestOn[*kmsg.MetadataResponse](b, other, v, metadataOf("t"))
 		p := resp.Topics[0].Partitions[0]
 		if p.ErrorCode != code || p.Leader != -1 || len(resp.Brokers) != 0 {
 			t.Errorf("v%d: %+v, brokers %v", v, p, resp.Brokers)

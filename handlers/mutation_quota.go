@@ -12,18 +12,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// strictMutations holds the first version of each API that supports THROTTLING_QUOTA_EXCEEDED (KIP-599). Requests of
+// strictQuotaSince holds the first version of each API that supports THROTTLING_QUOTA_EXCEEDED (KIP-599). Requests of
 // older versions are executed, and their clients are throttled afterwards.
-var strictMutations = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreatePartitions: 3, kmsg.DeleteTopics: 5}
+var strictQuotaSince = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreatePartitions: 3, kmsg.DeleteTopics: 5}
 
-// mutate is like decide, but also enforces the controller mutation quota (QUOTA-09) on operations that create or delete
-// partitions. Topics that exceed the quota are rejected, and the others proceed.
-func (h *Handlers) mutate(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
+// submitWithQuota is like submit, but also enforces the controller mutation quota (QUOTA-09) on operations that create
+// or delete partitions. Topics that exceed the quota are rejected, and the others proceed.
+func (h *Handlers) submitWithQuota(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
 	if !h.quotas.Limits(quota.Mutations) || r.Internal() || timeoutMillis <= 0 {
-		return h.decide(timeoutMillis, op)
+		return h.submit(timeoutMillis, op)
 	}
-	m := mutations{client: quotaClient(r), quotas: h.quotas, img: h.Metadata.Image(),
-		strict: r.Version >= strictMutations[kmsg.Key(r.Key)]}
+	m := mutationQuota{client: quotaClient(r), quotas: h.quotas, img: h.Metadata.Image(),
+		strict: r.Version >= strictQuotaSince[kmsg.Key(r.Key)]}
 	m.env = metadata.Env{NowMillis: h.Now().UnixMilli(), NewUUID: metadata.RandomUUIDs(rand.Reader), NodeID: h.NodeID,
 		Static: h.Static}
 	defer func() {
@@ -33,19 +33,19 @@ func (h *Handlers) mutate(r *wire.Request, timeoutMillis int32, op metadata.Oper
 	}()
 	switch op := op.(type) {
 	case metadata.CreateTopics:
-		return m.create(op, func(op metadata.CreateTopics) (any, error) { return h.decide(timeoutMillis, op) })
+		return m.create(op, func(op metadata.CreateTopics) (any, error) { return h.submit(timeoutMillis, op) })
 	case metadata.CreatePartitions:
-		return m.grow(op, func(op metadata.CreatePartitions) (any, error) { return h.decide(timeoutMillis, op) })
+		return m.grow(op, func(op metadata.CreatePartitions) (any, error) { return h.submit(timeoutMillis, op) })
 	case metadata.DeleteTopics:
-		return m.remove(op, func(op metadata.DeleteTopics) (any, error) { return h.decide(timeoutMillis, op) })
+		return m.remove(op, func(op metadata.DeleteTopics) (any, error) { return h.submit(timeoutMillis, op) })
 	}
-	return h.decide(timeoutMillis, op)
+	return h.submit(timeoutMillis, op)
 }
 
-// mutations charges the partitions of one request to the controller mutation quota. Invalid topics must not be charged,
-// but the controller validates them only when it executes the operation. The operation is therefore first dry-run on
-// this broker's metadata image.
-type mutations struct {
+// mutationQuota charges the partitions of one request to the controller mutation quota. Invalid topics must not be
+// charged, but the controller validates them only when it executes the operation. The operation is therefore first
+// dry-run on this broker's metadata image.
+type mutationQuota struct {
 	client quota.Client
 	quotas *quota.Quotas
 	strict bool
@@ -54,8 +54,8 @@ type mutations struct {
 	wait   time.Duration // the throttle time
 }
 
-// take charges a number of partitions to the quota. In strict mode, it returns an error if the quota is exhausted.
-func (m *mutations) take(partitions int) *metadata.APIError {
+// charge charges a number of partitions to the quota. In strict mode, it returns an error if the quota is exhausted.
+func (m *mutationQuota) charge(partitions int) *metadata.APIError {
 	if !m.strict {
 		m.wait = max(m.wait, m.quotas.Use(quota.Mutations, m.client, float64(partitions)))
 		return nil
@@ -69,7 +69,7 @@ func (m *mutations) take(partitions int) *metadata.APIError {
 }
 
 // dryRun returns the result that an operation would have.
-func dryRun[R any](m *mutations, op metadata.Operation) ([]R, error) {
+func dryRun[R any](m *mutationQuota, op metadata.Operation) ([]R, error) {
 	d, err := op.Decide(m.img, m.env)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func dryRun[R any](m *mutations, op metadata.Operation) ([]R, error) {
 	return d.Result.([]R), nil
 }
 
-func (m *mutations) create(op metadata.CreateTopics, do func(metadata.CreateTopics) (any, error)) (any, error) {
+func (m *mutationQuota) create(op metadata.CreateTopics, do func(metadata.CreateTopics) (any, error)) (any, error) {
 	rows, err := dryRun[metadata.CreatedTopic](m, op)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (m *mutations) create(op metadata.CreateTopics, do func(metadata.CreateTopi
 	rejected := map[string]bool{}
 	for i := range rows {
 		if rows[i].Refusal == nil {
-			if rejection := m.take(int(rows[i].Partitions)); rejection != nil {
+			if rejection := m.charge(int(rows[i].Partitions)); rejection != nil {
 				rows[i] = metadata.CreatedTopic{Name: rows[i].Name, Refusal: rejection}
 				rejected[rows[i].Name] = true
 			}
@@ -99,7 +99,8 @@ func (m *mutations) create(op metadata.CreateTopics, do func(metadata.CreateTopi
 		func() (any, error) { return do(op) })
 }
 
-func (m *mutations) grow(op metadata.CreatePartitions, do func(metadata.CreatePartitions) (any, error)) (any, error) {
+func (m *mutationQuota) grow(op metadata.CreatePartitions,
+	do func(metadata.CreatePartitions) (any, error)) (any, error) {
 	rows, err := dryRun[metadata.GrownTopic](m, op)
 	if err != nil {
 		return nil, err
@@ -111,7 +112,7 @@ func (m *mutations) grow(op metadata.CreatePartitions, do func(metadata.CreatePa
 	rejected := map[string]bool{}
 	for i := range rows {
 		if row := &rows[i]; row.Refusal == nil {
-			row.Refusal = m.take(int(total[row.Topic]) - len(m.img.Topic(row.Topic).Partitions))
+			row.Refusal = m.charge(int(total[row.Topic]) - len(m.img.Topic(row.Topic).Partitions))
 			rejected[row.Topic] = row.Refusal != nil
 		}
 	}
@@ -121,7 +122,7 @@ func (m *mutations) grow(op metadata.CreatePartitions, do func(metadata.CreatePa
 		func() (any, error) { return do(op) })
 }
 
-func (m *mutations) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopics) (any, error)) (any, error) {
+func (m *mutationQuota) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopics) (any, error)) (any, error) {
 	rows, err := dryRun[metadata.DeletedTopic](m, op)
 	if err != nil {
 		return nil, err
@@ -129,7 +130,7 @@ func (m *mutations) remove(op metadata.DeleteTopics, do func(metadata.DeleteTopi
 	rejected := map[metadata.TopicID]bool{}
 	for i := range rows {
 		if row := &rows[i]; row.Refusal == nil {
-			row.Refusal = m.take(len(m.img.TopicByID(row.ID).Partitions))
+			row.Refusal = m.charge(len(m.img.TopicByID(row.ID).Partitions))
 			rejected[row.ID] = row.Refusal != nil
 		}
 	}

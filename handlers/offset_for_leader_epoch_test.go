@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// epochAsked is one row of a request, and what its response should be.
-type epochAsked struct {
+// epochQuery is one row of a request, and what its response should be.
+type epochQuery struct {
 	partition, current, epoch int32
 	code                      int16
 	wantEpoch                 int32
@@ -25,7 +25,7 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 		b.fill("t", 0, 1) // epoch 3: 2
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 5 })
 		b.fill("t", 0, 1, 1) // epoch 5: 3, 4
-		requested := []epochAsked{
+		requested := []epochQuery{
 			{0, -1, 0, 0, 0, 2}, {0, -1, 1, 0, 0, 2}, {0, -1, 2, 0, 0, 2}, // the largest epoch up to the requested one
 			{0, -1, 3, 0, 3, 3}, {0, -1, 4, 0, 3, 3},
 			{0, -1, 5, 0, 5, 5},                           // the latest epoch ends at the log's end

@@ -14,35 +14,35 @@ import (
 type parking struct {
 	// mu is held while the request checks its condition.
 	mu sync.Mutex
-	// left is set when the wait has ended.
-	left  bool
-	timer coord.Alarm
-	stop  func() bool
+	// waitEnded is set when the wait has ended.
+	waitEnded bool
+	timer     coord.Alarm
+	stop      func() bool
 }
 
-// enter starts the wait. onExpire is called after the timeout, or when the broker stops. mu must be held.
-func (p *parking) enter(h *Handlers, timeout time.Duration, onExpire func()) {
+// startWait starts the wait. onExpire is called after the timeout, or when the broker stops. mu must be held.
+func (p *parking) startWait(h *Handlers, timeout time.Duration, onExpire func()) {
 	p.stop = context.AfterFunc(h.Context, onExpire)
 	p.timer = h.Host.AfterFunc(timeout, onExpire)
 }
 
-// leave ends the wait. It returns false if it had already ended. mu must be held.
-func (p *parking) leave() bool {
-	if p.left {
+// endWait ends the wait. It returns false if it had already ended. mu must be held.
+func (p *parking) endWait() bool {
+	if p.waitEnded {
 		return false
 	}
-	p.left = true
+	p.waitEnded = true
 	p.timer.Stop()
 	p.stop()
 	return true
 }
 
-// drop is like leave, for callers that don't hold mu. If this call ends the wait, it calls the ended callback with mu
-// held.
-func (p *parking) drop(ended func()) bool {
+// abortWait is like endWait, for callers that don't hold mu. If this call ends the wait, it calls the ended callback
+// with mu held.
+func (p *parking) abortWait(ended func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.leave() {
+	if !p.endWait() {
 		return false
 	}
 	ended()

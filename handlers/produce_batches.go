@@ -10,15 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sentBatch is the batch for one partition of a produce request. err is set if the batch is malformed or not allowed in
-// this request version. Its records are validated later, when it is appended to the log.
-type sentBatch struct {
+// parsedBatch is the batch for one partition of a produce request. err is set if the batch is malformed or not allowed
+// in this request version. Its records are validated later, when it is appended to the log.
+type parsedBatch struct {
 	batch.Batch
 	err error
 }
 
-// appendBatches parses the batch of each partition, and appends the results to batches in request order.
-func (h *Handlers) appendBatches(batches []sentBatch, req *kmsg.ProduceRequest) []sentBatch {
+// parseBatches parses the batch of each partition, and appends the results to batches in request order.
+func (h *Handlers) parseBatches(batches []parsedBatch, req *kmsg.ProduceRequest) []parsedBatch {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		batches = slices.Grow(batches, len(t.Partitions))
@@ -27,10 +27,10 @@ func (h *Handlers) appendBatches(batches []sentBatch, req *kmsg.ProduceRequest) 
 			if err != nil {
 				err = malformed(err)
 			}
-			if b.Codec() == batch.Zstd && req.Version < zstdSince {
+			if b.Codec() == batch.Zstd && req.Version < produceZstdSince {
 				err = storage.ErrUnsupportedCodec // PROD-11
 			}
-			batches = append(batches, sentBatch{b, err})
+			batches = append(batches, parsedBatch{b, err})
 		}
 	}
 	return batches
@@ -62,6 +62,6 @@ func malformed(err error) error {
 }
 
 // transactional reports whether one of the batches belongs to a transaction.
-func transactional(batches []sentBatch) bool {
-	return slices.ContainsFunc(batches, func(b sentBatch) bool { return b.IsTransactional() })
+func transactional(batches []parsedBatch) bool {
+	return slices.ContainsFunc(batches, func(b parsedBatch) bool { return b.IsTransactional() })
 }

@@ -35,7 +35,7 @@ func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf f
 		switch {
 		case err != nil:
 			p.fail(row, err)
-			p.errs = true
+			p.hasErrors = true
 		case forward:
 			result := &forwardedAppend{Partition: a.part, row: row}
 			partitions = append(partitions, storage.TopicPartition{Topic: topic.Name, Partition: row.partition})

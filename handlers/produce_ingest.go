@@ -9,7 +9,7 @@ import (
 
 // checkRecords checks that the topic accepts the batch, which includes schema validation. It may block while it reads
 // the schema registry. Later requests on the connection then wait, which preserves request order.
-func (p *produceCall) checkRecords(part Partition, topic string, sent *sentBatch) error {
+func (p *produceCall) checkRecords(part Partition, topic string, sent *parsedBatch) error {
 	err := p.h.Ingest.Check(p.h.Context, p.h.Metadata.Image(), topic, p.r.ClientID, sent.Batch)
 	if err == nil || !errors.Is(err, ingest.ErrRegistryUnavailable) {
 		return err

@@ -82,12 +82,12 @@ func (b *dataBroker) info(topic string, partition int32, change func(*metadata.P
 	})
 }
 
-// hold gives a partition a second replica that is in sync but never fetches. Nothing more is committed until letGo.
+// hold gives a partition a second replica that is in sync but never fetches. Nothing more is committed until shrinkISR.
 func (b *dataBroker) hold(topic string, partition int32) {
 	b.info(topic, partition, func(p *metadata.PartitionInfo) { p.Replicas, p.ISR = []int32{1, 2}, []int32{1, 2} })
 }
 
-func (b *dataBroker) letGo(topic string, partition int32) {
+func (b *dataBroker) shrinkISR(topic string, partition int32) {
 	b.info(topic, partition, func(p *metadata.PartitionInfo) { p.ISR = []int32{1} })
 }
 

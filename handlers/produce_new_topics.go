@@ -18,7 +18,7 @@ const newTopicTimeout = 200 * time.Millisecond
 // the latest metadata.
 func (h *Handlers) produceImage(r *wire.Request) *metadata.Image {
 	img := h.Metadata.Image()
-	if h.CatchUp == nil || knowsAll(img, r) {
+	if h.CatchUp == nil || hasAllPartitions(img, r) {
 		return img
 	}
 	ctx, cancel := context.WithTimeout(h.Context, newTopicTimeout)
@@ -27,8 +27,8 @@ func (h *Handlers) produceImage(r *wire.Request) *metadata.Image {
 	return h.Metadata.Image()
 }
 
-// knowsAll reports whether the image has all partitions of a produce request.
-func knowsAll(img *metadata.Image, r *wire.Request) bool {
+// hasAllPartitions reports whether the image has all partitions of a produce request.
+func hasAllPartitions(img *metadata.Image, r *wire.Request) bool {
 	topics := r.Body.(*kmsg.ProduceRequest).Topics
 	for i := range topics {
 		t := &topics[i]

@@ -13,9 +13,9 @@ type parkedProduce struct {
 	produceCall
 
 	parking
-	// open counts the appends that aren't committed yet.
-	open     int
-	withdraw []func()
+	// uncommitted counts the appends that aren't committed yet.
+	uncommitted int
+	withdraw    []func()
 }
 
 // minCommitWait is the minimum time to wait for commits, regardless of the request's timeout. Kafka checks the timeout
@@ -27,9 +27,9 @@ const minCommitWait = time.Second
 // with the remaining partitions.
 func (p *parkedProduce) park(timeout time.Duration) {
 	p.mu.Lock()
-	p.enter(p.h, max(timeout, minCommitWait), p.timedOut)
+	p.startWait(p.h, max(timeout, minCommitWait), p.timedOut)
 	p.mu.Unlock()
-	p.r.OnDisconnect(p.gone)
+	p.r.OnDisconnect(p.onDisconnect)
 	for i, a := range p.pending {
 		already, withdraw := a.p.AwaitCommitted(a.offset, a.epoch, func(err error) { p.committed(i, err) })
 		if already {
@@ -37,7 +37,7 @@ func (p *parkedProduce) park(timeout time.Duration) {
 			continue
 		}
 		p.mu.Lock()
-		responded := p.left
+		responded := p.waitEnded
 		p.withdraw = append(p.withdraw, withdraw)
 		p.mu.Unlock()
 		if responded {
@@ -48,7 +48,7 @@ func (p *parkedProduce) park(timeout time.Duration) {
 
 func (p *parkedProduce) committed(i int, err error) {
 	p.mu.Lock()
-	if p.left || p.pending[i].p == nil {
+	if p.waitEnded || p.pending[i].p == nil {
 		p.mu.Unlock()
 		return
 	}
@@ -57,8 +57,8 @@ func (p *parkedProduce) committed(i int, err error) {
 	if err != nil {
 		p.fail(&p.topics[a.topic].rows[a.row], err)
 	}
-	p.open--
-	last := p.open == 0 && p.leave()
+	p.uncommitted--
+	last := p.uncommitted == 0 && p.endWait()
 	p.mu.Unlock()
 	if last {
 		p.respond()
@@ -71,14 +71,14 @@ func (p *parkedProduce) timedOut() {
 	}
 }
 
-// gone drops the request because its connection has closed. The appended records stay.
-func (p *parkedProduce) gone() { p.complete(nil) }
+// onDisconnect drops the request because its connection has closed. The appended records stay.
+func (p *parkedProduce) onDisconnect() { p.complete(nil) }
 
 // complete ends the wait. If err isn't nil, it becomes the error of every append that isn't committed yet. An append
 // whose commit just hasn't been reported yet still succeeds. complete reports whether this call ended the wait.
 func (p *parkedProduce) complete(err error) bool {
 	var withdraw []func()
-	if !p.drop(func() { withdraw, p.withdraw = p.withdraw, nil }) { // afterwards, no callback touches the entries
+	if !p.abortWait(func() { withdraw, p.withdraw = p.withdraw, nil }) { // afterwards, no callback touches the entries
 		return false
 	}
 	for _, w := range withdraw {

@@ -44,15 +44,15 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 		// Two kinds of requests are handled on their own. Verifying a transaction depends on the earlier batches having been
 		// appended. With acks=0, an error closes the connection, and the requests after it must have no effect.
 		req := r.Body.(*kmsg.ProduceRequest)
-		alone := req.TransactionID != nil || req.Acks == 0
-		if alone && n > 0 {
+		ungrouped := req.TransactionID != nil || req.Acks == 0
+		if ungrouped && n > 0 {
 			later = r
 			break
 		}
 		calls[n] = produceCall{h: h, r: r}
 		appends = calls[n].prepare(appends)
 		n++
-		if alone || n == len(calls) {
+		if ungrouped || n == len(calls) {
 			break
 		}
 		r = r.NextPipelined()
@@ -116,7 +116,7 @@ func (p *produceCall) appended(a *rowAppend, part Partition, done storage.Append
 	row := &p.topics[a.topic].rows[a.row]
 	if done.Err != nil {
 		p.fail(row, done.Err)
-		p.errs = true
+		p.hasErrors = true
 		if errors.Is(done.Err, replica.ErrNotEnoughReplicas) {
 			// The log is healthy, so the client gets its start offset, as when the log rejects records (PROD-16).
 			row.info.LogStartOffset, _, _ = part.Offsets()

@@ -208,12 +208,12 @@ func badRecords() []badRecord {
 func TestProduce_PROD_16_invalid_records_are_reported_and_nothing_is_appended(t *testing.T) {
 	for _, c := range badRecords() {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) { wantRefused(b, c) })
+			bubble(t, func(b *dataBroker) { wantRejected(b, c) })
 		})
 	}
 }
 
-func wantRefused(b *dataBroker, c badRecord) {
+func wantRejected(b *dataBroker, c badRecord) {
 	t := b.t
 	if c.topic == "" {
 		c.topic = "t"
@@ -251,7 +251,7 @@ func TestProduce_PROD_12_13_what_every_codec_carries_is_read_and_kept(t *testing
 		offset := int64(0)
 		for _, codec := range []batch.Codec{batch.None, batch.Gzip, batch.Snappy, batch.LZ4, batch.Zstd} {
 			for v := int16(3); v <= 13; v++ {
-				if codec == batch.Zstd && v < zstdSince {
+				if codec == batch.Zstd && v < produceZstdSince {
 					continue
 				}
 				sent := batch.NewBuilder().SetCodec(codec, batch.DefaultLevel).Append(now(), nil,

@@ -36,7 +36,7 @@ type heldPartition struct {
 	held *held
 }
 
-func (h *held) face(p Partition) (Partition, error) { return heldPartition{p, h}, nil }
+func (h *held) wrapper(p Partition) (Partition, error) { return heldPartition{p, h}, nil }
 
 func (p heldPartition) Committed(int64, int32) bool { return false }
 
@@ -84,10 +84,10 @@ func TestProduce_PROD_25_acks_all_waits_for_the_high_watermark_of_every_partitio
 			c := b.dial()
 			w := send[*kmsg.ProduceResponse](c, v, produceRequestTo("t", id, values([]byte("v")), values([]byte("v")),
 				values([]byte("v")), values([]byte("v"))))
-			c.silent(time.Second)
-			b.letGo("t", 0)
-			c.silent(time.Second)
-			b.letGo("t", 1)
+			c.wantNoResponse(time.Second)
+			b.shrinkISR("t", 0)
+			c.wantNoResponse(time.Second)
+			b.shrinkISR("t", 1)
 			resp, took := w.get()
 			if took != 2*time.Second {
 				t.Errorf("v%d: answered after %v", v, took)
@@ -156,8 +156,8 @@ func TestProduce_PROD_23_an_isr_that_became_too_small_is_reported(t *testing.T) 
 		b.hold("t", 0)
 		c := b.dial()
 		w := send[*kmsg.ProduceResponse](c, 9, produceOf("t", values([]byte("v"))))
-		c.silent(time.Second)
-		b.letGo("t", 0)
+		c.wantNoResponse(time.Second)
+		b.shrinkISR("t", 0)
 		resp, _ := w.get()
 		wantCode(t, "produce", resp.Topics[0].Partitions[0].ErrorCode, kerr.NotEnoughReplicasAfterAppend.Code)
 		if end := b.logEnd("t", 0); end != 1 {
@@ -172,7 +172,7 @@ func TestProduce_a_topic_deleted_while_a_produce_waits_completes_it(t *testing.T
 		b.hold("t", 0)
 		c := b.dial()
 		w := send[*kmsg.ProduceResponse](c, 9, produceOf("t", values([]byte("v"))))
-		c.silent(time.Second)
+		c.wantNoResponse(time.Second)
 		b.delete("t")
 		resp, took := w.get()
 		wantCode(t, "produce", resp.Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicOrPartition.Code)
@@ -189,7 +189,7 @@ func TestProduce_CONN_20_a_stopping_broker_completes_parked_requests_with_a_retr
 		b.h.Context = ctx // handlers learn that the broker stops, but connections stay
 		b.create("t", 1)
 		held := &held{}
-		b.faults.give("t", 0, held.face)
+		b.faults.give("t", 0, held.wrapper)
 		w := send[*kmsg.ProduceResponse](b.client, 9, produceOf("t", values([]byte("v"))))
 		synctest.Wait()
 		if n := held.count(); n != 1 {
@@ -211,8 +211,8 @@ func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) 
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
 		held := &held{}
-		b.faults.give("t", 0, held.face)
-		b.faults.give("t", 1, held.face)
+		b.faults.give("t", 0, held.wrapper)
+		b.faults.give("t", 1, held.wrapper)
 		c := b.dial()
 		send[*kmsg.ProduceResponse](c, 9, produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v"))))
 		synctest.Wait()
@@ -239,7 +239,7 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 		holds := &held{}
 		for i := range requests {
 			ids[name(i)] = b.create(name(i), 2)
-			b.faults.give(name(i), 0, holds.face)
+			b.faults.give(name(i), 0, holds.wrapper)
 		}
 		for _, v := range []int16{3, 9, 12, 13} {
 			var requested []waiting[*kmsg.ProduceResponse]
@@ -284,7 +284,7 @@ func TestProduce_concurrent_completions_of_a_parked_request(t *testing.T) {
 		b.create("t", 3)
 		holds := [3]*held{{}, {}, {}}
 		for i, h := range holds {
-			b.faults.give("t", int32(i), h.face)
+			b.faults.give("t", int32(i), h.wrapper)
 		}
 		const clients = 12
 		for round := range 10 {
@@ -368,7 +368,7 @@ func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_re
 		for i := range 3 {
 			c := b.dial()
 			w := send[*kmsg.ProduceResponse](c, 9, produceOf("t", values([]byte("v"))))
-			c.silent(4 * time.Second)
+			c.wantNoResponse(4 * time.Second)
 			row := b.client.fetched(12, fetchOf(0, fetchTopicOf("t", 0, int64(i))))
 			if row.HighWatermark != int64(i) || len(row.RecordBatches) != 0 {
 				t.Errorf("high watermark %d, %d bytes before the sync", row.HighWatermark, len(row.RecordBatches))
@@ -387,7 +387,7 @@ func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_re
 		// PROD_34: a failed sync takes the directory offline, and requests that wait for the sync get the error.
 		c := b.dial()
 		w := send[*kmsg.ProduceResponse](c, 9, produceOf("t", values([]byte("v"))))
-		c.silent(time.Second)
+		c.wantNoResponse(time.Second)
 		gate.open <- errors.New("disk")
 		resp, took := w.get()
 		wantCode(t, "a failed sync", resp.Topics[0].Partitions[0].ErrorCode, kerr.KafkaStorageError.Code)
@@ -433,7 +433,7 @@ func TestProduce_PROD_25_in_fsync_mode_what_is_acknowledged_is_there(t *testing.
 				}
 				switch i % 3 {
 				case 0:
-					if row := b.client.listed(5, listOf(0, offsetAsk{"t", 0, -1, timestampLatest})); row.Offset != i+1 {
+					if row := b.client.listed(5, listOf(0, offsetQuery{"t", 0, -1, timestampLatest})); row.Offset != i+1 {
 						t.Fatalf("acks %d: the latest offset is %d after record %d", acks, row.Offset, i)
 					}
 					continue
@@ -457,16 +457,16 @@ func TestProduce_PROD_25_in_fsync_mode_what_is_acknowledged_is_there(t *testing.
 	}
 }
 
-// hastyPartition is a partition whose append is committed, or whose wait ends, during the call of AwaitCommitted.
-type hastyPartition struct {
+// earlyCommitPartition is a partition whose append is committed, or whose wait ends, during the call of AwaitCommitted.
+type earlyCommitPartition struct {
 	Partition
 	await func(done func(error)) (already bool)
 	left  *atomic.Int32 // waits that haven't been withdrawn
 }
 
-func (p hastyPartition) Committed(int64, int32) bool { return false }
+func (p earlyCommitPartition) Committed(int64, int32) bool { return false }
 
-func (p hastyPartition) AwaitCommitted(_ int64, _ int32, done func(error)) (bool, func()) {
+func (p earlyCommitPartition) AwaitCommitted(_ int64, _ int32, done func(error)) (bool, func()) {
 	already := p.await(done)
 	if !already {
 		p.left.Add(1)
@@ -506,7 +506,7 @@ func TestProduce_PROD_25_events_during_parking(t *testing.T) {
 				left := &atomic.Int32{}
 				for p := range int32(2) {
 					b.faults.give("t", p, func(p Partition) (Partition, error) {
-						return &hastyPartition{p, func(done func(error)) bool { return c.await(b, stop, done) }, left}, nil
+						return &earlyCommitPartition{p, func(done func(error)) bool { return c.await(b, stop, done) }, left}, nil
 					})
 				}
 				resp, took := send[*kmsg.ProduceResponse](b.client, 9,

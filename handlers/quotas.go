@@ -34,8 +34,10 @@ func quotaClient(r *wire.Request) quota.Client {
 	return quota.Client{User: r.Conn.Session().Principal.Name, ID: r.ClientID}
 }
 
-// charged handles a request and charges it to the client's quotas.
-func (h *Handlers) charged(a *API, r *wire.Request) { r.Charge(h.charge, func() { a.handle(h, r) }) }
+// handleWithQuota handles a request and charges it to the client's quotas.
+func (h *Handlers) handleWithQuota(a *API, r *wire.Request) {
+	r.Charge(h.charge, func() { a.handle(h, r) })
+}
 
 // charge records a request's usage, and returns its throttle time (wire.Quota). The records of a Fetch response have
 // already been charged (fetch_throttle.go).

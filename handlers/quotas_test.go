@@ -79,13 +79,13 @@ func TestQuotas_QUOTA_03_QUOTA_07_QUOTA_14_produce(t *testing.T) {
 		wantThrottle(t, "the second", produced(b.named("app"), 3), 30*time.Second)
 
 		b.limit(metadata.ProducerByteRate, 4000, "client-id", "silent")
-		silent := b.named("silent")
+		idle := b.named("silent")
 		req := produceBytes("t", 100_000, 0)
 		req.SetVersion(9)
-		silent.next++
-		_, err := silent.conn.Write(testkit.Frame("silent", req, silent.next))
+		idle.next++
+		_, err := idle.conn.Write(testkit.Frame("silent", req, idle.next))
 		testkit.Check(t, err)
-		if _, took := send[*kmsg.MetadataResponse](silent, 9, metadataOf("t")).get(); took < 15*time.Second {
+		if _, took := send[*kmsg.MetadataResponse](idle, 9, metadataOf("t")).get(); took < 15*time.Second {
 			t.Errorf("after acks 0 the next request is answered after %v", took)
 		}
 	})

@@ -64,19 +64,19 @@ type replicaSession struct {
 	id      int32
 	refresh time.Duration
 
-	mu          sync.Mutex
-	closed      bool
-	epoch       int32 // expected epoch of the next request
-	brokerEpoch int64
-	partitions  map[sessionKey]*replicaPartition
-	all         []*replicaPartition // the same partitions, in a deterministic order
-	later       []*replicaPartition // partitions to read next time, even without a change
-	pass        uint64              // counts the calls of readQueue
-	parked      *replicaFetch       // the parked request, or nil
-	timer       coord.Alarm
-	lingerUntil time.Time           // when to send delayed high watermark updates; zero if there are none
-	refreshAt   time.Time           // when to read all partitions again
-	from        []*replicaPartition // the partition of each entry that readQueue returned
+	mu            sync.Mutex
+	closed        bool
+	epoch         int32 // expected epoch of the next request
+	brokerEpoch   int64
+	partitions    map[sessionKey]*replicaPartition
+	all           []*replicaPartition // the same partitions, in a deterministic order
+	deferred      []*replicaPartition // partitions to read next time, even without a change
+	pass          uint64              // counts the calls of readQueue
+	parked        *replicaFetch       // the parked request, or nil
+	timer         coord.Alarm
+	lingerUntil   time.Time           // when to send delayed high watermark updates; zero if there are none
+	refreshAt     time.Time           // when to read all partitions again
+	rowPartitions []*replicaPartition // the partition of each entry that readQueue returned
 
 	queueMu sync.Mutex
 	queue   []*replicaPartition // partitions that have changed
@@ -95,7 +95,7 @@ type replicaPartition struct {
 	highWatermark, leaderStart int64 // the values last sent to the follower
 	listed                     bool  // the follower's position isn't recorded yet
 	sent                       bool  // records were sent, and no request has listed the partition since
-	again                      bool  // the follower fetches the same records again, because it couldn't append them
+	refetching                 bool  // the follower fetches the same records again, because it couldn't append them
 	removed                    bool
 	pass                       uint64      // the last replicaSession.pass in which it was read
 	awaitingRequest            atomic.Bool // nothing is sent until a request lists it; only changed while s.mu is held
@@ -266,7 +266,7 @@ func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerE
 		}
 	}
 	f.deadline = now.Add(f.maxWait)
-	s.proceed(f, now)
+	s.tryComplete(f, now)
 }
 
 // recordListed records the partitions that a request lists. It returns false if the session would have too many. s.mu
@@ -275,21 +275,21 @@ func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			ask := requestedPartition(t, &t.Partitions[j])
-			p := s.partitions[ask.key()]
+			fp := requestedPartition(t, &t.Partitions[j])
+			p := s.partitions[fp.key()]
 			if p == nil {
 				if len(s.partitions) >= maxReplicaPartitions {
 					return false
 				}
 				p = &replicaPartition{s: s, at: len(s.all), highWatermark: -1, leaderStart: -1}
-				s.partitions[ask.key()], s.all = p, append(s.all, p)
-			} else if p.currentLeaderEpoch != ask.currentLeaderEpoch {
+				s.partitions[fp.key()], s.all = p, append(s.all, p)
+			} else if p.currentLeaderEpoch != fp.currentLeaderEpoch {
 				p.highWatermark, p.leaderStart = -1, -1
 			}
 			logStart := t.Partitions[j].LogStartOffset // if it changed, the follower may not have received the records yet
-			p.again = p.sent && p.offset == ask.offset && p.logStart == logStart &&
-				p.currentLeaderEpoch == ask.currentLeaderEpoch
-			p.fetchPartition, p.logStart, p.listed, p.sent = ask, logStart, true, false
+			p.refetching = p.sent && p.offset == fp.offset && p.logStart == logStart &&
+				p.currentLeaderEpoch == fp.currentLeaderEpoch
+			p.fetchPartition, p.logStart, p.listed, p.sent = fp, logStart, true, false
 			p.awaitingRequest.Store(false)
 			s.enqueue(p, false)
 		}
@@ -314,13 +314,13 @@ func (s *replicaSession) onWake() {
 // onWakeLocked is like onWake, for callers that hold s.mu.
 func (s *replicaSession) onWakeLocked() {
 	if f := s.parked; f != nil {
-		s.proceed(f, s.h.Now())
+		s.tryComplete(f, s.h.Now())
 	}
 }
 
-// proceed reads the queued partitions. It responds if there is enough data or the request has timed out, and otherwise
-// parks the request. s.mu is held.
-func (s *replicaSession) proceed(f *replicaFetch, now time.Time) {
+// tryComplete reads the queued partitions. It responds if there is enough data or the request has timed out, and
+// otherwise parks the request. s.mu is held.
+func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 	s.parked = nil
 	for {
 		rows, enough, again := s.readQueue(f, now)
@@ -332,9 +332,9 @@ func (s *replicaSession) proceed(f *replicaFetch, now time.Time) {
 			f.reply(s.id, rows)
 			return
 		}
-		for i, p := range s.from {
+		for i, p := range s.rowPartitions {
 			rows[i].release()
-			s.later = append(s.later, p)
+			s.deferred = append(s.deferred, p)
 		}
 		if s.park(f, now, again) {
 			return
@@ -365,9 +365,9 @@ func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
 	return true
 }
 
-// readQueue reads the queued partitions. It returns the response entries, whose partitions are in s.from, and whether
-// they are enough to respond immediately. If not, it returns when to read again, or zero to wait for a change. s.mu is
-// held.
+// readQueue reads the queued partitions. It returns the response entries, whose partitions are in s.rowPartitions, and
+// whether they are enough to respond immediately. If not, it returns when to read again, or zero to wait for a change.
+// s.mu is held.
 func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, again time.Time) {
 	s.queueMu.Lock()
 	queue := s.queue
@@ -376,12 +376,12 @@ func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetch
 		p.queued = false
 	}
 	s.queueMu.Unlock()
-	if n := len(s.later); n > 0 { // the partitions in s.later have waited longer, so they come first
-		s.later = append(s.later, queue...)
-		queue, s.later = s.later, queue[:0]
+	if n := len(s.deferred); n > 0 { // the partitions in s.deferred have waited longer, so they come first
+		s.deferred = append(s.deferred, queue...)
+		queue, s.deferred = s.deferred, queue[:0]
 	}
 	s.pass++
-	s.from = s.from[:0]
+	s.rowPartitions = s.rowPartitions[:0]
 	l := replicaReadPass{s: s, left: f.maxBytes, atLeastOne: true, singlePartition: len(queue) == 1,
 		throttledUntil: s.h.replicas.throttle(now)}
 	for _, p := range queue {
@@ -429,7 +429,7 @@ type replicaReadPass struct {
 func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow {
 	s := l.s
 	if l.left <= 0 && !p.listed {
-		s.later = append(s.later, p)
+		s.deferred = append(s.deferred, p)
 		return rows
 	}
 	row := fetchRow{request: &p.fetchPartition}
@@ -440,7 +440,7 @@ func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow 
 			ReplicaID: s.replica, ReplicaEpoch: s.brokerEpoch, Offset: p.offset, LogStart: p.logStart,
 			MaxBytes:   min(int64(p.maxBytes), l.left),
 			AtLeastOne: l.atLeastOne && !held, CurrentLeaderEpoch: p.currentLeaderEpoch, LastFetchedEpoch: p.lastFetchedEpoch,
-			Again: p.again, SinglePartition: l.singlePartition,
+			Again: p.refetching, SinglePartition: l.singlePartition,
 		}
 		if held {
 			r.MaxBytes = 0
@@ -449,11 +449,11 @@ func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow 
 		row.read, err = p.part.ReadAsReplica(r)
 		row.code = s.h.code(err)
 		if err == nil && row.read.Diverging == nil && row.read.Records.Bytes == 0 && row.read.EndSegment > p.offset {
-			s.later = append(s.later, p) // some records didn't fit; read them next time
+			s.deferred = append(s.deferred, p) // some records didn't fit; read them next time
 			l.throttled = l.throttled || held
 		}
 	}
-	p.listed, p.again = false, false
+	p.listed, p.refetching = false, false
 	switch {
 	case row.code != 0 || row.read.Diverging != nil:
 		l.urgent = true
@@ -465,7 +465,7 @@ func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow 
 	case row.read.HighWatermark == p.highWatermark:
 		return rows
 	}
-	s.from = append(s.from, p)
+	s.rowPartitions = append(s.rowPartitions, p)
 	return append(rows, row)
 }
 
@@ -493,7 +493,7 @@ func (s *replicaSession) find(p *replicaPartition) (code int16) {
 // recordSent records what the response sends to the follower. s.mu is held.
 func (s *replicaSession) recordSent(rows []fetchRow, now time.Time) {
 	s.lingerUntil = time.Time{}
-	for i, p := range s.from {
+	for i, p := range s.rowPartitions {
 		row := &rows[i]
 		if row.code != 0 || row.read.Diverging != nil || row.read.Records.Bytes > 0 {
 			p.awaitingRequest.Store(true)

@@ -99,7 +99,7 @@ func TestFetch_REPL_16_FETCH_31_only_brokers_fetch_as_replicas(t *testing.T) {
 		}
 		req := asReplica(0, 0, 0, byID(fetchTopicOf("t", 0, 0), id))
 		req.ReplicaState.ID = 9
-		b.dialAsBroker().wantRefused("a broker that nobody knows", 18, req, kerr.BrokerIDNotRegistered)
+		b.dialAsBroker().wantRejected("a broker that nobody knows", 18, req, kerr.BrokerIDNotRegistered)
 		if _, rows := b.follower(byID(fetchTopicOf("t", 0, 0), id)); rows != "0:[0] hw 0 " {
 			t.Errorf("a follower gets %q", rows)
 		}
@@ -216,13 +216,13 @@ func TestFetch_SESS_05_sessions_of_followers(t *testing.T) {
 		id := b.replicated("t", 1)
 		ask := byID(fetchTopicOf("t", 0, 0), id)
 		r, _ := b.follower(ask)
-		r.wantRefused("another session's id", 18, asReplica(r.session+1, 1, 0), kerr.FetchSessionIDNotFound)
-		r.wantRefused("another epoch", 18, asReplica(r.session, 2, 0), kerr.InvalidFetchSessionEpoch)
+		r.wantRejected("another session's id", 18, asReplica(r.session+1, 1, 0), kerr.FetchSessionIDNotFound)
+		r.wantRejected("another epoch", 18, asReplica(r.session, 2, 0), kerr.InvalidFetchSessionEpoch)
 		waits := r.fetches(5 * time.Second)
 		synctest.Wait()
 		again, _ := b.follower(ask) // the follower has restarted, and its old connection is still open
 		wantReplica(t, "what waited", waits, "", 0)
-		r.wantRefused("the old session", 18, asReplica(r.session, r.epoch, 0), kerr.FetchSessionIDNotFound)
+		r.wantRejected("the old session", 18, asReplica(r.session, r.epoch, 0), kerr.FetchSessionIDNotFound)
 		again.fetches(5 * time.Second)
 		_ = again.conn.Close()
 		synctest.Wait()
@@ -525,14 +525,14 @@ func TestListOffsets_LOFF_11_a_new_leader_doesnt_know_its_offsets_yet(t *testing
 			}
 			for _, timestamp := range []int64{-1, now() - 1000} {
 				wantOffset(b.client, v, fmt.Sprint("at ", timestamp),
-					b.client.listed(v, listOf(0, offsetAsk{"t", 0, -1, timestamp})), want, -1, -1, -1)
+					b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, timestamp})), want, -1, -1, -1)
 			}
-			wantOffset(b.client, v, "the earliest", b.client.listed(v, listOf(0, offsetAsk{"t", 0, -1, -2})), 0, 0, -1, 0)
+			wantOffset(b.client, v, "the earliest", b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, -2})), 0, 0, -1, 0)
 		}
 		r, _ := b.follower()
 		req := asReplica(r.session, 1, 0, byID(fetchTopicOf("t", 0, 1), id))
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 1
 		do[*kmsg.FetchResponse](r.client, 18, req)
-		wantOffset(b.client, 7, "once it knows", b.client.listed(7, listOf(0, offsetAsk{"t", 0, -1, -1})), 0, 1, -1, 1)
+		wantOffset(b.client, 7, "once it knows", b.client.listed(7, listOf(0, offsetQuery{"t", 0, -1, -1})), 0, 1, -1, 1)
 	})
 }

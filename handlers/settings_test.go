@@ -17,7 +17,7 @@ func TestSettings_LOG_15_apply_once_the_change_is_acknowledged(t *testing.T) {
 		if got := b.h.replicas.quota.Limited(); got != limited {
 			t.Errorf("%s: replication is limited: %t", what, got)
 		}
-		if got := b.h.verifies(); got != verifies {
+		if got := b.h.verificationEnabled(); got != verifies {
 			t.Errorf("%s: transactions are verified: %t", what, got)
 		}
 		if got := b.h.settings.throttledReplicas.Of("t"); !slices.Equal(got, throttled) {

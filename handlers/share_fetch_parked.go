@@ -18,17 +18,18 @@ func (f *shareFetchCall) park() {
 	p.mu.Lock()
 	for _, i := range f.readable {
 		if row := &f.rows[i]; row.code == 0 {
-			row.wait = row.held.Wait(p)
+			row.wait = row.sharePart.Wait(p)
 		}
 	}
-	p.enter(f.h, f.maxWait, p.expire)
+	p.startWait(f.h, f.maxWait, p.expire)
 	p.mu.Unlock()
-	f.r.OnDisconnect(p.gone) // called without the mutex: OnDisconnect calls back immediately if the connection is closed
-	p.Look()
+	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
+	f.r.OnDisconnect(p.onDisconnect)
+	p.TryComplete()
 }
 
-// Look tries to acquire records, and responds if it gets any.
-func (p *parkedShareFetch) Look() { p.retryFetch(false) }
+// TryComplete tries to acquire records, and responds if it gets any.
+func (p *parkedShareFetch) TryComplete() { p.retryFetch(false) }
 
 // expire ends the wait.
 func (p *parkedShareFetch) expire() { p.retryFetch(true) }
@@ -36,14 +37,14 @@ func (p *parkedShareFetch) expire() { p.retryFetch(true) }
 func (p *parkedShareFetch) retryFetch(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.left {
+	if p.waitEnded {
 		return
 	}
 	p.reauthorize()
 	if !p.poll(last) {
 		return
 	}
-	p.leave()
+	p.endWait()
 	p.end()
 	p.finished()
 }
@@ -63,13 +64,13 @@ func (p *parkedShareFetch) reauthorize() {
 	}
 }
 
-// gone drops the fetch because its connection has closed.
-func (p *parkedShareFetch) gone() { p.drop(p.end) }
+// onDisconnect drops the fetch because its connection has closed.
+func (p *parkedShareFetch) onDisconnect() { p.abortWait(p.end) }
 
 func (p *parkedShareFetch) end() {
 	for _, i := range p.readable {
 		if row := &p.rows[i]; row.wait != nil {
-			row.held.EndWait(row.wait)
+			row.sharePart.EndWait(row.wait)
 			row.wait = nil
 		}
 	}

@@ -26,14 +26,14 @@ func (f *shareFetchCall) respond() {
 		if result == 0 {
 			result = row.code
 		}
-		size += encodedShareRow + encodedShareTopic + encodedDelivery*len(row.got.Deliveries)
-		if n := len(row.got.Records.Chunks); n > 0 {
-			row.part.CountSent(row.got.Records.Bytes)
+		size += encodedShareRow + encodedShareTopic + encodedDelivery*len(row.fetched.Deliveries)
+		if n := len(row.fetched.Records.Chunks); n > 0 {
+			row.part.CountSent(row.fetched.Records.Bytes)
 			chunks += n + 1
 		}
 	}
 	if len(failed) > 0 && f.epoch > 0 {
-		f.h.SharePartitions.Reported(f.group, f.member, failed)
+		f.h.SharePartitions.MarkFailed(f.group, f.member, failed)
 	}
 	f.r.SetResult(result)
 	out := fetchEncoder{encoder: encoder{buf: make([]byte, 0, size), flexible: true},
@@ -67,7 +67,7 @@ func (f *shareFetchCall) respond() {
 	out.noTags()
 	out.appendRecords(nil, 0)
 	f.r.ReplyBody(wire.Body{Chunks: out.chunks, AllocatedBytes: len(out.buf), ThrottleMillis: out.chunks[0].Bytes[:4],
-		Release: releaseShares(rows)})
+		Release: shareRecordsReleaser(rows)})
 }
 
 // responseEntries returns the entries of the response, grouped by topic.
@@ -75,7 +75,7 @@ func (f *shareFetchCall) responseEntries() []shareRow {
 	rows := make([]shareRow, 0, len(f.rows))
 	for i := range f.rows {
 		row := &f.rows[i]
-		if row.got.Records.Bytes > 0 || row.code != 0 || row.Added && len(f.readable) > 0 {
+		if row.fetched.Records.Bytes > 0 || row.code != 0 || row.Added && len(f.readable) > 0 {
 			rows = append(rows, *row)
 		}
 	}
@@ -117,12 +117,12 @@ func (e *fetchEncoder) shareRow(row *shareRow, leader, epoch int32) {
 	e.int32(leader)
 	e.int32(epoch)
 	e.noTags()
-	e.bytesLen(int(row.got.Records.Bytes))
-	if row.got.Records.Bytes > 0 {
-		e.appendRecords(row.got.Records.Chunks, row.got.Records.Bytes)
+	e.bytesLen(int(row.fetched.Records.Bytes))
+	if row.fetched.Records.Bytes > 0 {
+		e.appendRecords(row.fetched.Records.Chunks, row.fetched.Records.Bytes)
 	}
-	e.arrayLen(len(row.got.Deliveries))
-	for _, d := range row.got.Deliveries {
+	e.arrayLen(len(row.fetched.Deliveries))
+	for _, d := range row.fetched.Deliveries {
 		e.int64(d.First)
 		e.int64(d.Last)
 		e.int16(d.Deliveries)
@@ -159,12 +159,13 @@ func (f *shareFetchCall) shareEndpoints(out *fetchEncoder, leaders *shareLeaders
 	out.buf = append(out.buf, nodes.buf...)
 }
 
-// releaseShares returns a function that releases the records in rows. The function holds no other reference to rows.
-func releaseShares(rows []shareRow) func() {
+// shareRecordsReleaser returns a function that releases the records in rows. The function holds no other reference to
+// rows.
+func shareRecordsReleaser(rows []shareRow) func() {
 	var held []func()
 	for i := range rows {
-		if rows[i].got.Records.Bytes > 0 {
-			held = append(held, rows[i].got.Records.Release)
+		if rows[i].fetched.Records.Bytes > 0 {
+			held = append(held, rows[i].fetched.Records.Release)
 		}
 	}
 	if len(held) == 0 {

@@ -58,7 +58,7 @@ type shareAcks struct {
 	// renews is set if the request has the IsRenewAck flag. Only such requests may renew acquisition locks.
 	renews     bool
 	partitions []shareAckPartition
-	left       atomic.Int32 // partitions without a result, plus one until all have been started
+	remaining  atomic.Int32 // partitions without a result, plus one until all have been started
 }
 
 // newShareAcks starts collecting the acknowledgements of a request.
@@ -130,7 +130,7 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 			requested++
 			p.hasMessage = true
 			if held[i] = h.SharePartitions.Loaded(a.group, p.Key); held[i] == nil {
-				p.code = h.notShared(topic.Name, p.Partition)
+				p.code = h.notLoadedCode(topic.Name, p.Partition)
 			}
 		}
 	}
@@ -139,9 +139,9 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 			a.partitions[i].omitted = false
 		}
 	}
-	a.left.Store(int32(len(a.partitions)) + 1)
+	a.remaining.Store(int32(len(a.partitions)) + 1)
 	end := func() {
-		if a.left.Add(-1) == 0 {
+		if a.remaining.Add(-1) == 0 {
 			done()
 		}
 	}
@@ -161,8 +161,8 @@ func (h *Handlers) acknowledgeShares(r *wire.Request, a *shareAcks, done func())
 	end()
 }
 
-// notShared returns the error code for acknowledgements of a share partition that isn't loaded on this broker.
-func (h *Handlers) notShared(topic string, partition int32) int16 {
+// notLoadedCode returns the error code for acknowledgements of a share partition that isn't loaded on this broker.
+func (h *Handlers) notLoadedCode(topic string, partition int32) int16 {
 	p, err := h.Partitions.Partition(topic, partition)
 	if err == nil {
 		err = p.Serving()

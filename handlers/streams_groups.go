@@ -21,4 +21,6 @@ func streamsGroupAPIs() []API {
 	}
 }
 
-func (h *Handlers) streamsOff() bool { return h.protocolOff("streams.version", "streams") }
+func (h *Handlers) streamsGroupsDisabled() bool {
+	return h.protocolDisabled("streams.version", "streams")
+}

@@ -20,9 +20,9 @@ const (
 	maxStreamsCreations = 16
 	// maxStreamsFailures is the maximum number of topics whose failed creation is remembered.
 	maxStreamsFailures = 1000
-	// streamsFailureTime is the backoff before a failed topic creation is retried. In the meantime, heartbeat responses
+	// streamsRetryBackoff is the backoff before a failed topic creation is retried. In the meantime, heartbeat responses
 	// report the cause of the failure.
-	streamsFailureTime = 10 * time.Second
+	streamsRetryBackoff = 10 * time.Second
 	// maxNamedFailures is the maximum number of failed topics that one status lists.
 	maxNamedFailures = 3
 	// statusMissingInternalTopics is the status of a streams group whose internal topics don't exist yet.
@@ -74,7 +74,7 @@ func (h *Handlers) mayCreateForStreams(r *wire.Request, resp *kmsg.StreamsGroupH
 // attempts have failed, the response includes the reason.
 func (h *Handlers) createForStreams(r *wire.Request, resp *kmsg.StreamsGroupHeartbeatResponse,
 	missing []metadata.NewTopic) {
-	topics, reasons := h.streams.take(missing, h.Now())
+	topics, reasons := h.streams.reserve(missing, h.Now())
 	if len(topics) > 0 {
 		client := quotaClient(r)
 		h.Host.Go(func() { h.createStreamsTopics(client, topics) })
@@ -109,9 +109,9 @@ func (h *Handlers) createStreamsTopics(client quota.Client, topics []metadata.Ne
 	h.streams.done(topics, failed, h.Now())
 }
 
-// take returns the topics that can be created now, and marks them as being created. reasons describes the topics whose
-// creation has recently failed.
-func (s *streamsTopics) take(missing []metadata.NewTopic, now time.Time) (topics []metadata.NewTopic,
+// reserve returns the topics that can be created now, and marks them as being created. reasons describes the topics
+// whose creation has recently failed.
+func (s *streamsTopics) reserve(missing []metadata.NewTopic, now time.Time) (topics []metadata.NewTopic,
 	reasons []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +157,7 @@ func (s *streamsTopics) done(topics []metadata.NewTopic, failed map[string]strin
 	}
 	for name, reason := range failed {
 		if len(s.failed) < maxStreamsFailures {
-			s.failed[name] = streamsFailure{reason, now.Add(streamsFailureTime)}
+			s.failed[name] = streamsFailure{reason, now.Add(streamsRetryBackoff)}
 		}
 	}
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// needy is a streams group that always lacks the same topics.
-type needy struct {
+// missingTopicsGroup is a streams group that always lacks the same topics.
+type missingTopicsGroup struct {
 	StreamsGroups
 	missing []metadata.NewTopic
 }
 
-func (n needy) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest,
+func (n missingTopicsGroup) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest,
 	done streams.HeartbeatCallback) {
 	resp := r.ResponseKind().(*kmsg.StreamsGroupHeartbeatResponse)
 	resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{
@@ -30,7 +30,7 @@ func (n needy) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.StreamsGroupHeartbea
 func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		value := "no number"
-		group := &needy{missing: []metadata.NewTopic{
+		group := &missingTopicsGroup{missing: []metadata.NewTopic{
 			{Name: "good", Partitions: 3, ReplicationFactor: -1},
 			{Name: "bad", Partitions: 1, ReplicationFactor: -1,
 				Configs: []metadata.ConfigValue{{Key: "retention.ms", Value: &value}}},
@@ -52,7 +52,7 @@ func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 		if got := beat(); !strings.HasPrefix(got, "lacks; creation failed: bad (") {
 			t.Errorf("after a failure the answer says %q", got)
 		}
-		time.Sleep(streamsFailureTime)
+		time.Sleep(streamsRetryBackoff)
 		value = "1000"
 		if got := beat(); got != "lacks" || b.node.Image().Topic("bad") == nil {
 			t.Errorf("later the answer says %q, and the topic is %v", got, b.node.Image().Topic("bad"))

@@ -25,9 +25,9 @@ type API struct {
 	// in addition to the decoded body.
 	elementBytes int
 
-	hot    bool // the handler keeps no reference to the request, so its buffer and struct are reused
-	blocks bool // the handler may wait for the controller before it returns
-	handle func(*Handlers, *wire.Request)
+	reusesBuffers bool // the handler keeps no reference to the request, so its buffer and struct are reused
+	blocks        bool // the handler may wait for the controller before it returns
+	handle        func(*Handlers, *wire.Request)
 }
 
 // defaultElementBytes is enough for most APIs, which take 200 to 500 bytes for each element. A test in kbrokertest
@@ -56,7 +56,7 @@ func blocking(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers,
 // releases.
 func APIs() []API {
 	produce := api(kmsg.Produce, 3, 13, (*Handlers).produce)
-	produce.AdvertisedMin, produce.hot = 0, true
+	produce.AdvertisedMin, produce.reusesBuffers = 0, true
 	getTelemetry := api(kmsg.GetTelemetrySubscriptions, 0, 0, (*Handlers).getTelemetrySubscriptions)
 	pushTelemetry := api(kmsg.PushTelemetry, 0, 0, (*Handlers).pushTelemetry)
 	getTelemetry.Unadvertised, pushTelemetry.Unadvertised = true, true
@@ -138,7 +138,8 @@ func WireAPIsOf(release config.KafkaVersion) []wire.API {
 	for _, a := range APIsOf(release) {
 		out = append(out, wire.API{
 			Key: int16(a.Key), Name: a.Key.Name(), MinVersion: a.Min, MaxVersion: a.Max,
-			ReusesFrame: a.hot, UnsafeStrings: a.hot, ReusesBody: a.hot, MayBlock: a.blocks, BytesPerElement: a.elementBytes,
+			ReusesFrame: a.reusesBuffers, UnsafeStrings: a.reusesBuffers, ReusesBody: a.reusesBuffers,
+			MayBlock: a.blocks, BytesPerElement: a.elementBytes,
 		})
 	}
 	return out

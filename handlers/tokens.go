@@ -17,9 +17,9 @@ type Tokens interface {
 	Find(secret []byte) (id string, ok bool)
 }
 
-// mayUseTokens rejects clients that aren't authenticated, or have authenticated with a delegation token. Kafka checks
-// this before it checks whether tokens are enabled (DTOK-01, DTOK-02).
-func mayUseTokens(r *wire.Request) error {
+// checkTokenRequest rejects clients that aren't authenticated, or have authenticated with a delegation token. Kafka
+// checks this before it checks whether tokens are enabled (DTOK-01, DTOK-02).
+func checkTokenRequest(r *wire.Request) error {
 	if s := r.Conn.Session(); s.Token != "" || s.Mechanism == "" && !s.Certificate {
 		return kerr.DelegationTokenRequestNotAllowed
 	}
@@ -28,7 +28,7 @@ func mayUseTokens(r *wire.Request) error {
 
 // changeToken renews or expires the token with this secret, and returns its expiry time.
 func (h *Handlers) changeToken(r *wire.Request, secret []byte, millis int64) (expiresMillis int64, code int16) {
-	if err := mayUseTokens(r); err != nil {
+	if err := checkTokenRequest(r); err != nil {
 		return -1, kerr.DelegationTokenRequestNotAllowed.Code
 	}
 	if h.Tokens == nil {
@@ -38,10 +38,10 @@ func (h *Handlers) changeToken(r *wire.Request, secret []byte, millis int64) (ex
 	if !ok {
 		return 0, kerr.DelegationTokenNotFound.Code
 	}
-	result, err := h.decideWithin(maxAdminWait,
+	result, err := h.submitWithin(maxAdminWait,
 		metadata.ChangeToken{ID: id, By: r.Conn.Session().Principal.String(), Millis: millis})
 	if err != nil {
-		code, _ = h.failure(err)
+		code, _ = h.topLevelError(err)
 		return 0, code
 	}
 	return result.(int64), 0
@@ -70,8 +70,9 @@ func (h *Handlers) mayDescribeToken(r *wire.Request, t *metadata.Token) bool {
 		h.may(r, kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser, t.Owner)
 }
 
-// userOr returns the principal with the given type and name, or the client's own principal if either is missing.
-func userOr(kind, name *string, client auth.Principal) auth.Principal {
+// principalOrClient returns the principal with the given type and name, or the client's own principal if either is
+// missing.
+func principalOrClient(kind, name *string, client auth.Principal) auth.Principal {
 	if kind == nil || name == nil || *name == "" {
 		return client
 	}

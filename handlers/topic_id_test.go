@@ -11,7 +11,7 @@ import (
 // the topic is replaced between the lookup in the metadata and that of the partition.
 func TestTopicIDs_PROD_FETCH_a_topic_is_recreated_meanwhile(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
-		remade := func() (old metadata.TopicID) {
+		recreated := func() (old metadata.TopicID) {
 			old = b.create("t", 1)
 			b.faults.give("t", 0, func(Partition) (Partition, error) {
 				b.faults.give("t", 0, nil)
@@ -22,13 +22,13 @@ func TestTopicIDs_PROD_FETCH_a_topic_is_recreated_meanwhile(t *testing.T) {
 			})
 			return old
 		}
-		row := producedTo(b.dial(), 13, "t", remade(), values([]byte("v"))).Topics[0].Partitions[0]
+		row := producedTo(b.dial(), 13, "t", recreated(), values([]byte("v"))).Topics[0].Partitions[0]
 		wantCode(t, "produce", row.ErrorCode, kerr.UnknownTopicID.Code)
 		if end := b.logEnd("t", 0); end != 1 {
 			t.Errorf("the new topic's log ends at %d", end)
 		}
 		b.delete("t")
-		got := b.dial().fetched(13, fetchOf(0, byID(fetchTopicOf("", 0, 0), remade())))
+		got := b.dial().fetched(13, fetchOf(0, byID(fetchTopicOf("", 0, 0), recreated())))
 		wantCode(t, "fetch", got.ErrorCode, kerr.InconsistentTopicID.Code)
 		if len(got.RecordBatches) > 0 {
 			t.Errorf("%d bytes of the new topic", len(got.RecordBatches))

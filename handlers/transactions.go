@@ -50,7 +50,7 @@ func downgradeProducerFenced(code, version, since int16) int16 {
 
 // The first versions that use transaction protocol V2 (KIP-890), or that support TRANSACTION_ABORTABLE.
 const (
-	producedV2Since       = 12
+	produceTxnV2Since     = 12
 	abortableProduceSince = 11
 	endTxnV2Since         = 5
 )
@@ -82,9 +82,9 @@ func (h *Handlers) addOrVerifySync(id string, p txncoord.Producer, partitions []
 	return slices.Repeat([]int16{kerr.CoordinatorNotAvailable.Code}, len(partitions))
 }
 
-// verifies returns transaction.partition.verification.enable, which controls whether the first write of a transaction
-// to a partition is verified in transaction version 1.
-func (h *Handlers) verifies() bool {
+// verificationEnabled returns transaction.partition.verification.enable, which controls whether the first write of a
+// transaction to a partition is verified in transaction version 1.
+func (h *Handlers) verificationEnabled() bool {
 	return h.settings.verifyTransactions.Load()
 }
 

@@ -20,9 +20,9 @@ func copiedTableSize(n int) int { return powerOfTwo(max(int(float32(n)/0.75)+1, 
 
 // presizedTableSize returns the number of buckets of a table that Kafka presized for n keys, after the given number of
 // keys were inserted.
-func presizedTableSize(n, took int) int {
+func presizedTableSize(n, inserted int) int {
 	buckets := powerOfTwo(int(float32(n+1)/0.75 + 1))
-	for took*4 > buckets*3 {
+	for inserted*4 > buckets*3 {
 		buckets *= 2
 	}
 	return buckets

@@ -63,8 +63,8 @@ func (s *sharedAssigner) assign(hash func(topicPartition) uint32) {
 		return
 	}
 	hashOf := func(n int32) uint32 { return hash(s.partitions[n]) }
-	perPlace := (len(s.subscribers) + len(s.partitions) - 1) / len(s.partitions)
-	perMember := s.memberQuotas(perPlace * len(s.partitions))
+	perPartition := (len(s.subscribers) + len(s.partitions) - 1) / len(s.partitions)
+	perMember := s.memberQuotas(perPartition * len(s.partitions))
 
 	s.holders = make([][]int32, len(s.partitions))
 	load := make([]int, len(s.members))
@@ -78,7 +78,7 @@ func (s *sharedAssigner) assign(hash func(topicPartition) uint32) {
 		load[i] = len(held)
 	}
 	for n, holders := range s.holders {
-		if excess := len(holders) - perPlace; excess > 0 {
+		if excess := len(holders) - perPartition; excess > 0 {
 			holders = tableOrder(holders, grownTableSize(s.previousHolders[n]), hashNumber)
 			for _, i := range holders[:excess] {
 				load[i]--
@@ -102,7 +102,7 @@ func (s *sharedAssigner) assign(hash func(topicPartition) uint32) {
 		if t.belowQuota == 0 {
 			break
 		}
-		s.holders[n] = t.fill(n, s.holders[n], perPlace)
+		s.holders[n] = t.fill(n, s.holders[n], perPartition)
 	}
 }
 

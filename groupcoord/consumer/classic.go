@@ -23,8 +23,8 @@ type ClassicJoin struct {
 	RebalanceTimeoutMillis int32
 	ProtocolType           string
 	ClassicMember
-	// NeedsID is set if a new client must rejoin with the member ID that it is given (KIP-394).
-	NeedsID bool
+	// RequiresKnownID is set if a new client must rejoin with the member ID that it is given (KIP-394).
+	RequiresKnownID bool
 }
 
 // ClassicJoinResult is the result of a ClassicJoin.
@@ -77,7 +77,7 @@ func (m *ClassicMember) equal(n *ClassicMember) bool {
 // JoinClassic adds a classic protocol member to the group. The coordinator computes its assignment like that of any
 // other member, so the response has no group leader, and has the member epoch as the generation (MIGR-04).
 func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
-	done func(out *coord.Output, place ClassicJoinResult, code int16)) {
+	done func(out *coord.Output, result ClassicJoinResult, code int16)) {
 	requested := j.MemberID
 	rejectWith := func(kafkaErr *kerr.Error) { done(out, ClassicJoinResult{MemberID: requested}, kafkaErr.Code) }
 	isNew := requested == ""
@@ -89,11 +89,11 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 	case g.policy() == "disabled", j.ProtocolType != protocolType, !slices.ContainsFunc(j.Protocols, supported):
 		rejectWith(kerr.InconsistentGroupProtocol)
 		return
-	case isNew && j.NeedsID && j.InstanceID == nil:
+	case isNew && j.RequiresKnownID && j.InstanceID == nil:
 		done(out, ClassicJoinResult{MemberID: j.MemberID}, kerr.MemberIDRequired.Code)
 		return
 	}
-	reads, err := readSubscription(j.Protocols[0].Metadata)
+	sub, err := readSubscription(j.Protocols[0].Metadata)
 	if err != nil {
 		rejectWith(kerr.InconsistentGroupProtocol)
 		return
@@ -101,11 +101,11 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 
 	// The rest is handled as a full heartbeat.
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	r.MemberID, r.InstanceID, r.RackID, r.RebalanceTimeoutMillis = j.MemberID, j.InstanceID, reads.rack,
+	r.MemberID, r.InstanceID, r.RackID, r.RebalanceTimeoutMillis = j.MemberID, j.InstanceID, sub.rack,
 		j.RebalanceTimeoutMillis
-	r.SubscribedTopicNames, r.SubscribedTopicRegex = append([]string{}, reads.topics...), new("")
+	r.SubscribedTopicNames, r.SubscribedTopicRegex = append([]string{}, sub.topics...), new("")
 	r.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	for id, partitions := range g.byID(reads.owned) {
+	for id, partitions := range g.byID(sub.owned) {
 		r.Topics = append(r.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: id, Partitions: partitions})
 	}
 	h := &heartbeat{g: g, out: out, r: r, topicsVersion: g.topicsVersion}
@@ -151,8 +151,8 @@ func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 }
 
 func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, ClassicJoinResult, int16)) {
-	g, place := h.g, ClassicJoinResult{h.after.ID, h.after.Epoch, j.Protocols[0].Name}
-	g.WriteHeartbeat(h.out, place.MemberID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
+	g, result := h.g, ClassicJoinResult{h.after.ID, h.after.Epoch, j.Protocols[0].Name}
+	g.WriteHeartbeat(h.out, result.MemberID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
 		g.topicsVersion = h.topicsVersion
 		g.awaitClassic(out, m, "SyncGroup was not received within the rebalance timeout")
 		if h.replaced != nil && h.replaced.classic == nil {
@@ -163,7 +163,7 @@ func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, Classi
 			done(out, ClassicJoinResult{}, coord.ResponseCode(err))
 			return
 		}
-		done(out, place, 0)
+		done(out, result, 0)
 	})
 }
 

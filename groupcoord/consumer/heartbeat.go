@@ -62,10 +62,10 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGr
 
 // computeChanges determines what the heartbeat changes.
 func (h *heartbeat) computeChanges() *kerr.Error {
-	g, reads, classic := h.g, h.after.subscription, h.after.classic
+	g, sub, classic := h.g, h.after.subscription, h.after.classic
 	more := 0
-	if reads.members == 0 {
-		more += reads.size()
+	if sub.members == 0 {
+		more += sub.size()
 	}
 	if classic != h.before.classic {
 		more += classic.size()

@@ -18,9 +18,9 @@ func (g *Group) leave(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest,
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &r.MemberID, r.MemberEpoch
 	written := func(out *coord.Output, err error) { respond(out, resp, err, done) }
 	if r.MemberEpoch == modern.StaticLeaveEpoch {
-		away := *m
-		away.Epoch, away.assigned, away.revoking = modern.StaticLeaveEpoch, m.assigned.withEpochZero(), nil
-		out.Write(coord.Write{Records: []coord.Record{g.assignmentRecord(&away)}, Done: written})
+		left := *m
+		left.Epoch, left.assigned, left.revoking = modern.StaticLeaveEpoch, m.assigned.withEpochZero(), nil
+		out.Write(coord.Write{Records: []coord.Record{g.assignmentRecord(&left)}, Done: written})
 		return
 	}
 	g.remove(out, []*member{m}, written)

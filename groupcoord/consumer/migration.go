@@ -43,7 +43,7 @@ var (
 func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error) {
 	g := New(id, host)
 	var members, targets, assignments []coord.Record
-	all, had := make([]*member, len(c.Members)), make([]assign.Partitions, len(c.Members))
+	all, reported := make([]*member, len(c.Members)), make([]assign.Partitions, len(c.Members))
 	var topics []string
 	for i := range c.Members {
 		w := &c.Members[i]
@@ -84,7 +84,7 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 		g.subs.add(m.subscription)
 		members = append(members, g.memberRecord(m))
 		targets = append(targets, g.targetRecord(m.ID, target))
-		all[i], had[i] = m, g.byID(s.owned)
+		all[i], reported[i] = m, g.byID(s.owned)
 		topics = append(topics, s.topics...)
 	}
 	hash, _ := g.topicsHashAfter(subscriptionChange{})
@@ -96,9 +96,9 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 	}
 	for i, m := range all {
 		var more owned
-		for _, topic := range assign.SortedIDs(had[i]) {
+		for _, topic := range assign.SortedIDs(reported[i]) {
 			t := ownedTopic{id: topic}
-			for _, p := range had[i][topic] {
+			for _, p := range reported[i][topic] {
 				if _, held := g.owners[topic][p]; !held {
 					t.add(p, c.Generation)
 				}
@@ -119,18 +119,18 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 
 // remove removes members. If all remaining ones are classic, it downgrades the group instead.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
-	plainly := func(out *coord.Output) {
-		out.Write(coord.Write{Records: g.removalRecords(members...), Splits: len(members) > 1, Done: done})
+	removeOnly := func(out *coord.Output) {
+		out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: len(members) > 1, Done: done})
 	}
 	downgraded := g.downgrade(out, members, func(out *coord.Output, err error) {
 		if errors.Is(err, coord.ErrTooLarge) {
-			plainly(out)
+			removeOnly(out)
 			return
 		}
 		done(out, err)
 	})
 	if !downgraded {
-		plainly(out)
+		removeOnly(out)
 	}
 }
 
@@ -149,14 +149,14 @@ func (g *Group) downgrade(out *coord.Output, leaving []*member, done func(*coord
 	if policy := g.policy(); classic != len(g.Members)-len(leaving) || policy != "bidirectional" && policy != "downgrade" {
 		return false
 	}
-	gone := map[*member]bool{}
+	removed := map[*member]bool{}
 	for _, m := range leaving {
-		gone[m] = true
+		removed[m] = true
 	}
 	c := ClassicGroup{Generation: g.epoch, Reconciled: len(leaving) == 0 && g.State() == "Stable"}
 	for _, id := range g.MemberIDs() {
 		m := g.Members[id]
-		if gone[m] {
+		if removed[m] {
 			continue
 		}
 		c.Members = append(c.Members, ClassicGroupMember{

@@ -10,7 +10,7 @@ import (
 
 // TestRecords_match_Kafka_byte_for_byte reads records that Kafka wrote, and writes the same bytes.
 func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
-	moderntest.Rewrite(t, "testdata/kafka-4.4.0.txt", 6, func(kind int16, _ string, b []byte) (schema.Record, error) {
+	moderntest.RoundTrip(t, "testdata/kafka-4.4.0.txt", 6, func(kind int16, _ string, b []byte) (schema.Record, error) {
 		value := map[int16]schema.Record{
 			modern.ConsumerMetadata: &groupValue{}, modern.ConsumerMember: &memberValue{}, modern.ConsumerRegex: &matchesValue{},
 			modern.ConsumerTarget: &modern.Target{}, modern.ConsumerMemberTarget: &targetValue{},

@@ -102,8 +102,8 @@ func (g *Group) removeFromCounts(m *member) {
 
 // setAssignment replaces a member's partitions.
 func (g *Group) setAssignment(m *member, assigned, revoking owned) {
-	for _, had := range []owned{m.assigned, m.revoking} {
-		for _, t := range had {
+	for _, previous := range []owned{m.assigned, m.revoking} {
+		for _, t := range previous {
 			holders := g.owners[t.id]
 			for _, p := range t.partitions {
 				if holders[p] == m.ID {

@@ -82,7 +82,7 @@ type BaseGroup[M Member] struct {
 	Target Target
 
 	hooks Hooks[M]
-	names *names
+	info  *typeInfo
 	// lastAssignedAt is 1 plus the time (Output.Real) of this coordinator's last assignment, or 0 if there was none.
 	lastAssignedAt int64
 	// expired are the IDs of members that are about to be removed.
@@ -92,7 +92,7 @@ type BaseGroup[M Member] struct {
 // NewBaseGroup returns the state of an empty group.
 func NewBaseGroup[M Member](id string, host Host, hooks Hooks[M]) BaseGroup[M] {
 	return BaseGroup[M]{ID: id, Host: host, Members: map[string]M{}, Instances: map[string]string{},
-		Target: Target{Epoch: 1}, hooks: hooks, names: namesOf[hooks.Type]}
+		Target: Target{Epoch: 1}, hooks: hooks, info: typeInfoOf[hooks.Type]}
 }
 
 // Type implements Group.
@@ -114,8 +114,8 @@ func (r *BaseGroup[M]) Record(kind int16, subkey string, value schema.Record) co
 
 // MemberRemovalRecords returns the records that remove a member.
 func (r *BaseGroup[M]) MemberRemovalRecords(memberID string) []coord.Record {
-	return []coord.Record{r.Record(r.names.assignment, memberID, nil), r.Record(r.names.memberTarget, memberID, nil),
-		r.Record(r.names.member, memberID, nil)}
+	return []coord.Record{r.Record(r.info.assignment, memberID, nil), r.Record(r.info.memberTarget, memberID, nil),
+		r.Record(r.info.member, memberID, nil)}
 }
 
 // RemovalRecords returns the records that remove members. The result includes changes, the records that bump the group
@@ -135,9 +135,9 @@ func (r *BaseGroup[M]) RemovalRecords(members []M, epoch int32, changes ...coord
 // requires.
 func (r *BaseGroup[M]) MemberTombstones() (records []coord.Record) {
 	ids := r.MemberIDs()
-	for _, kind := range []int16{r.names.assignment, r.names.memberTarget, r.names.member} {
-		if kind == r.names.member {
-			records = append(records, r.Record(r.names.target, "", nil))
+	for _, kind := range []int16{r.info.assignment, r.info.memberTarget, r.info.member} {
+		if kind == r.info.member {
+			records = append(records, r.Record(r.info.target, "", nil))
 		}
 		for _, id := range ids {
 			records = append(records, r.Record(kind, id, nil))
@@ -240,7 +240,7 @@ func (r *BaseGroup[M]) StartSession(out *coord.Output, m M) {
 	if millis, isClassic := m.ClassicSession(); isClassic {
 		r.Host.Timers.Set(s.session, out.Now+int64(millis))
 	} else {
-		r.Host.Timers.Set(s.session, out.Now+r.names.sessionTimeout.valueIn(r.Settings()))
+		r.Host.Timers.Set(s.session, out.Now+r.info.sessionTimeout.valueIn(r.Settings()))
 	}
 }
 

@@ -51,13 +51,13 @@ func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 	}
 }
 
-// WriteHeartbeat writes the records of a heartbeat and renews the member's session. splits and done correspond to the
-// fields of coord.Write. appended is called with the member once the records are replayed.
-func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, records []coord.Record, splits bool,
+// WriteHeartbeat writes the records of a heartbeat and renews the member's session. allowSplit and done correspond to
+// the fields of coord.Write. appended is called with the member once the records are replayed.
+func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, records []coord.Record, allowSplit bool,
 	appended func(*coord.Output, M), done func(*coord.Output, error)) {
 	inLog := false
 	out.Write(coord.Write{
-		Records: records, Splits: splits,
+		Records: records, AllowSplit: allowSplit,
 		Appended: func(out *coord.Output) {
 			inLog = true
 			m := r.Members[memberID]

@@ -19,20 +19,20 @@ func (s setting) valueIn(group config.Layers) int64 {
 	return min(max(value, group.Long(config.Broker, s.minName)), group.Long(config.Broker, s.maxName))
 }
 
-// names holds a group type's record types and config names for the features that all types share (NGRP-29, CFGG-02).
-type names struct {
+// typeInfo holds a group type's record types and config names for the features that all types share (NGRP-29, CFGG-02).
+type typeInfo struct {
 	member, assignment, memberTarget, target              int16
 	sessionTimeout, heartbeatInterval, assignmentInterval setting
 }
 
-var namesOf = map[string]*names{
-	Consumer: newNames(Consumer, ConsumerMember, ConsumerAssignment, ConsumerMemberTarget, ConsumerTarget),
-	Share:    newNames(Share, ShareMember, ShareAssignment, ShareMemberTarget, ShareTarget),
-	Streams:  newNames(Streams, StreamsMember, StreamsAssignment, StreamsMemberTarget, StreamsTarget),
+var typeInfoOf = map[string]*typeInfo{
+	Consumer: newTypeInfo(Consumer, ConsumerMember, ConsumerAssignment, ConsumerMemberTarget, ConsumerTarget),
+	Share:    newTypeInfo(Share, ShareMember, ShareAssignment, ShareMemberTarget, ShareTarget),
+	Streams:  newTypeInfo(Streams, StreamsMember, StreamsAssignment, StreamsMemberTarget, StreamsTarget),
 }
 
-func newNames(groupType string, member, assignment, memberTarget, target int16) *names {
-	return &names{member, assignment, memberTarget, target, newSetting(groupType, "session.timeout.ms"),
+func newTypeInfo(groupType string, member, assignment, memberTarget, target int16) *typeInfo {
+	return &typeInfo{member, assignment, memberTarget, target, newSetting(groupType, "session.timeout.ms"),
 		newSetting(groupType, "heartbeat.interval.ms"), newSetting(groupType, "assignment.interval.ms")}
 }
 
@@ -41,7 +41,7 @@ func (r *BaseGroup[M]) Settings() config.Layers { return r.Host.Settings(r.ID) }
 
 // HeartbeatIntervalMillis returns the heartbeat interval from the given config layers.
 func (r *BaseGroup[M]) HeartbeatIntervalMillis(settings config.Layers) int32 {
-	return int32(r.names.heartbeatInterval.valueIn(settings))
+	return int32(r.info.heartbeatInterval.valueIn(settings))
 }
 
 // MaxSize returns how many members a group of this type may have (NGRP-25, SHARE-24).

@@ -21,7 +21,7 @@ func (t *Target) Fields(c *schema.Codec) {
 
 // TargetRecord returns the record with the group's Target.
 func (r *BaseGroup[M]) TargetRecord(epoch int32, wall int64) coord.Record {
-	return r.Record(r.names.target, "", &Target{epoch, wall})
+	return r.Record(r.info.target, "", &Target{epoch, wall})
 }
 
 // NewAssignmentRecord is like TargetRecord, for an assignment that was just computed. It also restarts the assignment
@@ -34,7 +34,7 @@ func (r *BaseGroup[M]) NewAssignmentRecord(out *coord.Output, epoch int32, wall 
 // MayAssign reports whether the assignment interval has elapsed since the last assignment (NGRP-28). It also checks the
 // system clock, because a test may have stopped the wall clock.
 func (r *BaseGroup[M]) MayAssign(out *coord.Output) bool {
-	interval := r.names.assignmentInterval.valueIn(r.Settings())
+	interval := r.info.assignmentInterval.valueIn(r.Settings())
 	return assignmentDue(r.Target.Wall, out.Wall, interval) ||
 		r.lastAssignedAt > 0 && out.Real+1-r.lastAssignedAt >= interval
 }

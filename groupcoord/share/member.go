@@ -66,5 +66,5 @@ func (g *Group) removalRecords(members ...*member) []coord.Record {
 
 // remove implements modern.Hooks.Remove.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
-	out.Write(coord.Write{Records: g.removalRecords(members...), Splits: true, Done: done})
+	out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: true, Done: done})
 }

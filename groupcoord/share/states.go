@@ -59,10 +59,10 @@ func (t topics) sorted() iter.Seq2[[16]byte, topicPartitions] {
 }
 
 // without returns the partitions that aren't in gone. Both slices must be in ascending order.
-func without(partitions, gone []int32) []int32 {
+func without(partitions, removed []int32) []int32 {
 	var left []int32
 	for _, p := range partitions {
-		if _, is := slices.BinarySearch(gone, p); !is {
+		if _, is := slices.BinarySearch(removed, p); !is {
 			left = append(left, p)
 		}
 	}
@@ -161,18 +161,18 @@ func partitionNumbers(partitions []kmsg.InitializeShareGroupStateRequestTopicPar
 
 // RemoveDeletedTopics returns the records that remove the group's state for deleted topics. The share coordinator
 // deletes its own state for them independently.
-func (g *Group) RemoveDeletedTopics(gone func(id [16]byte, name string) bool) []coord.Record {
+func (g *Group) RemoveDeletedTopics(removed func(id [16]byte, name string) bool) []coord.Record {
 	next, changed := g.states.clone(), false
 	for _, m := range []topics{next.ready, next.initializing} {
 		for id, t := range m {
-			if gone(id, t.name) {
+			if removed(id, t.name) {
 				delete(m, id)
 				changed = true
 			}
 		}
 	}
 	for id, name := range next.deleting {
-		if gone(id, name) {
+		if removed(id, name) {
 			delete(next.deleting, id)
 			changed = true
 		}

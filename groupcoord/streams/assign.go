@@ -135,12 +135,12 @@ func (a *assigner) list(t *topology, numTasks map[string]int32, numStandbys int)
 	}
 	a.tasks, a.byPartition = make([]taskState, total), make([]*taskState, 0, total)
 	copies := 1 + numStandbys
-	room := make([]*worker, total*copies)
+	buf := make([]*worker, total*copies)
 	for i, s := range subtopologies {
 		for p := range spans[i].n {
 			t := &a.tasks[spans[i].first+int(p)]
 			t.task, t.stateful = task{s.SubtopologyID, p}, len(s.StateChangelogTopics) > 0
-			t.assignees, room = room[:0:copies], room[copies:]
+			t.assignees, buf = buf[:0:copies], buf[copies:]
 		}
 	}
 	for p := int32(0); len(spans) > 0; p++ {
@@ -163,7 +163,7 @@ func (a *assigner) readCurrent(members []*member, spans map[string]span) {
 	}
 	processes := map[string]*process{}
 	workers := make([]worker, len(members))
-	room := make([]*taskState, len(members)*a.totalQuota.perMember)
+	buf := make([]*taskState, len(members)*a.totalQuota.perMember)
 	for i, m := range members {
 		p := processes[m.processID]
 		if p == nil {
@@ -172,8 +172,8 @@ func (a *assigner) readCurrent(members []*member, spans map[string]span) {
 			a.processes = append(a.processes, p)
 		}
 		w := &workers[i]
-		*w = worker{id: m.ID, process: p, tasks: room[:0:a.totalQuota.perMember]}
-		room = room[a.totalQuota.perMember:]
+		*w = worker{id: m.ID, process: p, tasks: buf[:0:a.totalQuota.perMember]}
+		buf = buf[a.totalQuota.perMember:]
 		p.workers, a.workers = append(p.workers, w), append(a.workers, w)
 		for t := range m.assigned[active] {
 			if s := find(t); s != nil {

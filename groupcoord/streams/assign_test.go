@@ -21,8 +21,8 @@ func application(subtopologies, tasksEach int) (*topology, map[string]int32) {
 	return t, numTasks
 }
 
-// crowd returns members sorted by ID, two per process.
-func crowd(n int) (members []*member) {
+// newMembers returns members sorted by ID, two per process.
+func newMembers(n int) (members []*member) {
 	for i := range n {
 		m := newMember(fmt.Sprintf("m%05d", i))
 		m.processID = fmt.Sprint("p", i/2)
@@ -37,7 +37,7 @@ func TestAssign_STRM_05(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		topology, numTasks := application(1+rnd.IntN(4), 1+rnd.IntN(12))
-		members, standbys := crowd(2+rnd.IntN(8)), rnd.IntN(3)
+		members, standbys := newMembers(2+rnd.IntN(8)), rnd.IntN(3)
 		for range 5 {
 			targets := assign(members, topology, numTasks, standbys)
 			checkAssignment(t, members, topology, numTasks, standbys, targets)
@@ -120,7 +120,7 @@ func BenchmarkAssign(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			topology, numTasks := application(10, n)
-			members := crowd(n)
+			members := newMembers(n)
 			targets := assign(members, topology, numTasks, 1)
 			for _, m := range members[:n/2] { // half of them are new
 				m.assigned = targets[m.ID]

@@ -43,8 +43,8 @@ type Group struct {
 	delayedUntil int64
 	// endpointsEpoch counts changes of the mapping from partitions to endpoints.
 	endpointsEpoch int32
-	// shutdownBy is the member that requested the shutdown of the whole application, or "".
-	shutdownBy string
+	// shutdownMember is the member that requested the shutdown of the whole application, or "".
+	shutdownMember string
 }
 
 // processTask identifies a task that a process owns in a role.

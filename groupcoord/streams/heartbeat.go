@@ -307,15 +307,15 @@ func (h *heartbeat) assign(epoch int32) tasksByRole {
 		if m == h.after && h.replaced != nil {
 			old, has = g.targets[h.replaced.ID], true
 		}
-		gets := &worker{}
+		w := &worker{}
 		if given != nil {
-			gets = given[i]
+			w = given[i]
 		}
-		if !has || !gets.hasExactly(old) {
-			h.records = append(h.records, g.Record(modern.StreamsMemberTarget, m.ID, &targetValue{gets.lists()}))
+		if !has || !w.hasExactly(old) {
+			h.records = append(h.records, g.Record(modern.StreamsMemberTarget, m.ID, &targetValue{w.lists()}))
 		}
 		if m == h.after {
-			target = gets.tasksByRole()
+			target = w.tasksByRole()
 		}
 	}
 	h.records = append(h.records, g.NewAssignmentRecord(h.out, epoch, h.out.Wall))
@@ -350,16 +350,16 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	if !isFirst {
 		resp.EndpointInformationEpoch = endpointsEpoch
 	}
-	endedBy := g.shutdownBy
-	if endedBy == "" && r.ShutdownApplication {
-		endedBy = after.ID // STRM-07
+	shutdownMember := g.shutdownMember
+	if shutdownMember == "" && r.ShutdownApplication {
+		shutdownMember = after.ID // STRM-07
 	}
-	h.addStatuses(endedBy)
+	h.addStatuses(shutdownMember)
 	resp.Status = h.statuses
 	revokes := !before.sameAssignment(after)
 	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
 		if !isFirst {
-			g.plan, g.planVersion, g.endpointsEpoch, g.shutdownBy = h.plan, h.planVersion, endpointsEpoch, endedBy
+			g.plan, g.planVersion, g.endpointsEpoch, g.shutdownMember = h.plan, h.planVersion, endpointsEpoch, shutdownMember
 			g.bytes += after.offsets.size() - m.offsets.size()
 			m.offsets = after.offsets
 		}
@@ -370,13 +370,13 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 }
 
 // addStatuses adds the statuses to the response (STRM-03).
-func (h *heartbeat) addStatuses(endedBy string) {
+func (h *heartbeat) addStatuses(shutdownMember string) {
 	if h.plan.problem != nil {
 		h.statuses = append(h.statuses, *h.plan.problem)
 	}
-	if endedBy != "" {
+	if shutdownMember != "" {
 		h.statuses = append(h.statuses,
-			shutdownApplication.withDetail("member "+endedBy+" requested a shutdown of the application"))
+			shutdownApplication.withDetail("member "+shutdownMember+" requested a shutdown of the application"))
 	}
 	if h.r.Version < 1 {
 		return

@@ -17,16 +17,16 @@ func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, d
 	resp.MemberID, resp.MemberEpoch = m.ID, r.MemberEpoch
 	w := coord.Write{
 		Appended: func(*coord.Output) {
-			if g.shutdownBy == "" && r.ShutdownApplication && len(g.Members) > 0 {
-				g.shutdownBy = r.MemberID
+			if g.shutdownMember == "" && r.ShutdownApplication && len(g.Members) > 0 {
+				g.shutdownMember = r.MemberID
 			}
 		},
 		Done: func(out *coord.Output, err error) { respond(out, resp, nil, err, done) },
 	}
 	if r.MemberEpoch == modern.StaticLeaveEpoch {
-		away := *m
-		away.Epoch, away.assigned, away.revoking = modern.StaticLeaveEpoch, m.assigned.withEpoch(0), tasksByRole{}
-		w.Records = []coord.Record{g.assignmentRecord(&away)}
+		left := *m
+		left.Epoch, left.assigned, left.revoking = modern.StaticLeaveEpoch, m.assigned.withEpoch(0), tasksByRole{}
+		w.Records = []coord.Record{g.assignmentRecord(&left)}
 	} else {
 		w.Records = g.removalRecords(m)
 	}
@@ -42,5 +42,5 @@ func (g *Group) removalRecords(members ...*member) []coord.Record {
 
 // remove implements modern.Hooks.Remove.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
-	out.Write(coord.Write{Records: g.removalRecords(members...), Splits: true, Done: done})
+	out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: true, Done: done})
 }

@@ -18,8 +18,8 @@ func (o *taskOffsets) update(r *kmsg.StreamsGroupHeartbeatRequest) bool {
 		*into = make(map[task]int64, len(list))
 		for _, x := range list {
 			t := task{x.SubtopologyID, x.Partition}
-			_, twice := (*into)[t]
-			unique = unique && !twice
+			_, duplicate := (*into)[t]
+			unique = unique && !duplicate
 			(*into)[t] = x.Offset
 		}
 	}

@@ -48,16 +48,16 @@ func (p *plan) ready() bool { return p.problem == nil }
 type topologyResolver struct {
 	t      *topology
 	topics modern.Topics
-	// decided holds the partition counts of internal topics that have been determined so far.
-	decided map[string]int32
+	// counts holds the partition counts of internal topics that have been determined so far.
+	counts map[string]int32
 }
 
 // resolveTopology computes the plan for a topology. It rejects topologies that no set of topics could satisfy.
 func resolveTopology(t *topology, topics modern.Topics) (*plan, *metadata.APIError) {
 	a := topologyResolver{t, topics, map[string]int32{}}
-	problem := a.findSources()
+	problem := a.checkSources()
 	if problem == nil {
-		if err := a.decideRepartition(); err != nil {
+		if err := a.resolveRepartition(); err != nil {
 			return nil, err
 		}
 		problem = a.copartition()
@@ -73,10 +73,10 @@ func (a *topologyResolver) count(topic string) int32 {
 	if _, n, ok := a.topics.TopicByName(topic); ok {
 		return n
 	}
-	return a.decided[topic]
+	return a.counts[topic]
 }
 
-func (a *topologyResolver) findSources() *kmsg.StreamsGroupHeartbeatResponseStatus {
+func (a *topologyResolver) checkSources() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	missing := map[string]bool{}
 	for i := range a.t.subtopologies {
 		for _, topic := range a.t.subtopologies[i].SourceTopics {
@@ -91,15 +91,15 @@ func (a *topologyResolver) findSources() *kmsg.StreamsGroupHeartbeatResponseStat
 	return new(missingSources.withDetail("source topics are missing: " + summarize(slices.Sorted(maps.Keys(missing)))))
 }
 
-// decideRepartition determines the partition count of each repartition topic. It uses the count that the application
+// resolveRepartition determines the partition count of each repartition topic. It uses the count that the application
 // requests, or else the largest count among the source topics of the subtopology that writes to it. A subtopology that
 // reads only repartition topics is deferred until the count of one of them is known.
-func (a *topologyResolver) decideRepartition() *metadata.APIError {
+func (a *topologyResolver) resolveRepartition() *metadata.APIError {
 	subs := a.t.subtopologies
 	for i := range subs {
 		for _, r := range subs[i].RepartitionSourceTopics {
 			if r.NumPartitions != 0 {
-				a.decided[r.Topic] = r.NumPartitions
+				a.counts[r.Topic] = r.NumPartitions
 			}
 		}
 	}
@@ -121,10 +121,10 @@ func (a *topologyResolver) decideRepartition() *metadata.APIError {
 			continue
 		}
 		for _, sink := range s.RepartitionSinkTopics {
-			if a.decided[sink] != 0 {
+			if a.counts[sink] != 0 {
 				continue
 			}
-			a.decided[sink] = n
+			a.counts[sink] = n
 			for _, reader := range readers[sink] {
 				if waiting[reader] {
 					delete(waiting, reader)
@@ -133,7 +133,7 @@ func (a *topologyResolver) decideRepartition() *metadata.APIError {
 			}
 		}
 	}
-	undecided := func(topic string) bool { return a.decided[topic] == 0 }
+	undecided := func(topic string) bool { return a.counts[topic] == 0 }
 	undecidedSource := func(r kmsg.TopicInfo) bool { return undecided(r.Topic) }
 	for i := range subs {
 		// A count is still unknown if no subtopology writes to the topic, or only those that also read it.
@@ -150,7 +150,7 @@ func (a *topologyResolver) decideRepartition() *metadata.APIError {
 func (a *topologyResolver) largestInput(s *subtopology) int32 {
 	n := int32(0)
 	for _, r := range s.RepartitionSourceTopics {
-		n = max(n, a.decided[r.Topic])
+		n = max(n, a.counts[r.Topic])
 	}
 	for _, topic := range s.SourceTopics {
 		n = max(n, a.count(topic))
@@ -196,7 +196,7 @@ func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStat
 				if r.NumPartitions != 0 && a.count(r.Topic) != n {
 					return new(wrongPartitions.withDetail(fmt.Sprintf("repartition topic %s must have %d partitions", r.Topic, n)))
 				}
-				a.decided[r.Topic] = n
+				a.counts[r.Topic] = n
 			}
 		}
 	}
@@ -218,7 +218,7 @@ func (a *topologyResolver) sameCount(topics []string) (n int32, same bool) {
 // plan computes the number of tasks of each subtopology, and checks that the internal topics exist with the right
 // partition counts.
 func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
-	p := &plan{numTasks: map[string]int32{}, partitions: a.decided}
+	p := &plan{numTasks: map[string]int32{}, partitions: a.counts}
 	var internal []*kmsg.TopicInfo
 	for i := range a.t.subtopologies {
 		s := &a.t.subtopologies[i]
@@ -236,7 +236,7 @@ func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
 		}
 		for j := range s.StateChangelogTopics {
 			c := &s.StateChangelogTopics[j]
-			a.decided[c.Topic] = n
+			a.counts[c.Topic] = n
 			internal = append(internal, c)
 		}
 	}
@@ -244,7 +244,7 @@ func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
 	for _, info := range internal {
 		wants := info.NumPartitions
 		if wants == 0 {
-			wants = a.decided[info.Topic]
+			wants = a.counts[info.Topic]
 		}
 		_, has, exists := a.topics.TopicByName(info.Topic)
 		switch {

@@ -8,7 +8,7 @@ import (
 // the member reports, and is valid only if known is set. ok is false if the member must rejoin.
 func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has tasksByRole,
 	known bool) (_ *member, ok bool) {
-	gaveUp := func(d tasksByRole) bool { return known && !has.intersects(d) }
+	hasRevoked := func(d tasksByRole) bool { return known && !has.intersects(d) }
 	epoch := m.Epoch
 	switch m.state {
 	case stable:
@@ -16,7 +16,7 @@ func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has 
 			return m, true
 		}
 	case unrevokedTasks:
-		if !gaveUp(m.revoking) {
+		if !hasRevoked(m.revoking) {
 			return m, true
 		}
 		epoch++
@@ -30,7 +30,7 @@ func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has 
 	s := g.step(m, target, targetEpoch)
 	next := *m
 	next.PreviousEpoch, next.endpointCache = m.Epoch, nil
-	mustRevoke := !s.revoke.empty() && !gaveUp(s.revoke)
+	mustRevoke := !s.revoke.empty() && !hasRevoked(s.revoke)
 	s.promote(m.assigned, target[active], mustRevoke)
 	if mustRevoke {
 		next.state, next.Epoch, next.assigned, next.revoking = unrevokedTasks, epoch, s.keep, s.revoke

@@ -10,9 +10,9 @@ import (
 
 // TestRecords_match_Kafka_byte_for_byte has a group replay records that Kafka wrote, and writes the same bytes.
 func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
-	moderntest.Rewrite(t, "testdata/kafka-4.4.0.hex", 6, func(kind int16, about string, b []byte) (schema.Record, error) {
+	moderntest.RoundTrip(t, "testdata/kafka-4.4.0.hex", 6, func(kind int16, key string, b []byte) (schema.Record, error) {
 		g := New("g", modern.Host{})
-		if err := g.Replay(kind, about, b); err != nil {
+		if err := g.Replay(kind, key, b); err != nil {
 			return nil, err
 		}
 		return map[int16]func() schema.Record{
@@ -20,11 +20,11 @@ func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
 			modern.StreamsTopology: func() schema.Record {
 				return &topologyValue{g.topology.epoch, g.topology.subtopologies}
 			},
-			modern.StreamsMember:       func() schema.Record { return &g.Members[about].memberValue },
+			modern.StreamsMember:       func() schema.Record { return &g.Members[key].memberValue },
 			modern.StreamsTarget:       func() schema.Record { return &g.Target },
-			modern.StreamsMemberTarget: func() schema.Record { return &targetValue{g.targets[about].lists()} },
+			modern.StreamsMemberTarget: func() schema.Record { return &targetValue{g.targets[key].lists()} },
 			modern.StreamsAssignment: func() schema.Record {
-				m := g.Members[about]
+				m := g.Members[key]
 				return &assignmentValue{m.Epoch, m.PreviousEpoch, m.state, m.assigned.lists(), m.revoking.lists()}
 			},
 		}[kind](), nil

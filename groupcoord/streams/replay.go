@@ -58,7 +58,7 @@ func (g *Group) replayTombstone(kind int16, subkey string) {
 			g.Drop(m)
 		}
 		if len(g.Members) == 0 {
-			g.shutdownBy = ""
+			g.shutdownMember = ""
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestLoggers_levels_change_at_run_time_CFGAPI_19(t *testing.T) {
 			t.Fatalf("%s=%s: %v", name, level, kerr.ErrorForCode(code))
 		}
 	}
-	const ofHandlers, ofBroker = "settings altered", "connection limits set"
+	const ofHandlers, ofBroker = "configs altered", "connection limits set"
 	limits := 0
 	logged := func(line string) bool { // whether a change of a connection limit is logged
 		limits++

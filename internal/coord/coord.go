@@ -129,15 +129,15 @@ type Marker struct {
 
 // Write is an operation's request to append to the log.
 type Write struct {
-	// Records are written as a single batch unless Splits is set. If there are no records, Done is called once all earlier
-	// writes are committed.
+	// Records are written as a single batch unless AllowSplit is set. If there are no records, Done is called once all
+	// earlier writes are committed.
 	Records []Record
 	// Transaction is the transaction that the records are part of; nil for none.
 	Transaction *Transaction
 	// Marker, if not nil, is written instead of records.
 	Marker *Marker
-	// Splits allows the records to be split over several batches. The write is then no longer atomic.
-	Splits bool
+	// AllowSplit allows the records to be split over several batches. The write is then no longer atomic.
+	AllowSplit bool
 	// Lazy marks records that are not required for recovery. Done is called as soon as they are appended; they are
 	// committed together with later records.
 	Lazy bool

@@ -90,14 +90,14 @@ func (j *journals) wantRead(t *testing.T, node int32, want ...string) {
 	}
 }
 
-func (j *journals) wantNobody(t *testing.T, node int32) {
+func (j *journals) wantNotCoordinator(t *testing.T, node int32) {
 	t.Helper()
 	if err := j.runtimes[node].Do(0, func(*journal, *coord.Output) {}); !errors.Is(err, coord.ErrNotCoordinator) {
 		t.Fatalf("broker %d: %v", node, err)
 	}
 }
 
-func notHere(err error) bool {
+func isNotCoordinator(err error) bool {
 	return coord.ResponseCode(err) == coord.ResponseCode(coord.ErrNotCoordinator)
 }
 
@@ -118,14 +118,14 @@ func TestApplyDelta_CGRP_38_loads_the_shard_on_the_leader(t *testing.T) {
 		j.wantRead(t, node, want...)
 		for other := range int32(3) {
 			if other != node {
-				j.wantNobody(t, other)
+				j.wantNotCoordinator(t, other)
 			}
 		}
 	}
 	j.SetLeader(journalTopic, 0, -1)
 	j.PublishMetadata()
 	for node := range int32(3) {
-		j.wantNobody(t, node)
+		j.wantNotCoordinator(t, node)
 	}
 }
 
@@ -143,7 +143,7 @@ func TestApplyDelta_handles_merged_leader_changes(t *testing.T) {
 	j.SetLeader(journalTopic, 0, 2, 2)
 	j.SetLeader(journalTopic, 0, 0, 0, 1, 2)
 	j.PublishMetadata(1, 2)
-	j.wantNobody(t, 1)
+	j.wantNotCoordinator(t, 1)
 	j.PublishMetadata(0)
 	j.loaded()
 	epoch, ok := j.runtimes[0].LeaderEpoch(0)
@@ -168,7 +168,7 @@ func TestApplyDelta_OFFS_01_TXN_24_old_leader_acknowledges_nothing(t *testing.T)
 	testkit.Check(t, j.write(1, "b"))
 	j.Reconnect(0)
 	j.PublishMetadata(0)
-	if err := <-lost; !notHere(err) {
+	if err := <-lost; !isNotCoordinator(err) {
 		t.Fatalf("a write that was never committed: %v", err)
 	}
 	j.wantRead(t, 1, "0:a=v", "1:b=v")
@@ -193,10 +193,10 @@ func TestApplyDelta_no_writes_or_responses_in_a_stale_epoch(t *testing.T) {
 	p, _ := j.Partition(0, journalTopic, 0)
 	p.Update(&metadata.PartitionInfo{Replicas: []int32{0, 1}, ISR: []int32{0}, Leader: 0, LeaderEpoch: 7,
 		PartitionEpoch: 7}, 1)
-	if err := j.write(0, "b"); !notHere(err) {
+	if err := j.write(0, "b"); !isNotCoordinator(err) {
 		t.Errorf("a write: %v", err)
 	}
-	if list, err := j.read(0); !notHere(err) {
+	if list, err := j.read(0); !isNotCoordinator(err) {
 		t.Errorf("a read: %q, %v", list, err)
 	}
 	if end := p.LogEndOffset(); end != 1 {

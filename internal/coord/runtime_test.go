@@ -202,7 +202,7 @@ func TestWrite_is_split_only_if_allowed(t *testing.T) {
 			for i := range 10 {
 				records = append(records, coord.Record{Key: fmt.Append(nil, i), Value: []byte(big)})
 			}
-			out.Write(coord.Write{Records: records, Splits: splits, Done: func(_ *coord.Output, err error) { got = err }})
+			out.Write(coord.Write{Records: records, AllowSplit: splits, Done: func(_ *coord.Output, err error) { got = err }})
 		})
 		testkit.Check(t, err)
 		if splits && (got != nil || l.Batches() < 4) {

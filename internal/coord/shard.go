@@ -139,11 +139,11 @@ func (s *shard[M]) awaitLoad() {
 	if !s.claimed.Load() {
 		s.runtime.loadNow(s)
 	}
-	timeoutMillis := time.NewTimer(left)
-	defer timeoutMillis.Stop()
+	timer := time.NewTimer(left)
+	defer timer.Stop()
 	select {
 	case <-s.loaded:
-	case <-timeoutMillis.C:
+	case <-timer.C:
 	}
 }
 
@@ -235,7 +235,7 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 		}
 		n := 0
 		for n < len(rest) {
-			if n > 0 && w.Splits && b.Size()+recordSize(rest[n]) > limit {
+			if n > 0 && w.AllowSplit && b.Size()+recordSize(rest[n]) > limit {
 				break
 			}
 			b.Append(out.Wall, rest[n].Key, rest[n].Value)

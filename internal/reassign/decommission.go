@@ -26,7 +26,7 @@ const (
 // Decommission moves all replicas off the given brokers, which may be down, and unregisters them. It returns once they
 // are no longer voters in the metadata quorum, so that they can be stopped safely.
 func Decommission(ctx context.Context, o Options, brokers []int32) error {
-	return explain(ctx, newRun(o).decommission(ctx, brokers))
+	return explainInterrupt(ctx, newRun(o).decommission(ctx, brokers))
 }
 
 func (r *run) decommission(ctx context.Context, leaving []int32) error {

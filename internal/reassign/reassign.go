@@ -74,8 +74,8 @@ func newRun(o Options) *run {
 
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.Out, format, args...) }
 
-// explain replaces the error of an interrupted run with one that explains how to resume.
-func explain(ctx context.Context, err error) error {
+// explainInterrupt replaces the error of an interrupted run with one that explains how to resume.
+func explainInterrupt(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("interrupted. Reassignments in progress keep running and stay throttled; %w", errRunAgain)
 	}

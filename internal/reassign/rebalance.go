@@ -18,7 +18,9 @@ import (
 const maxMovesShown = 20
 
 // Rebalance balances replicas, disk usage and leaders across brokers and racks. All brokers must be running.
-func Rebalance(ctx context.Context, o Options) error { return explain(ctx, newRun(o).rebalance(ctx)) }
+func Rebalance(ctx context.Context, o Options) error {
+	return explainInterrupt(ctx, newRun(o).rebalance(ctx))
+}
 
 func (r *run) rebalance(ctx context.Context) error {
 	plan := func(st *state) ([]balance.Move, error) {

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// requestMillis is the TimeoutMillis field of requests that the controller handles.
-	requestMillis = 30_000
-	// maxDescribed is the maximum number of topics per DescribeConfigs request.
-	maxDescribed = 500
+	// requestTimeoutMillis is the TimeoutMillis field of requests that the controller handles.
+	requestTimeoutMillis = 30_000
+	// maxDescribedTopics is the maximum number of topics per DescribeConfigs request.
+	maxDescribedTopics = 500
 )
 
 // kafkaError converts an error code and its message to an error. It returns nil for error code 0.
@@ -35,14 +35,14 @@ type state struct {
 	fenced  []int32
 	// partitions is sorted. A partition that is being reassigned is listed with its target replicas.
 	partitions []balance.Partition
-	details    map[partitionID]detail
+	details    map[partitionID]partitionDetail
 	// internal maps every topic name to whether the topic is internal.
 	internal map[string]bool
 	// moving has the partitions that are being reassigned.
 	moving map[partitionID]balance.Move
 }
 
-type detail struct {
+type partitionDetail struct {
 	replicas []int32 // as in state.partitions
 	leader   int32
 	inSync   int
@@ -63,7 +63,8 @@ func (st *state) registered(id int32) bool {
 
 // describe returns the state of the cluster without partition sizes and cordoned brokers, which describeLogs adds.
 func (r *run) describe(ctx context.Context) (*state, error) {
-	st := &state{details: map[partitionID]detail{}, internal: map[string]bool{}, moving: map[partitionID]balance.Move{}}
+	st := &state{details: map[partitionID]partitionDetail{}, internal: map[string]bool{},
+		moving: map[partitionID]balance.Move{}}
 	for _, step := range []func(context.Context, *state) error{r.describeBrokers, r.listReassignments, r.describeTopics} {
 		if err := step(ctx, st); err != nil {
 			return nil, err
@@ -96,7 +97,7 @@ func (r *run) describeBrokers(ctx context.Context, st *state) error {
 
 func (r *run) listReassignments(ctx context.Context, st *state) error {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.TimeoutMillis = requestMillis
+	req.TimeoutMillis = requestTimeoutMillis
 	resp, err := send[*kmsg.ListPartitionReassignmentsResponse](ctx, r, AnyBroker, req)
 	if err != nil {
 		return err
@@ -128,7 +129,7 @@ func (r *run) describeTopics(ctx context.Context, st *state) error {
 				p.Replicas = m.To
 			}
 			st.partitions = append(st.partitions, p)
-			st.details[idOf(p)] = detail{p.Replicas, row.Leader, len(row.ISR)}
+			st.details[idOf(p)] = partitionDetail{p.Replicas, row.Leader, len(row.ISR)}
 		}
 	}
 	slices.SortFunc(st.partitions, func(a, b balance.Partition) int {
@@ -200,15 +201,15 @@ func without(ids, others []int32) []int32 {
 
 // topicConfig is the value of a topic config. own is true if the topic overrides the default.
 type topicConfig struct {
-	value string
-	own   bool
+	value      string
+	isOverride bool
 }
 
 // topicConfigs returns the given configs of the topics.
 func (r *run) topicConfigs(ctx context.Context, topics []string, keys ...string) (map[string]map[string]topicConfig,
 	error) {
 	found := map[string]map[string]topicConfig{}
-	for some := range slices.Chunk(topics, maxDescribed) {
+	for some := range slices.Chunk(topics, maxDescribedTopics) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.Version = 4
 		for _, name := range some {
@@ -276,7 +277,7 @@ func (r *run) alterConfigs(ctx context.Context, broker int32, kind kmsg.ConfigRe
 // reassign starts the moves. It returns the error of each partition that the controller rejects.
 func (r *run) reassign(ctx context.Context, moves []balance.Move) (rejected map[partitionID]error, err error) {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.TimeoutMillis = requestMillis
+	req.TimeoutMillis = requestTimeoutMillis
 	for _, m := range moves {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
 			req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: m.Topic})
@@ -306,7 +307,7 @@ func (r *run) electPreferred(ctx context.Context, sorted []partitionID) error {
 		return nil // an empty request would mean all partitions
 	}
 	req := kmsg.NewPtrElectLeadersRequest()
-	req.Version, req.TimeoutMillis = 2, requestMillis
+	req.Version, req.TimeoutMillis = 2, requestTimeoutMillis
 	for _, id := range sorted {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != id.topic {
 			req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: id.topic})

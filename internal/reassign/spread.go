@@ -37,7 +37,7 @@ func Spread(ctx context.Context, o Options) error {
 	if o.Topics == nil {
 		o.Topics = func(string) bool { return true }
 	}
-	return explain(ctx, (&spreader{run: newRun(o)}).spread(ctx))
+	return explainInterrupt(ctx, (&spreader{run: newRun(o)}).spread(ctx))
 }
 
 func (s *spreader) spread(ctx context.Context) error {
@@ -74,7 +74,7 @@ func (s *spreader) spread(ctx context.Context) error {
 // readDefaults finds the defaults for new topics with a validate-only CreateTopics request.
 func (s *spreader) readDefaults(ctx context.Context) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.ValidateOnly, req.TimeoutMillis = 7, true, requestMillis
+	req.Version, req.ValidateOnly, req.TimeoutMillis = 7, true, requestTimeoutMillis
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "kbroker-cluster-spread-validate-only-probe",
 		NumPartitions: 1, ReplicationFactor: -1}}
 	resp, err := send[*kmsg.CreateTopicsResponse](ctx, s.run, AnyBroker, req)
@@ -155,7 +155,7 @@ func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 		is := settings[name][minISRKey]
 		n, err := strconv.Atoi(strings.TrimSpace(is.value))
 		// For __consumer_offsets, the topic-level value was set by the controller, not by the user.
-		return err != nil || n >= s.minISR || is.own && name != consumerOffsets
+		return err != nil || n >= s.minISR || is.isOverride && name != consumerOffsets
 	}), nil
 }
 

@@ -50,7 +50,7 @@ func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 			case strings.TrimSpace(is.value) == "*":
 			case r.Throttle > 0:
 				changes = append(changes, change{topic, key, strings.Join(lists[topic][key], ",")})
-			case is.own:
+			case is.isOverride:
 				r.throttled = true // so that removeThrottles also removes the earlier run's rate
 				changes = append(changes, change{resource: topic, key: key})
 			}
@@ -91,7 +91,7 @@ func (r *run) removeThrottles(ctx context.Context) error {
 	for _, topic := range topics {
 		for _, key := range []string{leaderListKey, followerListKey} {
 			switch is := current[topic][key]; {
-			case !is.own || !strings.Contains(is.value, ":"):
+			case !is.isOverride || !strings.Contains(is.value, ":"):
 			case busy[topic]:
 				rateInUse = true
 			case r.selected(topic):

@@ -136,7 +136,7 @@ type stateWrite struct {
 	Start int64
 	// Complete is the number of records from Start on that are complete once this write is persisted (KIP-1226).
 	Complete int32
-	Ranges   []Stored
+	Ranges   []StateBatch
 }
 
 // takeWrite returns the changes since the last call; ok is false if there are none. The caller must pass the result of
@@ -150,7 +150,7 @@ func (p *Partition) takeWrite() (w stateWrite, ok bool) {
 		if !r.idle() {
 			state, r.writing = r.next, true
 		}
-		if state.finished() {
+		if state.isComplete() {
 			complete += r.last - r.first + 1
 		}
 		if r.idle() && !r.unsaved {
@@ -160,7 +160,7 @@ func (p *Partition) takeWrite() (w stateWrite, ok bool) {
 			w.Ranges[n-1].Deliveries == r.deliveries {
 			w.Ranges[n-1].Last = r.last
 		} else {
-			w.Ranges = append(w.Ranges, Stored{r.first, r.last, state, r.deliveries})
+			w.Ranges = append(w.Ranges, StateBatch{r.first, r.last, state, r.deliveries})
 		}
 		r.unsaved = false
 	}

@@ -128,7 +128,7 @@ func (w *acquirer) reacquire(from, last, limit int64) bool {
 func (p *Partition) acquiredTogether(i int, from, last int64) (end int, limit int16) {
 	for end = i; end < len(p.runs); end++ {
 		r := &p.runs[end]
-		if !r.state.finished() && r.batch != p.runs[i].batch {
+		if !r.state.isComplete() && r.batch != p.runs[i].batch {
 			break
 		}
 		if r.available() && r.last >= from && r.first <= last {
@@ -152,8 +152,8 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 			continue
 		}
 		first, n := max(r.first, from), min(r.last, last)-max(r.first, from)+1
-		alone := rules.DeliveryLimit > 2 && r.deliveries >= rules.DeliveryLimit-1
-		if alone {
+		lastAttempt := rules.DeliveryLimit > 2 && r.deliveries >= rules.DeliveryLimit-1
+		if lastAttempt {
 			if got > 0 {
 				break
 			}
@@ -176,7 +176,7 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 		w.modified = append(w.modified, w.locked(r))
 		w.deliver(r.first, r.last, r.deliveries, begin)
 		got += n
-		if alone || got == most || w.Exact && got == limit {
+		if lastAttempt || got == most || w.Exact && got == limit {
 			break
 		}
 	}

@@ -16,7 +16,7 @@ const scanBuffer = 8 << 10
 
 var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
 
-var errBatches = errors.New("incomplete record batch")
+var errIncompleteBatch = errors.New("incomplete record batch")
 
 // foundBatch is a batch with its byte range in the fetched data.
 type foundBatch struct {
@@ -44,10 +44,10 @@ func findBatches(found []foundBatch, r *storage.Records, aborted []storage.Abort
 		}
 		h, err := batch.ParseHeader(have[pos-haveAt:])
 		if err != nil {
-			return found, errors.Join(errBatches, err)
+			return found, errors.Join(errIncompleteBatch, err)
 		}
 		if size = h.Size(); size < batch.HeaderSize || h.LastOffset() < h.BaseOffset {
-			return found, errBatches
+			return found, errIncompleteBatch
 		}
 		found = append(found, foundBatch{Batch{First: h.BaseOffset, Last: h.LastOffset(), Aborted: txns.contains(&h)},
 			pos, pos + int64(size)})

@@ -69,8 +69,9 @@ type GroupPartition struct {
 
 // Waiter is a delayed fetch that is waiting for records.
 type Waiter interface {
-	// Look makes the fetch try to acquire records again. If that completes the fetch, it calls EndWait on its partitions.
-	Look()
+	// TryComplete makes the fetch try to acquire records again. If that completes the fetch, it calls EndWait on its
+	// partitions.
+	TryComplete()
 }
 
 // Wait registers w to be notified when there may be records for it. A partition's delayed fetches are served one at a
@@ -111,11 +112,11 @@ func (p *GroupPartition) checkLeadership() {
 }
 
 // fail marks the partition as unusable, and passes the error to everything that is waiting for it.
-func (p *GroupPartition) fail(why *kerr.Error) {
+func (p *GroupPartition) fail(err *kerr.Error) {
 	p.svc.drop(p)
 	p.mu.Lock()
 	if p.failed == nil {
-		p.failed = why
+		p.failed = err
 		if p.timer != nil {
 			p.timer.Stop()
 		}
@@ -163,7 +164,7 @@ func (p *GroupPartition) serveWaiters() {
 			if first == nil {
 				break
 			}
-			first.Value.(Waiter).Look()
+			first.Value.(Waiter).TryComplete()
 		}
 	}
 }
@@ -360,15 +361,15 @@ func (p *GroupPartition) expire() {
 	}
 }
 
-// Available returns how many bytes a member could acquire. The arguments are the minimum and maximum fetch size. It
+// Available returns how many bytes a member could acquire. The arguments are the fetch size limits. It
 // returns the minimum, so that the fetch completes, if waiting would not yield more data soon or if there is an error
 // to report.
-func (p *GroupPartition) Available(enough, most int64) int64 {
+func (p *GroupPartition) Available(minBytes, maxBytes int64) int64 {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {
 		defer p.mu.Unlock()
 		if p.failed != nil {
-			return enough
+			return minBytes
 		}
 		return 0
 	}
@@ -378,17 +379,17 @@ func (p *GroupPartition) Available(enough, most int64) int64 {
 	if !ok {
 		return 0
 	}
-	r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: most, AtLeastOne: true, Isolation: g.Isolation,
+	r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: maxBytes, AtLeastOne: true, Isolation: g.Isolation,
 		CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Unmetered: true})
 	if errors.Is(err, replica.ErrRemotePending) {
 		return 0
 	}
 	if err != nil {
-		return enough
+		return minBytes
 	}
 	r.Records.Release()
 	if r.OlderSegment || r.Records.Bytes > 0 && r.Records.Next < readableEnd(&r, g.Isolation) {
-		return enough
+		return minBytes
 	}
 	return r.Records.Bytes
 }

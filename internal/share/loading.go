@@ -26,7 +26,7 @@ func (p *GroupPartition) load(tries int) {
 	req.GroupID = p.group.id
 	req.Topics = []kmsg.ReadShareGroupStateRequestTopic{{TopicID: p.key.Topic,
 		Partitions: []kmsg.ReadShareGroupStateRequestTopicPartition{row}}}
-	p.svc.states.Read(req, func(resp *kmsg.ReadShareGroupStateResponse) {
+	p.svc.persister.Read(req, func(resp *kmsg.ReadShareGroupStateResponse) {
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 			p.fail(kerr.UnknownServerError)
 			return
@@ -59,25 +59,25 @@ func (p *GroupPartition) onLoaded(row *kmsg.ReadShareGroupStateResponseTopicPart
 			return kerr.OffsetNotAvailable
 		}
 	}
-	stored := make([]Stored, 0, len(row.StateBatches))
+	stored := make([]StateBatch, 0, len(row.StateBatches))
 	for _, b := range row.StateBatches {
-		stored = append(stored, Stored{b.FirstOffset, b.LastOffset, State(b.DeliveryState), b.DeliveryCount})
+		stored = append(stored, StateBatch{b.FirstOffset, b.LastOffset, State(b.DeliveryState), b.DeliveryCount})
 	}
 	state, err := New(start, stored)
 	if err != nil {
 		return kerr.UnknownServerError
 	}
 	p.mu.Lock()
-	var dead []DeadRecords
+	var dead []DeadLetterRange
 	if p.failed == nil {
 		p.state, p.stateEpoch = state, row.StateEpoch
-		p.mayDeadLetter = slices.ContainsFunc(stored, func(s Stored) bool { return s.State == Archiving })
-		dead = p.takeDead()
+		p.mayDeadLetter = slices.ContainsFunc(stored, func(s StateBatch) bool { return s.State == Archiving })
+		dead = p.takeDeadLetters()
 	}
 	p.mu.Unlock()
 	p.writeDeadLetters(dead)
 	p.serve(false)
-	p.svc.retire(p) // the group's last session may have ended during the load
+	p.svc.evictIfUnused(p) // the group's last session may have ended during the load
 	return nil
 }
 

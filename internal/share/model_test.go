@@ -25,7 +25,7 @@ type model struct {
 }
 
 func (m *model) advance() {
-	for m.start < m.end && m.records[m.start].state.finished() && m.records[m.start].next == unchanged {
+	for m.start < m.end && m.records[m.start].state.isComplete() && m.records[m.start].next == unchanged {
 		delete(m.records, m.start)
 		m.start++
 	}
@@ -44,7 +44,7 @@ func (m *model) compare(p *Partition) error {
 		for ; at <= r.last; at++ {
 			want := *m.records[at]
 			got := modelRecord{r.state, r.next, r.writing, r.unsaved, r.deliveries, r.member, r.deadline}
-			if want.state.finished() && want.next == unchanged {
+			if want.state.isComplete() && want.next == unchanged {
 				want.deliveries, got.deliveries = 0, 0 // no longer needed
 			}
 			if got != want {

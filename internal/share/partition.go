@@ -50,26 +50,26 @@ type Partition struct {
 	spare            []run // buffer for rewrite
 }
 
-// Stored is a range of records as the share coordinator stores it.
-type Stored struct {
+// StateBatch is a range of records as the share coordinator stores it.
+type StateBatch struct {
 	First, Last int64
 	State       State
 	Deliveries  int16
 }
 
-var errStored = errors.New("invalid stored share partition state")
+var errInvalidState = errors.New("invalid stored share partition state")
 
 // New builds a Partition from the share coordinator's persisted state. Records in the gaps between persisted ranges may
 // have been delivered, but their outcome is unknown, so they become available with a delivery count of 0.
-func New(start int64, stored []Stored) (*Partition, error) {
+func New(start int64, stored []StateBatch) (*Partition, error) {
 	p := &Partition{start: start, end: start}
 	for _, s := range stored {
 		switch {
 		case s.Last < s.First || s.First < p.end && p.end > start || s.Last == math.MaxInt64:
-			return nil, fmt.Errorf("%w: offset range %d to %d is invalid or starts before offset %d", errStored, s.First,
+			return nil, fmt.Errorf("%w: offset range %d to %d is invalid or starts before offset %d", errInvalidState, s.First,
 				s.Last, p.end)
 		case s.State < Available || s.State > Archived || s.State == Acquired:
-			return nil, fmt.Errorf("%w: unexpected delivery state %d", errStored, s.State)
+			return nil, fmt.Errorf("%w: unexpected delivery state %d", errInvalidState, s.State)
 		case s.Last < start:
 			continue
 		}
@@ -77,7 +77,7 @@ func New(start int64, stored []Stored) (*Partition, error) {
 		p.fill(s.First, Available)
 		r := run{first: s.First, last: s.Last, state: s.State, next: unchanged, deliveries: s.Deliveries, batch: s.First,
 			size: size32(s.First, s.Last)}
-		if s.State.finished() {
+		if s.State.isComplete() {
 			r.setState(s.State)
 		}
 		p.add(r)
@@ -89,7 +89,7 @@ func New(start int64, stored []Stored) (*Partition, error) {
 
 // add appends a run at the end.
 func (p *Partition) add(r run) {
-	if n := len(p.runs); n > 0 && p.runs[n-1].sameTreatment(r) {
+	if n := len(p.runs); n > 0 && p.runs[n-1].sameState(r) {
 		p.runs[n-1].last = r.last
 	} else {
 		p.runs = append(p.runs, r)

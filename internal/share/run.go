@@ -21,8 +21,8 @@ const (
 	unchanged State = -1
 )
 
-// finished reports whether the state is terminal.
-func (s State) finished() bool { return s == Acknowledged || s == Archived }
+// isComplete reports whether the state is terminal.
+func (s State) isComplete() bool { return s == Acknowledged || s == Archived }
 
 // run is a range of consecutive records with the same state.
 type run struct {
@@ -59,13 +59,13 @@ func (r *run) setState(s State) {
 	if s != Archiving {
 		r.rejected, r.deadLettering = false, false
 	}
-	if s.finished() {
+	if s.isComplete() {
 		r.deliveries, r.batch, r.size = 0, 0, 0
 	}
 }
 
-// sameTreatment reports whether two runs differ only in their offsets.
-func (r run) sameTreatment(o run) bool {
+// sameState reports whether two runs differ only in their offsets.
+func (r run) sameState(o run) bool {
 	r.first, r.last = o.first, o.last
 	return r == o
 }
@@ -81,7 +81,7 @@ func (p *Partition) rewrite(first, last int64, fn func(r run, add func(run))) {
 	i, j := max(p.find(first)-1, 0), min(p.find(last)+2, len(p.runs)) // include the neighbors, which may be merged
 	changed := p.spare[:0]
 	add := func(r run) {
-		if n := len(changed); n > 0 && changed[n-1].sameTreatment(r) {
+		if n := len(changed); n > 0 && changed[n-1].sameState(r) {
 			changed[n-1].last = r.last
 			return
 		}
@@ -121,7 +121,7 @@ const maxSpareRuns = 256
 // because the next leader would deliver them again.
 func (p *Partition) advance() {
 	n := 0
-	for n < len(p.runs) && p.runs[n].state.finished() && p.runs[n].idle() {
+	for n < len(p.runs) && p.runs[n].state.isComplete() && p.runs[n].idle() {
 		n++
 	}
 	if n == 0 {

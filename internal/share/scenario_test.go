@@ -48,9 +48,9 @@ func (d *driver) run(command string) (out []string) {
 	say := func(format string, a ...any) { out = append(out, fmt.Sprintf(format, a...)) }
 	switch words[0] {
 	case "load":
-		var stored []Stored
+		var stored []StateBatch
 		for _, a := range args[1:] {
-			var s Stored
+			var s StateBatch
 			if _, err := fmt.Sscanf(a, "%d-%d:%d*%d", &s.First, &s.Last, &s.State, &s.Deliveries); err != nil {
 				panic(err)
 			}
@@ -111,7 +111,7 @@ func (d *driver) run(command string) (out []string) {
 		n, _ := strconv.ParseInt(args[0], 10, 64)
 		d.p.advanceLogStart(n)
 	case "dead":
-		for _, x := range d.p.takeDead(&d.rules) {
+		for _, x := range d.p.takeDeadLetters(&d.rules) {
 			say("%d-%d*%d rejected=%v", x.First, x.Last, x.Deliveries, x.Rejected)
 		}
 	case "buried":

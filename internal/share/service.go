@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// States reads and writes share partition state through the share coordinator, like Kafka's Persister. Calls are
+// Persister reads and writes share partition state through the share coordinator, like Kafka's Persister. Calls are
 // retried, up to a timeout, during a coordinator failover. done is called exactly once, from any goroutine, possibly
 // before the method returns.
-type States interface {
+type Persister interface {
 	Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse))
 	Write(r *kmsg.WriteShareGroupStateRequest, done func(*kmsg.WriteShareGroupStateResponse))
 }
@@ -24,12 +24,12 @@ type States interface {
 // DeadLetterTopics writes records to the dead-letter topics of share groups. done is called exactly once, from any
 // goroutine, when that has succeeded or failed.
 type DeadLetterTopics interface {
-	Bury(d DeadLetters, done func())
+	Write(d DeadLetters, done func())
 }
 
 // DeadLetters are records of a partition for a group's dead-letter topic.
 type DeadLetters struct {
-	DeadRecords
+	DeadLetterRange
 	Group string
 	Key
 	Log Log
@@ -62,7 +62,7 @@ func (k Key) compare(l Key) int {
 
 // Service manages the share sessions on this broker, and the share partitions that it leads.
 type Service struct {
-	states      States
+	persister   Persister
 	deadLetters DeadLetterTopics
 	settingsOf  func(group string) *Settings
 	host        coord.Host
@@ -87,16 +87,16 @@ type group struct {
 
 // NewService returns the service. settings returns a group's current configs. maxSessions is
 // group.share.max.share.sessions.
-func NewService(states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
+func NewService(states Persister, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
 	return NewHosted(coord.Host{}, states, deadLetters, settings, maxSessions)
 }
 
 // NewHosted is like NewService, but takes a coord.Host, which supplies the clock, timers and goroutines. host.Go must
 // run its function asynchronously.
-func NewHosted(host coord.Host, states States, deadLetters DeadLetterTopics, settings func(group string) *Settings,
+func NewHosted(host coord.Host, states Persister, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
-	return &Service{states: states, deadLetters: deadLetters, settingsOf: settings, maxSessions: maxSessions,
+	return &Service{persister: states, deadLetters: deadLetters, settingsOf: settings, maxSessions: maxSessions,
 		host: host.OrDefault(), groups: map[string]*group{}}
 }
 
@@ -154,9 +154,9 @@ func (s *Service) Partition(groupID string, key Key, log Log) *GroupPartition {
 	}
 	log.Watch(p)
 	p.mu.Lock()
-	over := p.failed != nil
+	ended := p.failed != nil
 	p.mu.Unlock()
-	if over { // if it failed before log.Watch was called, its own Unwatch call had no effect
+	if ended { // if it failed before log.Watch was called, its own Unwatch call had no effect
 		log.Unwatch(p)
 	}
 	p.load(0)
@@ -190,23 +190,23 @@ func (s *Service) evictGroup(g *group) {
 	}
 }
 
-// retire drops a partition whose group has no sessions left, once all changes are persisted. The cached state could
-// otherwise become stale, because an administrator can alter the offsets of an empty group.
-func (s *Service) retire(p *GroupPartition) {
+// evictIfUnused drops a partition whose group has no sessions left, once all changes are persisted. The cached state
+// could otherwise become stale, because an administrator can alter the offsets of an empty group.
+func (s *Service) evictIfUnused(p *GroupPartition) {
 	if p.group.members.Load() > 0 { // the usual case; retire is called again when the last session ends
 		return
 	}
 	s.mu.Lock()
 	p.mu.Lock()
-	over := len(p.group.sessions) == 0 && p.failed == nil && p.state != nil && !p.saving && !p.saveAgain &&
+	ended := len(p.group.sessions) == 0 && p.failed == nil && p.state != nil && !p.saving && !p.saveAgain &&
 		p.deadLettering == 0
 	p.mu.Unlock()
-	if over {
+	if ended {
 		delete(p.group.partitions, p.key)
 		s.evictGroup(p.group)
 	}
 	s.mu.Unlock()
-	if over {
+	if ended {
 		p.fail(kerr.ShareSessionNotFound)
 	}
 }

@@ -77,9 +77,9 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 	withdraw := onClose(func() { s.end(x) })
 	s.mu.Lock()
 	x.cancelOnClose = withdraw
-	over := g.sessions[member] != x
+	ended := g.sessions[member] != x
 	s.mu.Unlock()
-	if over {
+	if ended {
 		withdraw()
 	}
 	return nil
@@ -176,9 +176,9 @@ func (x *session) change(add, forget []Key) {
 	}
 }
 
-// Reported records the partitions for which a response had errors, so that the session's next response includes them
+// MarkFailed records the partitions for which a response had errors, so that the session's next response includes them
 // again.
-func (s *Service) Reported(groupID, member string, failed []Key) {
+func (s *Service) MarkFailed(groupID, member string, failed []Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if g := s.groups[groupID]; g != nil && g.sessions[member] != nil {
@@ -244,6 +244,6 @@ func (s *Service) end(x *session) {
 	s.evictGroup(x.group)
 	s.mu.Unlock()
 	for _, p := range held {
-		p.release(x.member, func() { s.retire(p) })
+		p.release(x.member, func() { s.evictIfUnused(p) })
 	}
 }

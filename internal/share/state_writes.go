@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// saveRetry is the backoff before a failed write to the share coordinator is retried.
-const saveRetry = time.Second
+// saveRetryBackoff is the backoff before a failed write to the share coordinator is retried.
+const saveRetryBackoff = time.Second
 
 // Acknowledge applies a member's acknowledgements. done is called exactly once, possibly before Acknowledge returns. It
 // receives nil once the share coordinator has persisted them.
@@ -66,7 +66,7 @@ func (p *GroupPartition) save() {
 	if !ok { // nothing to write: the records were deleted, or the last write included the changes
 		p.mu.Unlock()
 		completeAll(done, nil)
-		p.svc.retire(p) // the last session may have ended during the last write
+		p.svc.evictIfUnused(p) // the last session may have ended during the last write
 		return
 	}
 	p.saving, p.savingCallbacks = true, done
@@ -85,7 +85,7 @@ func (p *GroupPartition) save() {
 	req.Topics = []kmsg.WriteShareGroupStateRequestTopic{{TopicID: p.key.Topic,
 		Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{row}}}
 	hold := p.svc.host.Hold() // a test clock advance may have triggered the write by expiring a lock
-	p.svc.states.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) {
+	p.svc.persister.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) {
 		defer hold.Release()
 		err := kerr.UnknownServerError
 		if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
@@ -110,7 +110,7 @@ func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 		p.setTimer(next)
 		p.saveAgain, more = p.saveAgain || released, true
 	}
-	dead, usable := p.takeDead(), p.failed == nil
+	dead, usable := p.takeDeadLetters(), p.failed == nil
 	done, again := p.savingCallbacks, p.saveAgain
 	p.savingCallbacks, p.saving, p.saveAgain = nil, false, false
 	p.mu.Unlock()
@@ -119,7 +119,7 @@ func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 	case isStaleState(err):
 		p.fail(err)
 	case usable: // no client retries state changes that didn't come from an acknowledgement
-		p.svc.host.AfterReal(saveRetry, p.save)
+		p.svc.host.AfterReal(saveRetryBackoff, p.save)
 	}
 	completeAll(done, err)
 	p.writeDeadLetters(dead)
@@ -130,30 +130,30 @@ func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 			p.save()
 		})
 	} else {
-		p.svc.retire(p)
+		p.svc.evictIfUnused(p)
 	}
 	if more {
 		p.serve(false)
 	}
 }
 
-// takeDead returns the records that are to be written to the dead-letter topic.
-func (p *GroupPartition) takeDead() []DeadRecords {
+// takeDeadLetters returns the records that are to be written to the dead-letter topic.
+func (p *GroupPartition) takeDeadLetters() []DeadLetterRange {
 	g := p.group.settings.Load()
 	if !g.DeadLetters && !p.mayDeadLetter || p.failed != nil {
 		return nil
 	}
 	p.mayDeadLetter = true // finish pending records even if dead-lettering is disabled later
-	dead := p.state.takeDead(&g.Rules)
+	dead := p.state.takeDeadLetters(&g.Rules)
 	p.deadLettering += len(dead)
 	return dead
 }
 
 // writeDeadLetters writes records to the dead-letter topic and then archives them, even if the write failed.
-func (p *GroupPartition) writeDeadLetters(dead []DeadRecords) {
+func (p *GroupPartition) writeDeadLetters(dead []DeadLetterRange) {
 	for _, d := range dead {
 		hold := p.svc.host.Hold()
-		p.svc.deadLetters.Bury(DeadLetters{DeadRecords: d, Group: p.group.id, Key: p.key, Log: p.log}, func() {
+		p.svc.deadLetters.Write(DeadLetters{DeadLetterRange: d, Group: p.group.id, Key: p.key, Log: p.log}, func() {
 			p.mu.Lock()
 			p.deadLettering--
 			p.state.onDeadLettered(d.First, d.Last)

@@ -22,8 +22,8 @@ type EndTxn struct {
 	NewProducerID int64
 	// Reply is called once, with the producer that the client must use from now on.
 	Reply func(p Producer, code int16)
-	// NeedsID is called instead of Reply if a new producer ID is needed and NewProducerID is -1.
-	NeedsID func()
+	// OnNeedsID is called instead of Reply if a new producer ID is needed and NewProducerID is -1.
+	OnNeedsID func()
 }
 
 func (r *EndTxn) respond(out *coord.Output, p Producer, code int16) {
@@ -113,7 +113,7 @@ func (s *Shard) prepareEnd(out *coord.Output, t *transaction, r *EndTxn) {
 	if r.V2 {
 		if t.epochExhausted() {
 			if r.NewProducerID < 0 {
-				out.Reply(r.NeedsID)
+				out.Reply(r.OnNeedsID)
 				return
 			}
 			next.nextProducerID = r.NewProducerID

@@ -35,8 +35,8 @@ const (
 // ensureCapacity reports whether there is capacity for another ID. If every producer uses a unique transactional ID, a
 // shard can fill up before the first ID expires. In that case, the longest-idle IDs are expired early, in batches.
 func (s *Shard) ensureCapacity(out *coord.Output) bool {
-	most := s.cfg.Limits.IDsPerShard
-	if len(s.transactions) < most {
+	limit := s.cfg.Limits.IDsPerShard
+	if len(s.transactions) < limit {
 		return true
 	}
 	if out.Real < s.fullUntil {
@@ -47,7 +47,7 @@ func (s *Shard) ensureCapacity(out *coord.Output) bool {
 		s.fullUntil = out.Real + fullRecheckMillis
 		return false
 	}
-	s.removeIdleIDs(out, idle[:min(len(idle), len(s.transactions)-most+max(1, most/32))])
+	s.removeIdleIDs(out, idle[:min(len(idle), len(s.transactions)-limit+max(1, limit/32))])
 	return true
 }
 
@@ -74,7 +74,7 @@ func (s *Shard) removeIdleIDs(out *coord.Output, idle []*transaction) {
 		records = append(records, tombstone(t.id))
 	}
 	out.Write(coord.Write{
-		Records: records, NoReplay: true, Splits: true,
+		Records: records, NoReplay: true, AllowSplit: true,
 		Appended: func(*coord.Output) {
 			for _, t := range idle {
 				s.drop(t)

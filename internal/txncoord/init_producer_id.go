@@ -23,8 +23,8 @@ type InitProducerID struct {
 	NewProducerID int64
 	// Reply is called once.
 	Reply func(p Producer, code int16)
-	// NeedsID is called instead of Reply if a new producer ID is needed and NewProducerID is -1.
-	NeedsID func()
+	// OnNeedsID is called instead of Reply if a new producer ID is needed and NewProducerID is -1.
+	OnNeedsID func()
 }
 
 func (r *InitProducerID) respond(out *coord.Output, p Producer, code int16) {
@@ -90,7 +90,7 @@ func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
 		return
 	}
 	if r.NewProducerID < 0 {
-		out.Reply(r.NeedsID)
+		out.Reply(r.OnNeedsID)
 		return
 	}
 	t := s.newTransaction(r.ID, txnMetadata{})
@@ -115,7 +115,7 @@ func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 	switch {
 	case t.epochExhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), again && t.producerEpoch > epochLimit:
 		if r.NewProducerID < 0 {
-			out.Reply(r.NeedsID)
+			out.Reply(r.OnNeedsID)
 			return
 		}
 		next.producerID, next.producerEpoch = r.NewProducerID, 0

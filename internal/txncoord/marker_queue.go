@@ -119,11 +119,11 @@ func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
 			unread = append(unread, marker)
 		}
 	}
-	after := func(timeoutMillis time.Duration, markers []writtenMarker) {
+	after := func(delay time.Duration, markers []writtenMarker) {
 		if len(markers) == 0 {
 			return
 		}
-		q.retries.After(q.s.deps.Host, timeoutMillis, func(bool) {
+		q.retries.After(q.s.deps.Host, delay, func(bool) {
 			for _, w := range markers {
 				if own.LastMarker(w.tp, m.ProducerID) == w.offset {
 					own.AwaitCommitted(w.tp, m.ProducerID, func(error) {})

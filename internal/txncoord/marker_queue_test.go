@@ -36,7 +36,7 @@ func (o *ownLogs) HasReaders(tp TopicPartition) bool { return tp == t0 }
 func TestLazyMarkersAreSyncedUnlessThereIsALaterOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		own := &ownLogs{last: map[TopicPartition]int64{t0: 5, t1: 7}}
-		x := &surroundings{}
+		x := &fakeDeps{}
 		s := New(DefaultConfig(), slog.New(slog.DiscardHandler), Deps{
 			Partitions: func() int32 { return 1 }, ProducerIDs: x, Markers: x, Own: own,
 		})

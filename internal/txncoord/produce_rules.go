@@ -15,16 +15,16 @@ type ProduceRules struct {
 	V2 bool
 	// Verify is transaction.partition.verification.enable. It applies only to transaction version 1.
 	Verify bool
-	// KnowsAbortable is set if the client supports the TRANSACTION_ABORTABLE error.
-	KnowsAbortable bool
+	// SupportsAbortable is set if the client supports the TRANSACTION_ABORTABLE error.
+	SupportsAbortable bool
 }
 
-// Apply reports whether batches need verification. If not, they are appended without a storage.TxnPoint.
-func (r ProduceRules) Apply() bool { return r.V2 || r.Verify }
+// Enabled reports whether batches need verification. If not, they are appended without a storage.TxnPoint.
+func (r ProduceRules) Enabled() bool { return r.V2 || r.Verify }
 
 // Verification returns the Verification of one batch.
 func (r ProduceRules) Verification() Verification {
-	return Verification{needed: r.Apply(), point: storage.TxnPoint{FromZero: r.V2}}
+	return Verification{needed: r.Enabled(), point: storage.TxnPoint{FromZero: r.V2}}
 }
 
 // BatchError maps the coordinator's error code to the Produce error for the batch, with an optional message for the
@@ -38,7 +38,7 @@ func (r ProduceRules) BatchError(code int16) (message string, err error) {
 	case kerr.ProducerFenced.Code, kerr.InvalidProducerEpoch.Code:
 		return "", kerr.InvalidProducerEpoch
 	case kerr.TransactionAbortable.Code:
-		if !r.KnowsAbortable {
+		if !r.SupportsAbortable {
 			return "Partition was not added to the transaction", kerr.InvalidTxnState
 		}
 	case kerr.ConcurrentTransactions.Code, kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code,

@@ -14,7 +14,7 @@ func TestProduceRules_apply_unless_disabled(t *testing.T) {
 		rules ProduceRules
 		want  bool
 	}{{ProduceRules{}, false}, {ProduceRules{Verify: true}, true}, {ProduceRules{V2: true}, true}} {
-		if got := c.rules.Apply(); got != c.want {
+		if got := c.rules.Enabled(); got != c.want {
 			t.Errorf("%+v: %v", c.rules, got)
 		}
 	}
@@ -50,7 +50,7 @@ func TestProduceRules_TXN_16_17_map_coordinator_errors(t *testing.T) {
 		if !errors.Is(err, c.old) || !strings.Contains(message, c.message) || (message == "") != (c.message == "") {
 			t.Errorf("%v for older clients: %v, %q", c.said, err, message)
 		}
-		if _, err := (ProduceRules{KnowsAbortable: true}).BatchError(c.said.Code); !errors.Is(err, c.newer) {
+		if _, err := (ProduceRules{SupportsAbortable: true}).BatchError(c.said.Code); !errors.Is(err, c.newer) {
 			t.Errorf("%v: %v", c.said, err)
 		}
 	}

@@ -8,15 +8,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// benchQuestions is the number of requests that arrive while an earlier one is in flight.
-const benchQuestions = 100
+// benchQueries is the number of requests that arrive while an earlier one is in flight.
+const benchQueries = 100
 
 // BenchmarkAdmission verifies 100 transactions with another broker, 99 of which share a request.
 func BenchmarkAdmission(b *testing.B) {
 	peers := &brokers{}
 	a := NewAdmission(1, &ownCoordinator{}, func(int32) (int32, bool) { return 2, true }, peers, coord.Host{})
 	replies := 0
-	requests := make([]*VerifyPartitions, benchQuestions)
+	requests := make([]*VerifyPartitions, benchQueries)
 	for i := range requests {
 		requests[i] = &VerifyPartitions{ID: fmt.Sprint("transaction-", i), Producer: Producer{int64(i), 1},
 			Partitions: []TopicPartition{{Topic: "t", Partition: int32(i)}}, Reply: func([]int16) { replies++ }}
@@ -32,14 +32,14 @@ func BenchmarkAdmission(b *testing.B) {
 			peers.asked = peers.asked[:copy(peers.asked, peers.asked[1:])]
 			n := len(q.req.(*kmsg.AddPartitionsToTxnRequest).Transactions)
 			if answers[n] == nil {
-				answerAdmission(sentRequest{req: q.req, done: func(r kmsg.Response, _ error) {
+				respondToAdmission(sentRequest{req: q.req, done: func(r kmsg.Response, _ error) {
 					answers[n] = r.(*kmsg.AddPartitionsToTxnResponse)
 				}}, every(nil))
 			}
 			q.done(answers[n], nil)
 		}
 	}
-	if replies != b.N*benchQuestions {
+	if replies != b.N*benchQueries {
 		b.Fatalf("%d replies", replies)
 	}
 }
@@ -70,7 +70,7 @@ func BenchmarkClusterMarkers(b *testing.B) {
 			peers.asked = peers.asked[:copy(peers.asked, peers.asked[1:])]
 			n := len(q.req.(*kmsg.WriteTxnMarkersRequest).Markers)
 			if answers[n] == nil {
-				answerMarkers(sentRequest{req: q.req, done: func(r kmsg.Response, _ error) {
+				respondToMarkers(sentRequest{req: q.req, done: func(r kmsg.Response, _ error) {
 					answers[n] = r.(*kmsg.WriteTxnMarkersResponse)
 				}}, nil)
 			}

@@ -119,7 +119,7 @@ func countForRequest(waiting []queuedMarker) (n int) {
 	for n < min(len(waiting), maxMarkersPerRequest) {
 		x := waiting[n]
 		row := markerKey{x.m.ProducerID, x.tp}
-		if other, there := seen[row]; there && other != x.m {
+		if other, ok := seen[row]; ok && other != x.m {
 			return n
 		}
 		seen[row] = x.m

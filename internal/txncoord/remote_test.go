@@ -44,7 +44,7 @@ func (b *brokers) next() sentRequest {
 	return q
 }
 
-func (b *brokers) wantNobody() {
+func (b *brokers) wantNoRequests() {
 	b.t.Helper()
 	if len(b.asked) > 0 {
 		b.t.Fatalf("broker %d was asked", b.asked[0].node)
@@ -65,8 +65,8 @@ func markersText(q sentRequest) string {
 	return fmt.Sprintf("to %d: %s", q.node, strings.Join(words, "; "))
 }
 
-// answerMarkers responds with these error codes for the partitions that codes names, and 0 for all others.
-func answerMarkers(q sentRequest, codes map[string]*kerr.Error) {
+// respondToMarkers responds with these error codes for the partitions that codes names, and 0 for all others.
+func respondToMarkers(q sentRequest, codes map[string]*kerr.Error) {
 	req := q.req.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	for _, m := range req.Markers {
@@ -145,14 +145,14 @@ func TestClusterMarkers_TXN_23_are_batched_per_leader(t *testing.T) {
 	k.write("u", a, 0)
 	k.write("t", b, 1)
 	first, other := k.peers.next(), k.peers.next()
-	k.peers.wantNobody()
+	k.peers.wantNoRequests()
 	if got, want := markersText(first), "to 2: 7/3 commit=true v2 from 9: t[1 3]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if got, want := markersText(other), "to 3: 7/3 commit=true v2 from 9: t[2]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	answerMarkers(first, nil)
+	respondToMarkers(first, nil)
 	k.want(t, "t-1: <nil>", "t-3: <nil>")
 	second := k.peers.next()
 	if got, want := markersText(second),
@@ -160,12 +160,12 @@ func TestClusterMarkers_TXN_23_are_batched_per_leader(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	// The slow broker delays only its own markers.
-	answerMarkers(second, map[string]*kerr.Error{"t-1": kerr.InvalidProducerEpoch,
+	respondToMarkers(second, map[string]*kerr.Error{"t-1": kerr.InvalidProducerEpoch,
 		"u-0": kerr.TransactionCoordinatorFenced})
 	k.want(t, "u-0: "+storage.ErrCoordinatorFenced.Error(), "t-1: "+storage.ErrInvalidProducerEpoch.Error())
 	other.done(nil, errors.New("gone away"))
 	k.want(t, "t-2: gone away")
-	k.peers.wantNobody()
+	k.peers.wantNoRequests()
 }
 
 // A queued marker of an earlier transaction cannot share a request with the next transaction's marker, because the
@@ -182,23 +182,23 @@ func TestClusterMarkers_TXN_24_distinguishes_two_transactions_of_a_producer(t *t
 	k.write("t", before, 1)
 	k.write("t", before, 0)
 	k.write("t", now, 1)
-	answerMarkers(k.peers.next(), nil)
+	respondToMarkers(k.peers.next(), nil)
 	k.want(t, "t-2: <nil>")
 	first := k.peers.next()
 	if got, want := markersText(first),
 		"to 2: 7/4 commit=false v2 from 7: t[0]; 7/3 commit=true v2 from 5: t[1]"; got != want {
 		t.Fatalf("got %s, want %s", got, want)
 	}
-	answerMarkers(first, map[string]*kerr.Error{"t-0": kerr.NotLeaderForPartition, "t-1": kerr.InvalidProducerEpoch})
+	respondToMarkers(first, map[string]*kerr.Error{"t-0": kerr.NotLeaderForPartition, "t-1": kerr.InvalidProducerEpoch})
 	k.want(t, "t-0: "+kerr.NotLeaderForPartition.Error(), "t-1: "+storage.ErrInvalidProducerEpoch.Error())
 	second := k.peers.next()
 	if got, want := markersText(second),
 		"to 2: 7/3 commit=true v2 from 5: t[0]; 7/4 commit=false v2 from 7: t[1]"; got != want {
 		t.Fatalf("got %s, want %s", got, want)
 	}
-	answerMarkers(second, map[string]*kerr.Error{"t-0": kerr.InvalidProducerEpoch})
+	respondToMarkers(second, map[string]*kerr.Error{"t-0": kerr.InvalidProducerEpoch})
 	k.want(t, "t-0: "+storage.ErrInvalidProducerEpoch.Error(), "t-1: <nil>")
-	k.peers.wantNobody()
+	k.peers.wantNoRequests()
 }
 
 // A leader that doesn't know a partition may have outdated metadata. Only the broker that wrote the decision can know
@@ -212,7 +212,7 @@ func TestClusterMarkers_TXN_23_partition_is_unknown_to_its_leader(t *testing.T) 
 		k.WriteMarkers([]TopicPartition{tp}, coord.Marker{ProducerID: 7}, func(_ TopicPartition, err error) { got = err })
 	}
 	write()
-	answerMarkers(k.peers.next(), map[string]*kerr.Error{"t-0": kerr.UnknownTopicOrPartition})
+	respondToMarkers(k.peers.next(), map[string]*kerr.Error{"t-0": kerr.UnknownTopicOrPartition})
 	if isMarkerNotNeeded(got) || got == nil {
 		t.Errorf("the marker counts as needless: %v", got)
 	}
@@ -245,38 +245,38 @@ func TestClusterMarkers_are_bounded(t *testing.T) {
 		if n := len(q.req.(*kmsg.WriteTxnMarkersRequest).Markers); n > maxMarkersPerRequest {
 			t.Errorf("%d markers in a request", n)
 		}
-		answerMarkers(q, nil)
+		respondToMarkers(q, nil)
 	}
 	if done != 1+maxQueuedMarkers {
 		t.Errorf("%d done", done)
 	}
 }
 
-// handHost is a coord.Host with a manual clock.
-type handHost struct {
+// manualHost is a coord.Host with a manual clock.
+type manualHost struct {
 	now    int64
-	alarms []*handAlarm
+	alarms []*manualAlarm
 }
 
-type handAlarm struct {
+type manualAlarm struct {
 	at   int64
 	f    func()
 	gone bool
 }
 
-func (a *handAlarm) Stop() bool {
+func (a *manualAlarm) Stop() bool {
 	was := !a.gone
 	a.gone = true
 	return was
 }
 
-func (a *handAlarm) Reset(time.Duration) bool { panic("not used") }
+func (a *manualAlarm) Reset(time.Duration) bool { panic("not used") }
 
-func (h *handHost) host() coord.Host {
+func (h *manualHost) host() coord.Host {
 	host := coord.Host{}.OrDefault()
 	host.RealMillis = func() int64 { return h.now }
 	host.AfterReal = func(d time.Duration, f func()) coord.Alarm {
-		a := &handAlarm{at: h.now + d.Milliseconds(), f: f}
+		a := &manualAlarm{at: h.now + d.Milliseconds(), f: f}
 		h.alarms = append(h.alarms, a)
 		return a
 	}
@@ -284,7 +284,7 @@ func (h *handHost) host() coord.Host {
 }
 
 // next advances the clock to the next timer. It returns false if there is none.
-func (h *handHost) next() bool {
+func (h *manualHost) next() bool {
 	for len(h.alarms) > 0 {
 		a := h.alarms[0]
 		h.alarms = h.alarms[1:]
@@ -318,7 +318,7 @@ func (c *ownCoordinator) VerifyPartitions(r *VerifyPartitions) {
 // admissionKit is an Admission of broker 1.
 type admissionKit struct {
 	*Admission
-	handHost
+	manualHost
 	peers   *brokers
 	own     ownCoordinator
 	leader  int32
@@ -329,7 +329,7 @@ type admissionKit struct {
 func newAdmissionKit(t *testing.T, leader int32) *admissionKit {
 	k := &admissionKit{peers: &brokers{t: t}, leader: leader}
 	k.Admission = NewAdmission(1, &k.own, func(int32) (int32, bool) { return k.leader, !k.none }, k.peers,
-		k.handHost.host())
+		k.manualHost.host())
 	return k
 }
 
@@ -362,8 +362,8 @@ func (k *admissionKit) want(t *testing.T, want ...string) {
 	k.replies = nil
 }
 
-// answerAdmission responds with an error code for each partition of each transaction.
-func answerAdmission(q sentRequest, code func(id string, partition int32) *kerr.Error) {
+// respondToAdmission responds with an error code for each partition of each transaction.
+func respondToAdmission(q sentRequest, code func(id string, partition int32) *kerr.Error) {
 	req := q.req.(*kmsg.AddPartitionsToTxnRequest)
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	for _, t := range req.Transactions {
@@ -397,13 +397,13 @@ func TestAdmission_TXN_15_TXN_16_queries_the_current_coordinator(t *testing.T) {
 	k.ask("y", true, 2)
 	k.ask("z", false, 3)
 	first := k.peers.next()
-	k.peers.wantNobody() // the others wait, to share a request
+	k.peers.wantNoRequests() // the others wait, to share a request
 	r := first.req.(*kmsg.AddPartitionsToTxnRequest)
 	if first.node != 2 || len(r.Transactions) != 1 || !r.Transactions[0].VerifyOnly || r.Version < 4 ||
 		!slices.Equal(r.Transactions[0].Topics[0].Partitions, []int32{0, 1}) {
 		t.Fatalf("%d: %+v", first.node, r)
 	}
-	answerAdmission(first, func(_ string, p int32) *kerr.Error {
+	respondToAdmission(first, func(_ string, p int32) *kerr.Error {
 		if p == 1 {
 			return kerr.TransactionAbortable
 		}
@@ -415,7 +415,7 @@ func TestAdmission_TXN_15_TXN_16_queries_the_current_coordinator(t *testing.T) {
 	if len(r.Transactions) != 2 || r.Transactions[0].VerifyOnly || !r.Transactions[1].VerifyOnly {
 		t.Fatalf("%+v", r)
 	}
-	answerAdmission(second, every(nil))
+	respondToAdmission(second, every(nil))
 	k.want(t, "y: NONE", "z: NONE")
 	if k.own.asked != 0 || k.waiting.Load() != 0 {
 		t.Errorf("%d asked here, %d waiting", k.own.asked, k.waiting.Load())
@@ -425,18 +425,18 @@ func TestAdmission_TXN_15_TXN_16_queries_the_current_coordinator(t *testing.T) {
 func TestAdmission_retries_while_the_coordinator_moves(t *testing.T) {
 	k := newAdmissionKit(t, 2)
 	k.ask("x", true, 0)
-	answerAdmission(k.peers.next(), every(kerr.CoordinatorLoadInProgress))
+	respondToAdmission(k.peers.next(), every(kerr.CoordinatorLoadInProgress))
 	k.next()
 	k.peers.next().done(nil, errors.New("gone away"))
 	k.leader = -1
 	k.next()
-	k.peers.wantNobody()
+	k.peers.wantNoRequests()
 	k.leader = 3
 	k.next()
 	if q := k.peers.next(); q.node != 3 {
 		t.Fatalf("broker %d was asked", q.node)
 	} else {
-		answerAdmission(q, every(kerr.NotCoordinator))
+		respondToAdmission(q, every(kerr.NotCoordinator))
 	}
 	k.leader = 1
 	k.want(t)
@@ -447,7 +447,7 @@ func TestAdmission_retries_while_the_coordinator_moves(t *testing.T) {
 	}
 }
 
-func TestAdmission_patience(t *testing.T) {
+func TestAdmission_retry_timeouts(t *testing.T) {
 	for _, c := range []struct {
 		code *kerr.Error
 		want int64 // how long the request is retried
@@ -461,7 +461,7 @@ func TestAdmission_patience(t *testing.T) {
 			k := newAdmissionKit(t, 2)
 			k.ask("x", true, 0)
 			for len(k.peers.asked) > 0 {
-				answerAdmission(k.peers.next(), every(c.code))
+				respondToAdmission(k.peers.next(), every(c.code))
 				k.next()
 			}
 			k.want(t, "x: "+c.code.Message)

@@ -229,7 +229,7 @@ func (d *driver) init(words []string) {
 		}
 	}
 	r.Reply = d.replyTo(words[0])
-	r.NeedsID = func() {
+	r.OnNeedsID = func() {
 		again := r
 		d.ids++
 		again.NewProducerID = d.ids
@@ -255,7 +255,7 @@ func (d *driver) end(words []string) {
 		r.V2 = false
 	}
 	r.Reply = d.replyTo(words[1])
-	r.NeedsID = func() {
+	r.OnNeedsID = func() {
 		again := r
 		d.ids++
 		again.NewProducerID = d.ids

@@ -162,7 +162,7 @@ func (s *Service) InitProducerID(r InitProducerID) {
 }
 
 func (s *Service) initProducerID(r *InitProducerID) {
-	r.NeedsID = func() {
+	r.OnNeedsID = func() {
 		s.withNewProducerID(func(id int64) {
 			again := *r
 			again.NewProducerID = id
@@ -197,7 +197,7 @@ func (s *Service) EndTxn(r EndTxn) {
 }
 
 func (s *Service) endTxn(r *EndTxn) {
-	r.NeedsID = func() {
+	r.OnNeedsID = func() {
 		s.withNewProducerID(func(id int64) {
 			again := *r
 			again.NewProducerID = id

@@ -23,8 +23,8 @@ var (
 	t1 = TopicPartition{Topic: "t", Partition: 1}
 )
 
-// surroundings fakes the broker dependencies of a Service.
-type surroundings struct {
+// fakeDeps fakes the broker dependencies of a Service.
+type fakeDeps struct {
 	mu     sync.Mutex
 	nextID int64
 	idErr  error
@@ -37,7 +37,7 @@ type surroundings struct {
 	hold bool
 }
 
-func (x *surroundings) NextProducerID(ctx context.Context) (int64, error) {
+func (x *fakeDeps) NextProducerID(ctx context.Context) (int64, error) {
 	if x.idWait != nil {
 		select {
 		case <-x.idWait:
@@ -51,7 +51,7 @@ func (x *surroundings) NextProducerID(ctx context.Context) (int64, error) {
 	return x.nextID, x.idErr
 }
 
-func (x *surroundings) WriteMarker(tp TopicPartition, m coord.Marker, done func(error)) {
+func (x *fakeDeps) WriteMarker(tp TopicPartition, m coord.Marker, done func(error)) {
 	x.mu.Lock()
 	err := x.fail[tp]
 	x.writes = append(x.writes, fmt.Sprintf("%v %d/%d commit=%t raised=%t from %d: %v", tp, m.ProducerID, m.Epoch,
@@ -65,7 +65,7 @@ func (x *surroundings) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 	done(err)
 }
 
-func (x *surroundings) set(tp TopicPartition, err error) {
+func (x *fakeDeps) set(tp TopicPartition, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.fail == nil {
@@ -74,13 +74,13 @@ func (x *surroundings) set(tp TopicPartition, err error) {
 	x.fail[tp] = err
 }
 
-func (x *surroundings) written() int {
+func (x *fakeDeps) written() int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return len(x.writes)
 }
 
-func newService(x *surroundings) (*Service, *coordtest.Log) {
+func newService(x *fakeDeps) (*Service, *coordtest.Log) {
 	s := New(DefaultConfig(), slog.New(slog.DiscardHandler), Deps{
 		Partitions: func() int32 { return 1 }, ProducerIDs: x, Markers: x,
 	})
@@ -153,7 +153,7 @@ func state(t *testing.T, s *Service) State {
 
 func TestService_IDEM_02_producer_ID_allocation_fails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &surroundings{idErr: errors.New("the controller is away")}
+		x := &fakeDeps{idErr: errors.New("the controller is away")}
 		s, _ := newService(x)
 		a := &answer{t: t}
 		s.InitProducerID(InitProducerID{ID: "x", TimeoutMillis: 1, Expected: noProducer, Reply: a.end})
@@ -170,7 +170,7 @@ func TestService_IDEM_02_producer_ID_allocation_fails(t *testing.T) {
 
 func TestService_is_closed_during_producer_ID_allocation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &surroundings{idWait: make(chan struct{})}
+		x := &fakeDeps{idWait: make(chan struct{})}
 		s, _ := newService(x)
 		a := &answer{t: t}
 		s.InitProducerID(InitProducerID{ID: "x", TimeoutMillis: 1, Expected: noProducer, Reply: a.end})
@@ -188,7 +188,7 @@ func TestService_is_closed_during_producer_ID_allocation(t *testing.T) {
 
 func TestMarkers_TXN_23_are_retried_until_written(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &surroundings{}
+		x := &fakeDeps{}
 		s, _ := newService(x)
 		defer s.Close()
 		p := begin(t, s, t0, t1)
@@ -236,7 +236,7 @@ func TestMarkers_TXN_23_that_are_not_needed_are_skipped(t *testing.T) {
 	for _, err := range []error{ErrMarkerNotNeeded, fmt.Errorf("%w: topic", ErrMarkerNotNeeded),
 		&storage.AppendError{Err: storage.ErrInvalidProducerEpoch}} {
 		synctest.Test(t, func(t *testing.T) {
-			x := &surroundings{}
+			x := &fakeDeps{}
 			s, _ := newService(x)
 			defer s.Close()
 			p := begin(t, s, t0, t1)
@@ -253,7 +253,7 @@ func TestMarkers_TXN_23_that_are_not_needed_are_skipped(t *testing.T) {
 
 func TestMarkers_stop_with_the_service(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &surroundings{}
+		x := &fakeDeps{}
 		s, _ := newService(x)
 		p := begin(t, s, t0)
 		x.set(t0, errors.New("not now"))
@@ -272,7 +272,7 @@ func TestMarkers_stop_with_the_service(t *testing.T) {
 
 func TestMarkers_of_an_earlier_shard_incarnation_are_ignored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &surroundings{}
+		x := &fakeDeps{}
 		s, log := newService(x)
 		defer s.Close()
 		p := begin(t, s, t0)
@@ -300,7 +300,7 @@ func TestMarkers_of_an_earlier_shard_incarnation_are_ignored(t *testing.T) {
 
 func TestService_fails_delayed_requests_when_the_shard_is_unloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &surroundings{hold: true}
+		x := &fakeDeps{hold: true}
 		s, _ := newService(x)
 		defer s.Close()
 		p := begin(t, s, t0)
@@ -331,7 +331,7 @@ func TestService_fails_delayed_requests_when_the_shard_is_unloaded(t *testing.T)
 
 func TestService_a_transaction_too_large_for_a_record(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &surroundings{}
+		x := &fakeDeps{}
 		s, log := newService(x)
 		defer s.Close()
 		log.SetMaxBatchBytes(1000)

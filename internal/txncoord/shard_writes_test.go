@@ -94,7 +94,7 @@ func TestShard_RetriesAWriteThatWasOmittedAndThenFailed(t *testing.T) {
 	d.wantEvents("tick 1; log", "tx 1000/1 CompleteCommit previous=-1 next=-1 v2")
 }
 
-func TestShard_AnswersARequestBehindAnotherOnesWriteOnce(t *testing.T) {
+func TestShard_RespondsOnceToARequestDeferredBehindAWrite(t *testing.T) {
 	for _, err := range []error{nil, coord.ErrNotCoordinator} {
 		d := newDriver(t)
 		d.play("init a tx")
@@ -123,7 +123,7 @@ func TestShard_AnswersARequestBehindAnotherOnesWriteOnce(t *testing.T) {
 
 func TestMarkers_AreNotRetriedOnceTheShardIsUnloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &surroundings{}
+		x := &fakeDeps{}
 		s, _ := newService(x)
 		defer s.Close()
 		p := begin(t, s, t0)

@@ -70,7 +70,7 @@ func withStandalone(t *testing.T, test func(*testing.T, *standalone)) {
 
 func (s *standalone) start() {
 	s.Service = New(DefaultConfig(), slog.New(slog.DiscardHandler), Deps{Partitions: func() int32 { return 1 },
-		ProducerIDs: &surroundings{nextID: -1}, Markers: localWriter{s.local}, Own: s.local})
+		ProducerIDs: &fakeDeps{nextID: -1}, Markers: localWriter{s.local}, Own: s.local})
 	s.Runtime().Load(0, 9, s.log)
 	synctest.Wait()
 }

@@ -27,7 +27,7 @@ type Verification struct {
 // have ended this very transaction (TXN-20). If the TxnPoint has changed, the coordinator is therefore queried again.
 // After the last query, the TxnPoint is final, and the log rejects the append if the producer's state has changed once
 // more (storage.ErrStaleVerification).
-func (v *Verification) Decide(point storage.TxnPoint, ongoing bool) (ask bool) {
+func (v *Verification) Decide(point storage.TxnPoint, ongoing bool) (query bool) {
 	if !v.needed || v.queries == maxQueries {
 		return false
 	}

@@ -137,9 +137,9 @@ func (d *Driver[G]) ShowLog(kinds map[int16]string) {
 	}
 }
 
-// Rewrite checks that records written by Kafka are re-encoded to the same bytes after read has decoded them. Each line
-// of the file has a hex key and value. kinds is the expected number of distinct record types.
-func Rewrite(t *testing.T, file string, kinds int,
+// RoundTrip checks that records written by Kafka are re-encoded to the same bytes after read has decoded them.
+// Each line of the file has a hex key and value. kinds is the expected number of distinct record types.
+func RoundTrip(t *testing.T, file string, kinds int,
 	read func(kind int16, subkey string, value []byte) (schema.Record, error)) {
 	text, err := os.ReadFile(file)
 	if err != nil {

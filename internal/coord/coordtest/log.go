@@ -22,7 +22,7 @@ type Log struct {
 	maxBytes      int
 	readGate      chan struct{}
 	readErr       error
-	leads         error
+	leaderErr     error
 }
 
 type waiter struct {
@@ -91,14 +91,14 @@ func (l *Log) SetMaxBatchBytes(n int) {
 func (l *Log) EndEpoch(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.leads, l.appendErr = err, err
+	l.leaderErr, l.appendErr = err, err
 }
 
 // CheckLeader implements coord.Log.
 func (l *Log) CheckLeader() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.leads
+	return l.leaderErr
 }
 
 // GateReads blocks all reads until the returned function is called.

@@ -298,12 +298,12 @@ func NullableArray[T any](c *Codec, v *[]T, item func(c *Codec, v *T)) {
 
 // Nullable reads or writes a nullable struct, which is preceded by a presence byte.
 func Nullable[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
-	there := int8(-1)
+	present := int8(-1)
 	if *v != nil {
-		there = 1
+		present = 1
 	}
-	c.Int8(&there)
-	if c.err != nil || there < 0 {
+	c.Int8(&present)
+	if c.err != nil || present < 0 {
 		*v = nil
 		return
 	}
@@ -315,11 +315,11 @@ func Nullable[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 
 // NullableTag is like Nullable, for a tagged field. Such a field may be present in the record even if it is null.
 func NullableTag[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
-	there := uint64(0)
+	present := uint64(0)
 	if *v != nil {
-		there = 1
+		present = 1
 	}
-	if there = c.uvarint(there); c.err != nil || there == 0 {
+	if present = c.uvarint(present); c.err != nil || present == 0 {
 		*v = nil
 		return
 	}

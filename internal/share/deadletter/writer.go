@@ -79,8 +79,8 @@ func New(ctx context.Context, cluster Cluster, log *slog.Logger, now func() time
 	return &Writer{ctx: ctx, cluster: cluster, log: log, now: now, groups: map[string][]pendingRange{}}
 }
 
-// Bury implements share.DeadLetterTopics.
-func (w *Writer) Bury(d share.DeadLetters, done func()) {
+// Write implements share.DeadLetterTopics.
+func (w *Writer) Write(d share.DeadLetters, done func()) {
 	w.mu.Lock()
 	waiting, runs := w.groups[d.Group]
 	w.groups[d.Group] = append(waiting, pendingRange{d, done})
@@ -144,11 +144,11 @@ const recordOverhead = 64
 
 func (p *batchWriter) add(l pendingRange) {
 	read := originals{ctx: p.w.ctx, log: l.Log, maxBytes: p.topic.MaxBatchBytes}
-	about := p.headers(&l)
+	headers := p.headers(&l)
 	for offset := l.First; offset <= l.Last; offset++ {
-		about[offsetHeader].Value = strconv.AppendInt(nil, offset, 10)
+		headers[offsetHeader].Value = strconv.AppendInt(nil, offset, 10)
 		size := recordOverhead
-		for _, h := range about {
+		for _, h := range headers {
 			size += len(h.Key) + len(h.Value) + 6
 		}
 		var key, value []byte
@@ -160,7 +160,7 @@ func (p *batchWriter) add(l pendingRange) {
 		if p.builder.Len() > 0 && p.builder.Size()+size+len(key)+len(value) > p.topic.MaxBatchBytes {
 			p.flush()
 		}
-		p.builder.Append(p.w.now().UnixMilli(), key, value, about...)
+		p.builder.Append(p.w.now().UnixMilli(), key, value, headers...)
 	}
 	p.done = append(p.done, l.done)
 }

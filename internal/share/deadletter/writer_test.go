@@ -98,7 +98,7 @@ func TestWriter_SHARE_25(t *testing.T) {
 				}
 				w := New(t.Context(), c.cluster, slog.New(slog.DiscardHandler), time.Now)
 				begin, done := time.Now(), make(chan bool)
-				w.Bury(share.DeadLetters{DeadRecords: share.DeadRecords{First: 4, Last: 6, Deliveries: 2, Rejected: true},
+				w.Write(share.DeadLetters{DeadLetterRange: share.DeadLetterRange{First: 4, Last: 6, Deliveries: 2, Rejected: true},
 					Group: "g", Key: share.Key{Partition: 7}, Log: oneBatch{raw: raw}}, func() { close(done) })
 				<-done
 				var want []string

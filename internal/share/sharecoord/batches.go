@@ -31,11 +31,11 @@ func compareState(a, b Batch) int {
 //
 // The operation is commutative and idempotent, so a write can safely be retried if its outcome is unknown.
 func combine(known, newer []Batch, start int64) []Batch {
-	gone := 0
-	for gone < len(known) && known[gone].Last < start {
-		gone++
+	obsolete := 0
+	for obsolete < len(known) && known[obsolete].Last < start {
+		obsolete++
 	}
-	known = slices.Delete(known, 0, gone)
+	known = slices.Delete(known, 0, obsolete)
 	if len(known) > 0 {
 		known[0].First = max(known[0].First, start)
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// maxSnapshotsAtOnce is the maximum number of idle share partitions that are snapshotted in one write. It bounds how
+	// maxSnapshotsPerWrite is the maximum number of idle share partitions that are snapshotted in one write. It bounds how
 	// long that write delays requests.
-	maxSnapshotsAtOnce = 2_000
+	maxSnapshotsPerWrite = 2_000
 	// maintenanceIntervalMillis is the time between two such writes.
 	maintenanceIntervalMillis = 1_000
 )
@@ -33,7 +33,7 @@ func (s *Shard) runMaintenance(out *coord.Output) {
 		records, more = s.coldSnapshots(out)
 	}
 	before := int64(0)
-	out.Write(coord.Write{Records: records, Splits: true, Appended: func(out *coord.Output) {
+	out.Write(coord.Write{Records: records, AllowSplit: true, Appended: func(out *coord.Output) {
 		before = s.oldestNeededOffset()
 		switch {
 		case more:
@@ -56,17 +56,17 @@ func (s *Shard) runMaintenance(out *coord.Output) {
 // called right after a load, because a broker that has just started may not know the latest topics yet. It keeps the
 // state of topics that are about to be imported from Kafka by kbroker adopt.
 func (s *Shard) removeMissingTopics(out *coord.Output) {
-	gone := map[[16]byte]bool{}
+	deleted := map[[16]byte]bool{}
 	for id := range s.countByTopic {
 		if _, ok := s.topics(id); !ok {
-			gone[id] = true
+			deleted[id] = true
 		}
 	}
-	if len(gone) > 0 {
+	if len(deleted) > 0 {
 		expected := s.expected()
-		maps.DeleteFunc(gone, func(id [16]byte, _ bool) bool { return expected[id] })
+		maps.DeleteFunc(deleted, func(id [16]byte, _ bool) bool { return expected[id] })
 	}
-	s.deletedTopics(out, gone)
+	s.deletedTopics(out, deleted)
 }
 
 // oldestNeededOffset returns the offset below which all records can be pruned.
@@ -95,9 +95,9 @@ func (s *Shard) coldSnapshots(out *coord.Output) (records []coord.Record, more b
 		}
 	}
 	slices.SortFunc(found, func(a, b idle) int { return cmp.Compare(a.at, b.at) })
-	more = len(found) > maxSnapshotsAtOnce
+	more = len(found) > maxSnapshotsPerWrite
 	if more {
-		found = found[:maxSnapshotsAtOnce]
+		found = found[:maxSnapshotsPerWrite]
 	}
 	for _, f := range found {
 		next := s.states[f.key].snapshot

@@ -22,7 +22,7 @@ func (k Key) partitionKey() partitionKey { return partitionKey{k.TopicID, k.Part
 
 // countForRequest returns how many of the waiting operations can go into one request. They must have the same kind and
 // group, and be for distinct share partitions.
-func countForRequest(waiting []*routed) (n int) {
+func countForRequest(waiting []*routedOp) (n int) {
 	seen := map[partitionKey]bool{}
 	batches := 0
 	for _, x := range waiting[:min(len(waiting), maxPartitionsPerRequest)] {
@@ -39,7 +39,7 @@ func countForRequest(waiting []*routed) (n int) {
 
 // buildRequest builds a request from the first n operations. Each gets its own topic entry, so a topic may appear more
 // than once.
-func buildRequest(waiting []*routed) (r kmsg.Request, n int) {
+func buildRequest(waiting []*routedOp) (r kmsg.Request, n int) {
 	n = countForRequest(waiting)
 	ops, group := waiting[:n], waiting[0].Key.Group
 	switch waiting[0].Kind {

@@ -48,12 +48,12 @@ type Router struct {
 	host    coord.Host
 
 	waiting atomic.Int64
-	remote  interbroker.Queue[*routed]
+	remote  interbroker.Queue[*routedOp]
 	retries coord.Alarms
 }
 
-// routed is an operation that the Router has accepted and not yet completed.
-type routed struct {
+// routedOp is an operation that the Router has accepted and not yet completed.
+type routedOp struct {
 	Operation
 	done      func(Result)
 	startedAt int64         // when it was first sent (Host.RealMillis)
@@ -72,9 +72,9 @@ func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.
 
 // Do executes operations. Those of one group are executed in the order of the calls, unless one is retried.
 func (r *Router) Do(ops []*Operation) {
-	all := make([]*routed, len(ops))
+	all := make([]*routedOp, len(ops))
 	for i, op := range ops {
-		x := &routed{Operation: *op, done: op.Done, startedAt: r.host.RealMillis(), backoff: routeRetryMin}
+		x := &routedOp{Operation: *op, done: op.Done, startedAt: r.host.RealMillis(), backoff: routeRetryMin}
 		x.Done = func(a Result) { r.handleResult(x, a) }
 		all[i] = x
 	}
@@ -87,15 +87,15 @@ func (r *Router) Do(ops []*Operation) {
 	r.sendOperations(all)
 }
 
-func (r *Router) finish(x *routed, a Result) {
+func (r *Router) finish(x *routedOp, a Result) {
 	r.waiting.Add(-1)
 	x.done(a)
 }
 
 // sendOperations sends operations to their current coordinators.
-func (r *Router) sendOperations(all []*routed) {
+func (r *Router) sendOperations(all []*routedOp) {
 	var local []*Operation
-	remote := map[interbroker.Lane][]*routed{}
+	remote := map[interbroker.Lane][]*routedOp{}
 	var order []interbroker.Lane
 	for _, x := range all {
 		node, ok := r.cluster.Leader(r.local.PartitionFor(x.Key))
@@ -122,12 +122,12 @@ func (r *Router) sendOperations(all []*routed) {
 	}
 }
 
-func (r *Router) unavailable(x *routed) {
+func (r *Router) unavailable(x *routedOp) {
 	r.handleResult(x, x.Kind.failed(kerr.CoordinatorNotAvailable.Code))
 }
 
 // handleResult completes an operation, or retries it later if the error is transient.
-func (r *Router) handleResult(x *routed, a Result) {
+func (r *Router) handleResult(x *routedOp, a Result) {
 	switch a.Code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code:
 	default:
@@ -145,12 +145,12 @@ func (r *Router) handleResult(x *routed, a Result) {
 			r.finish(x, a)
 			return
 		}
-		r.sendOperations([]*routed{x})
+		r.sendOperations([]*routedOp{x})
 	})
 }
 
 // handleRemoteResponse completes the operations of a request to a remote coordinator.
-func (r *Router) handleRemoteResponse(sent []*routed, resp kmsg.Response, err error) {
+func (r *Router) handleRemoteResponse(sent []*routedOp, resp kmsg.Response, err error) {
 	if err == nil {
 		results := resultsOf(resp)
 		for _, x := range sent {

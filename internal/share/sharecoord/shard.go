@@ -40,9 +40,9 @@ type Shard struct {
 // state is the in-memory state of a share partition.
 type state struct {
 	snapshot
-	// fence is the highest leader epoch that was ever recorded, and is used to fence older leaders. It can be higher than
-	// leaderEpoch, which an Initialize resets.
-	fence int32
+	// fencingEpoch is the highest leader epoch that was ever recorded, and is used to fence older leaders. It can be
+	// higher than leaderEpoch, which an Initialize resets.
+	fencingEpoch int32
 	// updates is how many updates were written since the last snapshot.
 	updates int
 	// snapshotOffset is the offset of the last snapshot. The share partition needs no earlier records.
@@ -108,9 +108,9 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 			return err
 		}
 		v.batches = combine(nil, v.batches, v.startOffset)
-		next := &state{snapshot: v, fence: v.leaderEpoch, snapshotOffset: offset}
+		next := &state{snapshot: v, fencingEpoch: v.leaderEpoch, snapshotOffset: offset}
 		if old := s.states[k]; old != nil {
-			next.fence = max(next.fence, old.fence)
+			next.fencingEpoch = max(next.fencingEpoch, old.fencingEpoch)
 			s.batches -= len(old.batches)
 		} else {
 			s.countByTopic[k.TopicID]++
@@ -141,7 +141,7 @@ func (st *state) apply(u *update) {
 	}
 	if u.leaderEpoch != -1 {
 		st.leaderEpoch = u.leaderEpoch
-		st.fence = max(st.fence, u.leaderEpoch)
+		st.fencingEpoch = max(st.fencingEpoch, u.leaderEpoch)
 	}
 	st.completeCount = u.completeCount
 	st.batches = combine(st.batches, u.batches, st.startOffset)
@@ -175,7 +175,7 @@ func (s *Shard) deletedTopics(out *coord.Output, ids map[[16]byte]bool) {
 	}
 	slices.SortFunc(records, func(a, b coord.Record) int { return bytes.Compare(a.Key, b.Key) })
 	s.scheduleMaintenance(out)
-	out.Write(coord.Write{Records: records, Splits: true, Done: func(_ *coord.Output, err error) {
+	out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(_ *coord.Output, err error) {
 		if err != nil {
 			s.log.Debug("failed to delete share group state of deleted topics; retrying later",
 				"partition", s.partition, "error", err)

@@ -51,8 +51,8 @@ func hasDeadLetterTopic(group int) bool { return group == 0 }
 // deadLetterTopics are the groups' dead-letter topics.
 type deadLetterTopics struct{ b *broker }
 
-// Bury implements share.DeadLetterTopics.
-func (l deadLetterTopics) Bury(d share.DeadLetters, done func()) {
+// Write implements share.DeadLetterTopics.
+func (l deadLetterTopics) Write(d share.DeadLetters, done func()) {
 	w, k := l.b.w, keyOf(d.Group, d.Partition)
 	l.b.Later(w.Between(0, 300*events.Millisecond), "bury", func() {
 		w.Note("broker %d: %v: %d to %d are buried", l.b.id, k, d.First, d.Last)
@@ -67,10 +67,10 @@ func (l deadLetterTopics) Bury(d share.DeadLetters, done func()) {
 // states routes a broker's share state requests to their coordinators, and records what they store.
 type states struct {
 	b    *broker
-	next share.States
+	next share.Persister
 }
 
-// Read implements share.States.
+// Read implements share.Persister.
 func (s *states) Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse)) {
 	k, row, w := keyOf(r.GroupID, r.Topics[0].Partitions[0].Partition), &r.Topics[0].Partitions[0], s.b.w
 	epoch := row.LeaderEpoch
@@ -91,7 +91,7 @@ func (s *states) Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadSh
 	})
 }
 
-// Write implements share.States.
+// Write implements share.Persister.
 func (s *states) Write(r *kmsg.WriteShareGroupStateRequest, done func(*kmsg.WriteShareGroupStateResponse)) {
 	k, row, w := keyOf(r.GroupID, r.Topics[0].Partitions[0].Partition), &r.Topics[0].Partitions[0], s.b.w
 	epoch := row.LeaderEpoch
@@ -223,6 +223,6 @@ func (l *hostedLog) wake(more int64) {
 
 var (
 	_ share.Log              = (*hostedLog)(nil)
-	_ share.States           = (*states)(nil)
+	_ share.Persister        = (*states)(nil)
 	_ share.DeadLetterTopics = deadLetterTopics{}
 )

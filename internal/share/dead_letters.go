@@ -1,23 +1,23 @@
 package share
 
-// DeadRecords are records that are no longer delivered and belong in the group's dead-letter topic (KIP-1191).
-type DeadRecords struct {
+// DeadLetterRange are records that are no longer delivered and belong in the group's dead-letter topic (KIP-1191).
+type DeadLetterRange struct {
 	First, Last int64
 	Deliveries  int16
 	// Rejected is set if a member has rejected the records. Otherwise they have reached the delivery count limit.
 	Rejected bool
 }
 
-// takeDead returns the records that must be written to the dead-letter topic. It returns each range only once, and the
-// caller must call onDeadLettered for each range after the write.
-func (p *Partition) takeDead(rules *Rules) (dead []DeadRecords) {
+// takeDeadLetters returns the records that must be written to the dead-letter topic. It returns each range only once,
+// and the caller must call onDeadLettered for each range after the write.
+func (p *Partition) takeDeadLetters(rules *Rules) (dead []DeadLetterRange) {
 	for i := range p.runs {
 		r := &p.runs[i]
 		if r.state != Archiving || r.deadLettering || !r.idle() {
 			continue
 		}
 		r.deadLettering = true
-		dead = append(dead, DeadRecords{r.first, r.last, r.deliveries, r.rejected || r.deliveries < rules.DeliveryLimit})
+		dead = append(dead, DeadLetterRange{r.first, r.last, r.deliveries, r.rejected || r.deliveries < rules.DeliveryLimit})
 	}
 	return dead
 }

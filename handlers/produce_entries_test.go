@@ -171,19 +171,19 @@ func TestProduce_IDEM_03_04_05_06_07_09_sequences(t *testing.T) {
 	}
 }
 
-// everyoneIn answers that every partition belongs to every transaction.
-type everyoneIn struct{ Admission }
+// acceptAllAdmission answers that every partition belongs to every transaction.
+type acceptAllAdmission struct{ Admission }
 
-func (everyoneIn) AddPartitions(r *txncoord.AddPartitions) { r.Reply(0) }
+func (acceptAllAdmission) AddPartitions(r *txncoord.AddPartitions) { r.Reply(0) }
 
-func (everyoneIn) VerifyPartitions(r *txncoord.VerifyPartitions) {
+func (acceptAllAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	r.Reply(make([]int16, len(r.Partitions)))
 }
 
 func TestProduce_IDEM_07_a_transaction_with_its_own_epoch_starts_at_0(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
-		b.h.Admission = everyoneIn{}
+		b.h.Admission = acceptAllAdmission{}
 		send := func(version int16, producer int64, sequence int32) int16 {
 			req := produceOf("t", batch.NewBuilder().SetProducer(producer, 0, sequence).SetTransactional().Append(now(), nil,
 				[]byte("v")).Build())

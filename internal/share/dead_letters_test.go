@@ -20,12 +20,12 @@ func TestPartition_archives_dead_lettered_records(t *testing.T) {
 	}
 	p.takeWrite()
 	p.onWriteDone(true)
-	for _, d := range p.takeDead(rules) {
+	for _, d := range p.takeDeadLetters(rules) {
 		p.onDeadLettered(d.First, d.Last)
 	}
 	for _, stored := range []bool{false, true} {
 		w, _ := p.takeWrite()
-		if want := []Stored{{0, 2, Archived, 1}}; !slices.Equal(w.Ranges, want) {
+		if want := []StateBatch{{0, 2, Archived, 1}}; !slices.Equal(w.Ranges, want) {
 			t.Fatalf("the write has %v, not %v", w.Ranges, want)
 		}
 		p.onWriteDone(stored)

@@ -30,7 +30,7 @@ func TestMetadata_a_broker_that_may_have_been_replaced_does_not_name_itself_lead
 		{quorum.StandingLeaseExpired, -1, kerr.LeaderNotAvailable.Code, 3},
 		{quorum.StandingFenced, -1, kerr.LeaderNotAvailable.Code, 2},
 	} {
-		v := metadataView{h: &Handlers{NodeID: 1, Endpoints: anyEndpoint{}}, r: &wire.Request{}, standing: c.standing,
+		v := metadataView{h: &Handlers{NodeID: 1, Endpoints: anyEndpoint{}}, r: &wire.Request{}, status: c.standing,
 			img: metadatatest.Image(t, 3), resp: kmsg.NewPtrMetadataResponse()}
 		var own, other kmsg.MetadataResponseTopicPartition
 		v.partition(&own, 0, &metadata.PartitionInfo{Leader: 1})

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// admission is the result of verifying that a transactional batch may be appended to a partition.
-type admission struct {
+// batchVerification is the result of verifying that a transactional batch may be appended to a partition.
+type batchVerification struct {
 	// err is the error if the batch may not be appended.
 	err error
 	txncoord.Verification
@@ -19,7 +19,7 @@ type admission struct {
 // unverifiedBatch describes a batch that is awaiting verification. It doesn't point to the batch itself, because that
 // would move the batch from the stack to the heap.
 type unverifiedBatch struct {
-	*admission
+	*batchVerification
 	part     Partition
 	producer txncoord.Producer
 	sequence int32
@@ -30,20 +30,21 @@ func (u unverifiedBatch) needsVerification() bool {
 	return u.Decide(u.part.TxnPoint(u.producer.ID, u.producer.Epoch, u.sequence))
 }
 
-// admissions verifies the batches of a transactional produce according to txncoord.ProduceRules, with one coordinator
-// call for all partitions that need it. The result has one entry per partition in request order, or is nil if nothing
-// needs verification.
+// verifyBatches verifies the batches of a transactional produce according to txncoord.ProduceRules, with one
+// coordinator call for all partitions that need it. The result has one entry per partition in request order, or is nil
+// if nothing needs verification.
 //
 // It blocks until the coordinator responds. The connection's later requests wait too, because they may be for the same
 // partition and must stay in order.
-func (p *produceCall) admissions(req *kmsg.ProduceRequest, batches []sentBatch, name func(i int) string) []admission {
-	v2 := p.r.Version >= producedV2Since
-	rules := txncoord.ProduceRules{V2: v2, Verify: v2 || p.h.verifies(),
-		KnowsAbortable: p.r.Version >= abortableProduceSince}
-	if !rules.Apply() {
+func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBatch,
+	name func(i int) string) []batchVerification {
+	v2 := p.r.Version >= produceTxnV2Since
+	rules := txncoord.ProduceRules{V2: v2, Verify: v2 || p.h.verificationEnabled(),
+		SupportsAbortable: p.r.Version >= abortableProduceSince}
+	if !rules.Enabled() {
 		return nil
 	}
-	result := make([]admission, len(batches))
+	result := make([]batchVerification, len(batches))
 	var requested []storage.TopicPartition
 	var open []unverifiedBatch // open[i] is the batch for requested[i]
 	at := -1

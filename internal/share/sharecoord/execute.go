@@ -25,7 +25,7 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 		if written[op.Key] || size >= maxCombinedBytes {
 			break
 		}
-		a, record := s.decide(out, op)
+		a, record := s.execute(out, op)
 		if record != nil {
 			size += len(record.Key) + len(record.Value)
 			if size > maxCombinedBytes && len(records) > 0 {
@@ -58,8 +58,8 @@ func (s *Shard) Do(out *coord.Output, ops []*Operation) {
 	}})
 }
 
-// decide returns an operation's result, and the record that it writes, if any.
-func (s *Shard) decide(out *coord.Output, op *Operation) (Result, *coord.Record) {
+// execute returns an operation's result, and the record that it writes, if any.
+func (s *Shard) execute(out *coord.Output, op *Operation) (Result, *coord.Record) {
 	if op.Key.Partition < 0 {
 		return errorResult(kerr.InvalidRequest, "The partition id cannot be a negative number."), nil
 	}
@@ -105,7 +105,7 @@ func (s *Shard) validate(op *Operation) Result {
 		return errorResult(kerr.InvalidRequest, "Read operation on uninitialized share partition not allowed.")
 	case op.Kind == Write && st == nil:
 		return errorResult(kerr.InvalidRequest, "Write operation on uninitialized share partition not allowed.")
-	case reads && op.LeaderEpoch < st.fence:
+	case reads && op.LeaderEpoch < st.fencingEpoch:
 		return errorResult(kerr.FencedLeaderEpoch, "The leader epoch in the request is older than the epoch on the broker.")
 	case sets && st != nil && op.StateEpoch < st.stateEpoch:
 		return errorResult(kerr.FencedStateEpoch, kerr.FencedStateEpoch.Description)
@@ -148,7 +148,7 @@ func (s *Shard) initialize(out *coord.Output, op *Operation, st *state) (Result,
 func (s *Shard) read(out *coord.Output, op *Operation, st *state) (Result, *coord.Record) {
 	a := st.result()
 	a.Batches = slices.Clone(st.batches)
-	if op.LeaderEpoch == st.fence {
+	if op.LeaderEpoch == st.fencingEpoch {
 		return a, nil
 	}
 	return a, new(s.changeRecord(out, op.Key, st, update{leaderEpoch: op.LeaderEpoch, startOffset: st.startOffset,

@@ -35,7 +35,7 @@ func dedupPartitions(req *kmsg.ProduceRequest) (changed bool) {
 		}
 		for _, rp := range t.Partitions {
 			k := rowKey{i, int(rp.Partition)}
-			if j, twice := rows[k]; twice {
+			if j, duplicate := rows[k]; duplicate {
 				topics[i].Partitions[j].Records = rp.Records
 				continue
 			}
