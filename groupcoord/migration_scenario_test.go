@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// subscription returns the metadata of a classic consumer. has are TOPIC:PARTITION.
+// subscription returns the metadata of a classic consumer. The elements of has are its owned partitions, as
+// TOPIC:PARTITION.
 func subscription(topics, has []string) string {
 	m := kmsg.NewConsumerMemberMetadata()
 	m.Topics = topics

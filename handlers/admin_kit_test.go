@@ -84,8 +84,8 @@ func startNode(t testing.TB, paths []string, change func(*cluster.Config), setti
 	}, stop
 }
 
-// startAdmin runs a broker with static settings (name, value, name, value...). It has the listeners PLAINTEXT and
-// OTHER; only the first one has an endpoint.
+// startAdmin runs a broker with static configs (name, value, name, value...). It has the listeners PLAINTEXT and OTHER;
+// only the first one has an endpoint.
 func startAdmin(t testing.TB, settings ...string) *adminBroker {
 	t.Helper()
 	node, h, _ := startNode(t, []string{"/data"}, func(*cluster.Config) {}, settings...)
@@ -112,7 +112,7 @@ func (b *adminBroker) dial(listener string) net.Conn {
 	return testkit.Dial(b.t, l.Addr().String())
 }
 
-// ask sends a request and returns the response. Both are encoded as on the network.
+// ask sends a request and returns the response. Both go through the wire encoding.
 func ask[R kmsg.Response](b *adminBroker, version int16, req kmsg.Request) R {
 	b.t.Helper()
 	return requestOn[R](b, b.conn, version, req)

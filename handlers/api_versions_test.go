@@ -61,8 +61,8 @@ func TestApiVersions_AV_05_ranges_are_those_of_the_latest_kafka(t *testing.T) {
 		if most, ok := latest.LookupMaxKeyVersion(int16(a.Key)); !ok && !a.Unadvertised || ok && most != a.Max {
 			t.Errorf("%s is served up to v%d, Kafka 4.4 up to v%d (has it: %v)", a.Key.Name(), a.Max, most, ok)
 		}
-		// A client with fixed versions may use any version of the Kafka releases that it knows. So no version between
-		// may be missing, and the lowest one mustn't be newer than those releases.
+		// A client with fixed versions may use any version of the Kafka releases that it knows. The version ranges must
+		// therefore have no gaps, and must start no later than in those releases.
 		if most, ok := oldest.LookupMaxKeyVersion(int16(a.Key)); ok && a.Min > most {
 			t.Errorf("%s is served from v%d on, Kafka 4.0 ended at v%d", a.Key.Name(), a.Min, most)
 		}
@@ -143,7 +143,7 @@ func TestApiVersions_AV_08_AV_09_AV_10_AV_18_features(t *testing.T) {
 				b.t.Errorf("v%d: %v", v, supported)
 			}
 		}
-		// A feature that is taken back isn't listed as finalized any more.
+		// A feature that is downgraded to level 0 is no longer listed as finalized.
 		b.change(func(*metadata.Image) []metadata.Record {
 			return []metadata.Record{metadata.FeatureRecord{Name: metadata.FeatureEligibleLeaderReplicas, Level: 0}}
 		})
@@ -189,7 +189,7 @@ func TestApiVersions_AV_06_may_come_first_and_again(t *testing.T) {
 	})
 }
 
-// Every version of every API is decoded, handled and answered. The response has the bytes that kmsg writes, the
+// Every version of every API is decoded, handled, and gets a response. The response has the bytes that kmsg writes, the
 // response header of its version, and a throttle time of 0 if the version has one.
 func TestAPIs_AV_04_CONN_03_CONN_21_every_version_of_the_table_gets_a_response(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
@@ -223,7 +223,7 @@ func TestAPIs_AV_04_CONN_03_CONN_21_every_version_of_the_table_gets_a_response(t
 	})
 }
 
-// closesOnDefaults has the APIs for which an empty request ends the connection, as with Kafka (ACL-14).
+// closesOnDefaults lists the APIs for which an empty request closes the connection, as in Kafka (ACL-14).
 var closesOnDefaults = map[kmsg.Key]bool{kmsg.DescribeACLs: true}
 
 // needsGroups has the APIs of the group coordinator, which has its own tests.

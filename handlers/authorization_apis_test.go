@@ -12,19 +12,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// everybodys are the APIs that need no right.
-var everybodys = []kmsg.Key{
+// unrestrictedAPIs are the APIs that need no permission.
+var unrestrictedAPIs = []kmsg.Key{
 	kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry,
-	kmsg.DescribeCluster, // but for the authorized operations
+	kmsg.DescribeCluster, // except for the authorized operations
 }
 
-// refusals are the errors that tell a client that it may not do something.
-var refusals = []int16{kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code,
+// authorizationErrors are the authorization errors.
+var authorizationErrors = []int16{kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code,
 	kerr.ClusterAuthorizationFailed.Code, kerr.TransactionalIDAuthorizationFailed.Code,
 	kerr.DelegationTokenRequestNotAllowed.Code}
 
-// Without any right, every API in every version answers with rejections or with an empty list. The broker has no
-// coordinators: a handler that wants to use one hasn't asked for the right.
+// Without any permissions, every version of every API returns authorization errors or an empty list. The broker has no
+// coordinators, so the test fails if a handler calls one before it has checked the ACLs.
 func TestAPIs_ACL_06_nothing_is_done_without_a_right(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
@@ -35,7 +35,7 @@ func TestAPIs_ACL_06_nothing_is_done_without_a_right(t *testing.T) {
 		unusedShareGroups{}, unusedStreamsGroups{}
 	panics := make(chan any, 1)
 	for _, a := range APIs() {
-		if slices.Contains(everybodys, a.Key) {
+		if slices.Contains(unrestrictedAPIs, a.Key) {
 			continue
 		}
 		guarded := a
@@ -68,7 +68,8 @@ func TestAPIs_ACL_06_nothing_is_done_without_a_right(t *testing.T) {
 	}
 }
 
-// unusedGroups and the types after it are coordinators that nobody may ask about a group. There is one in their lists.
+// unusedGroups and the types after it are coordinators that must not get a request for a specific group. Their list
+// responses contain one group.
 type unusedGroups struct{ Groups }
 
 func (unusedGroups) PartitionFor(string) int32 { return 0 }
@@ -131,8 +132,8 @@ func mustBeEmpty[E any](requested []E) {
 	}
 }
 
-// fill has a request name one thing wherever it can: the topic t, which exists, and groups, transactions and settings
-// of that name.
+// fill sets every name field of a request: topics to the existing topic t, and groups, transactional IDs and configs to
+// the same name.
 func fill(v reflect.Value, id metadata.TopicID) {
 	for i := range v.NumField() {
 		field, name := v.Field(i), v.Type().Field(i).Name
@@ -147,7 +148,7 @@ func fill(v reflect.Value, id metadata.TopicID) {
 		case name == "ResourcePatternType" || name == "Operation" || name == "PermissionType": // of ACLs
 			field.SetInt(3)
 		case name == "TopicID":
-			if topic := v.FieldByName("Topic"); !topic.IsValid() || topic.Kind() != reflect.Pointer { // else by name
+			if topic := v.FieldByName("Topic"); !topic.IsValid() || topic.Kind() != reflect.Pointer { // otherwise by name
 				field.Set(reflect.ValueOf([16]byte(id)))
 			}
 		case field.Kind() == reflect.String:
@@ -173,19 +174,18 @@ func fill(v reflect.Value, id metadata.TopicID) {
 	}
 }
 
-// rejectedResponse reports whether a response rejects the whole request or each of its rows, or has a list without
-// rows.
+// rejectedResponse reports whether a response rejects the whole request or each of its entries, or has an empty list.
 func rejectedResponse(v reflect.Value) bool {
 	code := v.FieldByName("ErrorCode")
 	rejected, rows, lists := rejectedRow(v)
 	return rejected || rows == 0 && lists > 0 && (!code.IsValid() || code.Int() == 0)
 }
 
-// rejectedRow reports whether a row has the error of a rejection, or has rows and each of these has. Addresses of
-// brokers aren't rows.
+// rejectedRow reports whether an entry has an authorization error, or has nested entries that all do. Broker addresses
+// don't count as entries.
 func rejectedRow(v reflect.Value) (rejected bool, rows, lists int) {
 	if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 {
-		return slices.Contains(refusals, int16(code.Int())), 0, 0
+		return slices.Contains(authorizationErrors, int16(code.Int())), 0, 0
 	}
 	rejected = true
 	for i := range v.NumField() {

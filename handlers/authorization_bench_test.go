@@ -13,8 +13,8 @@ import (
 )
 
 // BenchmarkAuthorization measures how much processor time an authorizer with 10,000 ACLs adds to a produce and to a
-// fetch of one partition. It sends a few hundred requests without it, then as many with it, and so on, so that a busy
-// machine slows both down alike, and compares the medians. The client's time counts, too.
+// fetch of one partition. It sends a few hundred requests without it, then as many with it, and so on, so that load on
+// the machine affects both equally. It compares the medians. The client's time counts, too.
 func BenchmarkAuthorization(b *testing.B) {
 	k := startAdmin(b, "log.retention.bytes", "67108864", "log.segment.bytes", "16777216",
 		"log.retention.check.interval.ms", "100")

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// resources are settings of each kind, of things that exist and that don't.
+// resources are config resources of each type, both existing and missing.
 var resources = []metadata.ConfigResource{
 	{Type: metadata.ResourceTopic, Name: "t"}, {Type: metadata.ResourceTopic, Name: "none"},
 	{Type: metadata.ResourceTopic, Name: "bad!name"}, {Type: metadata.ResourceGroup, Name: "g"},
@@ -64,7 +64,7 @@ func TestAlterConfigs_ACL_06_CFGAPI_11(t *testing.T) {
 	b.create(1, "t")
 	may := allow()
 	b.h.Authorizer = may
-	// alter sets keys of all resources, in both forms.
+	// alter sets configs of all resources, with both AlterConfigs and IncrementalAlterConfigs.
 	alter := func(keys ...string) (replaced, changed []string) {
 		old, incremental := kmsg.NewPtrAlterConfigsRequest(), kmsg.NewPtrIncrementalAlterConfigsRequest()
 		for _, res := range resources {
@@ -95,7 +95,7 @@ func TestAlterConfigs_ACL_06_CFGAPI_11(t *testing.T) {
 	wantRows(t, "AlterConfigs", replaced, want(`BROKER_LOGGER "1": 42 Unknown resource type 8`)...)
 	wantRows(t, "IncrementalAlterConfigs", changed, want(`BROKER_LOGGER "1": 31 null`)...)
 
-	// A key that comes twice is told to everybody.
+	// A duplicate key is reported even to an unauthorized client.
 	replaced, changed = alter("retention.ms", "retention.ms")
 	for _, row := range append(replaced, changed...) {
 		if want := "42 Error due to duplicate config keys"; len(row) < len(want) || row[len(row)-len(want):] != want {

@@ -11,14 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// accepting is a group coordinator that does everything it is asked, so that a response's errors are those of the
-// handler. Each group has offsets of the topics open and hidden, and one member that reads them.
+// accepting is a group coordinator that accepts every request, so that all errors in a response come from the handler.
+// Each group has offsets for the topics open and hidden, and one member that subscribes to them.
 type accepting struct {
 	Groups
 	caller GroupCaller // of the last heartbeat
 }
 
-// with returns a response that says of each row that it is done: it has the fields that the request's row has, too.
+// with fills in a successful response: each entry gets the fields that it has in common with the request's entry.
 func with[R kmsg.Response](req kmsg.Request) R {
 	resp := req.ResponseKind()
 	same(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem())
@@ -40,7 +40,7 @@ func same(from, to reflect.Value) {
 			for j := range f.Len() {
 				same(f.Index(j), t.Index(j))
 			}
-		default: // partitions that are mere numbers, or groups that are mere names
+		default: // lists of plain partition numbers or group names
 			t.Set(reflect.MakeSlice(t.Type(), f.Len(), f.Len()))
 			for j := range f.Len() {
 				row := t.Index(j)
@@ -184,7 +184,7 @@ func (w *accepting) StreamsGroupDescribe(_ GroupCaller, r *kmsg.StreamsGroupDesc
 	done(resp)
 }
 
-// codes tells which parts of a response have which error codes, in a line such as "30" or "g(open(0:0) hidden(0:29))".
+// codes formats the error codes of a response, such as "30" or "g(open(0:0) hidden(0:29))".
 func codes(resp kmsg.Response) string { return rowCodes(reflect.ValueOf(resp).Elem()) }
 
 func rowCodes(v reflect.Value) string {
@@ -203,7 +203,7 @@ func rowCodes(v reflect.Value) string {
 			}
 		}
 	}
-	slices.Sort(rows) // Kafka's clients know rows by their names
+	slices.Sort(rows) // Kafka's clients match entries by name
 	line := name
 	if code != "" && (code != "0" || len(rows) == 0) {
 		line = strings.TrimPrefix(line+":"+code, ":")

@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// permissionCase is a request of a client with these rights, and the error codes that it gets, in the form of codes.
+// permissionCase is a request from a client with the given permissions, and the expected error codes as the function
+// codes formats them.
 type permissionCase struct {
 	about    string
 	rules    []string
@@ -28,7 +29,7 @@ func (b *dataBroker) checkPermissions(cases []permissionCase) {
 	}
 }
 
-// between lists versions.
+// between returns the versions in a range.
 func between(first, last int16) (all []int16) {
 	for v := first; v <= last; v++ {
 		all = append(all, v)
@@ -36,7 +37,7 @@ func between(first, last int16) (all []int16) {
 	return all
 }
 
-// guarded runs a test with the topics open and hidden, and a group coordinator that is willing to do everything.
+// guarded runs a test with the topics open and hidden, and a group coordinator that accepts every request.
 func guarded(t *testing.T, test func(b *dataBroker, w *accepting, open, hidden [16]byte), settings ...string) {
 	t.Helper()
 	bubble(t, func(b *dataBroker) {

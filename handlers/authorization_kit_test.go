@@ -9,13 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// rights is an authorizer for tests. It allows every client what its rules say, and nothing else:
+// rights is an authorizer for tests. It grants every client the permissions in its rules, and no others:
 //
 //	b.h.Authorizer = allow("read topic orders", "describe topic pay*", "alter cluster")
 //
 // A rule is an operation, a resource type and a name, as kmsg parses them ("describe_configs group g"). A name that
-// ends with * is a prefix. The cluster needs no name. As with Kafka, reading, writing, deleting and altering include
-// describing, and altering configs includes describing them (ACL-04).
+// ends with * is a prefix. The cluster needs no name. As in Kafka, Read, Write, Delete and Alter imply Describe, and
+// AlterConfigs implies DescribeConfigs (ACL-04).
 type rights struct {
 	mu    sync.Mutex
 	rules []rule
@@ -60,8 +60,8 @@ func (a *rights) set(rules ...string) {
 	a.rules = parsed
 }
 
-// questions returns what was asked since the last call, in order, in the form of rules.
-func (a *rights) questions() []string {
+// checks returns the authorization checks since the last call, in order, formatted as rules.
+func (a *rights) checks() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	asked := a.asked
@@ -89,7 +89,7 @@ func (a *rights) any(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name strin
 	return slices.ContainsFunc(a.rules, func(r rule) bool { return r.kind == kind && includes(r.op, op) && matches(r) })
 }
 
-// includes reports whether being allowed to do one operation includes another.
+// includes reports whether the permission for one operation implies another.
 func includes(allowed, op kmsg.ACLOperation) bool {
 	switch {
 	case allowed == op || allowed == kmsg.ACLOperationAll:

@@ -75,8 +75,8 @@ func application(topics ...string) func() kmsg.Request {
 	}
 }
 
-// TestAuthorization_ACL_08_internal_topics_of_applications: either the application may create all that it lacks, or
-// none is created.
+// TestAuthorization_ACL_08_internal_topics_of_applications: no topic is created unless the application is authorized to
+// create all missing ones.
 func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.h.StreamsGroups = &missingTopicsGroup{missing: []metadata.NewTopic{
@@ -170,7 +170,8 @@ func TestAuthorization_ACL_06_records_of_share_groups(t *testing.T) {
 	})
 }
 
-// TestAuthorization_ACL_10_waiting_share_fetches_obey_changes: what is rejected stays available to others.
+// TestAuthorization_ACL_10_waiting_share_fetches_obey_changes: records that a member may no longer read stay available
+// to other members.
 func TestAuthorization_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
 	sharing(t, func(b *shareBroker) {
 		may := allow("read group g", "read topic t")
@@ -189,7 +190,7 @@ func TestAuthorization_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
 	})
 }
 
-// TestAuthorization_ACL_06_share_coordinators_serve_brokers: others need the right to act for the cluster.
+// TestAuthorization_ACL_06_share_coordinators_serve_brokers: other clients need the ClusterAction permission.
 func TestAuthorization_ACL_06_share_coordinators_serve_brokers(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.h.ShareCoordinator = &memoryCoordinator{}
@@ -222,7 +223,7 @@ func TestAuthorization_ACL_06_share_coordinators_serve_brokers(t *testing.T) {
 	})
 }
 
-// memoryCoordinator is a share coordinator that succeeds in everything.
+// memoryCoordinator is a share coordinator whose operations always succeed.
 type memoryCoordinator struct{ ShareStates }
 
 func (m *memoryCoordinator) Initialize(r *kmsg.InitializeShareGroupStateRequest,

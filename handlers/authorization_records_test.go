@@ -43,7 +43,7 @@ func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
 			if p := resp.Topics[1].Partitions[1]; p.Partition != 1 || p.BaseOffset != -1 || p.LogAppendTime != -1 {
 				t.Errorf("v%d: %+v", version, p)
 			}
-			if requested := may.questions(); !slices.Equal(requested, []string{"write topic mine", "write topic other"}) {
+			if requested := may.checks(); !slices.Equal(requested, []string{"write topic mine", "write topic other"}) {
 				t.Errorf("v%d asked %q", version, requested)
 			}
 			if end, kept := b.logEnd("mine", 1), b.logEnd("other", 1); end != int64(n+1) || kept != 0 {
@@ -51,7 +51,7 @@ func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
 			}
 		}
 
-		// The right is checked before everything that is wrong with a row, but after an unknown ID.
+		// Authorization is checked after an unknown topic ID, but before all other errors of an entry.
 		wantCode(t, "no such topic", b.client.produced(9, "none", values([]byte("v"))).ErrorCode, topicDenied)
 		wantCode(t, "no batch", b.client.produced(9, "other", []byte("no batch")).ErrorCode, topicDenied)
 		unknown := produceRequestTo("", [16]byte{1}, values([]byte("v")))
@@ -113,7 +113,7 @@ func TestProduce_ACL_06_TXN_18_transactions_need_their_id(t *testing.T) {
 	})
 }
 
-// busyCoordinator notes which partitions are to be added to a transaction, and adds none.
+// busyCoordinator records which partitions it is asked to add to a transaction, and adds none.
 type busyCoordinator struct {
 	Admission
 	added []string
@@ -126,8 +126,7 @@ func (c *busyCoordinator) AddPartitions(r *txncoord.AddPartitions) {
 	r.Reply(kerr.ConcurrentTransactions.Code)
 }
 
-// fetchRows returns a row as text for each partition, in the order of the response: topic, partition, error, and the
-// number of batches.
+// fetchRows formats each partition of a response, in order: topic, partition, error, and the number of batches.
 func fetchRows(t testing.TB, resp *kmsg.FetchResponse) (rows []string) {
 	t.Helper()
 	for _, topic := range resp.Topics {
@@ -158,7 +157,7 @@ func TestFetch_ACL_06_unauthorized_topics_come_last(t *testing.T) {
 			fetchTopicOf("none", 0, 0), fetchTopicOf("other", 1, 0), fetchTopicOf("mine", 1, 0)))
 		wantRows(t, "v12", fetchRows(t, resp), "mine/0: error 0, 1 batches", "mine/1: error 0, 1 batches",
 			"other/0: error 29, 0 batches", "none/0: error 29, 0 batches", "other/1: error 29, 0 batches")
-		wantRows(t, "asked", may.questions(), "read topic other", "read topic mine", "read topic none")
+		wantRows(t, "asked", may.checks(), "read topic other", "read topic mine", "read topic none")
 
 		resp = do[*kmsg.FetchResponse](b.client, 17, fetchOf(0, byID(fetchTopicOf("", 0, 0), other),
 			byID(fetchTopicOf("", 0, 0), [16]byte{1}), byID(fetchTopicOf("", 0, 0), mine)))

@@ -33,7 +33,7 @@ func TestAuthorization(t *testing.T) {
 		a.AllowedOnAny(nil, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic) {
 		t.Error("reading is allowed on a topic, writing on none")
 	}
-	if q := a.questions(); len(q) != 10 || !slices.Contains(q, "describe_configs topic payments") {
+	if q := a.checks(); len(q) != 10 || !slices.Contains(q, "describe_configs topic payments") {
 		t.Errorf("asked %q", q)
 	}
 }

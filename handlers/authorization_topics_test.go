@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// shownText returns a text that may be null.
+// shownText formats a nullable string.
 func shownText(s *string) string {
 	if s == nil {
 		return "null"
@@ -19,8 +19,8 @@ func shownText(s *string) string {
 	return *s
 }
 
-// metadataRows returns a row as text for each topic, sorted: name, error, number of partitions, whether there is an ID,
-// and the authorized operations.
+// metadataRows formats each topic of a response, sorted: name, error, number of partitions, whether there is an ID, and
+// the authorized operations.
 func metadataRows(resp *kmsg.MetadataResponse) (rows []string) {
 	for _, t := range resp.Topics {
 		rows = append(rows, fmt.Sprintf("%s: %d, %d partitions, id %v, operations %d", shownText(t.Topic), t.ErrorCode,
@@ -90,7 +90,7 @@ func TestMetadata_META_06_ACL_08_creation_on_first_use_needs_a_right(t *testing.
 	wantRows(t, "by the right on the cluster", use("other", "hidden"), "hidden: 29, 0 partitions"+notChecked,
 		"other: 0, 1 partitions"+notChecked)
 
-	// The broker needs no right for what it makes itself.
+	// No permission is needed for topics that the broker creates for itself.
 	may.set()
 	if err := b.h.SeedTopic(t.Context(), config.SeedTopic{Name: "seeded", Partitions: 2}); err != nil ||
 		b.node.Image().Topic("seeded") == nil {

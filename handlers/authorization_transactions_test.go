@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// acceptingTransactions is a transaction coordinator that does everything it is asked. It has the transaction t, with
-// the topics open and hidden.
+// acceptingTransactions is a transaction coordinator that accepts every request. It has the transaction t, with the
+// topics open and hidden.
 type acceptingTransactions struct{}
 
 func (acceptingTransactions) InitProducerID(r txncoord.InitProducerID) {
@@ -31,7 +31,7 @@ func (acceptingTransactions) List() (list []txncoord.Description, loading bool) 
 	return []txncoord.Description{{ID: "t"}, {ID: "other"}}, false
 }
 
-// acceptingMarkers writes no marker, and says that it has.
+// acceptingMarkers reports success without writing a marker.
 type acceptingMarkers struct{}
 
 func (acceptingMarkers) WriteMarker(_ storage.TopicPartition, _ coord.Marker, done func(error)) {
@@ -149,8 +149,8 @@ func TestAuthorization_ACL_06_transactions(t *testing.T) {
 	})
 }
 
-// TestAuthorization_ACL_06_coordinators: who may not describe a group or transaction doesn't learn its coordinator, and
-// doesn't make the broker create the coordinators' topic.
+// TestAuthorization_ACL_06_coordinators: a client that isn't authorized to describe a group or transactional ID can't
+// find its coordinator, and doesn't trigger the creation of the internal topic.
 func TestAuthorization_ACL_06_coordinators(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		find := func(kind int8, key string) func() kmsg.Request {

@@ -24,7 +24,8 @@ func (b *adminBroker) change(records ...metadata.Record) {
 	}
 }
 
-// moveLeader registers broker 2 and makes it the leader of a partition. replicas says whether this broker keeps a copy.
+// moveLeader registers broker 2 and makes it the leader of a partition. replicas determines whether this broker keeps a
+// replica.
 func (b *adminBroker) moveLeader(topic string, replicas ...int32) {
 	b.t.Helper()
 	b.elect(topic, 2, replicas...)
@@ -252,8 +253,8 @@ func TestUpdateFeatures_ADM_05_AV_09_AV_10_ApiVersions_shows_the_levels(t *testi
 		kerr.InvalidUpdateVersion.Code)
 }
 
-// Clients decide by the finalized level and by the versions of the API. So a level must not promise versions that
-// aren't served.
+// Clients choose a protocol by the finalized feature level and the API versions, so a level must not imply versions
+// that aren't supported.
 func TestApiVersions_AV_11_transactions_of_level_2_need_EndTxn_v5(t *testing.T) {
 	b := startAdmin(t)
 	endTxn := int16(-1)
@@ -351,7 +352,7 @@ func TestDescribeProducers_ADM_08_every_broker_responds_for_itself(t *testing.T)
 	}
 }
 
-// If a row is missing, Java clients raise "the response did not contain".
+// If an entry is missing, Java clients raise "the response did not contain".
 func TestAdmin_ADM_10_no_row_is_missing(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "a", "b")

@@ -21,7 +21,7 @@ func describeRequest(kind int8, name string, keys ...string) *kmsg.DescribeConfi
 	return req
 }
 
-// alterRequest changes the settings of a resource. settings are name, value, name, value...
+// alterRequest changes the configs of a resource. The last arguments are name, value, name, value...
 func alterRequest(kind int8, name string, op metadata.ConfigOp,
 	settings ...string) *kmsg.IncrementalAlterConfigsRequest {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -43,7 +43,7 @@ func (b *adminBroker) set(kind int8, name string, settings ...string) {
 	wantCode(b.t, "set "+strings.Join(settings, " "), row.ErrorCode, 0)
 }
 
-// shown formats a setting: its value, its source and its synonyms.
+// shown formats a config: its value, its source and its synonyms.
 func shown(c configRow) string {
 	value := "null"
 	if c.Value != nil {
@@ -388,7 +388,7 @@ func TestAlterConfigs_CFGAPI_19_loggers(t *testing.T) {
 	}
 }
 
-// AlterConfigs, which replaces all settings, doesn't work for loggers.
+// AlterConfigs, which replaces all configs, doesn't work for loggers.
 func TestAlterConfigs_CFGAPI_19_loggers_are_altered_incrementally_only(t *testing.T) {
 	b := startAdmin(t)
 	level := "DEBUG"

@@ -41,7 +41,7 @@ type dataBroker struct {
 	stop    context.CancelFunc
 }
 
-// bubble runs a test in virtual time, with a broker that has static settings (name, value, name, value...).
+// bubble runs a test in virtual time, with a broker that has static configs (name, value, name, value...).
 func bubble(t *testing.T, test func(b *dataBroker), settings ...string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { test(startData(t, settings...)) })
@@ -83,7 +83,7 @@ func startDataIn(t *testing.T, paths []string, change func(*cluster.Config), set
 	return b
 }
 
-// faults can replace partitions by others that a test prepares.
+// faults lets a test replace partitions with its own implementations.
 type faults struct {
 	Partitions
 	mu       sync.Mutex
@@ -101,8 +101,8 @@ func (f *faults) Partition(topic string, partition int32) (Partition, error) {
 	return p, err
 }
 
-// give makes face return what stands for a partition from now on. With nil it is the partition itself again.
-func (f *faults) give(topic string, partition int32, wrapper func(Partition) (Partition, error)) {
+// wrap installs a function that wraps a partition on every lookup. nil removes it.
+func (f *faults) wrap(topic string, partition int32, wrapper func(Partition) (Partition, error)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.wrappers == nil {
@@ -113,7 +113,7 @@ func (f *faults) give(topic string, partition int32, wrapper func(Partition) (Pa
 
 // broken makes every lookup of a partition fail.
 func (f *faults) broken(topic string, partition int32, err error) {
-	f.give(topic, partition, func(Partition) (Partition, error) { return nil, err })
+	f.wrap(topic, partition, func(Partition) (Partition, error) { return nil, err })
 }
 
 // client is a connection to the broker.
@@ -221,7 +221,7 @@ func (c *client) wantNoResponse(d time.Duration) {
 	_ = c.conn.SetReadDeadline(time.Time{})
 }
 
-// create creates a topic with settings (name, value...).
+// create creates a topic with configs (name, value...).
 func (b *dataBroker) create(name string, partitions int32, settings ...string) metadata.TopicID {
 	b.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -253,7 +253,7 @@ func (b *dataBroker) fill(topic string, partition int32, sizes ...int) {
 	}
 }
 
-// deleteRecords moves the start of a log.
+// deleteRecords advances the log start offset.
 func (b *dataBroker) deleteRecords(topic string, partition int32, before int64) {
 	b.t.Helper()
 	p, err := b.node.Partition(topic, partition)
@@ -307,7 +307,7 @@ func produceTopicOf(topic string, partition int32, records []byte) kmsg.ProduceR
 	return t
 }
 
-// produced sends records to partition 0 of a topic, and returns its row in the response.
+// produced sends records to partition 0 of a topic, and returns its entry in the response.
 func (c *client) produced(version int16, topic string, records []byte) kmsg.ProduceResponseTopicPartition {
 	c.t.Helper()
 	resp := do[*kmsg.ProduceResponse](c, version, produceOf(topic, records))
@@ -325,7 +325,7 @@ func fetchOf(maxWaitMillis int32, topics ...kmsg.FetchRequestTopic) *kmsg.FetchR
 	return req
 }
 
-// fetchTopicOf asks for partitions of a topic. The arguments are partition, offset, partition, offset...
+// fetchTopicOf builds a topic entry of a fetch request. The arguments are partition, offset, partition, offset...
 func fetchTopicOf(topic string, partitionsAndOffsets ...int64) kmsg.FetchRequestTopic {
 	t := kmsg.NewFetchRequestTopic()
 	t.Topic = topic
@@ -343,7 +343,7 @@ func byID(t kmsg.FetchRequestTopic, id metadata.TopicID) kmsg.FetchRequestTopic 
 	return t
 }
 
-// fetched returns the only row of a fetch's response.
+// fetched returns the only entry of a fetch response.
 func (c *client) fetched(version int16, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)

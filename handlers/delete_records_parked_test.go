@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// startsAt sends the follower's next fetch, which reports where its log starts and doesn't wait.
+// startsAt sends the follower's next fetch, which reports its log start offset and doesn't wait.
 func (r *replicaClient) startsAt(start int64, topics ...kmsg.FetchRequestTopic) {
 	r.t.Helper()
 	req := asReplica(r.session, r.epoch, 0, topics...)
@@ -48,7 +48,7 @@ func wantDeletion(t *testing.T, w waiting[*kmsg.DeleteRecordsResponse], code *ke
 }
 
 // With more than one replica, the response waits until the logs of all live replicas start at the requested offset, or
-// until its time is over.
+// until the timeout expires.
 func TestDeleteRecords_DREC_06_waits_for_the_other_replicas(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic){
 		"until they begin there": func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic) {
@@ -58,7 +58,7 @@ func TestDeleteRecords_DREC_06_waits_for_the_other_replicas(t *testing.T) {
 			wantReplica(t, "the follower is told", w, "0:[] hw 3 ", time.Second)
 			time.Sleep(time.Second)
 			r.startsAt(1, at)
-			time.Sleep(1013 * time.Millisecond) // not at a time when leaders look at the partition anyway
+			time.Sleep(1013 * time.Millisecond) // avoid the times at which the leader checks the partition anyway
 			r.startsAt(2, at)
 			wantDeletion(t, d, nil, 2, 2013*time.Millisecond)
 		},
@@ -123,10 +123,10 @@ func TestDeleteRecords_DREC_06_waits_for_the_other_replicas(t *testing.T) {
 	}
 }
 
-// If one row has to wait and then fails, the other rows are as they would be without it.
+// If one partition has to wait and then fails, the other partitions are unaffected.
 func TestDeleteRecords_DREC_06_rows_wait_for_each_other(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
-		b.create("alone", 1) // created before there is another broker that could get it
+		b.create("alone", 1) // created before another broker exists, so that this broker hosts it
 		id := b.replicated("t", 2)
 		b.fill("alone", 0, 1)
 		b.fill("t", 0, 1)

@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Clients act on the code: a fenced producer stops, and a client of the wrong broker looks for the right one. So each
-// error of the layers below needs its own code, also when it is wrapped.
+// Clients act on the error code: a fenced producer stops, and a client that reached the wrong broker refreshes its
+// metadata. Each error from the lower layers therefore needs its own code, even if it is wrapped.
 func TestErrors_TXN_23_PROD_27_what_the_layers_below_say_has_its_code(t *testing.T) {
 	h := &Handlers{}
 	for _, c := range []struct {

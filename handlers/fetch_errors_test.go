@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// wantFetchError checks an error row (FETCH-14).
+// wantFetchError checks an error entry (FETCH-14).
 func wantFetchError(t testing.TB, what string, row kmsg.FetchResponseTopicPartition, code int16) {
 	t.Helper()
 	if row.ErrorCode != code || row.HighWatermark != -1 || row.LastStableOffset != -1 || row.LogStartOffset != -1 ||
@@ -88,8 +88,8 @@ func TestFetch_FETCH_24_25_fenced_and_moved_name_the_leader_from_v16_on(t *testi
 				resp := do[*kmsg.FetchResponse](b.client, v, fetchOf(5000, byID(fetchTopicOf("t", 0, 0), id)))
 				row := resp.Topics[0].Partitions[0]
 				wantFetchError(t, fmt.Sprint("v", v), row, b.h.code(err))
-				// NOT_LEADER comes without a leader: this broker knows no other one, and the client would come back at
-				// once.
+				// NOT_LEADER_OR_FOLLOWER has no current leader: this broker knows no other one, and the client would retry
+				// immediately.
 				named := v >= 16 && errors.Is(err, replica.ErrFencedLeaderEpoch)
 				switch {
 				case !named && (row.CurrentLeader.LeaderID != -1 || len(resp.Brokers) != 0):

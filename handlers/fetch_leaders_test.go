@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fixedImage is metadata that never change.
+// fixedImage is metadata that never changes.
 type fixedImage struct {
 	Metadata
 	img *metadata.Image
@@ -45,7 +45,7 @@ func responseHandlers(t *testing.T) *Handlers {
 	return &Handlers{NodeID: 1, Metadata: fixedImage{img: img}, Endpoints: testEndpoints{"": true}}
 }
 
-// responseCase is a row of a response, in the handlers' form and in kmsg's.
+// responseCase is an entry of a response, in the handlers' form and in kmsg's.
 type responseCase struct {
 	name string
 	row  fetchRow
@@ -187,7 +187,7 @@ func TestFetch_FETCH_14_17_25_29_rows_are_encoded_as_kmsg_does(t *testing.T) {
 	rack := "r2"
 	nodes := map[int32]*string{2: &rack, 3: nil}
 	for v := int16(fetchMin); v <= fetchMax; v++ {
-		// Encode each row alone, then all of them in one response.
+		// Encode each entry on its own, then all of them in one response.
 		var all []responseCase
 		for _, c := range responseCases() {
 			all = append(all, c)

@@ -14,7 +14,7 @@ import (
 )
 
 func TestFetch_FETCH_03_05_06_no_limit_makes_a_reader_miss_a_batch_at_the_end_of_a_segment(t *testing.T) {
-	const size, n = 300_000, 12 // a segment has room for three batches
+	const size, n = 300_000, 12 // a segment holds three batches
 	for _, limit := range []int32{1, size, size + 1000, 2*size + 1000, 1 << 20, 10 << 20} {
 		bubble(t, func(b *dataBroker) {
 			b.create("t", 1, "segment.bytes", "1048576")

@@ -12,14 +12,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A fetch of many partitions that has waited, and has looked in vain, must be answered like one that didn't wait.
+// A parked fetch of many partitions that was polled without enough data must get the same response as one that didn't
+// wait.
 func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *testing.T) {
 	const partitions = 2 * maxLinearSearch
 	for _, version := range []int16{4, 12, 17} {
 		bubble(t, func(b *dataBroker) {
 			ids := []kmsg.FetchRequestTopic{{TopicID: b.create("t", partitions)}, {TopicID: b.create("u", partitions)}}
 			var watcher replica.Watcher
-			b.faults.give("u", 3, func(p Partition) (Partition, error) {
+			b.faults.wrap("u", 3, func(p Partition) (Partition, error) {
 				return hookedPartition{Partition: p, beforeWatch: func(w replica.Watcher) { watcher = w }}, nil
 			})
 			requested := []int64{1000, 5} // there is no such partition
@@ -45,7 +46,7 @@ func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *te
 			for range 3 {
 				synctest.Wait()
 				time.Sleep(time.Second)
-				watcher.Wake(0, false) // it looks again
+				watcher.Wake(0, false) // the fetch is polled again
 			}
 			synctest.Wait()
 			b.fill("t", partitions-1, 10)
@@ -61,9 +62,9 @@ func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *te
 	}
 }
 
-// liveHeap returns the memory that is in use, without what only the garbage collector still knows.
+// liveHeap returns the size of the heap in use, excluding garbage.
 func liveHeap() int64 {
-	for range 3 { // pools keep what they have for two collections
+	for range 3 { // a sync.Pool retains its items for two collections
 		runtime.GC()
 	}
 	var m runtime.MemStats
@@ -71,8 +72,8 @@ func liveHeap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// What clients send may take eight times its size in memory, both while it waits for records and while its response
-// waits for the client. A session counts as well.
+// A request may use up to eight times its size in memory, both while it waits for records and while its response waits
+// to be sent. That includes its session.
 func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *testing.T) {
 	const partitions, conns, each, most = 1000, 10, 20, 8
 	for _, c := range []struct {

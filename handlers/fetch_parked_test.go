@@ -22,7 +22,7 @@ func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		watching := &atomic.Int32{}
-		b.faults.give("t", 0, func(p Partition) (Partition, error) { return watched{p, watching}, nil })
+		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { return watched{p, watching}, nil })
 		var clients []*client
 		for range conns {
 			clients = append(clients, b.dial())
@@ -39,7 +39,7 @@ func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 		if n := watching.Load(); n != conns*each {
 			b.t.Fatalf("%d watch", n)
 		}
-		const others = 10 // goroutines that the broker has now and then
+		const others = 10 // the broker's own occasional goroutines
 		if n := runtime.NumGoroutine() - before; n > others {
 			t.Errorf("%d goroutines for %d fetches", n, conns*each)
 		}
@@ -61,7 +61,7 @@ func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 	})
 }
 
-// hookedPartition is a partition that calls functions of the test in the middle of its methods.
+// hookedPartition is a partition that calls test hooks from within its methods.
 type hookedPartition struct {
 	Partition
 	reads       *atomic.Int32
@@ -88,7 +88,7 @@ func (m hookedPartition) Watch(w replica.Watcher) {
 	}
 }
 
-// Something happens while a fetch is about to wait, or looks again. This must end the wait as if it had happened later.
+// An event that occurs while a fetch is being parked or polled must end the wait, just as if it had occurred later.
 func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 	for name, meddle := range map[string]func(b *dataBroker, m *hookedPartition){
 		"before it watches": func(b *dataBroker,
@@ -131,7 +131,7 @@ func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 				b.create("t", 1)
 				m := &hookedPartition{reads: &atomic.Int32{}}
 				meddle(b, m)
-				b.faults.give("t", 0, func(p Partition) (Partition, error) {
+				b.faults.wrap("t", 0, func(p Partition) (Partition, error) {
 					wrapper := *m
 					wrapper.Partition = p
 					return wrapper, nil
@@ -155,7 +155,8 @@ func (b *dataBroker) remove(topic string) {
 	})
 }
 
-// unknownPartitions lists, for fetchTopicOf, so many partitions that a fetch of them is packed while it waits.
+// unknownPartitions returns arguments for fetchTopicOf with enough partitions that the fetch is packed while it is
+// parked.
 func unknownPartitions() (partitionsAndOffsets []int64) {
 	for p := range int64(maxLinearSearch) {
 		partitionsAndOffsets = append(partitionsAndOffsets, 100+p, 0)
@@ -171,7 +172,7 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 		b.create("t", partitions)
 		held, twice := &atomic.Int32{}, &atomic.Int32{}
 		for p := range int32(partitions) {
-			b.faults.give("t", p, func(p Partition) (Partition, error) { return releases{p, held, twice}, nil })
+			b.faults.wrap("t", p, func(p Partition) (Partition, error) { return releases{p, held, twice}, nil })
 		}
 		var all sync.WaitGroup
 		for w := range writers {
@@ -220,8 +221,8 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 	})
 }
 
-// New data, the end of max_wait, the end of the connection and the end of the broker come at the same moment. Each
-// fetch must be answered at most once, stop watching, and release what it read.
+// New data arrives, max_wait expires, the connection closes and the broker stops, all at the same moment. Each fetch
+// must get at most one response, stop watching its partitions, and release its records.
 func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.T) {
 	for round := range 20 {
 		bubble(t, func(b *dataBroker) {
@@ -232,7 +233,7 @@ func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.
 			b.fill("t", 0, 10)
 			watching, held, twice := &atomic.Int32{}, &atomic.Int32{}, &atomic.Int32{}
 			for p := range int32(2) {
-				b.faults.give("t", p, func(p Partition) (Partition, error) {
+				b.faults.wrap("t", p, func(p Partition) (Partition, error) {
 					return watched{releases{p, held, twice}, watching},
 						nil
 				})
@@ -379,15 +380,15 @@ func TestFetch_FETCH_09_unreadable_records_do_not_complete_a_parked_fetch(t *tes
 	})
 }
 
-// Bytes that arrive while a fetch looks at its partitions count towards its next look. The fetch wants three batches,
-// and the first one arrives in the middle of a look.
+// Bytes that arrive during a poll count towards the next poll. The fetch needs three batches, and the first one arrives
+// in the middle of a poll.
 func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 1) // the first record of a segment wakes every fetch, so append it now
 		reads := &atomic.Int32{}
 		var fetch replica.Watcher
-		b.faults.give("t", 0, func(p Partition) (Partition, error) {
+		b.faults.wrap("t", 0, func(p Partition) (Partition, error) {
 			return hookedPartition{Partition: p, reads: reads, beforeWatch: func(w replica.Watcher) { fetch = w },
 				afterRead: func(n int32) {
 					if n == 3 {
@@ -401,7 +402,7 @@ func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
 		w := send[*kmsg.FetchResponse](c, 12, req)
 		c.wantNoResponse(time.Second)
 		synctest.Wait()
-		fetch.Wake(0, false) // something else has happened, so the fetch looks again
+		fetch.Wake(0, false) // another event triggers a poll
 		c.wantNoResponse(time.Second)
 		if n := reads.Load(); n != 3 {
 			b.t.Fatalf("%d reads", n)

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Whatever comes, goes and moves, a session must have the same partitions in the same order as a plain list.
+// After any sequence of additions, removals and moves, a session must have the same partitions in the same order as a
+// plain list.
 func TestSessionPartitions_are_those_of_a_plain_list(t *testing.T) {
 	const topics, partitions = 8, 4
 	random := rand.New(rand.NewPCG(3, 4))
@@ -22,7 +23,7 @@ func TestSessionPartitions_are_those_of_a_plain_list(t *testing.T) {
 			t.Fatalf("step %d: found at %d, want %d", step, at, i)
 		}
 		switch what := random.IntN(4); {
-		case at < 0 && what < 1+step/1000%2: // there are many and few by turns
+		case at < 0 && what < 1+step/1000%2: // alternate between many and few partitions
 			s.add(&ask)
 			want = append(want, ask)
 		case at < 0:

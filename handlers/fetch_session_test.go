@@ -29,7 +29,7 @@ func forget(req *kmsg.FetchRequest, topic string, partitions ...int32) *kmsg.Fet
 	return req
 }
 
-// opened begins a session and returns its ID.
+// opened creates a session and returns its ID.
 func (c *client) opened(version int16, topics ...kmsg.FetchRequestTopic) int32 {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, inSession(0, 0, topics...))
@@ -39,7 +39,7 @@ func (c *client) opened(version int16, topics ...kmsg.FetchRequestTopic) int32 {
 	return resp.SessionID
 }
 
-// wantRows checks the rows of a response in a session. want has the form that offsets returns.
+// wantRows checks the entries of a response in a session. want has the form that offsets returns.
 func (c *client) wantRows(what string, version int16, req *kmsg.FetchRequest, want string) *kmsg.FetchResponse {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)
@@ -49,7 +49,7 @@ func (c *client) wantRows(what string, version int16, req *kmsg.FetchRequest, wa
 	return resp
 }
 
-// wantRejected checks that the whole request fails with an error, without any rows.
+// wantRejected checks that the whole request fails with an error, without any entries.
 func (c *client) wantRejected(what string, version int16, req *kmsg.FetchRequest, code *kerr.Error) {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)
@@ -204,7 +204,7 @@ func TestFetchSession_SESS_08_09_errors_are_always_reported_and_so_is_recovery(t
 		if got := code(inSession(id, 6)); !slices.Equal(got, []int16{kerr.NotLeaderForPartition.Code}) {
 			t.Errorf("led elsewhere: %v", got)
 		}
-		b.faults.give("t", 0, nil)
+		b.faults.wrap("t", 0, nil)
 		if got := code(inSession(id, 7)); !slices.Equal(got, []int16{0}) {
 			t.Errorf("led here again, nothing else changed: %v", got)
 		}
@@ -248,7 +248,7 @@ func TestFetchSession_SESS_04_10_forgotten_partitions(t *testing.T) {
 }
 
 func TestFetchSession_without_partitions_at_first(t *testing.T) {
-	bubble(t, func(b *dataBroker) { // Kafka also begins a session without partitions
+	bubble(t, func(b *dataBroker) { // Kafka also creates a session without partitions
 		b.create("t", 1)
 		b.fill("t", 0, 10)
 		id := b.client.opened(12)
@@ -288,7 +288,7 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 		use(first)
 		use(second)
 		rejected("of the same size", small)
-		third := b.client.opened(12, large) // takes the place of a smaller one that is older than the limit
+		third := b.client.opened(12, large) // evicts a smaller session that is older than the limit
 		alive := 0
 		for _, id := range []int32{first, second} {
 			if resp := do[*kmsg.FetchResponse](b.client, 12, inSession(id, epochs[id]+1)); resp.ErrorCode == 0 {
@@ -303,7 +303,7 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 		time.Sleep(sessionEvictionAge / 2)
 		use(third)
 		time.Sleep(sessionEvictionAge/2 + time.Second)
-		fourth := b.client.opened(12, fetchTopicOf("t", 0, 0)) // replaces first, which is unused for long
+		fourth := b.client.opened(12, fetchTopicOf("t", 0, 0)) // evicts first, which has been idle for long enough
 		b.client.wantRejected("the unused one", 12, inSession(first, epochs[first]+1), kerr.FetchSessionIDNotFound)
 		use(third)
 		use(fourth)
@@ -323,7 +323,7 @@ func TestFetchSession_memory_is_bounded(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		id := b.client.opened(12, fetchTopicOf("t", 0, 0))
-		b.h.fetches.partitions = maxSessionPartitions - 1 // as if other sessions had that many
+		b.h.fetches.partitions = maxSessionPartitions - 1 // as if other sessions had that many partitions
 		if resp := do[*kmsg.FetchResponse](b.client, 12,
 			inSession(0, 0, fetchTopicOf("t", 0, 0, 1, 0))); resp.SessionID != 0 {
 			t.Error("a session beyond the limit")
@@ -352,7 +352,7 @@ func TestFetchSession_SESS_13_the_epoch_is_looked_at_again_when_the_wait_is_over
 		waiting.MaxWaitMillis = 60_000
 		first := send[*kmsg.FetchResponse](b.client, 12, waiting)
 		synctest.Wait()
-		other := b.dial() // another connection can go on with the session
+		other := b.dial() // the session can continue on another connection
 		other.wantRows("the next epoch", 12, inSession(id, 2), "")
 		if resp, took := first.get(); resp.ErrorCode != kerr.InvalidFetchSessionEpoch.Code || len(resp.Topics) != 0 ||
 			took != 0 {

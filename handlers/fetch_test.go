@@ -22,7 +22,7 @@ import (
 
 const fetchMin, fetchMax = 4, 18
 
-// offsets formats a response: for each row, the partition and the base offsets of its batches.
+// offsets formats a response: for each entry, the partition and the base offsets of its batches.
 func offsets(t testing.TB, resp *kmsg.FetchResponse) string {
 	t.Helper()
 	s := ""
@@ -119,7 +119,7 @@ func TestFetch_FETCH_01_02_12_limits(t *testing.T) {
 			}, "fetch.max.bytes", setting)
 		})
 	}
-	bubble(t, func(b *dataBroker) { // Kafka answers these with UNKNOWN_SERVER_ERROR
+	bubble(t, func(b *dataBroker) { // Kafka returns UNKNOWN_SERVER_ERROR for these
 		b.create("t", 1)
 		b.fill("t", 0, 10)
 		req := fetchOf(0, fetchTopicOf("t", 0, 0))
@@ -294,7 +294,7 @@ func TestFetch_FETCH_08_09_a_parked_fetch_is_woken_when_enough_is_there(t *testi
 		if got := offsets(t, resp); took != 3*time.Second || got != "0:[0] 1:[0 1] " {
 			t.Errorf("after %v %s", took, got)
 		}
-		w = send[*kmsg.FetchResponse](b.client, 12, func() *kmsg.FetchRequest { // at the end, it gets what there is
+		w = send[*kmsg.FetchResponse](b.client, 12, func() *kmsg.FetchRequest { // after max_wait, it gets the available data
 			r := fetchOf(1000, fetchTopicOf("t", 0, 1, 1, 1))
 			r.MinBytes = 1 << 20
 			return r
@@ -312,7 +312,7 @@ func TestFetch_FETCH_08_a_parked_fetch_does_not_read_at_every_append(t *testing.
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		reads := &atomic.Int32{}
-		b.faults.give("t", 0, func(p Partition) (Partition, error) { return counted{p, reads}, nil })
+		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { return counted{p, reads}, nil })
 		req := fetchOf(60_000, fetchTopicOf("t", 0, 0))
 		req.MinBytes = int32(1000 * len(values(make([]byte, 10))))
 		w := send[*kmsg.FetchResponse](b.client, 12, req)
@@ -408,7 +408,7 @@ func TestFetch_CONN_08_10_19_20_a_parked_fetch_and_its_connection(t *testing.T) 
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
 		held := &atomic.Int32{}
-		b.faults.give("t", 0, func(p Partition) (Partition, error) { return watched{p, held}, nil })
+		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { return watched{p, held}, nil })
 		gone := b.dial()
 		send[*kmsg.FetchResponse](gone, 12, fetchOf(60_000, fetchTopicOf("t", 0, 0)))
 		synctest.Wait()
@@ -454,7 +454,7 @@ type watched struct {
 func (w watched) Watch(x replica.Watcher)   { w.n.Add(1); w.Partition.Watch(x) }
 func (w watched) Unwatch(x replica.Watcher) { w.n.Add(-1); w.Partition.Unwatch(x) }
 
-// What a read holds must be released exactly once, however the fetch ends.
+// The records of a read must be released exactly once, however the fetch ends.
 func TestFetch_gives_back_what_it_read(t *testing.T) {
 	for name, fetch := range map[string]func(b *dataBroker, c *client){
 		"answered at once": func(_ *dataBroker, c *client) {
@@ -511,7 +511,7 @@ func TestFetch_gives_back_what_it_read(t *testing.T) {
 				b.create("t", 1)
 				b.fill("t", 0, 100)
 				held, twice := &atomic.Int32{}, &atomic.Int32{}
-				b.faults.give("t", 0, func(p Partition) (Partition, error) { return releases{p, held, twice}, nil })
+				b.faults.wrap("t", 0, func(p Partition) (Partition, error) { return releases{p, held, twice}, nil })
 				fetch(b, b.dial())
 				synctest.Wait()
 				if held.Load() != 0 || twice.Load() != 0 {
@@ -545,7 +545,7 @@ func (r releases) Read(req replica.ReadRequest) (replica.ReadResult, error) {
 	return result, err
 }
 
-// If a connection ends just before a fetch is parked on it, nothing may get stuck.
+// If a connection closes just before a fetch is parked on it, nothing may get stuck.
 func TestFetch_CONN_19_20_parked_on_a_connection_that_has_ended(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
@@ -556,8 +556,8 @@ func TestFetch_CONN_19_20_parked_on_a_connection_that_has_ended(t *testing.T) {
 		go func() { served <- server.Serve(ctx, []wire.Listener{{Name: "PLAINTEXT", Net: pipes}}) }()
 		c := b.dialAt(pipes)
 		held := &atomic.Int32{}
-		b.faults.give("t", 0, func(p Partition) (Partition, error) {
-			stop() // ends all connections
+		b.faults.wrap("t", 0, func(p Partition) (Partition, error) {
+			stop() // closes all connections
 			time.Sleep(time.Second)
 			return watched{p, held}, nil
 		})

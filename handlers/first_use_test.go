@@ -23,7 +23,7 @@ func TestQuotas_QUOTA_09_topics_created_on_first_use(t *testing.T) {
 			}
 			return resp.Topics[0].ErrorCode
 		}
-		for i := range 12 { // one more than the credit
+		for i := range 12 { // one more than the quota allows
 			wantCode(t, "a topic with credit", use("app", "a"+string(rune('a'+i))), 0)
 		}
 		wantCode(t, "a topic without credit", use("app", "b"), kerr.UnknownTopicOrPartition.Code)

@@ -14,7 +14,7 @@ func TestInitProducerID_IDEM_01_02_every_version_gives_a_fresh_id(t *testing.T) 
 	bubble(t, func(b *dataBroker) {
 		seen := map[int64]bool{}
 		for v := int16(0); v <= 5; v++ {
-			for range 300 { // more than one block of IDs altogether
+			for range 300 { // more than one block of IDs in total
 				resp := do[*kmsg.InitProducerIDResponse](b.client, v, kmsg.NewPtrInitProducerIDRequest())
 				if resp.ErrorCode != 0 || resp.ProducerEpoch != 0 || resp.ProducerID < 0 || seen[resp.ProducerID] ||
 					resp.ThrottleMillis != 0 {
@@ -23,7 +23,7 @@ func TestInitProducerID_IDEM_01_02_every_version_gives_a_fresh_id(t *testing.T) 
 				seen[resp.ProducerID] = true
 			}
 		}
-		// A producer that names its previous ID gets a new one all the same: without transactions there is nothing to fence.
+		// A producer that sends its previous ID still gets a new one, because without transactions there is nothing to fence.
 		for v := int16(3); v <= 5; v++ {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.ProducerID, req.ProducerEpoch = 0, 3
@@ -71,7 +71,7 @@ func TestInitProducerID_TXN_38_rejected_requests(t *testing.T) {
 	}, "transaction.max.timeout.ms", "5000")
 }
 
-// noIDs stands for a cluster without a controller.
+// noIDs simulates a cluster without a controller.
 type noIDs struct{ err error }
 
 func (n noIDs) NextProducerID(context.Context) (int64, error) { return 0, n.err }

@@ -16,7 +16,7 @@ import (
 
 const listOffsetsMin, listOffsetsMax = 1, 11
 
-// offsetQuery is one row of a request.
+// offsetQuery is one entry of a request.
 type offsetQuery struct {
 	topic     string
 	partition int32
@@ -36,7 +36,7 @@ func listOf(isolation int8, asks ...offsetQuery) *kmsg.ListOffsetsRequest {
 	return req
 }
 
-// listed asks for one offset, and returns its row.
+// listed requests one offset, and returns its response entry.
 func (c *client) listed(version int16, req *kmsg.ListOffsetsRequest) kmsg.ListOffsetsResponseTopicPartition {
 	c.t.Helper()
 	resp := do[*kmsg.ListOffsetsResponse](c, version, req)
@@ -55,7 +55,7 @@ func at(codec batch.Codec, times ...int64) []byte {
 	return w.Build()
 }
 
-// wantOffset checks a row, except for fields that its version doesn't have.
+// wantOffset checks an entry, except for fields that its version doesn't have.
 func wantOffset(c *client, v int16, what string, row kmsg.ListOffsetsResponseTopicPartition, code int16, offset,
 	timestamp int64, epoch int32) {
 	c.t.Helper()
@@ -257,7 +257,7 @@ func (b *dataBroker) append(topic string, partition int32, origin storage.Origin
 func TestListOffsets_PROD_34_a_log_that_cant_be_opened_has_no_offsets(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
-		b.faults.give("t", 0, func(p Partition) (Partition, error) {
+		b.faults.wrap("t", 0, func(p Partition) (Partition, error) {
 			return notServing{p, fmt.Errorf("%w: gone", storage.ErrStorage)}, nil
 		})
 		for _, timestamp := range []int64{-1, -2, -3, 0} {
@@ -267,7 +267,7 @@ func TestListOffsets_PROD_34_a_log_that_cant_be_opened_has_no_offsets(t *testing
 	})
 }
 
-// notServing is a partition for which this broker can't answer.
+// notServing is a partition that this broker can't serve.
 type notServing struct {
 	Partition
 	err error
@@ -275,7 +275,7 @@ type notServing struct {
 
 func (p notServing) Serving() error { return p.err }
 
-// The time limit is for lookups in remote storage. There is none, so no limit is too short.
+// The timeout applies only to lookups in tiered storage. There are none here, so any timeout is long enough.
 func TestListOffsets_LOFF_12_no_time_is_too_short(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)

@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// moving answers MoveReplica with the error that errs has for the partition.
+// moving implements MoveReplica by returning the partition's error from errs.
 type moving struct {
 	errs  []error
 	asked []string

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A coordinator that gets no response asks again over a new connection. The request on the old connection may arrive
-// when the producer's next transaction is open, and must not end that one.
+// A coordinator that gets no response retries on a new connection. The request on the old connection may arrive when
+// the producer's next transaction is open, and must not end that one.
 func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transaction(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
@@ -94,7 +94,7 @@ func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
 	}
 }
 
-// stallingMarkers writes markers to a partition whose disk stalls until the request has been given up.
+// stallingMarkers writes markers to a partition whose disk stalls until the request has timed out.
 type stallingMarkers struct {
 	giveUp   func()
 	answered <-chan struct{}
@@ -108,7 +108,7 @@ func (m *stallingMarkers) WriteMarker(tp storage.TopicPartition, _ coord.Marker,
 	done(nil)
 }
 
-// After the response no marker may be written: the coordinator wouldn't know of it, and ask for it again.
+// No marker may be written after the response, because the coordinator wouldn't know about it and would send it again.
 func TestWriteTxnMarkers_TXN_23_nothing_is_written_after_the_response(t *testing.T) {
 	answered := make(chan struct{})
 	m := &stallingMarkers{answered: answered}

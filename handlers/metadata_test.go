@@ -108,7 +108,7 @@ func TestMetadata_META_06_07_auto_creation_responds_with_the_leader(t *testing.T
 	}
 }
 
-// The controller may be another process, without the settings of the brokers.
+// The controller may be another process, without the brokers' configs.
 func TestMetadata_META_06_auto_creation_goes_by_the_broker_s_settings(t *testing.T) {
 	b := startAdmin(t)
 	static, err := config.NewStatic(config.Setting{Name: "num.partitions", Value: "3"})
@@ -366,7 +366,7 @@ func TestDescribeTopicPartitions_META_23_bad_cursors(t *testing.T) {
 		rows[0].ErrorCode != 0 || len(rows[0].Partitions) != 0 {
 		t.Errorf("beyond the end: %+v", rows)
 	}
-	gone := kmsg.NewPtrDescribeTopicPartitionsRequest() // for all topics; the cursor's may be deleted
+	gone := kmsg.NewPtrDescribeTopicPartitionsRequest() // all topics; the cursor's topic may be deleted
 	gone.ResponsePartitionLimit = 10
 	gone.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "s", Partition: 1}
 	if rows := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, gone).Topics; len(rows) != 1 ||

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// epochQuery is one row of a request, and what its response should be.
+// epochQuery is one entry of a request, with its expected response.
 type epochQuery struct {
 	partition, current, epoch int32
 	code                      int16
@@ -28,7 +28,7 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 		requested := []epochQuery{
 			{0, -1, 0, 0, 0, 2}, {0, -1, 1, 0, 0, 2}, {0, -1, 2, 0, 0, 2}, // the largest epoch up to the requested one
 			{0, -1, 3, 0, 3, 3}, {0, -1, 4, 0, 3, 3},
-			{0, -1, 5, 0, 5, 5},                           // the latest epoch ends at the log's end
+			{0, -1, 5, 0, 5, 5},                           // the latest epoch ends at the log end offset
 			{0, -1, 6, 0, -1, -1}, {0, -1, -1, 0, -1, -1}, // LOFF-14
 			// before the first epoch there were no records
 			{0, -1, -7, 0, -7, 0},

@@ -34,7 +34,7 @@ func codesOf(v reflect.Value, found map[int16]int) {
 	}
 }
 
-// Every broker carries out requests that change metadata, in every version. It never sends the client to another
+// Every broker accepts requests that change metadata, in every version. It never redirects the client to another
 // broker.
 func TestAdmin_META_36_no_broker_returns_NOT_CONTROLLER(t *testing.T) {
 	b := startAdmin(t)
@@ -95,8 +95,7 @@ func TestAdmin_META_36_no_broker_returns_NOT_CONTROLLER(t *testing.T) {
 	}
 }
 
-// With one replica, the low watermark is up to date when DeleteRecords is answered, even if the request allows hardly
-// any time.
+// With one replica, the DeleteRecords response has the new low watermark, even if the request's timeout is very short.
 func TestDeleteRecords_DREC_06_responds_once_every_replica_has_advanced(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
@@ -118,7 +117,7 @@ func TestDeleteRecords_DREC_06_responds_once_every_replica_has_advanced(t *testi
 	}
 }
 
-// Every topic setting of Kafka is accepted and shown again, including those that have no effect in this broker.
+// Every topic config of Kafka is accepted and can be described, including those that have no effect in kbroker.
 func TestAlterConfigs_CFGAPI_15_every_topic_setting_of_Kafkas_is_stored(t *testing.T) {
 	b := startAdmin(t)
 	candidates := []string{"true", "false", "LogAppendTime", "gzip", "compact", "0.25", "1:1", "123456", "2000000", "7",

@@ -19,8 +19,8 @@ import (
 
 const produceMin, produceMax = 3, 13
 
-// wantErrorRow checks the code of an error row, and that its offsets and times are -1 (PROD-16). Only the log start may
-// be another value, logStart.
+// wantErrorRow checks the code of an error entry, and that its offsets and timestamps are -1 (PROD-16). The exception
+// is the log start offset, which must equal logStart.
 func wantErrorRow(t testing.TB, what string, row kmsg.ProduceResponseTopicPartition, code int16, logStart int64) {
 	t.Helper()
 	if row.ErrorCode != code || row.BaseOffset != -1 || row.LogAppendTime != -1 || row.LogStartOffset != logStart {
@@ -45,7 +45,7 @@ func (f failing) Read(replica.ReadRequest) (replica.ReadResult, error) {
 }
 
 func (b *dataBroker) fails(topic string, partition int32, err error) {
-	b.faults.give(topic, partition, func(p Partition) (Partition, error) { return failing{p, err}, nil })
+	b.faults.wrap(topic, partition, func(p Partition) (Partition, error) { return failing{p, err}, nil })
 }
 
 func TestProduce_PROD_34_errors_of_the_log(t *testing.T) {
@@ -89,14 +89,14 @@ func TestProduce_PROD_17_18_20_21_rejected_records_are_listed(t *testing.T) {
 			row.ErrorRecords[1].RelativeOffset != 2 || !strings.Contains(*row.ErrorRecords[1].ErrorMessage, "out of range") {
 			t.Errorf("record errors %+v", row.ErrorRecords)
 		}
-		// Kafka 4.4.0 accepts this timestamp type if the records' timestamps are good.
+		// Kafka 4.4.0 accepts this timestamp type if the records' timestamps are valid.
 		stamped := batch.NewBuilder().SetLogAppendTime(now()).Append(now(), nil, nil).Build()
 		wantCode(t, "LogAppendTime in a CreateTime topic", b.client.produced(9, "t", stamped).ErrorCode, 0)
 	})
 }
 
-// A topic or partition that is named more than once has one row in the response, and a partition's last records count.
-// Measured with Kafka 4.4.0.
+// A topic or partition that is listed more than once has one entry in the response, and a partition's last records
+// apply. This was observed with Kafka 4.4.0.
 func TestProduce_what_is_named_twice_has_one_row(t *testing.T) {
 	for name, extra := range map[string]int{"few partitions": 0, "many partitions": 2 * maxLinearSearch} {
 		t.Run(name, func(t *testing.T) {
@@ -171,7 +171,7 @@ func TestProduce_IDEM_03_04_05_06_07_09_sequences(t *testing.T) {
 	}
 }
 
-// acceptAllAdmission answers that every partition belongs to every transaction.
+// acceptAllAdmission reports that every partition belongs to every transaction.
 type acceptAllAdmission struct{ Admission }
 
 func (acceptAllAdmission) AddPartitions(r *txncoord.AddPartitions) { r.Reply(0) }

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// producedTo sends records to partitions of one topic, which it names as the version requires.
+// producedTo sends records to partitions of one topic, which it identifies by name or ID, depending on the version.
 func producedTo(c *client, version int16, topic string, id metadata.TopicID, records ...[]byte) *kmsg.ProduceResponse {
 	c.t.Helper()
 	return do[*kmsg.ProduceResponse](c, version, produceRequestTo(topic, id, records...))

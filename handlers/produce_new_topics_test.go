@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A client can hear of a new topic from another broker before this one does.
+// A client can learn of a new topic from another broker before this broker does.
 func TestProduce_IDEM_07_waits_for_the_metadata_of_an_unknown_partition(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		other := *b

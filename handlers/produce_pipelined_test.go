@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Requests that arrive together get the same responses as if each had come alone.
+// Pipelined requests get the same responses as if each had been sent on its own.
 func TestProduce_pipelined_requests(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
@@ -66,7 +66,7 @@ func TestProduce_pipelined_requests(t *testing.T) {
 	})
 }
 
-// An error with acks 0 ends the connection. What was sent behind it isn't appended.
+// With acks=0, an error closes the connection. Requests that were pipelined after it aren't appended.
 func TestProduce_PROD_02_requests_behind_an_error_without_a_response(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)

@@ -116,7 +116,7 @@ func TestProduce_PROD_02_CONN_17_without_acks_there_is_no_response_and_an_error_
 			req := produceRequestTo("t", id, values([]byte("v")))
 			req.Acks = 0
 			send[*kmsg.ProduceResponse](b.client, v, req)
-			do[*kmsg.ApiVersionsResponse](b.client, 0, kmsg.NewPtrApiVersionsRequest()) // the next answer is its own
+			do[*kmsg.ApiVersionsResponse](b.client, 0, kmsg.NewPtrApiVersionsRequest()) // gets the next response
 			if end := b.logEnd("t", 0); end != int64(v-2) {
 				b.t.Fatalf("v%d: the log ends at %d", v, end)
 			}
@@ -415,7 +415,7 @@ func TestProduce_PROD_31_pipelined_batches_keep_their_order(t *testing.T) {
 }
 
 func TestProduce_a_partition_named_twice_is_appended_once_with_the_last_records(t *testing.T) {
-	many := func(req *kmsg.ProduceRequest) { // too many to be compared with each other
+	many := func(req *kmsg.ProduceRequest) { // too many for a linear search
 		for range maxLinearSearch {
 			req.Topics = append(req.Topics, produceTopicOf("t", 1, values([]byte("many"))))
 		}
@@ -463,14 +463,14 @@ func TestProduce_TXN_18_transactional_batches_need_an_id_and_a_coordinator(t *te
 		req.TransactionID = &id
 		rows = do[*kmsg.ProduceResponse](b.client, 9, req).Topics[0].Partitions
 		wantCode(t, "a plain batch with an id", rows[0].ErrorCode, 0)
-		wantCode(t, "no coordinator", rows[1].ErrorCode, kerr.NotEnoughReplicas.Code) // TXN_17: clients try again
+		wantCode(t, "no coordinator", rows[1].ErrorCode, kerr.NotEnoughReplicas.Code) // TXN_17: clients retry
 		if b.logEnd("t", 0) != 1 || b.logEnd("t", 1) != 0 {
 			t.Errorf("the logs end at %d, %d", b.logEnd("t", 0), b.logEnd("t", 1))
 		}
 	})
 }
 
-// late is a partition that this broker begins to lead after the first call of Serving.
+// late is a partition that this broker starts to lead after the first call of Serving.
 type late struct {
 	Partition
 	looked *bool
@@ -484,13 +484,13 @@ func (l late) Serving() error {
 	return l.Partition.Serving()
 }
 
-// A broker may begin to lead a partition while a produce waits for its transaction's coordinator. The coordinator
-// wasn't asked about that partition, so the record would never get a marker, and must be rejected.
+// A broker may become the leader of a partition while a produce request waits for the transaction coordinator. That
+// partition wasn't verified, so the record would never get a marker and must be rejected.
 func TestProduce_TXN_15_16_unverified_records_are_not_appended(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
 		looked := false
-		b.faults.give("t", 1, func(p Partition) (Partition, error) { return late{p, &looked}, nil })
+		b.faults.wrap("t", 1, func(p Partition) (Partition, error) { return late{p, &looked}, nil })
 		transactional := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(now(), nil, []byte("v")).Build()
 		for _, version := range []int16{9, 12} {
 			looked = false

@@ -58,7 +58,7 @@ func (p heldPartition) AwaitCommitted(_ int64, _ int32, done func(error)) (bool,
 	}
 }
 
-// commit ends all waits, with err or successfully.
+// commit completes all waits with err, which may be nil.
 func (h *held) commit(err error) {
 	h.mu.Lock()
 	waiting := h.waiting
@@ -186,10 +186,10 @@ func TestProduce_CONN_20_a_stopping_broker_completes_parked_requests_with_a_retr
 	bubble(t, func(b *dataBroker) {
 		ctx, stop := context.WithCancel(b.h.Context)
 		defer stop()
-		b.h.Context = ctx // handlers learn that the broker stops, but connections stay
+		b.h.Context = ctx // notify the handlers that the broker is stopping, but keep the connections open
 		b.create("t", 1)
 		held := &held{}
-		b.faults.give("t", 0, held.wrapper)
+		b.faults.wrap("t", 0, held.wrapper)
 		w := send[*kmsg.ProduceResponse](b.client, 9, produceOf("t", values([]byte("v"))))
 		synctest.Wait()
 		if n := held.count(); n != 1 {
@@ -211,8 +211,8 @@ func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) 
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 2)
 		held := &held{}
-		b.faults.give("t", 0, held.wrapper)
-		b.faults.give("t", 1, held.wrapper)
+		b.faults.wrap("t", 0, held.wrapper)
+		b.faults.wrap("t", 1, held.wrapper)
 		c := b.dial()
 		send[*kmsg.ProduceResponse](c, 9, produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v"))))
 		synctest.Wait()
@@ -230,7 +230,7 @@ func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) 
 	})
 }
 
-// A produce's frame and structs are used again for the next one. A produce that waits must not use them any more.
+// A produce request's buffer and structs are reused for the next request, so a parked request must not refer to them.
 func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		const requests = 20
@@ -239,7 +239,7 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 		holds := &held{}
 		for i := range requests {
 			ids[name(i)] = b.create(name(i), 2)
-			b.faults.give(name(i), 0, holds.wrapper)
+			b.faults.wrap(name(i), 0, holds.wrapper)
 		}
 		for _, v := range []int16{3, 9, 12, 13} {
 			var requested []waiting[*kmsg.ProduceResponse]
@@ -277,14 +277,14 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 	})
 }
 
-// Commits, timeouts, the end of connections and the end of the broker come at the same moment. Each request must be
-// answered at most once, and none may wait for ever.
+// Appends commit, timeouts expire, connections close and the broker stops, all at the same moment. Each request must
+// get at most one response, and none may wait forever.
 func TestProduce_concurrent_completions_of_a_parked_request(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 3)
 		holds := [3]*held{{}, {}, {}}
 		for i, h := range holds {
-			b.faults.give("t", int32(i), h.wrapper)
+			b.faults.wrap("t", int32(i), h.wrapper)
 		}
 		const clients = 12
 		for round := range 10 {
@@ -395,8 +395,8 @@ func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_re
 			t.Errorf("answered after %v", took)
 		}
 		fs.SetFault(nil)
-		// The response stays the same, both before the controller knows of the failure and after it has taken the leadership
-		// away.
+		// The response stays the same, both before the controller knows of the failure and after it has removed this broker
+		// as the leader.
 		wantCode(t, "a log that failed", b.client.produced(9, "t", values([]byte("v"))).ErrorCode,
 			kerr.KafkaStorageError.Code)
 		synctest.Wait()
@@ -409,7 +409,7 @@ func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_re
 	})
 }
 
-// A record that was acknowledged without a sync, or sent without wanting a response, is there for the next request.
+// A record that was acknowledged without a sync, or sent with acks=0, is visible to the next request.
 func TestProduce_PROD_25_in_fsync_mode_what_is_acknowledged_is_there(t *testing.T) {
 	for _, acks := range []int16{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -505,7 +505,7 @@ func TestProduce_PROD_25_events_during_parking(t *testing.T) {
 				b.create("t", 2)
 				left := &atomic.Int32{}
 				for p := range int32(2) {
-					b.faults.give("t", p, func(p Partition) (Partition, error) {
+					b.faults.wrap("t", p, func(p Partition) (Partition, error) {
 						return &earlyCommitPartition{p, func(done func(error)) bool { return c.await(b, stop, done) }, left}, nil
 					})
 				}

@@ -105,10 +105,10 @@ func TestQuotas_QUOTA_04_QUOTA_06_a_throttled_fetch_is_empty_and_free(t *testing
 		if got := offsets(t, first); got != "0:[0 1] " || first.ThrottleMillis != 0 || first.SessionID == 0 {
 			t.Errorf("two batches fit into the windows: %s, %d ms, session %d", got, first.ThrottleMillis, first.SessionID)
 		}
-		for epoch := range int32(3) { // they aren't counted, so the pause doesn't grow
+		for epoch := range int32(3) { // they aren't charged, so the throttle time doesn't grow
 			session := first.SessionID
 			if epoch == 0 {
-				session = 0 // a full fetch begins no session
+				session = 0 // a full fetch creates no session
 			}
 			empty := fetch(12, session, epoch, 2)
 			if len(empty.Topics) != 0 || empty.SessionID != session || empty.ErrorCode != 0 {
@@ -128,7 +128,7 @@ func TestQuotas_QUOTA_04_QUOTA_06_a_throttled_fetch_is_empty_and_free(t *testing
 func TestQuotas_QUOTA_08_QUOTA_10_the_time_of_requests(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		b.create("t", 1)
-		b.faults.give("t", 0, func(p Partition) (Partition, error) { time.Sleep(100 * time.Millisecond); return p, nil })
+		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { time.Sleep(100 * time.Millisecond); return p, nil })
 		b.limit(metadata.RequestPercentage, 0.5, "client-id", "app")
 		app := b.named("app")
 		resp, took := send[*kmsg.ProduceResponse](app, 9, produceBytes("t", 10, 1)).get()

@@ -38,7 +38,7 @@ func asReplica(session, epoch int32, wait time.Duration, topics ...kmsg.FetchReq
 	return req
 }
 
-// replicaRows formats a response: for each row, the partition, the error or the offsets of its batches, and the high
+// replicaRows formats a response: for each entry, the partition, the error or the offsets of its batches, and the high
 // watermark.
 func replicaRows(t *testing.T, resp *kmsg.FetchResponse) string {
 	t.Helper()
@@ -106,8 +106,8 @@ func TestFetch_REPL_16_FETCH_31_only_brokers_fetch_as_replicas(t *testing.T) {
 	})
 }
 
-// A fetch says how far the follower is. Records that all replicas have are committed at once, and the followers are
-// told.
+// A fetch reports the follower's position. Records that all replicas have are committed immediately, and the followers
+// get the new high watermark.
 func TestFetch_REPL_01_04_PROD_25_what_followers_have_is_committed(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 1)
@@ -130,7 +130,7 @@ func TestFetch_REPL_01_04_PROD_25_what_followers_have_is_committed(t *testing.T)
 	})
 }
 
-// A new high watermark waits a little for records that it can be sent with.
+// A high watermark update is delayed briefly, so that it can be sent together with records.
 func TestFetch_high_watermark_updates_wait_for_records(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 2)
@@ -146,14 +146,14 @@ func TestFetch_high_watermark_updates_wait_for_records(t *testing.T) {
 		time.Sleep(time.Second)
 		w = r.fetches(time.Second, at(0, 2))
 		time.Sleep(highWatermarkLinger / 2)
-		second := r.fetches(time.Second) // ends the wait of w, but the high watermark doesn't wait longer because of that
+		second := r.fetches(time.Second) // completes w, but doesn't extend the delay of the high watermark update
 		wantReplica(t, "a request that ended early", w, "", highWatermarkLinger/2)
 		wantReplica(t, "the next one", second, "0:[] hw 2 ", highWatermarkLinger/2)
 		wantReplica(t, "what is told is no news", r.fetches(time.Second), "", time.Second)
 	})
 }
 
-// While a follower is at work on a partition, nothing more is sent for it. Other partitions go on.
+// While a follower is processing a partition's records, nothing more is sent for it. Other partitions continue.
 func TestFetch_a_partition_is_sent_again_when_it_is_named(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 2)
@@ -171,7 +171,7 @@ func TestFetch_a_partition_is_sent_again_when_it_is_named(t *testing.T) {
 	})
 }
 
-// A new request ends the wait of the one before, which is answered first.
+// A new request completes the previous one, which gets its response first.
 func TestFetch_a_follower_with_a_new_position_does_not_wait(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 2)
@@ -184,7 +184,7 @@ func TestFetch_a_follower_with_a_new_position_does_not_wait(t *testing.T) {
 	})
 }
 
-// What doesn't fit into a response comes with the next ones, and nothing is omitted.
+// Records that don't fit into a response are sent in the following ones, and nothing is omitted.
 func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		const partitions = 5
@@ -233,7 +233,7 @@ func TestFetch_SESS_05_sessions_of_followers(t *testing.T) {
 	})
 }
 
-// An error is told at once, and not again until a request names the partition.
+// An error is reported immediately, and not again until a request lists the partition.
 func TestFetch_FETCH_24_32_errors_in_a_followers_session(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 2)
@@ -274,7 +274,8 @@ func TestFetch_FETCH_24_32_errors_in_a_followers_session(t *testing.T) {
 	})
 }
 
-// A follower that isn't in sync is throttled if the topic's settings say so. One that is in sync never is (KIP-73).
+// A follower that isn't in sync is throttled if the topic's configs list the replica as throttled. One that is in sync
+// never is (KIP-73).
 func TestFetch_REPL_08_QUOTA_13_throttled_leaders(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 2, "leader.replication.throttled.replicas", "0:1")
@@ -307,7 +308,7 @@ func TestFetch_REPL_08_QUOTA_13_throttled_leaders(t *testing.T) {
 	})
 }
 
-// A follower that has everything stays in sync, even if nothing happens for long.
+// A follower that is caught up stays in sync, even if the partition is idle for a long time.
 func TestFetch_REPL_05_an_idle_follower_stays_in_sync(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 1)
@@ -321,15 +322,15 @@ func TestFetch_REPL_05_an_idle_follower_stays_in_sync(t *testing.T) {
 		synctest.Wait()
 		b.fill("t", 0, 1)
 		wantReplica(t, "records at last", w, "0:[1] hw 1 ", 0)
-		time.Sleep(20 * time.Second) // the follower is at work on the records, for less than replica.lag.time.max.ms
+		time.Sleep(20 * time.Second) // the follower processes the records, for less than replica.lag.time.max.ms
 		if isr := b.node.Image().Partition("t", 0).ISR; len(isr) != 2 {
 			t.Errorf("in sync: %v", isr)
 		}
 	})
 }
 
-// A follower that can't append its records asks for them again. Producers don't wait long for it, although
-// replica.lag.time.max.ms isn't over (REPL-05).
+// A follower that can't append its records fetches them again. It stops delaying producers before
+// replica.lag.time.max.ms has elapsed (REPL-05).
 func TestFetch_REPL_05_a_follower_without_space_is_not_waited_for(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 1)
@@ -358,11 +359,11 @@ func TestFetch_REPL_05_a_follower_without_space_is_not_waited_for(t *testing.T) 
 		if resp, took := p.get(); resp.Topics[0].Partitions[0].ErrorCode != 0 || took != 300*time.Millisecond {
 			t.Errorf("acknowledged after %v: %+v", took, resp.Topics[0].Partitions[0])
 		}
-		synctest.Wait() // the node shows a new image only after it has carried it out
+		synctest.Wait() // the node publishes a new image only after it has applied it
 		if isr := b.node.Image().Partition("t", 0).ISR; !slices.Equal(isr, []int32{1, 3}) {
 			t.Errorf("in sync: %v", isr)
 		}
-		full.fetches(0, at(1)).get() // the follower has room again
+		full.fetches(0, at(1)).get() // the follower has free disk space again
 		time.Sleep(time.Minute)
 		if isr := b.node.Image().Partition("t", 0).ISR; len(isr) != 3 {
 			t.Errorf("in sync, with room again: %v", isr)
@@ -385,7 +386,7 @@ func TestFetch_REPL_05_a_follower_without_space_is_not_waited_for(t *testing.T) 
 		if isr := b.node.Image().Partition("t", 0).ISR; len(isr) != 3 {
 			t.Errorf("in sync, after its log start has moved: %v", isr)
 		}
-		full.fetches(0, at(1)).get() // reports another log start again
+		full.fetches(0, at(1)).get() // reports a different log start offset again
 		full.fetches(0, at(1)).get()
 		if resp, took := p.get(); resp.Topics[0].Partitions[0].ErrorCode != 0 || took != 0 {
 			t.Errorf("where the controller knows that it is full: acknowledged after %v: %+v", took,
@@ -394,8 +395,8 @@ func TestFetch_REPL_05_a_follower_without_space_is_not_waited_for(t *testing.T) 
 	})
 }
 
-// When a broker has registered anew, it is back in sync as soon as it has fetched with its new epoch, in all partitions
-// that it follows. It needn't wait until the leader looks at them for another reason (KIP-903).
+// A broker that has registered again is back in sync, in all partitions that it follows, as soon as it has fetched with
+// its new epoch. It doesn't have to wait for the leader's periodic refresh (KIP-903).
 func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediately(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		const partitions = 3
@@ -417,7 +418,7 @@ func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediatel
 		for p := range int32(partitions) {
 			b.info("t", p, func(p *metadata.PartitionInfo) { p.ISR = []int32{1} })
 		}
-		r.fetches(0).get() // this fetch has taken in the changes
+		r.fetches(0).get() // this fetch has seen the changes
 		lives(2, false)
 		inSync := func() (n int) {
 			for p := range int32(partitions) {
@@ -427,7 +428,7 @@ func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediatel
 			}
 			return n
 		}
-		time.Sleep(100 * time.Millisecond) // less than the time to the next look
+		time.Sleep(100 * time.Millisecond) // less than the time until the next refresh
 		if n := inSync(); n != 0 {
 			t.Errorf("in sync in %d partitions before a fetch under the new epoch", n)
 		}
@@ -441,8 +442,8 @@ func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediatel
 	})
 }
 
-// A leader sends a consumer to a replica in the consumer's rack that is in sync and has the offset. If the leader is in
-// that rack, it serves the consumer itself (KIP-392).
+// A leader redirects a consumer to a replica in the consumer's rack that is in sync and has the offset. If the leader
+// is in that rack, it serves the consumer itself (KIP-392).
 func TestFetch_FETCH_07_26_28_REPL_13_consumers_read_from_their_rack(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		id := b.replicated("t", 1)

@@ -36,7 +36,7 @@ func TestShareFetch_SHARE_04_05_10_14_a_record_is_accepted_released_and_rejected
 	}
 }
 
-// wantShared reads the response of a waiting fetch, and checks when it came.
+// wantShared reads the response of a waiting fetch, and checks when it arrived.
 func wantShared(t testing.TB, w waiting[*kmsg.ShareFetchResponse], want string, after time.Duration) {
 	t.Helper()
 	resp, took := w.get()
@@ -58,13 +58,13 @@ func TestShareFetch_SHARE_16_waits_for_records_and_for_released_ones(t *testing.
 		two := wait(second, "two", 0, 0, 1)
 		time.Sleep(time.Second)
 		b.fill("t", 1, 10)
-		wantShared(t, one, "0:, 1:[0] 0-0*1", 2*time.Second) // who has waited longest gets it alone
+		wantShared(t, one, "0:, 1:[0] 0-0*1", 2*time.Second) // only the fetch that has waited longest gets the record
 		wantShared(t, two, "0:, 1:", 5*time.Second)
 
 		two = wait(second, "two", 1)
 		time.Sleep(time.Second)
 		b.client = first
-		b.acked(2, b.acknowledges("one", -1, 0, 0), kerr.InvalidRequest) // the session ends all the same
+		b.acked(2, b.acknowledges("one", -1, 0, 0), kerr.InvalidRequest) // the session is closed anyway
 		wantShared(t, two, "1:[0] 0-0*2", time.Second)
 
 		one = wait(first, "one", 0, 1)
@@ -73,7 +73,7 @@ func TestShareFetch_SHARE_16_waits_for_records_and_for_released_ones(t *testing.
 		wantShared(t, one, "1:[0] 0-0*3", time.Second)
 
 		b.client = b.dial()
-		two = wait(b.client, "two", 0, 1) // SHARE-04: the lock ends
+		two = wait(b.client, "two", 0, 1) // SHARE-04: the lock expires
 		wantShared(t, two, "1:", 5*time.Second)
 		time.Sleep(21 * time.Second)
 		two = wait(b.client, "two", 1)
@@ -147,7 +147,7 @@ func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_response(t *
 		b.states.mu.Lock()
 		b.states.refuse = 0
 		b.states.mu.Unlock()
-		b.acked(2, b.acknowledges("m", 6, 2, 2, share.Release), nil) // it is still the member's
+		b.acked(2, b.acknowledges("m", 6, 2, 2, share.Release), nil) // the member still holds it
 		b.fetches(2, b.asks("m", 7), "0:[2] 2-2*3")
 	})
 }
@@ -163,7 +163,7 @@ func TestShareFetch_SHARE_10_11_12_sessions(t *testing.T) {
 			b.fetches(v, b.asks("m", 0, 0), "0:")
 			b.fetches(v, b.asks("m", 5), bad)
 			b.acked(v, b.acknowledges("m", 5, 0, 0, 1), kerr.InvalidShareSessionEpoch)
-			b.fetches(v, b.asks("m", 1, 1), "1:") // SHARE-19: the response names what is new
+			b.fetches(v, b.asks("m", 1, 1), "1:") // SHARE-19: the response includes newly added partitions
 			b.fetches(v, b.asks("m", 2), "")
 			forget := b.asks("m", 3)
 			forget.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{
@@ -229,7 +229,7 @@ func TestShareAcknowledge_SHARE_14_17_rejections_and_renewals(t *testing.T) {
 		b.acked(2, renew, nil)
 		time.Sleep(20 * time.Second)
 		epoch["m"] = 8
-		try("m", kerr.InvalidRecordState, 2, 2, share.Accept) // its lock has ended
+		try("m", kerr.InvalidRecordState, 2, 2, share.Accept) // its lock has expired
 		try("m", nil, 0, 1, share.Accept, share.Reject)
 
 		renewing := b.asks("m", 11)
@@ -260,7 +260,7 @@ func TestShareFetch_SHARE_09_isolation(t *testing.T) {
 			transactional(2) // stays open
 			want := "0:[0 1 2 3 4 5] 0-5*1"
 			if isolation == replica.ReadCommitted {
-				want = "0:[1 2 3 4] 1-4*1" // markers come with the rest: the member acknowledges them as gaps
+				want = "0:[1 2 3 4] 1-4*1" // markers are delivered too: the member acknowledges them as gaps
 			}
 			b.fetches(2, b.asks("m", 0, 0), want)
 			end(batch.ControlAbort)
@@ -297,11 +297,11 @@ func TestShareFetch_SHARE_08_20_21_where_a_group_starts_and_resumes(t *testing.T
 		b.acked(2, b.acknowledges("m", 1, 1, 2, share.Accept, share.Release), nil)
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch++ })
 		synctest.Wait()
-		b.fetches(2, b.asks("m", 2), "0:[0 1 2 3] 0-0*1 2-2*2 3-3*1") // who held 0 and 3 is forgotten
+		b.fetches(2, b.asks("m", 2), "0:[0 1 2 3] 0-0*1 2-2*2 3-3*1") // the locks on offsets 0 and 3 are lost
 		b.deleteRecords("t", 0, 3)
 		b.fill("t", 0, 1)
 		b.fetches(2, b.asks("m", 3), "0:[4] 4-4*1")
-		b.acked(2, b.acknowledges("m", 4, 0, 2, share.Accept), nil) // the log has lost them: nothing more is to be done
+		b.acked(2, b.acknowledges("m", 4, 0, 2, share.Accept), nil) // already deleted from the log
 		b.acked(2, b.acknowledges("m", 5, 3, 4, share.Accept), nil)
 	})
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// memoryStates is a share coordinator that keeps what it is told in memory.
+// memoryStates is an in-memory share coordinator.
 type memoryStates struct {
 	mu     sync.Mutex
 	states map[share.Key]*memoryState
-	// hold, if set, keeps writes back until it is closed.
+	// hold, if set, delays writes until it is closed.
 	hold chan struct{}
 	// refuse is the error code of writes.
 	refuse int16
@@ -118,7 +118,7 @@ func sharing(t *testing.T, test func(b *shareBroker)) {
 	})
 }
 
-// asks builds a ShareFetch of group g. Without partitions it names none.
+// asks builds a ShareFetch of group g. The list of partitions may be empty.
 func (b *shareBroker) asks(member string, epoch int32, partitions ...int32) *kmsg.ShareFetchRequest {
 	req := kmsg.NewPtrShareFetchRequest()
 	group := "g"

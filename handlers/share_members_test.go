@@ -25,7 +25,7 @@ func (s *sharedRecords) problem(format string, args ...any) {
 }
 
 // Several members fetch, acknowledge at random and lose their connections, while records are appended. Each record is
-// held by one member at a time and finished once.
+// held by one member at a time and completed once.
 func TestShareFetch_SHARE_02_04_13_members_share_a_partition(t *testing.T) {
 	for seed := range uint64(5) {
 		sharing(t, func(b *shareBroker) {
@@ -51,7 +51,7 @@ func TestShareFetch_SHARE_02_04_13_members_share_a_partition(t *testing.T) {
 	}
 }
 
-// reads is a member that reads until all records are finished.
+// reads is a member that reads until all records are complete.
 func (b *shareBroker) reads(all *sharedRecords, member string, rng *rand.Rand, records int) {
 	begin := time.Now()
 	c, epoch := b.dial(), int32(0)
@@ -75,8 +75,8 @@ func (b *shareBroker) reads(all *sharedRecords, member string, rng *rand.Rand, r
 		acquired := resp.Topics[0].Partitions[0].AcquiredRecords
 		all.take(member, acquired)
 		time.Sleep(time.Duration(rng.IntN(30)) * time.Millisecond)
-		if len(acquired) > 0 && rng.IntN(10) == 0 { // it loses its connection, and what it holds goes to others
-			all.give(acquired)
+		if len(acquired) > 0 && rng.IntN(10) == 0 { // it loses its connection, and its records are released to other members
+			all.wrap(acquired)
 			c.conn.Close()
 			c, epoch = b.dial(), 0
 			continue
@@ -112,7 +112,7 @@ func (s *sharedRecords) take(member string, acquired []kmsg.ShareFetchResponseTo
 	}
 }
 
-func (s *sharedRecords) give(acquired []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) {
+func (s *sharedRecords) wrap(acquired []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range acquired {

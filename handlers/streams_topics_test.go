@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// missingTopicsGroup is a streams group that always lacks the same topics.
+// missingTopicsGroup is a streams group whose internal topics are always missing.
 type missingTopicsGroup struct {
 	StreamsGroups
 	missing []metadata.NewTopic
@@ -25,8 +25,8 @@ func (n missingTopicsGroup) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.Streams
 	done(resp, n.missing)
 }
 
-// TestStreamsGroupHeartbeat_STRM_02_internal_topics has a heartbeat answered at once, while its topics are created. A
-// topic that can't be is named in the next answers, and tried again later.
+// TestStreamsGroupHeartbeat_STRM_02_internal_topics checks that a heartbeat gets its response immediately, while its
+// topics are being created. A topic that can't be created is reported in later responses, and retried.
 func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		value := "no number"
@@ -60,7 +60,7 @@ func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 	})
 }
 
-// TestStreamsGroups_can_be_turned_off covers the cluster's feature and the broker's setting.
+// TestStreamsGroups_can_be_turned_off covers the cluster's feature and the broker config.
 func TestStreamsGroups_can_be_turned_off(t *testing.T) {
 	const unsupported = 35
 	bubble(t, func(b *dataBroker) {

@@ -13,8 +13,8 @@ func TestTopicIDs_PROD_FETCH_a_topic_is_recreated_meanwhile(t *testing.T) {
 	bubble(t, func(b *dataBroker) {
 		recreated := func() (old metadata.TopicID) {
 			old = b.create("t", 1)
-			b.faults.give("t", 0, func(Partition) (Partition, error) {
-				b.faults.give("t", 0, nil)
+			b.faults.wrap("t", 0, func(Partition) (Partition, error) {
+				b.faults.wrap("t", 0, nil)
 				b.delete("t")
 				b.create("t", 1)
 				b.fill("t", 0, 10)

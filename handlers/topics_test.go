@@ -255,7 +255,7 @@ func TestDeleteRecords_DREC_01_DREC_02_DREC_03(t *testing.T) {
 	}
 }
 
-// A topic and a partition that are named more than once have one row in the response. The last offset counts.
+// A topic or partition that is listed more than once has one entry in the response. The last offset applies.
 func TestDeleteRecords_DREC_01_rows_of_the_same_partition(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")
@@ -409,7 +409,7 @@ func TestAdmin_ADM_05_SASL_13_the_rest(t *testing.T) {
 	wantCode(t, "delete ACLs", ask[*kmsg.DeleteACLsResponse](b, 3, del).Results[0].ErrorCode, kerr.SecurityDisabled.Code)
 
 	move := kmsg.NewPtrAlterReplicaLogDirsRequest()
-	for _, dir := range []string{"/no/such/directory", "/data"} { // the last directory of a partition counts
+	for _, dir := range []string{"/no/such/directory", "/data"} { // the last directory of a partition applies
 		d := kmsg.NewAlterReplicaLogDirsRequestDir()
 		row := kmsg.NewAlterReplicaLogDirsRequestDirTopic()
 		d.Dir, row.Topic, row.Partitions = dir, "t", []int32{0}

@@ -13,19 +13,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// markersFirst is a coordinator that adds partitions to a transaction once the last transaction's markers are written:
-// the first of its questions wait for that.
+// markersFirst is a coordinator that adds partitions to a transaction once the previous transaction's markers are
+// written. Its first queries wait for those markers.
 type markersFirst struct {
 	Admission
 	b *dataBroker
-	// waits is how many questions wait for markers.
-	waits     int
-	questions int
+	// waits is how many queries wait for markers.
+	waits   int
+	queries int
 }
 
 func (m *markersFirst) AddPartitions(r *txncoord.AddPartitions) {
-	m.questions++
-	if m.questions <= m.waits {
+	m.queries++
+	if m.queries <= m.waits {
 		for _, p := range r.Partitions {
 			m.b.append(p.Topic, p.Partition, storage.OriginCoordinator,
 				batch.EndTxnMarker(now(), r.Producer.ID, r.Producer.Epoch, batch.ControlCommit, 0))
@@ -34,11 +34,11 @@ func (m *markersFirst) AddPartitions(r *txncoord.AddPartitions) {
 	r.Reply(0)
 }
 
-// movedCases say what becomes of a transaction's first write if markers come while the coordinator is asked.
+// movedCases lists the outcomes of a transaction's first write if markers arrive during the verification.
 var movedCases = []struct {
-	name             string
-	waits, questions int
-	refused          bool
+	name           string
+	waits, queries int
+	refused        bool
 }{
 	{"no marker comes", 0, 1, false},
 	{"the last transaction's marker comes", 1, 2, false},
@@ -70,8 +70,8 @@ func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification
 						t.Errorf("partition %d has the next transaction: %v", row.Partition, ongoing)
 					}
 				}
-				if coordinator.questions != c.questions {
-					t.Errorf("%d questions, want %d", coordinator.questions, c.questions)
+				if coordinator.queries != c.queries {
+					t.Errorf("%d queries, want %d", coordinator.queries, c.queries)
 				}
 			})
 		})
@@ -121,8 +121,8 @@ func TestTxnOffsetCommit_TXN_20_the_last_transactions_marker_arrives_during_veri
 				}
 				row := do[*kmsg.TxnOffsetCommitResponse](b.client, 5, req).Topics[0].Partitions[0]
 				wantCode(t, "the next transaction's offsets", row.ErrorCode, want)
-				if coordinator.questions != c.questions {
-					t.Errorf("%d questions, want %d", coordinator.questions, c.questions)
+				if coordinator.queries != c.queries {
+					t.Errorf("%d queries, want %d", coordinator.queries, c.queries)
 				}
 			})
 		})

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A request that changes nothing is answered, but leaves neither an entry in the metadata nor a line in the log,
-// because some clients send it every second.
+// A request that changes nothing gets a response, but writes neither a metadata record nor a log message, because some
+// clients send such a request every second.
 func TestAdmin_what_changes_nothing_leaves_no_trace(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")

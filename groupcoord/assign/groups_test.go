@@ -114,8 +114,8 @@ func (w *world) limit(g *Group) {
 }
 
 // A group is written as a line of words: the assignor, the kind of subscriptions, the topics with their numbers of
-// partitions, the partitions that are ready or "-", and the members, whose fields have semicolons between them: id,
-// instance or "-", topics, earlier assignment. A result has the id and the partitions of each member that has any.
+// partitions, the partitions that are ready or "-", and the members, whose fields are separated by semicolons: ID,
+// instance ID or "-", topics, previous assignment. A result has the ID and the partitions of each member that has any.
 
 func formatGroup(assignor string, g Group) string {
 	kind, ready := "same", "-"

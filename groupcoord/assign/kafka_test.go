@@ -28,8 +28,8 @@ func TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02(t *testing.T) {
 	}
 }
 
-// TestKafkasAssignors compares with Kafka's own assignors, where KBROKER_KAFKA_LIBS names the folder of Kafka's jars,
-// as compat-tests/kafka.sh installs them. It writes the table of the test above.
+// TestKafkasAssignors compares the results with those of Kafka's own assignors. It runs only if KBROKER_KAFKA_LIBS
+// names the directory of Kafka's jars, which compat-tests/kafka.sh installs. It writes the table for the test above.
 func TestKafkasAssignors(t *testing.T) {
 	libs := os.Getenv("KBROKER_KAFKA_LIBS")
 	if libs == "" {

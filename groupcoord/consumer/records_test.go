@@ -20,7 +20,7 @@ func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
 	})
 }
 
-// The number of partitions is such that a sort in quadratic time would not end.
+// There are so many partitions that a quadratic sort would time out.
 func TestPartitions_are_sorted(t *testing.T) {
 	const n = 1 << 17
 	g := New("g", modern.Host{Topics: oneTopic{}})
@@ -42,7 +42,7 @@ func TestPartitions_are_sorted(t *testing.T) {
 	}
 }
 
-// oneTopic has one topic, whatever its name.
+// oneTopic resolves every name to the same topic.
 type oneTopic struct{ modern.Topics }
 
 func (oneTopic) TopicByName(string) (id [16]byte, partitions int32, ok bool) { return id, 1, true }

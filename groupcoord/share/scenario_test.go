@@ -19,16 +19,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestScenarios runs the scripts in testdata. They have one group, and play the share coordinator:
+// TestScenarios runs the scripts in testdata. They have one group, and act as the share coordinator:
 //
-//	config KEY=VALUE ...                  settings of the group; those that begin with "group." are the broker's
+//	config KEY=VALUE ...                  group configs; those that start with "group." are the broker's
 //	topic NAME PARTITIONS                 creates a topic, or gives it more partitions
 //	delete-topic NAME
 //	beat MEMBER EPOCH [topics=a,b | topics=@LENGTH] [rack=]
-//	initialized [refused=TOPIC:PARTITION] answers what the share coordinator was asked first
-//	await                                 waits for that answer
+//	initialized [refused=TOPIC:PARTITION] responds to the oldest request to the share coordinator
+//	await                                 waits for that response
 //	alter TOPIC:PARTITION=OFFSET ...      delete-offsets TOPIC ...      forget-all
-//	forgotten [TOPIC ...]                 the share coordinator has forgotten topics
+//	forgotten [TOPIC ...]                 the share coordinator has deleted the topics' state
 //	describe                              delete (the group)
 //	tick MILLIS       hold (holds commits back)     release       fail (the next append)
 //	restart (a new coordinator loads the log)       log (shows what was written since the last log command)

@@ -48,7 +48,7 @@ func (m *instance) beat(d *driver, lost bool) {
 	})
 }
 
-// retarget writes a target assignment with tasks in all three roles, such as another version's assignor may make.
+// retarget writes a target assignment with tasks in all three roles, such as another version's assignor may produce.
 func retarget(d *driver, rnd *rand.Rand, members []*instance, all []task) {
 	targets := map[string]tasksByRole{}
 	for _, m := range members {

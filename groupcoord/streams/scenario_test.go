@@ -21,12 +21,12 @@ import (
 // TestScenarios runs the scripts in testdata. They have one group. Commands:
 //
 //	topic NAME PARTITIONS                            0 deletes it
-//	setting KEY=VALUE ...                            of the group
-//	topology EPOCH                                   begins a new topology for those who join, with these subtopologies:
+//	setting KEY=VALUE ...                            group configs
+//	topology EPOCH                                   starts a new topology for joining members, with these subtopologies:
 //	sub ID [reads=a,b] [writes=r] [from=r:N] [store=c] [alike=0,r0]
 //	beat NAME [epoch=0] [has=0_1,0_2] [standby=] [process=] [instance=] [endpoint=HOST:PORT] [knows=EPOCH] [tags=k:v]
 //	     [offsets=0_1:100] [bulk=BYTES] [v=] [shutdown]      has and standby are all tasks that the member reports
-//	commit NAME epoch= TOPIC:PARTITION               asks whether the member may commit
+//	commit NAME epoch= TOPIC:PARTITION               checks whether the member may commit
 //	describe     log (shows what was written since the last log command)
 //	tick MILLIS  hold (holds commits back)  release  fail (the next append)  restart (a new coordinator loads the log)
 func TestScenarios(t *testing.T) {

@@ -133,7 +133,8 @@ func TestApplyDelta_CGRP_38_loads_the_shard_on_the_leader(t *testing.T) {
 func TestApplyDelta_handles_merged_leader_changes(t *testing.T) {
 	j := newJournals(t, 3)
 	testkit.Check(t, j.write(0, "a"))
-	// Broker 0 is cut off and learns only of the last of three changes. Meanwhile another broker has written.
+	// Broker 0 is partitioned from the network and learns only of the last of three changes. Meanwhile another broker has
+	// written.
 	j.SetLeader(journalTopic, 0, 1, 1, 2)
 	j.PublishMetadata(1, 2)
 	j.loaded()
@@ -186,7 +187,8 @@ func TestApplyDelta_OFFS_01_TXN_24_old_leader_acknowledges_nothing(t *testing.T)
 	j.wantRead(t, 0, "0:a=v", "1:b=v")
 }
 
-// The partition may know about a new epoch before the shard does. In between, the shard must neither append nor answer.
+// The partition may know about a new epoch before the shard does. In between, the shard must neither append nor
+// respond.
 func TestApplyDelta_no_writes_or_responses_in_a_stale_epoch(t *testing.T) {
 	j := newJournals(t, 2)
 	testkit.Check(t, j.write(0, "a"))

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// imageWith returns an image in which the topic "t" has the settings, each given as NAME=VALUE.
+// imageWith returns an image in which the topic "t" has the given configs, each given as NAME=VALUE.
 func imageWith(t *testing.T, settings string) *metadata.Image {
 	records := []metadata.Record{metadata.TopicRecord{Name: "t", ID: metadata.TopicID{1}}}
 	for setting := range strings.FieldsSeq(settings) {

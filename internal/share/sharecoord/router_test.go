@@ -18,7 +18,7 @@ import (
 
 // pair is a cluster of two brokers. Broker 1 sends the requests, and leader coordinates all keys.
 type pair struct {
-	leader  atomic.Int32 // -1: nobody
+	leader  atomic.Int32 // -1 if there is no leader
 	missing atomic.Bool  // the state topic doesn't exist
 	old     atomic.Bool  // broker 2 does not support the requests
 	lost    int          // the number of requests that are executed but get no response
