@@ -82,7 +82,7 @@ func (n *Node) stepDown(ctx context.Context) error {
 		if err := n.inLoop(ctx, func(m *quorum.Member) { change = m.Successor() }); err != nil || change == nil {
 			return err
 		}
-		n.log.Info("handing over as active controller", "node", change.Node)
+		n.log.Info("transferring the active controller role", "node", change.Node)
 		try, end := context.WithTimeout(ctx, stepDownRetry)
 		_ = n.decide(quorum.NewChange(try, change)) // on failure, the next iteration retries
 		select {

@@ -53,7 +53,7 @@ func (n *Node) takeOffline(ctx context.Context, fatal chan<- error) {
 			fatal <- fmt.Errorf("%w: %s: %w", errMetadataDir, f.path, f.cause)
 			return
 		case !n.anyDirLeft():
-			fatal <- fmt.Errorf("all data directories have failed, the last one is %s: %w", f.path, f.cause)
+			fatal <- fmt.Errorf("all data directories have failed; the last failure was in %s: %w", f.path, f.cause)
 			return
 		}
 		op := metadata.DirectoryFailed{BrokerID: n.cfg.NodeID}

@@ -271,7 +271,7 @@ func (n *Node) openFailed(p *replica.Partition, err error) {
 	if errors.Is(err, dirs.ErrDirOffline) {
 		return // already logged once for the whole directory
 	}
-	n.log.Error("cannot open log; the partition is offline until the next start", "partition", p.Name().String(),
+	n.log.Error("cannot open log; the partition is offline until the broker is restarted", "partition", p.Name().String(),
 		"error", err)
 }
 

@@ -116,7 +116,7 @@ func unknownOperation(name string) string { return fmt.Sprintf("operation %q", n
 // the controller may be older than this node.
 func orUnsupported(op metadata.Operation, err error) error {
 	if k, e := kindOf(op); e == nil && strings.HasSuffix(err.Error(), errBadCall.Error()+": "+unknownOperation(k.name)) {
-		return metadata.NewAPIError(kerr.UnsupportedVersion, "The cluster's controller has an older version.")
+		return metadata.NewAPIError(kerr.UnsupportedVersion, "The active controller runs an older version that does not support this operation.")
 	}
 	return err
 }
@@ -129,7 +129,7 @@ func decodeResult(op metadata.Operation, b json.RawMessage) (any, error) {
 	}
 	v := reflect.New(reflect.TypeOf(k.result))
 	if err := json.Unmarshal(b, v.Interface()); err != nil {
-		return nil, fmt.Errorf("the controller's answer: %w", err)
+		return nil, fmt.Errorf("decoding the controller's response: %w", err)
 	}
 	return v.Elem().Interface(), nil
 }

@@ -131,7 +131,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		if c.clusterID != "" && c.clusterID != found.ClusterID {
 			return c,
 				fmt.Errorf(
-					"%w: the data belongs to cluster %s, not %s. Use the data's cluster ID, or another data "+
+					"%w: the data belongs to cluster %s, not %s. Use the stored cluster ID, or another data "+
 						"directory", ErrRejected, found.ClusterID, c.clusterID)
 		}
 		c.clusterID = found.ClusterID
@@ -185,7 +185,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		if c.clusterID != "" && c.clusterID != c.state.Formed.ClusterID {
 			return c,
 				fmt.Errorf(
-					"%w: the data belongs to cluster %s, not %s. Use the data's cluster ID, or another data "+
+					"%w: the data belongs to cluster %s, not %s. Use the stored cluster ID, or another data "+
 						"directory", ErrRejected, c.state.Formed.ClusterID, c.clusterID)
 		}
 		c.withData = true

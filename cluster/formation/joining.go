@@ -99,7 +99,7 @@ func (c *core) resume(now int64) {
 		}
 		c.reject(
 			"the data belongs to cluster %s, but the broker at %s belongs to cluster %s. Use another data directory, or "+
-				"join the data's own cluster",
+				"join the cluster that the data belongs to",
 			c.state.Formed.ClusterID, foreign.Internal, foreign.ClusterID)
 		return
 	}

@@ -36,7 +36,7 @@ func (c *core) propose(now int64) {
 			continue
 		}
 		if p.Expect != c.cfg.expect {
-			c.logWaiting(now, "the broker at %s expects %d brokers to form a cluster, but this one expects %d; they must agree",
+			c.logWaiting(now, "the broker at %s expects %d brokers to form a cluster, but this one expects %d; use the same --bootstrap-expect on all brokers",
 				p.Internal, p.Expect, c.cfg.expect)
 			return
 		}
@@ -88,7 +88,7 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 	for _, f := range candidates {
 		if f.ClusterID != "" {
 			if p.ClusterID != "" && p.ClusterID != f.ClusterID {
-				c.logWaiting(now, "the candidates have different cluster IDs, %s and %s; they must agree", p.ClusterID, f.ClusterID)
+				c.logWaiting(now, "the candidates have different cluster IDs, %s and %s; use the same ID on all brokers", p.ClusterID, f.ClusterID)
 				return nil
 			}
 			p.ClusterID = f.ClusterID
@@ -141,7 +141,7 @@ func (c *core) collectPromises(now int64) {
 		return
 	}
 	c.wake(c.promisedAt + collectMillis)
-	c.logWaiting(now, "proposing cluster %s: %d of %d candidates have promised", p.ClusterID, len(c.promised)+1,
+	c.logWaiting(now, "proposing cluster %s: %d of %d candidates have agreed", p.ClusterID, len(c.promised)+1,
 		len(p.Founders))
 	for _, other := range c.otherFounders(p) {
 		if !c.promised[other.Directory] {
@@ -157,7 +157,7 @@ func (c *core) onProposalResponse(now int64, s pendingRequest, a response) {
 	if a.Directory != "" && a.Directory != from {
 		// A different node now has that address, so the response isn't from the proposed voter.
 		if s.kind == kindPromise {
-			c.abandonProposal(now, "a different broker is now at "+s.to.Internal+" now")
+			c.abandonProposal(now, "a different broker is now at "+s.to.Internal)
 		}
 		return
 	}

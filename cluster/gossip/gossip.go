@@ -223,7 +223,7 @@ func (g *Gossip) logForeignCluster(m Member) {
 		return
 	}
 	g.foreign[m.ClusterID] = true
-	g.log.Warn("ignoring a member of another cluster", "address", m.Gossip, "its_cluster", m.ClusterID, "cluster", own)
+	g.log.Warn("ignoring a member of another cluster", "address", m.Gossip, "member_cluster", m.ClusterID, "cluster", own)
 }
 
 // delegate receives memberlist's callbacks. They run with memberlist's lock held, so they must not call memberlist.
@@ -256,7 +256,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
 	if _, known := d.g.members[n.Name]; !known && len(d.g.members) >= maxMembers {
-		return fmt.Errorf("the limit of %d gossip members is reached", maxMembers)
+		return fmt.Errorf("the limit of %d gossip members has been reached", maxMembers)
 	}
 	return nil
 }

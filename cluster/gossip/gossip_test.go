@@ -289,7 +289,7 @@ func TestLogBridge_logs_unreadable_messages_once_per_interval(t *testing.T) {
 	}
 	now = now.Add(2 * unreadableLogInterval)
 	fmt.Fprintln(l, "[ERR] memberlist: Decrypt packet failed: no key from=127.0.0.1:1")
-	if got := log.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "more_since_last_told=4") {
+	if got := log.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "suppressed=4") {
 		t.Errorf("%s", got)
 	}
 }

@@ -43,7 +43,7 @@ func (l *logBridge) Write(p []byte) (int, error) {
 	if level != "DEBUG" && isUnreadable(line) {
 		l.logUnreadable(line)
 	} else {
-		l.log.Debug("memberlist", "level", level, "says", line)
+		l.log.Debug("memberlist", "level", level, "detail", line)
 	}
 	return len(p), nil
 }
@@ -67,7 +67,7 @@ func (l *logBridge) logUnreadable(line string) {
 	l.mu.Unlock()
 	attrs := []slog.Attr{slog.String("from", from), slog.String("cause", cause)}
 	if before > 0 {
-		attrs = append(attrs, slog.Int("more_since_last_told", before))
+		attrs = append(attrs, slog.Int("suppressed", before))
 	}
 	l.log.LogAttrs(context.Background(), slog.LevelWarn,
 		"dropping unreadable gossip: the sender's cluster key is different or missing", attrs...)

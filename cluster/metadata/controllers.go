@@ -130,7 +130,7 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 	old := img.Controller(c.ID)
 	switch {
 	case old != nil && old.Directory != c.Directory && !op.TakesOver:
-		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "Another controller is registered with that id.")
+		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "Another controller is registered with that ID.")
 	case old != nil && old.Incarnation == c.Incarnation && old.Internal == c.Internal && old.Directory == c.Directory:
 		return Decision{}, nil
 	case old == nil && len(img.controllers) >= maxControllers:
@@ -143,7 +143,7 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 		return d, nil
 	}
 	if b.Directory != c.Directory && !b.Fenced {
-		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "A broker is registered with that id.")
+		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "A broker is registered with that ID.")
 	}
 	for range img.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, c.ID) }) {
 		return Decision{}, NewAPIError(kerr.InvalidRegistration,

@@ -119,7 +119,7 @@ func (e *imageEdit) apply(r Record) error {
 		return e.applyRemoteLog(r)
 	case ProducerIDsRecord:
 		if r.Next < e.nextProducerID {
-			return fmt.Errorf("the next producer ID would fall from %d to %d", e.nextProducerID, r.Next)
+			return fmt.Errorf("the next producer ID would decrease from %d to %d", e.nextProducerID, r.Next)
 		}
 		e.nextProducerID = r.Next
 	case BrokerRecord:
@@ -165,10 +165,10 @@ func (e *imageEdit) ownBrokers() {
 
 func (e *imageEdit) addTopic(r TopicRecord) error {
 	if _, exists := e.byName.Get(ShardOfString(r.Name), r.Name); exists {
-		return fmt.Errorf("topic %s exists already", r.Name)
+		return fmt.Errorf("topic %s already exists", r.Name)
 	}
 	if _, exists := e.byID.Get(shardOfID(r.ID), r.ID); exists || r.ID == (TopicID{}) {
-		return fmt.Errorf("topic id %x of %s is taken", r.ID, r.Name)
+		return fmt.Errorf("topic ID %x of topic %s is zero or already in use", r.ID, r.Name)
 	}
 	e.putTopic(&TopicInfo{Name: r.Name, ID: r.ID})
 	e.created = append(e.created, r.ID)
@@ -196,7 +196,7 @@ func (e *imageEdit) ownTopic(id TopicID) (*TopicInfo, error) {
 	}
 	t, ok := e.byID.Get(shardOfID(id), id)
 	if !ok {
-		return nil, fmt.Errorf("there is no topic %x", id)
+		return nil, fmt.Errorf("unknown topic ID %x", id)
 	}
 	t = &TopicInfo{Name: t.Name, ID: t.ID, Partitions: slices.Clone(t.Partitions)}
 	e.putTopic(t)
@@ -211,7 +211,7 @@ func (e *imageEdit) setPartition(r PartitionRecord) error {
 	p := r.PartitionInfo
 	switch n := int(r.Partition); {
 	case n < 0 || n > len(t.Partitions):
-		return fmt.Errorf("partition %d of %s is not the next one, there are %d", r.Partition, t.Name, len(t.Partitions))
+		return fmt.Errorf("cannot add partition %d to topic %s, which has %d partitions", r.Partition, t.Name, len(t.Partitions))
 	case n == len(t.Partitions):
 		p.Remote = nil
 		if e.tiered(t.Name) {
@@ -222,7 +222,7 @@ func (e *imageEdit) setPartition(r PartitionRecord) error {
 		e.partitions++
 	default:
 		if old := t.Partitions[n]; p.LeaderEpoch < old.LeaderEpoch {
-			return fmt.Errorf("leader epoch of %s-%d would fall from %d to %d", t.Name, r.Partition, old.LeaderEpoch,
+			return fmt.Errorf("leader epoch of %s-%d would decrease from %d to %d", t.Name, r.Partition, old.LeaderEpoch,
 				p.LeaderEpoch)
 		}
 		p.Remote = t.Partitions[n].Remote
@@ -235,7 +235,7 @@ func (e *imageEdit) setPartition(r PartitionRecord) error {
 func (e *imageEdit) removeTopic(id TopicID) error {
 	t, ok := e.byID.Get(shardOfID(id), id)
 	if !ok {
-		return fmt.Errorf("there is no topic %x", id)
+		return fmt.Errorf("unknown topic ID %x", id)
 	}
 	e.byName.Remove(ShardOfString(t.Name), t.Name)
 	e.byID.Remove(shardOfID(id), id)

@@ -38,7 +38,7 @@ func DecodeSnapshot(b []byte) (*Image, error) {
 	}
 	index, n := binary.Uvarint(body)
 	if n <= 0 {
-		return nil, fmt.Errorf("%w: bad index", ErrBadSnapshot)
+		return nil, fmt.Errorf("%w: invalid Raft index", ErrBadSnapshot)
 	}
 	records, err := DecodeRecords(body[n:])
 	if err != nil {

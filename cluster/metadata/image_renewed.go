@@ -23,7 +23,7 @@ type Renewal struct {
 func (i *Image) Renewed(r Renewal) (*Image, error) {
 	old := i.Brokers()
 	if len(old) != len(r.Brokers) {
-		return nil, fmt.Errorf("it was taken from %s, but this is %s", describeClusterSize(len(old)),
+		return nil, fmt.Errorf("the snapshot was taken from %s, but this is %s", describeClusterSize(len(old)),
 			describeClusterSize(len(r.Brokers)))
 	}
 	successor := map[int32]int32{}

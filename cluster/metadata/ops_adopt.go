@@ -42,7 +42,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 		}
 		if key, ok := collisionKey(t.Name); ok && r == nil {
 			if other, taken := collisions[key]; taken {
-				r = NewAPIError(kerr.InvalidTopicException, "Topic '%s' collides with topic '%s', which is also being adopted.",
+				r = NewAPIError(kerr.InvalidTopicException, "Topic '%s' collides with topic '%s', which is also being imported.",
 					t.Name,
 					other)
 			}
@@ -70,7 +70,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	if len(op.Expected) > 0 {
 		if n := len(img.ConfigResources(resourceExpectedTopic)) + len(op.Expected); n > maxExpectedTopics {
 			return Decision{}, NewAPIError(kerr.PolicyViolation,
-				"Groups would have offsets for %d topics that are not adopted; this broker supports %d.", n, maxExpectedTopics)
+				"Groups would have offsets for %d topics that are not imported; the limit is %d.", n, maxExpectedTopics)
 		}
 		for _, name := range sortedKeys(op.Expected) {
 			if img.Topic(name) == nil && !names[name] {
@@ -88,7 +88,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 // check reports whether the topic exists already, or why it can't be adopted.
 func (t AdoptedTopic) check(img *Image) (known bool, r *APIError) {
 	if t.Name == ClusterMetadataTopic {
-		return false, NewAPIError(kerr.InvalidRequest, "%s is not a topic.", t.Name)
+		return false, NewAPIError(kerr.InvalidRequest, "%s is the metadata log and cannot be imported as a topic.", t.Name)
 	}
 	if r := CheckTopicName(t.Name); r != nil {
 		return false, r
@@ -110,7 +110,7 @@ func (t AdoptedTopic) check(img *Image) (known bool, r *APIError) {
 		return true, nil
 	}
 	if other := img.TopicByID(t.ID); other != nil {
-		return false, NewAPIError(kerr.TopicAlreadyExists, "Topic '%s' has the id of the topic '%s' that exists already.",
+		return false, NewAPIError(kerr.TopicAlreadyExists, "Topic '%s' has the id of the topic '%s', which already exists.",
 			t.Name,
 			other.Name)
 	}

@@ -49,7 +49,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	id, old := b.ID, img.Broker(b.ID)
 	if !op.KnowsLinks && img.HasLinks() {
 		return Decision{}, NewAPIError(kerr.InvalidRegistration,
-			"The cluster follows another one, which broker %d is too old for. Upgrade it, or end the links with 'kbroker "+
+			"The cluster has cluster links, which the version of broker %d does not support. Upgrade it, or remove the links with 'kbroker "+
 				"follow stop'.", id)
 	}
 	if !op.Tiering && img.NumTieredPartitions() > 0 {
@@ -88,7 +88,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	}
 	if c := img.Controller(id); c != nil {
 		if c.Directory != b.Directory {
-			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "A controller is registered with that id.")
+			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "A controller is registered with that ID.")
 		}
 		d.Records = append(d.Records, removeController(id)) // the dedicated controller becomes a combined node
 	}

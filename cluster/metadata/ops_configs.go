@@ -163,7 +163,7 @@ func (c *resourceCounts) add(resourceType int8) *APIError {
 		c.counts[resourceType] = n
 	}
 	if n >= limit {
-		return NewAPIError(kerr.PolicyViolation, "There would be more than %d resources of this type that have settings.",
+		return NewAPIError(kerr.PolicyViolation, "At most %d resources of this type can have dynamic configs.",
 			limit)
 	}
 	c.counts[resourceType]++
@@ -186,7 +186,7 @@ func (a *alteration) decide(counts *resourceCounts) ([]Record, *APIError) {
 		return nil, r
 	}
 	if len(next) > maxConfigsPerResource {
-		return nil, NewAPIError(kerr.InvalidConfig, "The resource would have %d settings; at most %d are supported.",
+		return nil, NewAPIError(kerr.InvalidConfig, "The resource would have %d configs; at most %d are supported.",
 			len(next),
 			maxConfigsPerResource)
 	}

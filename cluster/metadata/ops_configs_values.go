@@ -14,8 +14,8 @@ import (
 // checkTopicConfigs checks the settings of a topic that comes from another cluster.
 func checkTopicConfigs(set map[string]string) *APIError {
 	if enablesTiering(set) {
-		return NewAPIError(kerr.InvalidConfig, "%s can't be taken over from another cluster, whose remote segments this one "+
-			"can't read. Set it after the topic has been imported.", RemoteStorageEnable)
+		return NewAPIError(kerr.InvalidConfig, "%s cannot be copied from another cluster, because this cluster cannot read "+
+			"its remote segments. Set it after the topic has been imported.", RemoteStorageEnable)
 	}
 	return checkReleaseTopicConfigs(config.LatestKafka, nil, set)
 }

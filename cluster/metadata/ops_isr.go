@@ -106,7 +106,7 @@ func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *Part
 		return nil, nil, NewAPIError(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d", t.Name, a.Partition,
 			p.LeaderEpoch, a.LeaderEpoch)
 	case op.BrokerID != p.Leader:
-		return nil, nil, NewAPIError(kerr.InvalidRequest, "The leader of %s-%d is %d", t.Name, a.Partition, p.Leader)
+		return nil, nil, NewAPIError(kerr.InvalidRequest, "The leader of %s-%d is broker %d", t.Name, a.Partition, p.Leader)
 	case a.PartitionEpoch < p.PartitionEpoch:
 		return nil, nil, NewAPIError(kerr.InvalidUpdateVersion, "The partition epoch of %s-%d is %d, not %d", t.Name,
 			a.Partition,
@@ -117,7 +117,7 @@ func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *Part
 		twice := slices.ContainsFunc(a.ISR[:i], func(other ISRMember) bool { return other.BrokerID == m.BrokerID })
 		if twice || !slices.Contains(p.Replicas, m.BrokerID) {
 			return nil, nil, NewAPIError(kerr.InvalidRequest,
-				"The ISR of %s-%d contains %d, which is a duplicate or not a replica", t.Name, a.Partition, m.BrokerID)
+				"The ISR of %s-%d contains broker %d, which is a duplicate or not a replica", t.Name, a.Partition, m.BrokerID)
 		}
 		leads = leads || m.BrokerID == p.Leader
 	}
@@ -138,7 +138,7 @@ func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *Part
 				a.Partition,
 				m.BrokerID)
 		case m.BrokerEpoch != -1 && m.BrokerEpoch != b.Epoch:
-			return nil, nil, NewAPIError(kerr.IneligibleReplica, "Broker %d is registered with the epoch %d, not %d", m.BrokerID,
+			return nil, nil, NewAPIError(kerr.IneligibleReplica, "Broker %d is registered with epoch %d, not %d", m.BrokerID,
 				b.Epoch, m.BrokerEpoch)
 		}
 	}

@@ -65,7 +65,7 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 	d := Decision{Records: []Record{ConfigRecord{Resource: allLinks, Key: op.Name}}}
 	for _, topic := range img.MirrorTopics(op.Name) {
 		if state, _ := img.MirrorState(topic); state != Promoted {
-			return Decision{}, NewAPIError(kerr.InvalidRequest, "topic %s is still %s", topic, state)
+			return Decision{}, NewAPIError(kerr.InvalidRequest, "topic %s is still in state %s", topic, state)
 		}
 		d.Records = append(d.Records, unlinkTopicRecords(img, topic)...)
 	}
@@ -111,7 +111,7 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 		d.Records = append(d.Records, r)
 	}
 	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.ConfigResources(resourceLinkNote))+added > maxLinkNotes {
-		return Decision{}, NewAPIError(kerr.PolicyViolation, "the links would exceed the limit of %d stored entries",
+		return Decision{}, NewAPIError(kerr.PolicyViolation, "the cluster links would exceed the limit of %d metadata entries",
 			maxLinkNotes)
 	}
 	return d, nil
@@ -147,7 +147,7 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	for _, b := range img.Brokers() { // fenced brokers are checked when they register again
 		if _, knows := img.LinkNote(op.Link, BrokerNote(b.ID)); !knows && !b.Fenced {
 			return Decision{}, NewAPIError(kerr.UnsupportedVersion,
-				"broker %d has not confirmed that it keeps mirrors read-only; "+
+				"broker %d has not confirmed that it supports cluster links; "+
 					"if it runs an older version, upgrade it", b.ID)
 		}
 	}
@@ -208,7 +208,7 @@ func (c *topicCreation) updateMirror(link string, t SourceTopic) *APIError {
 	switch {
 	case !followed || f.Link != link:
 		return NewAPIError(kerr.TopicAlreadyExists,
-			"a local topic has the same name. Delete it to mirror the source's, or exclude it")
+			"a local topic has the same name. Delete it to mirror the source topic, or exclude it")
 	case !f.State.IsMirror() || f.SourceID != t.ID:
 		return nil
 	}
@@ -297,7 +297,7 @@ func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {
 		case !ok || f.Link != op.Link || topic == nil:
 			return Decision{}, NewAPIError(kerr.UnknownTopicOrPartition, "link %s does not mirror topic %s", op.Link, t.Name)
 		case !slices.Contains(op.From, f.State), ends && !f.Promotion.same(op.Promotion):
-			return Decision{}, NewAPIError(kerr.InvalidRequest, "topic %s is %s", t.Name, f.State)
+			return Decision{}, NewAPIError(kerr.InvalidRequest, "topic %s is in state %s", t.Name, f.State)
 		case op.To == Sealed && len(t.Ends) != len(topic.Partitions):
 			return Decision{}, NewAPIError(kerr.InvalidRequest, "the partition count of topic %s has increased", t.Name)
 		}

@@ -497,8 +497,8 @@ func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bo
 			"The topic %s currently has %d partition(s); %d would not be an increase.", t.Topic, existing, total)
 	case IsInternalTopic(t.Topic):
 		return nil, NewAPIError(kerr.InvalidRequest,
-			"The number of partitions of %s can't change: a group's or transaction's partition follows from it, and what is "+
-				"stored would not be found any more.", t.Topic)
+			"The number of partitions of %s can't change: groups and transactions are mapped to partitions by the partition "+
+				"count, so their stored state would no longer be found.", t.Topic)
 	case total-existing > MaxPartitionsPerRequest-before:
 		return nil, NewAPIError(kerr.PolicyViolation, "Excessively large number of additional partitions per request.")
 	case total-existing > MaxPartitionsPerCluster-img.NumPartitions()-before:

@@ -136,7 +136,7 @@ func (d *RecordDecoder) brokerTail(i *BrokerInfo) {
 func DecodeRecords(b []byte) ([]Record, error) {
 	d := RecordDecoder{B: b}
 	if v := d.byte(); d.Err == nil && v != recordsVersion {
-		return nil, fmt.Errorf("%w: version %d, this program knows %d", ErrBadRecords, v, recordsVersion)
+		return nil, fmt.Errorf("%w: unsupported version %d, expected %d", ErrBadRecords, v, recordsVersion)
 	}
 	var records []Record
 	for d.Err == nil && len(d.B) > 0 {
@@ -147,7 +147,7 @@ func DecodeRecords(b []byte) ([]Record, error) {
 		}
 		r := body.record(kind)
 		if body.Err == nil && len(body.B) > 0 {
-			body.fail("%d bytes too many in a record of kind %d", len(body.B), kind)
+			body.fail("%d trailing bytes in a record of kind %d", len(body.B), kind)
 		}
 		if body.Err != nil {
 			return nil, body.Err
@@ -212,7 +212,7 @@ func (d *RecordDecoder) bytes(n int) []byte {
 		return nil
 	}
 	if n > len(d.B) {
-		d.fail("%d bytes wanted, %d left", n, len(d.B))
+		d.fail("truncated field: need %d bytes, but only %d remain", n, len(d.B))
 		return nil
 	}
 	b := d.B[:n]
@@ -227,12 +227,12 @@ func (d *RecordDecoder) length() int {
 	}
 	v, n := binary.Uvarint(d.B)
 	if n <= 0 {
-		d.fail("bad length")
+		d.fail("invalid length")
 		return 0
 	}
 	d.B = d.B[n:]
 	if v > uint64(len(d.B)) {
-		d.fail("%d wanted, %d bytes left", v, len(d.B))
+		d.fail("length %d exceeds the remaining %d bytes", v, len(d.B))
 		return 0
 	}
 	return int(v)
@@ -244,7 +244,7 @@ func (d *RecordDecoder) uvarint() uint64 {
 	}
 	v, n := binary.Uvarint(d.B)
 	if n <= 0 {
-		d.fail("bad number")
+		d.fail("invalid varint")
 		return 0
 	}
 	d.B = d.B[n:]
@@ -257,7 +257,7 @@ func (d *RecordDecoder) varint(low, high int64) int64 {
 	}
 	v, n := binary.Varint(d.B)
 	if n <= 0 || v < low || v > high {
-		d.fail("bad number")
+		d.fail("invalid varint")
 		return 0
 	}
 	d.B = d.B[n:]
@@ -271,7 +271,7 @@ func (d *RecordDecoder) string() string { return string(d.bytes(d.length())) }
 func (d *RecordDecoder) bool() bool {
 	b := d.byte()
 	if b > 1 {
-		d.fail("bad boolean %d", b)
+		d.fail("invalid boolean %d", b)
 	}
 	return b == 1
 }
@@ -337,7 +337,7 @@ func (d *RecordDecoder) record(kind recordKind) Record {
 	case kindRemoteLog:
 		return d.remoteLogRecord()
 	default:
-		d.fail("unknown kind %d", kind)
+		d.fail("unknown record kind %d", kind)
 		return nil
 	}
 }

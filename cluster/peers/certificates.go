@@ -115,11 +115,11 @@ func (p *Peers) watchCertificates() {
 			if left := leaf.NotAfter.Sub(now); left <= 0 {
 				p.log.Error("inter-broker certificate has expired; other brokers will reject connections with this broker", "file",
 					p.cfg.CertFile,
-					"ended", leaf.NotAfter.UTC())
+					"expired", leaf.NotAfter.UTC())
 			} else {
 				p.log.Warn("inter-broker certificate expires soon; replace the file, which is reloaded without a restart", "file",
 					p.cfg.CertFile,
-					"ends", leaf.NotAfter.UTC())
+					"expires", leaf.NotAfter.UTC())
 			}
 		}
 		if !p.sleep(certificateCheckInterval, nil) {
@@ -137,7 +137,7 @@ func (p *Peers) watchCertificates() {
 		}
 		p.creds.Store(next)
 		warned = time.Time{}
-		p.log.Info("reloaded inter-broker certificates", "ends", p.creds.Load().own.NotAfter.UTC())
+		p.log.Info("reloaded inter-broker certificates", "expires", p.creds.Load().own.NotAfter.UTC())
 	}
 }
 

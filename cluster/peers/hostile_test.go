@@ -83,7 +83,7 @@ func TestHostile_unauthenticated_peers_learn_nothing_and_are_logged_once_a_minut
 		time.Sleep(rejectionLogInterval)
 		knock(t, c, a, says["HTTP"])
 		synctest.Wait()
-		if n := a.log.count("rejected a connection"); n != before+1 || a.log.count("more=") != 1 {
+		if n := a.log.count("rejected a connection"); n != before+1 || a.log.count("suppressed=") != 1 {
 			t.Errorf("a minute later: %v", a.log)
 		}
 	})

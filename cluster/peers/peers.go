@@ -83,7 +83,7 @@ var (
 	// this package can look for an error in the chain with the method NotSent() bool.
 	errNotSent error = notSent{}
 	// errInterrupted means that the request may have been executed, or may still be.
-	errInterrupted = errors.New("the connection closed before the response")
+	errInterrupted = errors.New("the connection closed before the response arrived")
 	// errUnknownAddress wraps errNotSent: the node's address is unknown.
 	errUnknownAddress = fmt.Errorf("%w: the node's address isn't known", errNotSent)
 	// errSelf wraps errNotSent: the address is this process's own.
@@ -91,7 +91,7 @@ var (
 	// errClosed wraps errNotSent: this node is stopping.
 	errClosed = fmt.Errorf("%w: this node is stopping", errNotSent)
 	// errTooLarge wraps errNotSent: the request is larger than maxControlMessage.
-	errTooLarge = fmt.Errorf("%w: larger than %d bytes", errNotSent, maxControlMessage)
+	errTooLarge = fmt.Errorf("%w: the message is larger than %d bytes", errNotSent, maxControlMessage)
 	// errBusy wraps errNotSent: too many requests wait for that node already.
 	errBusy = fmt.Errorf("%w: too many requests to the node are pending", errNotSent)
 )

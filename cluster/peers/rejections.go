@@ -72,7 +72,7 @@ func (r *rejectionLog) record(k rejectionKind, remote net.Addr, detail error) {
 		args = append(args, "detail", detail)
 	}
 	if more > 0 {
-		args = append(args, "more", more)
+		args = append(args, "suppressed", more)
 	}
 	r.log.Warn("rejected a connection on the internal port", args...)
 }

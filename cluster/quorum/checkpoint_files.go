@@ -75,7 +75,7 @@ func (m *MetadataLog) checkLogCovers(corrupt snapshotPoint) error {
 		m.log.LogStartOffset() <= int64(m.checkpoint) && m.log.LogEndOffset() >= int64(corrupt.Index) {
 		return nil
 	}
-	return fmt.Errorf("%w: metadata checkpoint %s cannot be read, and cannot be rebuilt from an older checkpoint or "+
+	return fmt.Errorf("%w: metadata snapshot %s cannot be read, and cannot be rebuilt from an older snapshot or "+
 		"the metadata log. To recover: "+
 		recoveryAdvice+", or its records can be recovered with kbroker adopt --from DATA_DIR --data-dir NEW_DIR",
 		ErrMetadataCorrupt,

@@ -214,7 +214,7 @@ func (m *Member) supervise(ctx context.Context) error {
 		m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
 	}
 	if session := m.sessions.sessionMillis(m.cfg.NowMillis()); session != m.sup.cfg.SessionMillis {
-		m.cfg.Logger.Warn("adjusting the broker session timeout to the number of recent premature fencings", "session_ms",
+		m.cfg.Logger.Warn("adjusting the broker session timeout, based on how often running brokers were fenced recently", "session_ms",
 			session, "previous_ms", m.sup.cfg.SessionMillis)
 		m.sup.cfg.SessionMillis = session
 	}

@@ -186,7 +186,7 @@ func neverWritten(b []byte, from, to int) bool {
 // beginAt drops the log before an offset, and searches the rest. rest are the batches from there to the end of their
 // segment, or nil if a segment starts there. If a crash interrupts it, the next startup repeats it.
 func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
-	s.out.Warn("dropping a corrupt part of the metadata log that a checkpoint covers", "dir", s.dir,
+	s.out.Warn("dropping a corrupt part of the metadata log whose entries are in a snapshot", "dir", s.dir,
 		"entry", s.next+1)
 	if rest != nil {
 		if err := vfs.ReplaceFile(s.fs, s.dir, path.Base(s.segment(offset)), rest); err != nil {

@@ -195,7 +195,7 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	var q quorumState
 	if err == nil {
 		if err = json.Unmarshal(contents, &q); err == nil && (q.Version != 1 || len(q.Voters) == 0) {
-			err = fmt.Errorf("version %d with %d voters", q.Version, len(q.Voters))
+			err = fmt.Errorf("invalid contents: version %d with %d voters", q.Version, len(q.Voters))
 		}
 	}
 	m.joining = false
@@ -373,7 +373,7 @@ func (m *MetadataLog) entries(after uint64) ([]*raftpb.Entry, error) {
 		for len(b) > 0 {
 			h, err := batch.ParseHeader(b)
 			if err != nil || h.Size() > len(b) {
-				return nil, fmt.Errorf("entry %d: bad batch: %w", next+1, errors.Join(err, storage.ErrCorruptMessage))
+				return nil, fmt.Errorf("entry %d: invalid batch: %w", next+1, errors.Join(err, storage.ErrCorruptMessage))
 			}
 			if h.BaseOffset >= next {
 				e, err := decodeEntry(h, b[:h.Size()])
@@ -406,7 +406,7 @@ func decodeEntry(h batch.Header, b []byte) (*raftpb.Entry, error) {
 		return nil
 	})
 	if err == nil && n != 1 {
-		err = fmt.Errorf("%w: %d records", metadata.ErrBadRecords, n)
+		err = fmt.Errorf("%w: the batch has %d records, expected 1", metadata.ErrBadRecords, n)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("entry %d: %w", index, err)

@@ -17,11 +17,11 @@ import (
 var (
 	// ErrEpochAhead is the error for batches whose leader epoch is higher than the partition's. The controller must raise
 	// the partition's epoch first.
-	ErrEpochAhead = errors.New("the source's leader epoch is above this partition's")
+	ErrEpochAhead = errors.New("the source's leader epoch is higher than the mirror partition's")
 	// ErrMirrorMoved means that the log end is no longer at the position that the caller expects.
-	ErrMirrorMoved = errors.New("the mirror partition's log end is no longer at the expected position")
+	ErrMirrorMoved = errors.New("the mirror partition's log end offset has changed unexpectedly")
 	// errNoMarker wraps the error that coordinators interpret as "this partition needs no marker".
-	errNoMarker = fmt.Errorf("%w: a copy has no records of this cluster's transactions", storage.ErrInvalidProducerEpoch)
+	errNoMarker = fmt.Errorf("%w: a mirror partition does not accept this cluster's transaction markers", storage.ErrInvalidProducerEpoch)
 )
 
 // MirrorPosition is the position at which mirroring continues.

@@ -32,7 +32,7 @@ func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 		log.Info("truncating follower log to match the leader", "epoch", end.Epoch, "end", end.EndOffset)
 	}
 	if offset, ok := w.RemoteEnd(); ok {
-		log.Info("follower starts after the records in tiered storage", "offset", offset)
+		log.Info("resetting follower log to the end of the remote log", "offset", offset)
 	} else if offset, ok := w.StartAt(); ok {
 		log.Info("follower offset is out of the leader's range; resetting the log", "offset", offset)
 	}
