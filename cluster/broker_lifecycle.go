@@ -31,7 +31,7 @@ type lifecycleDeps struct {
 // brokerLifecycle drives the quorum.Lifecycle state machine (core). One goroutine executes its steps. Each request runs
 // in its own goroutine; their number stays small because a heartbeat times out after half the session timeout.
 type brokerLifecycle struct {
-	link  lifecycleDeps
+	deps  lifecycleDeps
 	log   *slog.Logger
 	start time.Time // origin of the monotonic times
 
@@ -51,10 +51,10 @@ type brokerLifecycle struct {
 	requests sync.WaitGroup
 }
 
-func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, link lifecycleDeps,
+func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, deps lifecycleDeps,
 	log *slog.Logger) *brokerLifecycle {
 	return &brokerLifecycle{
-		link: link, log: log, start: time.Now(), core: quorum.NewLifecycle(nodeID, heartbeatMillis, sessionMillis),
+		deps: deps, log: log, start: time.Now(), core: quorum.NewLifecycle(nodeID, heartbeatMillis, sessionMillis),
 		changed: make(chan struct{}), wake: make(chan struct{}, 1),
 	}
 }
@@ -78,8 +78,8 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 	defer timer.Stop()
 	var moved <-chan struct{}
 	for {
-		if moved == nil && b.link.controllerMoves != nil {
-			moved = b.link.controllerMoves()
+		if moved == nil && b.deps.controllerMoves != nil {
+			moved = b.deps.controllerMoves()
 		}
 		b.mu.Lock()
 		now := b.now()
@@ -98,8 +98,8 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		}
 		// A lease that expired before it was renewed counts as a new one, although this loop did not see it expire.
 		if lost, got := had != 0 && leaseEnd == 0, leaseEnd > had && had <= b.now(); (lost || got) &&
-			b.link.leaseChanged != nil {
-			b.link.leaseChanged(got)
+			b.deps.leaseChanged != nil {
+			b.deps.leaseChanged(got)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot register broker: %w", err)
@@ -126,7 +126,7 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 func (b *brokerLifecycle) register(ctx context.Context, again bool) {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	epoch, err := b.link.register(ctx, again)
+	epoch, err := b.deps.register(ctx, again)
 	if err != nil && ctx.Err() == nil && err.Error() != b.loggedError {
 		b.loggedError = err.Error() // no lock needed: registrations don't overlap
 		b.log.Warn("cannot register broker; retrying", "error", err)
@@ -140,7 +140,7 @@ const registerTimeout = 5 * time.Second
 func (b *brokerLifecycle) sendHeartbeat(ctx context.Context, h quorum.Heartbeat, sent, timeoutMillis int64) {
 	ctx, cancel := context.WithTimeout(ctx, replica.SaturatedMillis(timeoutMillis))
 	defer cancel()
-	a, err := b.link.heartbeat(ctx, h)
+	a, err := b.deps.heartbeat(ctx, h)
 	b.update(func(now int64, core *quorum.Lifecycle) {
 		if err != nil {
 			core.Failed(now, sent)
@@ -214,19 +214,19 @@ func (n *Node) Drain(ctx context.Context) error {
 		return nil
 	}
 	n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.Stop(now) })
-	told, giveUp := context.WithCancel(ctx)
-	defer giveUp()
+	notifying, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var calls sync.WaitGroup
 	for _, other := range n.Image().Brokers() {
 		// Include brokers that are already stopping: they may have queried this one too early, and they receive no more
 		// metadata updates.
 		if other.ID != n.cfg.NodeID {
-			calls.Go(func() { n.notifyStopping(told, other.ID) })
+			calls.Go(func() { n.notifyStopping(notifying, other.ID) })
 		}
 	}
 	err := n.lifecycle.await(ctx, quorum.BrokerMayStop)
 	// A broker that stops at the same time must be notified, or it would wait for this one.
-	defer time.AfterFunc(stopNoticeTimeout, giveUp).Stop()
+	defer time.AfterFunc(stopNoticeTimeout, cancel).Stop()
 	calls.Wait()
 	return err
 }
@@ -307,9 +307,9 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 		return nil
 	}
 	incarnation := n.newIncarnation()
-	link := lifecycleDeps{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
-	link.register = func(ctx context.Context, again bool) (int64, error) { return n.register(ctx, incarnation, again) }
-	return newBrokerLifecycle(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), link,
+	deps := lifecycleDeps{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
+	deps.register = func(ctx context.Context, again bool) (int64, error) { return n.register(ctx, incarnation, again) }
+	return newBrokerLifecycle(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), deps,
 		n.log)
 }
 

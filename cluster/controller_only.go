@@ -31,7 +31,7 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 	if n.cfg.Rack != nil {
 		self.Rack = *n.cfg.Rack
 	}
-	var refusedSince time.Time
+	var rejectedSince time.Time
 	for registered := false; ; {
 		err := n.AwaitImage(ctx, func(img *metadata.Image) bool {
 			c := img.Controller(self.ID)
@@ -43,24 +43,24 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 		registering, cancel := context.WithTimeout(ctx, registerTimeout)
 		_, err = n.Do(registering, metadata.RegisterController{Controller: self})
 		cancel()
-		var refusal *metadata.APIError
+		var apiErr *metadata.APIError
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			refusedSince = time.Time{}
+			rejectedSince = time.Time{}
 			if !registered {
 				registered = true
 				close(n.ready)
 				n.background.Go(func() { n.announceTiering(ctx) })
 			}
 			continue
-		case !errors.As(err, &refusal):
-			refusedSince = time.Time{}
-		case refusedSince.IsZero():
-			refusedSince = time.Now()
+		case !errors.As(err, &apiErr):
+			rejectedSince = time.Time{}
+		case rejectedSince.IsZero():
+			rejectedSince = time.Now()
 			n.log.Warn("cannot register controller; retrying", "error", err)
-		case time.Since(refusedSince) >= quorum.RegisterRejectedMillis*time.Millisecond:
+		case time.Since(rejectedSince) >= quorum.RegisterRejectedMillis*time.Millisecond:
 			fail(fatal, fmt.Errorf("the cluster rejected this controller: %w", err))
 			return
 		}

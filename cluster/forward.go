@@ -307,7 +307,7 @@ func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.Hear
 		}
 	}
 	if err == nil && a.Status == quorum.HeartbeatAccepted {
-		err = n.inLoop(ctx, func(m *quorum.Member) { m.RecordOverdue(a.Silent) })
+		err = n.inLoop(ctx, func(m *quorum.Member) { m.RecordOverdue(a.Overdue) })
 	}
 	return a, err
 }

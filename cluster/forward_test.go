@@ -35,8 +35,8 @@ func (n *testNode) holdBack() *heldBack {
 	return h
 }
 
-// letGo lets the node carry out what was delayed, and everything after that.
-func (h *heldBack) letGo() {
+// release lets the node carry out what was delayed, and everything after that.
+func (h *heldBack) release() {
 	h.n.t.Helper()
 	h.onLoop(func() {
 		h.n.committed = h.n.applyQueue.add
@@ -90,7 +90,7 @@ func TestDo_a_no_op_returns_after_the_metadata_it_relied_on_is_applied(t *testin
 			second <- nil
 		default:
 		}
-		h.letGo()
+		h.release()
 		for _, c := range []chan error{first, second} {
 			if err := <-c; err != nil {
 				t.Error(err)

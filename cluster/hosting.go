@@ -40,7 +40,7 @@ func (n *Node) createInitialPartitions(img *metadata.Image) {
 	n.imageAt.Broadcast()
 	n.subscribeMu.Lock()
 	defer n.subscribeMu.Unlock()
-	n.adopted = true
+	n.imageLoaded = true
 	for _, fn := range n.subscribers {
 		fn(d, img)
 	}
@@ -221,8 +221,8 @@ func logConfig(img *metadata.Image, topic string, layers config.Layers) storage.
 	return c
 }
 
-// followState implements replica.Host.MirrorState.
-func (n *Node) followState(topic string) (metadata.MirrorState, string) {
+// mirrorState implements replica.Host.MirrorState.
+func (n *Node) mirrorState(topic string) (metadata.MirrorState, string) {
 	return n.applying.Load().MirrorState(topic)
 }
 

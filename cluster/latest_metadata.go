@@ -26,10 +26,10 @@ func (n *Node) AwaitLatestMetadata(done func(error)) {
 
 // CatchUp returns nil once this node has applied all changes that were committed when CatchUp was called.
 func (n *Node) CatchUp(ctx context.Context) error {
-	newest := make(chan error, 1)
-	n.AwaitLatestMetadata(func(err error) { newest <- err })
+	result := make(chan error, 1)
+	n.AwaitLatestMetadata(func(err error) { result <- err })
 	select {
-	case err := <-newest:
+	case err := <-result:
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ const (
 
 // maintain runs the periodic tasks for all logs: retention and rolling, checkpoints, producer ID expiration, and
 // flush.ms. One goroutine handles any number of logs. It calls started once the tasks are registered with the clock.
-func (n *Node) maintain(ctx context.Context, begun func()) {
+func (n *Node) maintain(ctx context.Context, started func()) {
 	millis := func(name string) time.Duration { return replica.SaturatedMillis(n.cfg.Static.Long(name)) }
 	retention := millis("log.retention.check.interval.ms")
 	retain := n.cfg.Clock.Rounds(min(initialTaskDelay, retention), retention,
@@ -44,7 +44,7 @@ func (n *Node) maintain(ctx context.Context, begun func()) {
 			t.Stop()
 		}
 	}()
-	begun()
+	started()
 	for {
 		select {
 		case <-ctx.Done():

@@ -149,7 +149,7 @@ type Node struct {
 
 	subscribeMu sync.Mutex
 	subscribers []func(metadata.Delta, *metadata.Image)
-	adopted     bool
+	imageLoaded bool
 
 	producerIDs *producerIDs
 	flushes     flushQueue
@@ -212,7 +212,7 @@ func New(cfg Config) *Node {
 	n.host = &replica.Host{
 		Disk:   n.disk,
 		NodeID: cfg.NodeID, Fsync: cfg.Durability == DurabilityFsync, NowMillis: n.nowMillis,
-		WallMillis: cfg.Clock.NowMillis, MirrorState: n.followState,
+		WallMillis: cfg.Clock.NowMillis, MirrorState: n.mirrorState,
 		Open: n.openLog, Background: n.background.Go, FlushLater: n.flushes.add, OnOpenFailure: n.openFailed,
 		LagMillis: cfg.Static.Long("replica.lag.time.max.ms"),
 		Broker:    func(id int32) *metadata.BrokerInfo { return n.latest.Load().Broker(id) },
@@ -306,7 +306,7 @@ func (n *Node) Subscribe(fn func(metadata.Delta, *metadata.Image)) {
 	n.subscribeMu.Lock()
 	defer n.subscribeMu.Unlock()
 	n.subscribers = append(n.subscribers, fn)
-	if n.adopted {
+	if n.imageLoaded {
 		img := n.image.Load()
 		fn(img.FullDelta(), img)
 	}
@@ -353,7 +353,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 			return err
 		}
 		close(n.ready)
-		n.startParts(ctx, fatal)
+		n.startTasks(ctx, fatal)
 	} else {
 		if err := m.StartInCluster(ctx); err != nil {
 			return err
@@ -377,7 +377,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 			n.runLifecycle(ctx, fatal)
 			select {
 			case <-n.registered:
-				n.startParts(ctx, fatal)
+				n.startTasks(ctx, fatal)
 			case <-ctx.Done():
 			}
 		})
@@ -385,8 +385,8 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	return n.loop(ctx, m, fatal)
 }
 
-// startParts starts the goroutines that work on the hosted partitions.
-func (n *Node) startParts(ctx context.Context, fatal chan<- error) {
+// startTasks starts the goroutines that work on the hosted partitions.
+func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 	n.background.Go(func() { n.takeOffline(ctx, fatal) })
 	n.background.Go(func() { n.moveReplicas(ctx) })
 	n.background.Go(func() { n.openAll(ctx) })

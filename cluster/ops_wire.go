@@ -141,9 +141,9 @@ type remoteError struct {
 	Sentinel string `json:",omitempty"`
 	// Kafka is its Kafka error code.
 	Kafka int16 `json:",omitempty"`
-	// Refused indicates that the error is a *metadata.APIError with this Message.
-	Refused bool   `json:",omitempty"`
-	Message string `json:",omitempty"`
+	// IsAPIError indicates that the error is a *metadata.APIError with this Message.
+	IsAPIError bool   `json:"Refused,omitempty"`
+	Message    string `json:",omitempty"`
 }
 
 // sentinel is an error that callers recognise with errors.Is, and its name in messages.
@@ -167,11 +167,11 @@ func sentinels() []sentinel {
 
 func newRemoteError(err error) *remoteError {
 	e := &remoteError{Message: err.Error()}
-	var refusal *metadata.APIError
+	var apiErr *metadata.APIError
 	var kafka *kerr.Error
 	switch {
-	case errors.As(err, &refusal):
-		return &remoteError{Refused: true, Kafka: refusal.Kafka.Code, Message: refusal.Message}
+	case errors.As(err, &apiErr):
+		return &remoteError{IsAPIError: true, Kafka: apiErr.Kafka.Code, Message: apiErr.Message}
 	case errors.As(err, &kafka):
 		e.Kafka = kafka.Code
 	}
@@ -189,7 +189,7 @@ func (e *remoteError) restore() error {
 	switch {
 	case e == nil:
 		return nil
-	case e.Refused:
+	case e.IsAPIError:
 		return &metadata.APIError{Kafka: metadata.KafkaError(e.Kafka), Message: e.Message}
 	}
 	r := &restoredError{message: e.Message}

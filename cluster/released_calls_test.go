@@ -208,13 +208,13 @@ func TestReleased_operations_are_listed(t *testing.T) {
 	}
 }
 
-// releasedQuestions returns the other requests between nodes.
-func releasedQuestions() []releasedCall {
+// releasedRequests returns the other requests between nodes.
+func releasedRequests() []releasedCall {
 	return []releasedCall{
 		{"heartbeat", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 31, Applied: 4711, Ready: true,
 			WantDrain: true, Full: true, HeardMillis: 250},
 			quorum.HeartbeatResponse{Fenced: true, LeaseMillis: 2000, MayStop: true,
-				Silent: []quorum.OverdueBroker{{BrokerID: 3, Millis: 1500}}}},
+				Overdue: []quorum.OverdueBroker{{BrokerID: 3, Millis: 1500}}}},
 		{"heartbeat-stale", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 30, HeardMillis: -1},
 			quorum.HeartbeatResponse{Status: quorum.HeartbeatStaleEpoch}},
 		{"join", callJoin, JoinRequest{NodeID: 4, Directory: someID(6), Internal: "broker-4:7946", New: true},
@@ -295,7 +295,7 @@ func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *tes
 
 func TestReleased_questions_are_sent_and_understood_as_by_other_versions(t *testing.T) {
 	values := map[reflect.Type][]any{}
-	for _, c := range append(releasedQuestions(), releasedFailureQuestions()...) {
+	for _, c := range append(releasedRequests(), releasedFailureRequests()...) {
 		request, answer := c.check(t, c.request)
 		for _, m := range []struct {
 			sent json.RawMessage

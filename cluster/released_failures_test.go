@@ -11,11 +11,11 @@ func releasedRackOperations() []releasedCall {
 		metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 11, Rack: "eu-west-1a"}}, nil}}
 }
 
-// releasedFailureQuestions returns the requests that detect and report failures.
-func releasedFailureQuestions() []releasedCall {
+// releasedFailureRequests returns the requests that detect and report failures.
+func releasedFailureRequests() []releasedCall {
 	return []releasedCall{
 		{"heartbeat-stalled", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 31, Stalled: true},
-			quorum.HeartbeatResponse{Silent: []quorum.OverdueBroker{{BrokerID: 3, Millis: 1500, BrokerEpoch: 33}}}},
+			quorum.HeartbeatResponse{Overdue: []quorum.OverdueBroker{{BrokerID: 3, Millis: 1500, BrokerEpoch: 33}}}},
 		{"quorum-stalled", callQuorum, struct{}{}, quorum.Quorum{StalledDisks: []int32{2}}},
 		{"follower-probe", callFollowerProbe, followerProbe{LeaderID: 2}, true},
 	}

@@ -124,7 +124,7 @@ type followedPartition struct {
 
 	state     followedState
 	inSession bool  // it is in the leader's session
-	named     int64 // number of the fetch that listed the current position
+	listedIn  int64 // number of the fetch that listed the current position
 	since     int64 // number of the first fetch in this leader epoch, or 0
 	// generation is incremented to invalidate the responses and work in progress.
 	generation  int64
@@ -135,7 +135,7 @@ type followedPartition struct {
 	// The leader's log start and end offsets, from the lookups.
 	leaderStart, leaderEnd int64
 	leaderEndEpoch         int32
-	looked                 int // how many of the two lookups are complete; inverted (^) while one is in flight
+	lookupsDone            int // how many of the two lookups are complete; inverted (^) while one is in flight
 }
 
 // sentRequest is a request in flight.
@@ -143,7 +143,7 @@ type sentRequest struct {
 	serial    int64 // number of the fetch, or 0 for a lookup
 	session   int32 // session id in the request
 	timestamp int64 // timestamp that a lookup asks for
-	asked     []lookupOf
+	requested []lookupOf
 }
 
 type lookupOf struct {
@@ -511,7 +511,7 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 	row *kmsg.FetchResponseTopicPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: row.HighWatermark,
 		logStart: row.LogStartOffset}
-	if p.state != followedRequested || serial < p.named { // the response is for an outdated position
+	if p.state != followedRequested || serial < p.listedIn { // the response is for an outdated position
 		if p.since == 0 || serial < p.since || row.ErrorCode != 0 || len(row.RecordBatches) > 0 ||
 			row.DivergingEpoch.EndOffset >= 0 {
 			return work
@@ -522,7 +522,7 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 	switch {
 	case row.ErrorCode == kerr.OffsetOutOfRange.Code || row.ErrorCode == kerr.OffsetMovedToTieredStorage.Code:
 		f.take(p)
-		p.state, p.looked = followedLookup, 0
+		p.state, p.lookupsDone = followedLookup, 0
 		f.lookups = append(f.lookups, p)
 		return work
 	case row.ErrorCode != 0:

@@ -14,25 +14,25 @@ func (f *Fetcher) lookupDue() bool { return len(f.inFlight) > 0 && f.inFlight[0]
 // nextLookup returns a request for the leader's log start or log end, for all partitions that need it; nil for none.
 func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
 	var timestamp int64
-	var asked []lookupOf
+	var requested []lookupOf
 	for _, p := range f.lookups {
-		if p.looked < 0 { // in flight
+		if p.lookupsDone < 0 { // in flight
 			continue
 		}
-		if len(asked) == 0 {
-			timestamp = lookupTimestamps[p.looked]
+		if len(requested) == 0 {
+			timestamp = lookupTimestamps[p.lookupsDone]
 		}
-		if lookupTimestamps[p.looked] == timestamp {
-			asked = append(asked, lookupOf{p.key, p.generation})
+		if lookupTimestamps[p.lookupsDone] == timestamp {
+			requested = append(requested, lookupOf{p.key, p.generation})
 		}
 	}
-	if len(asked) == 0 {
+	if len(requested) == 0 {
 		return nil
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(listOffsetsVersion)
 	req.ReplicaID = f.cfg.Self
-	for _, a := range asked {
+	for _, a := range requested {
 		p := f.partitions[a.key]
 		n := len(req.Topics)
 		if n == 0 || req.Topics[n-1].Topic != p.tp.Topic {
@@ -44,9 +44,9 @@ func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
 		rp := kmsg.NewListOffsetsRequestTopicPartition()
 		rp.Partition, rp.CurrentLeaderEpoch, rp.Timestamp = p.key.partition, p.at.leaderEpoch, timestamp
 		req.Topics[n-1].Partitions = append(req.Topics[n-1].Partitions, rp)
-		p.looked = ^p.looked
+		p.lookupsDone = ^p.lookupsDone
 	}
-	f.inFlight = append(f.inFlight, sentRequest{timestamp: timestamp, asked: asked})
+	f.inFlight = append(f.inFlight, sentRequest{timestamp: timestamp, requested: requested})
 	f.urgent = f.fetches > 0
 	return req
 }
@@ -63,9 +63,9 @@ func (f *Fetcher) handleLookupResponse(now int64, resp *kmsg.ListOffsetsResponse
 	if sent.serial != 0 {
 		return work, errUnexpectedResponse
 	}
-	for _, a := range sent.asked {
+	for _, a := range sent.requested {
 		p := f.partitions[a.key]
-		if p == nil || p.generation != a.generation || p.state != followedLookup || p.looked >= 0 {
+		if p == nil || p.generation != a.generation || p.state != followedLookup || p.lookupsDone >= 0 {
 			continue
 		}
 		row := lookupRow(resp, p.tp)
@@ -73,7 +73,7 @@ func (f *Fetcher) handleLookupResponse(now int64, resp *kmsg.ListOffsetsResponse
 			f.delayPartition(now, p)
 			continue
 		}
-		p.looked = ^p.looked + 1
+		p.lookupsDone = ^p.lookupsDone + 1
 		if sent.timestamp == lookupTimestamps[0] {
 			p.leaderStart = row.Offset
 			continue

@@ -85,7 +85,7 @@ func (f *Fetcher) addToRequest(p *followedPartition) {
 	rp.Partition, rp.CurrentLeaderEpoch, rp.LastFetchedEpoch = p.key.partition, p.at.leaderEpoch, p.at.lastFetchedEpoch
 	rp.FetchOffset, rp.LogStartOffset, rp.PartitionMaxBytes = p.at.offset, p.at.logStart, f.cfg.MaxBytes
 	t.Partitions = append(t.Partitions, rp)
-	p.state, p.inSession, p.named = followedRequested, true, f.serial
+	p.state, p.inSession, p.listedIn = followedRequested, true, f.serial
 	if p.since == 0 {
 		p.since = f.serial
 	}

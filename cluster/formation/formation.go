@@ -494,9 +494,9 @@ func rejection(err error) response {
 	if errors.Is(err, cluster.ErrNodeIDTaken) {
 		return response{Result: resultRejected, Reason: err.Error() + ". Use another --node-id, or omit it"}
 	}
-	var refusal *metadata.APIError
-	if errors.As(err, &refusal) && refusal.Kafka != nil && !kerr.IsRetriable(refusal.Kafka) {
-		return response{Result: resultRejected, Reason: or(refusal.Message, refusal.Kafka.Message)}
+	var apiErr *metadata.APIError
+	if errors.As(err, &apiErr) && apiErr.Kafka != nil && !kerr.IsRetriable(apiErr.Kafka) {
+		return response{Result: resultRejected, Reason: or(apiErr.Message, apiErr.Kafka.Message)}
 	}
 	return response{Result: resultRetry, Reason: err.Error()}
 }

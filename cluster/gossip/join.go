@@ -56,10 +56,10 @@ func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		missing := j.round(ctx)
 		tried()
-		alone := g.size() == 0
+		noMembers := g.size() == 0
 		wait := resolveInterval
 		switch {
-		case alone && len(g.cfg.Join) > 0:
+		case noMembers && len(g.cfg.Join) > 0:
 			wait, pause = pause, min(2*pause, maxBackoff)
 		case missing:
 			pause = max(pause, missingBackoff)
@@ -207,7 +207,7 @@ func (j *joiner) logJoinFailure(address string, err error) {
 // shouldLog reports whether to log an error for a name or address. It returns true at most once per logInterval for
 // each.
 func (j *joiner) shouldLog(about string) bool {
-	if at, said := j.loggedAt[about]; said && time.Since(at) < logInterval {
+	if at, logged := j.loggedAt[about]; logged && time.Since(at) < logInterval {
 		return false
 	}
 	if len(j.loggedAt) >= maxMembers {

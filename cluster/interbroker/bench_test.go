@@ -12,7 +12,7 @@ import (
 
 // BenchmarkRequest sends one request at a time and waits for its response.
 func BenchmarkRequest(b *testing.B) {
-	p := &peer{answer: func(correlation int32, _ []byte) ([]byte, error) { return markersAnswer(correlation, 1), nil }}
+	p := &peer{answer: func(correlation int32, _ []byte) ([]byte, error) { return markersResponse(correlation, 1), nil }}
 	c := client(p)
 	responded := make(chan error, 1)
 	r := ask()
@@ -28,21 +28,21 @@ func BenchmarkRequest(b *testing.B) {
 }
 
 // answerer is a connection to a broker that answers each request with the same bytes at once.
-type answerer struct {
+type fixedResponder struct {
 	net.Conn
 	answer []byte
 	read   int
 }
 
-func (a *answerer) SetWriteDeadline(time.Time) error { return nil }
+func (a *fixedResponder) SetWriteDeadline(time.Time) error { return nil }
 
-func (a *answerer) Write(b []byte) (int, error) {
+func (a *fixedResponder) Write(b []byte) (int, error) {
 	copy(a.answer[4:8], b[8:12]) // the correlation ID
 	a.read = 0
 	return len(b), nil
 }
 
-func (a *answerer) Read(b []byte) (int, error) {
+func (a *fixedResponder) Read(b []byte) (int, error) {
 	n := copy(b, a.answer[a.read:])
 	a.read += n
 	return n, nil
@@ -54,7 +54,7 @@ func BenchmarkConn(b *testing.B) {
 		b.Run(strconv.Itoa(size), func(b *testing.B) {
 			answer := make([]byte, 4+size)
 			binary.BigEndian.PutUint32(answer, uint32(size))
-			c := NewConn(&answerer{answer: answer}, "broker-1-fetcher", 10<<20)
+			c := NewConn(&fixedResponder{answer: answer}, "broker-1-fetcher", 10<<20)
 			r := kmsg.NewPtrFetchRequest()
 			r.Version = 18
 			b.ReportAllocs()

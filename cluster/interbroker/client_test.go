@@ -60,8 +60,8 @@ func (p *peer) dial(context.Context, int32) (net.Conn, error) {
 	return near, nil
 }
 
-// markersAnswer returns a response to WriteTxnMarkers for a producer.
-func markersAnswer(correlation int32, producer int64) []byte {
+// markersResponse returns a response to WriteTxnMarkers for a producer.
+func markersResponse(correlation int32, producer int64) []byte {
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	resp.Version = 1
 	m := kmsg.NewWriteTxnMarkersResponseMarker()
@@ -123,7 +123,7 @@ func client(p *peer) *Client {
 func TestRequest_responses_arrive_in_order_on_one_connection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &peer{answer: func(correlation int32, _ []byte) ([]byte, error) {
-			return markersAnswer(correlation, int64(correlation)+10), nil
+			return markersResponse(correlation, int64(correlation)+10), nil
 		}}
 		c, o := client(p), &outcome{}
 		for _, name := range []string{"a", "b", "c"} {
@@ -141,7 +141,7 @@ func TestRequest_responses_arrive_in_order_on_one_connection(t *testing.T) {
 }
 
 func TestRequest_that_fails(t *testing.T) {
-	good := func(correlation int32, _ []byte) ([]byte, error) { return markersAnswer(correlation, 1), nil }
+	good := func(correlation int32, _ []byte) ([]byte, error) { return markersResponse(correlation, 1), nil }
 	for _, tt := range []struct {
 		name  string
 		p     *peer
@@ -154,7 +154,7 @@ func TestRequest_that_fails(t *testing.T) {
 			DefaultTimeout},
 		{"nothing is read", &peer{silent: true}, "a: timeout", DefaultTimeout},
 		{"another request's answer",
-			&peer{answer: func(c int32, _ []byte) ([]byte, error) { return markersAnswer(c+1, 1), nil }}, "a: failed", 0},
+			&peer{answer: func(c int32, _ []byte) ([]byte, error) { return markersResponse(c+1, 1), nil }}, "a: failed", 0},
 		{"an answer that is too short",
 			&peer{answer: func(int32, []byte) ([]byte, error) { return []byte{0, 0, 0, 2, 0, 0}, nil }}, "a: failed", 0},
 		{"an answer of a negative size",
@@ -211,7 +211,7 @@ func TestRequest_that_the_broker_does_not_serve(t *testing.T) {
 		p := &peer{answer: func(correlation int32, request []byte) ([]byte, error) {
 			switch key := int16(binary.BigEndian.Uint16(request)); key {
 			case int16(kmsg.WriteTxnMarkers):
-				return markersAnswer(correlation, 1), nil
+				return markersResponse(correlation, 1), nil
 			case int16(kmsg.ApiVersions):
 				resp := kmsg.NewPtrApiVersionsResponse()
 				resp.Version = 3
@@ -252,7 +252,7 @@ func TestRequest_takes_an_idle_connection(t *testing.T) {
 				first = false
 				<-slow
 			}
-			return markersAnswer(correlation, 1), nil
+			return markersResponse(correlation, 1), nil
 		}
 		c, o := New(Config{Dial: p.dial, Connections: 2}), &outcome{}
 		c.Request(2, ask(), o.done("slow"))

@@ -119,9 +119,9 @@ func TestCreateACLs_ACL_14_rejects_bad_entries_individually(t *testing.T) {
 		{bad(func(a *ACL) { a.Name = long }), kerr.InvalidRequest, ""},
 	} {
 		results, img := decide[[]*APIError](t, withRanges(t), CreateACLs{[]ACL{c.acl, reader("beside"), c.acl}})
-		wantRefusal(t, results[0], c.kafka, c.text)
-		wantRefusal(t, results[1], nil, "")
-		wantRefusal(t, results[2], c.kafka, c.text)
+		wantAPIError(t, results[0], c.kafka, c.text)
+		wantAPIError(t, results[1], nil, "")
+		wantAPIError(t, results[2], c.kafka, c.text)
 		want := 1
 		if c.kafka == nil {
 			want = 2
@@ -132,7 +132,7 @@ func TestCreateACLs_ACL_14_rejects_bad_entries_individually(t *testing.T) {
 	}
 	old := adminImage(t, 1, FeatureRecord{FeatureMetadataVersion, featureLevelACLRanges - 1})
 	results, _ := decide[[]*APIError](t, old, CreateACLs{[]ACL{bad(func(a *ACL) { a.Host = "10.0.0.0/8" })}})
-	wantRefusal(t, results[0], kerr.UnsupportedVersion,
+	wantAPIError(t, results[0], kerr.UnsupportedVersion,
 		"CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
 }
 
@@ -145,8 +145,8 @@ func TestCreateACLs_ACL_14_too_many_are_rejected(t *testing.T) {
 	}
 	img := withRanges(t)
 	results, next := decide[[]*APIError](t, img, many(0, maxACLsPerRequest+1))
-	wantRefusal(t, results[0], kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
-	wantRefusal(t, results[maxACLsPerRequest], kerr.PolicyViolation, "")
+	wantAPIError(t, results[0], kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
+	wantAPIError(t, results[maxACLsPerRequest], kerr.PolicyViolation, "")
 	if next.NumACLs() != 0 {
 		t.Error("some were made:", next.NumACLs())
 	}
@@ -154,13 +154,13 @@ func TestCreateACLs_ACL_14_too_many_are_rejected(t *testing.T) {
 		_, img = decide[[]*APIError](t, img, many(i*maxACLsPerRequest, maxACLsPerRequest))
 	}
 	results, img = decide[[]*APIError](t, img, CreateACLs{[]ACL{reader("t1"), reader("new")}})
-	wantRefusal(t, results[0], nil, "")
-	wantRefusal(t, results[1], kerr.PolicyViolation, "The cluster would exceed the limit of 100000 ACLs.")
+	wantAPIError(t, results[0], nil, "")
+	wantAPIError(t, results[1], kerr.PolicyViolation, "The cluster would exceed the limit of 100000 ACLs.")
 	if img.NumACLs() != maxACLs {
 		t.Error("there are", img.NumACLs())
 	}
 	_, err := DeleteACLs{[]ACLFilter{{topicType, aclPatternAny, nil, nil, nil, anyOp, aclAny}}}.Decide(img, adminEnv())
-	wantRefusal(t, refusalOf(err), kerr.InvalidRequest, "Cannot remove more than 10000 acls in a single delete operation.")
+	wantAPIError(t, apiErrorOf(err), kerr.InvalidRequest, "Cannot remove more than 10000 acls in a single delete operation.")
 }
 
 func TestDeleteACLs_ACL_12_filters(t *testing.T) {
@@ -212,13 +212,13 @@ func TestDeleteACLs_ACL_12_filters(t *testing.T) {
 		{anyType, aclPatternAny, nil, nil, nil, anyOp, 9}}})
 	for i, want := range []string{"Unknown patternFilter.", "Unknown patternFilter.", "Unknown entryFilter.",
 		"Unknown entryFilter."} {
-		wantRefusal(t, unknown[i].Refusal, kerr.InvalidRequest, want)
+		wantAPIError(t, unknown[i].Refusal, kerr.InvalidRequest, want)
 	}
 	nobodys := ACLFilter{anyType, aclPatternAny, nil, new("User:x"), nil, anyOp, aclAny}
 	filters := slices.Repeat([]ACLFilter{nobodys}, maxACLSearches+1)
 	results, _ := decide[[]DeletedACLs](t, img, DeleteACLs{filters})
-	wantRefusal(t, results[maxACLSearches-1].Refusal, nil, "")
-	wantRefusal(t, results[maxACLSearches].Refusal, kerr.PolicyViolation, "")
+	wantAPIError(t, results[maxACLSearches-1].Refusal, nil, "")
+	wantAPIError(t, results[maxACLSearches].Refusal, kerr.PolicyViolation, "")
 }
 
 // The messages are Kafka's.
@@ -252,7 +252,7 @@ func TestAlterConfigs_ACL_01_super_users_are_set_at_the_start(t *testing.T) {
 			results, _ := decide[[]*APIError](t, adminImage(t, 1), AlterConfigs{Incremental: true, NodeID: 1,
 				Resources: []ConfigAlteration{{Resource: ConfigResource{ResourceBroker, name},
 					Changes: []ConfigChange{{Key: key, Value: new("User:alice")}}}}})
-			wantRefusal(t, results[0], kerr.InvalidRequest, "Cannot update these configs dynamically: ["+key+"]")
+			wantAPIError(t, results[0], kerr.InvalidRequest, "Cannot update these configs dynamically: ["+key+"]")
 		}
 	}
 }

@@ -119,9 +119,9 @@ type RegisterController struct {
 	TakesOver bool
 }
 
-// Lasting returns true: an epoch that other nodes have seen must not be reused, even after a power loss with
+// NeedsSync returns true: an epoch that other nodes have seen must not be reused, even after a power loss with
 // --durability os.
-func (op RegisterController) Lasting() bool { return true }
+func (op RegisterController) NeedsSync() bool { return true }
 
 // Decide makes the record of the registration.
 func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {

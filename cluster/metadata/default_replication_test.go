@@ -115,7 +115,7 @@ func TestMinISR_that_is_set_to_1_at_run_time_stays(t *testing.T) {
 			Resources: []ConfigAlteration{{Resource: clusterDefaults,
 				Changes: []ConfigChange{{Key: MinInsyncReplicas, Value: new("1")}}}}}
 		results, img := decide[[]*APIError](t, img, set)
-		wantRefusal(t, results[0], nil, "")
+		wantAPIError(t, results[0], nil, "")
 		_, img = decide[topicGrowth](t, img, GrowInternalTopics{})
 		_, img = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 3)}})
 		if got := minISROf(img, nil, "t"); got != 1 {

@@ -30,7 +30,7 @@ func TestUnfenceBroker_REPL_10_stale_epochs_are_rejected(t *testing.T) {
 	s := newStage(t, "1,2 isr 1,2 leader 1 e0")
 	for _, op := range []Operation{FenceBroker{1, 77}, UnfenceBroker{1, 77}, DrainBroker{1, 77}, FenceBroker{99, 1},
 		SetBrokerFull{1, 77, true}, AlterPartitions{BrokerID: 1, BrokerEpoch: 77}} {
-		if _, err := s.do(op); refusalOf(err).Kafka != kerr.StaleBrokerEpoch {
+		if _, err := s.do(op); apiErrorOf(err).Kafka != kerr.StaleBrokerEpoch {
 			t.Errorf("%T: %v", op, err)
 		}
 	}
@@ -65,7 +65,7 @@ func TestRegisterBroker_with_the_id_of_another_broker_is_rejected(t *testing.T) 
 		s := newStage(t, "1,2 isr 1,2 leader 1 e0")
 		op := s.starts(1, false)
 		op.Broker.Directory = other
-		if _, err := s.do(op); refusalOf(err).Kafka != kerr.DuplicateBrokerRegistration {
+		if _, err := s.do(op); apiErrorOf(err).Kafka != kerr.DuplicateBrokerRegistration {
 			t.Error(err)
 		}
 	})
@@ -73,7 +73,7 @@ func TestRegisterBroker_with_the_id_of_another_broker_is_rejected(t *testing.T) 
 		s := newStage(t, "1,2 isr 1,2 leader 1 e0")
 		op := s.starts(1, false)
 		op.Broker.Directory = s.img.Broker(2).Directory
-		if _, err := s.do(op); refusalOf(err).Kafka != kerr.InvalidRegistration {
+		if _, err := s.do(op); apiErrorOf(err).Kafka != kerr.InvalidRegistration {
 			t.Error(err)
 		}
 	})
@@ -258,7 +258,7 @@ func TestSetBrokerFull_leadership_moves_to_brokers_with_free_space(t *testing.T)
 	s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 2 e5")
 	r := s.must(ElectLeaders{Type: PreferredElection, Topics: []PartitionsOf{{"t", []int32{0}}}},
 		"1,2,3 isr 1,2 leader 2 e5").([]TopicElections)[0].Partitions[0].Refusal
-	wantRefusal(t, r, kerr.PreferredLeaderNotAvailable, "")
+	wantAPIError(t, r, kerr.PreferredLeaderNotAvailable, "")
 	s.must(full(2, true), "1,2,3 isr 1,2 leader 2 e5") // no other broker has room
 	s.must(s.fence(2), "1,2,3 isr 1 leader 1 e6")
 	s.must(s.inSync(1, 3), "1,2,3 isr 1,3 leader 3 e7") // 3 joins the ISR and has room, so it leads
@@ -343,7 +343,7 @@ func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 			result, err := s.do(op)
 			testkit.Check(t, err)
 			row := result.([]AlteredPartition)[0]
-			wantRefusal(t, row.Refusal, c.want, "")
+			wantAPIError(t, row.Refusal, c.want, "")
 			switch {
 			case c.want == nil && (row.Info == nil || !samePartition(row.Info, s.partition()) || len(row.Info.ISR) != 3):
 				t.Errorf("%+v", row.Info)
@@ -357,7 +357,7 @@ func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 		op := s.inSync(1)
 		op.Partitions = append(op.Partitions, s.inSync(1, 2, 3).Partitions...)
 		result := s.must(op, "1,2,3 isr 1 leader 1 e4").([]AlteredPartition)
-		wantRefusal(t, result[1].Refusal, kerr.InvalidUpdateVersion, "")
+		wantAPIError(t, result[1].Refusal, kerr.InvalidUpdateVersion, "")
 	})
 }
 

@@ -113,7 +113,7 @@ func (e *imageEdit) apply(r Record) error {
 	case ConfigRecord:
 		e.setConfig(r)
 		if r.Key == RemoteStorageEnable && r.Resource.Type == ResourceTopic {
-			return e.followTieringSetting(r.Resource.Name)
+			return e.applyTieringConfig(r.Resource.Name)
 		}
 	case RemoteLogRecord:
 		return e.applyRemoteLog(r)

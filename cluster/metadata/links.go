@@ -11,13 +11,13 @@ import (
 const (
 	// resourceLinks has one resource, with a link as JSON under each link's name.
 	resourceLinks int8 = -16
-	// resourceFollowed has a resource for each topic, with the three keys below.
-	resourceFollowed int8 = -17
+	// resourceMirrorTopic has a resource for each topic, with the three keys below.
+	resourceMirrorTopic int8 = -17
 	// resourceLinkNote has a resource LINK/NOTE for each note.
 	resourceLinkNote int8 = -18
 
-	followedLinkKey, followedStateKey, followedDetailsKey = "link", "state", "details"
-	noteKey                                               = "note"
+	mirrorLinkKey, mirrorStateKey, mirrorDetailsKey = "link", "state", "details"
+	noteKey                                         = "note"
 )
 
 var allLinks = ConfigResource{Type: resourceLinks}
@@ -140,20 +140,20 @@ func (i *Image) Links() (links []Link) {
 
 // MirrorState returns a topic's state and its link. It allocates nothing.
 func (i *Image) MirrorState(topic string) (state MirrorState, link string) {
-	c := i.Configs(ConfigResource{resourceFollowed, topic})
-	return MirrorState(c[followedStateKey]), c[followedLinkKey]
+	c := i.Configs(ConfigResource{resourceMirrorTopic, topic})
+	return MirrorState(c[mirrorStateKey]), c[mirrorLinkKey]
 }
 
 // MirrorTopic returns a link's state for a topic; ok is false if no link has the topic.
 func (i *Image) MirrorTopic(topic string) (f MirrorTopic, ok bool) {
-	details, ok := i.Configs(ConfigResource{resourceFollowed, topic})[followedDetailsKey]
+	details, ok := i.Configs(ConfigResource{resourceMirrorTopic, topic})[mirrorDetailsKey]
 	f.State, f.Link = i.MirrorState(topic)
 	return f, ok && json.Unmarshal([]byte(details), &f) == nil
 }
 
 // MirrorTopics lists a link's topics, sorted.
 func (i *Image) MirrorTopics(link string) (topics []string) {
-	for _, name := range i.ConfigResources(resourceFollowed) {
+	for _, name := range i.ConfigResources(resourceMirrorTopic) {
 		if _, of := i.MirrorState(name); of == link {
 			topics = append(topics, name)
 		}
@@ -163,12 +163,12 @@ func (i *Image) MirrorTopics(link string) (topics []string) {
 
 // MirrorTopicOf returns the topic whose link state a changed resource holds.
 func MirrorTopicOf(r ConfigResource) (topic string, ok bool) {
-	return r.Name, r.Type == resourceFollowed
+	return r.Name, r.Type == resourceMirrorTopic
 }
 
 // IsLinkResource reports whether a changed resource belongs to a link, its topics or its notes.
 func IsLinkResource(r ConfigResource) bool {
-	return r.Type == resourceLinks || r.Type == resourceFollowed || r.Type == resourceLinkNote
+	return r.Type == resourceLinks || r.Type == resourceMirrorTopic || r.Type == resourceLinkNote
 }
 
 // LinkNote returns one of a link's notes: a small key-value entry that is shared by all brokers.
@@ -211,14 +211,14 @@ func noteResource(link, name string) ConfigResource {
 
 func (f MirrorTopic) records(topic string) []Record {
 	details, _ := json.Marshal(f) // marshaling this type can't fail
-	r := ConfigResource{resourceFollowed, topic}
-	return []Record{ConfigRecord{r, followedLinkKey, &f.Link}, ConfigRecord{r, followedStateKey, new(string(f.State))},
-		ConfigRecord{r, followedDetailsKey, new(string(details))}}
+	r := ConfigResource{resourceMirrorTopic, topic}
+	return []Record{ConfigRecord{r, mirrorLinkKey, &f.Link}, ConfigRecord{r, mirrorStateKey, new(string(f.State))},
+		ConfigRecord{r, mirrorDetailsKey, new(string(details))}}
 }
 
 // unlinkTopicRecords returns the records that remove a topic from its link.
 func unlinkTopicRecords(img *Image, topic string) (records []Record) {
-	r := ConfigResource{resourceFollowed, topic}
+	r := ConfigResource{resourceMirrorTopic, topic}
 	for _, key := range sortedKeys(img.Configs(r)) {
 		records = append(records, ConfigRecord{Resource: r, Key: key})
 	}

@@ -27,8 +27,8 @@ type AdoptTopics struct {
 	NextProducerID int64
 }
 
-// Lasting returns true: the logs are already in place, and a power loss must not leave them without their topics.
-func (op AdoptTopics) Lasting() bool { return true }
+// NeedsSync returns true: the logs are already in place, and a power loss must not leave them without their topics.
+func (op AdoptTopics) NeedsSync() bool { return true }
 
 // Decide returns the topics' records.
 func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {

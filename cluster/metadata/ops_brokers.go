@@ -39,9 +39,9 @@ type RegisterBroker struct {
 // BrokerRegistration is the result of RegisterBroker.
 type BrokerRegistration struct{ Epoch int64 }
 
-// Lasting returns true: an epoch that other nodes have seen must not be reused, even after a power loss with
+// NeedsSync returns true: an epoch that other nodes have seen must not be reused, even after a power loss with
 // --durability os.
-func (op RegisterBroker) Lasting() bool { return true }
+func (op RegisterBroker) NeedsSync() bool { return true }
 
 // Decide returns the records for the registration and for the partitions of the previous process.
 func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {

@@ -48,7 +48,7 @@ func TestUnregisterBroker_ADM_07_its_partitions_go_to_others(t *testing.T) {
 	}
 	t.Run("unknown", func(t *testing.T) {
 		_, err := UnregisterBroker{BrokerID: 77}.Decide(adminImage(t, 1), adminEnv())
-		wantRefusal(t, refusalOf(err), kerr.BrokerIDNotRegistered, "Broker ID 77 is not currently registered")
+		wantAPIError(t, apiErrorOf(err), kerr.BrokerIDNotRegistered, "Broker ID 77 is not currently registered")
 	})
 }
 

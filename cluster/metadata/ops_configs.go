@@ -63,11 +63,11 @@ func (op AlterConfigs) ValidatedLocally(img *Image, static *config.Static) Alter
 		}
 		a := alteration{img: img, op: &op, resource: r.Resource, changes: r.Changes, current: img.Configs(r.Resource),
 			static: static}
-		if _, refusal := a.decide(&resourceCounts{img: img}); refusal != nil {
+		if _, apiErr := a.decide(&resourceCounts{img: img}); apiErr != nil {
 			if op.Refused == nil {
 				op.Refused = make([]*APIError, len(op.Resources))
 			}
-			op.Refused[i] = refusal
+			op.Refused[i] = apiErr
 		}
 	}
 	return op
@@ -75,15 +75,15 @@ func (op AlterConfigs) ValidatedLocally(img *Image, static *config.Static) Alter
 
 // Authorized returns the operation with errors for the resources that the client isn't authorized to alter. As in
 // Kafka, duplicate keys and null values are reported before authorization errors, and all other errors after them.
-func (op AlterConfigs) Authorized(refused func(ConfigResource) *APIError) AlterConfigs {
+func (op AlterConfigs) Authorized(authorize func(ConfigResource) *APIError) AlterConfigs {
 	all := make([]*APIError, len(op.Resources))
 	copy(all, op.Refused)
 	for i, r := range op.Resources {
 		a := alteration{op: &op}
-		if refusal := a.checkKeys(r.Changes); refusal != nil {
-			all[i] = refusal
-		} else if refusal := refused(r.Resource); refusal != nil {
-			all[i] = refusal
+		if apiErr := a.checkKeys(r.Changes); apiErr != nil {
+			all[i] = apiErr
+		} else if apiErr := authorize(r.Resource); apiErr != nil {
+			all[i] = apiErr
 		}
 	}
 	op.Refused = all
@@ -110,9 +110,9 @@ func (op AlterConfigs) Decide(img *Image, env Env) (Decision, error) {
 		}
 		a := alteration{img: img, op: &op, resource: r.Resource, changes: r.Changes, current: img.Configs(r.Resource),
 			env: env}
-		records, refusal := a.decide(&counts)
-		if refusal != nil {
-			results[i] = refusal
+		records, apiErr := a.decide(&counts)
+		if apiErr != nil {
+			results[i] = apiErr
 			continue
 		}
 		d.Records = append(d.Records, records...)

@@ -137,14 +137,14 @@ func (a *alteration) effectiveConfig(own map[string]string) (*config.Static, err
 		layers = []map[string]string{own,
 			a.img.Configs(ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(a.op.NodeID))})}
 	}
-	together := map[string]string{}
+	merged := map[string]string{}
 	for _, layer := range layers {
-		maps.Copy(together, layer)
+		maps.Copy(merged, layer)
 	}
 	var settings []config.Setting
-	for _, name := range sortedKeys(together) {
+	for _, name := range sortedKeys(merged) {
 		if key, known := config.LookupBroker(name); known && !key.DynamicOnly {
-			settings = append(settings, config.Setting{Name: name, Value: together[name]})
+			settings = append(settings, config.Setting{Name: name, Value: merged[name]})
 		}
 	}
 	return a.static.With(settings...)

@@ -84,7 +84,7 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 			want = nil
 		}
 		got, _ := decide[[]*APIError](t, img, op.ValidatedLocally(img, static))
-		wantRefusal(t, got[0], want, c.text)
+		wantAPIError(t, got[0], want, c.text)
 	}
 	for _, c := range []struct{ key, value, text string }{
 		{"cordoned.log.dirs", "/a", ""},
@@ -113,7 +113,7 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 		op := AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{broker1, set(c.key, c.value)}}}
 		img := adminImage(t, 1)
 		got, _ := decide[[]*APIError](t, img, op.ValidatedLocally(img, static))
-		wantRefusal(t, got[0], want, c.text)
+		wantAPIError(t, got[0], want, c.text)
 	}
 }
 
@@ -151,6 +151,6 @@ func TestAlterConfigs_CFGAPI_17_CFGG_03_CFGG_04_groups_are_measured_by_the_broke
 		}
 		op := AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{groupG, set(c.key, c.value)}}}
 		got, _ := decideOn[[]*APIError](t, adminImage(t, 1), static, op)
-		wantRefusal(t, got[0], want, c.text)
+		wantAPIError(t, got[0], want, c.text)
 	}
 }

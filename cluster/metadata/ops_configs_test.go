@@ -192,12 +192,12 @@ func TestIncrementalAlterConfigs_CFGAPI_08_09_10_11_12_17_18_21(t *testing.T) {
 			validated := op
 			validated.ValidateOnly = true
 			got, next := decide[[]*APIError](t, img, validated.ValidatedLocally(img, staticOf(t)))
-			wantRefusal(t, got[0], c.kafka, c.text)
+			wantAPIError(t, got[0], c.kafka, c.text)
 			if !maps.Equal(next.Configs(c.resource), img.Configs(c.resource)) { // CFGAPI-13
 				t.Errorf("validating changed it to %v", next.Configs(c.resource))
 			}
 			got, next = decide[[]*APIError](t, img, op.ValidatedLocally(img, staticOf(t)))
-			wantRefusal(t, got[0], c.kafka, c.text)
+			wantAPIError(t, got[0], c.kafka, c.text)
 			if got := next.Configs(c.resource); !maps.Equal(got, want) {
 				t.Errorf("settings are %v, want %v", got, want)
 			}
@@ -227,7 +227,7 @@ func TestAlterConfigs_CFGAPI_08_11_replaces_all(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]*APIError](t, configured(t),
 				AlterConfigs{NodeID: 1, Resources: []ConfigAlteration{{c.resource, c.changes}}})
-			wantRefusal(t, got[0], c.kafka, "")
+			wantAPIError(t, got[0], c.kafka, "")
 			if got := next.Configs(c.resource); !maps.Equal(got, c.want) {
 				t.Errorf("settings are %v, want %v", got, c.want)
 			}
@@ -242,10 +242,10 @@ func TestAlterConfigs_CFGAPI_04_10_resources_stand_by_themselves(t *testing.T) {
 	}}
 	got, next := decide[[]*APIError](t, configured(t), op)
 	const once = "Each resource must appear at most once."
-	wantRefusal(t, got[0], kerr.InvalidRequest, once)
-	wantRefusal(t, got[1], nil, "")
-	wantRefusal(t, got[2], kerr.UnknownTopicOrPartition, "")
-	wantRefusal(t, got[3], kerr.InvalidRequest, once)
+	wantAPIError(t, got[0], kerr.InvalidRequest, once)
+	wantAPIError(t, got[1], nil, "")
+	wantAPIError(t, got[2], kerr.UnknownTopicOrPartition, "")
+	wantAPIError(t, got[3], kerr.InvalidRequest, once)
 	if next.Configs(topicT)["retention.ms"] != "1000" || next.Configs(groupG)["consumer.session.timeout.ms"] != "50000" {
 		t.Errorf("topic %v, group %v", next.Configs(topicT), next.Configs(groupG))
 	}
@@ -258,7 +258,7 @@ func TestAlterConfigs_bounds_what_a_resource_can_hold(t *testing.T) {
 	}
 	got, next := decide[[]*APIError](t, configured(t),
 		AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{broker1, many}}})
-	wantRefusal(t, got[0], kerr.InvalidConfig, "")
+	wantAPIError(t, got[0], kerr.InvalidConfig, "")
 	if len(next.Configs(broker1)) != 0 {
 		t.Error("some were set")
 	}
@@ -269,8 +269,8 @@ func TestAlterConfigs_bounds_what_a_resource_can_hold(t *testing.T) {
 			ConfigAlteration{ConfigResource{ResourceClientMetrics, "m" + strings.Repeat("x", n)}, set("interval.ms", "1000")})
 	}
 	got, next = decide[[]*APIError](t, configured(t), AlterConfigs{Incremental: true, NodeID: 1, Resources: subscriptions})
-	wantRefusal(t, got[maxClientMetricsSubscriptions-1], nil, "")
-	wantRefusal(t, got[maxClientMetricsSubscriptions], kerr.PolicyViolation, "")
+	wantAPIError(t, got[maxClientMetricsSubscriptions-1], nil, "")
+	wantAPIError(t, got[maxClientMetricsSubscriptions], kerr.PolicyViolation, "")
 	if n := len(next.ConfigResources(ResourceClientMetrics)); n != maxClientMetricsSubscriptions {
 		t.Errorf("%d subscriptions", n)
 	}

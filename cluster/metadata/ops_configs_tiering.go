@@ -84,12 +84,12 @@ func tierByDefault(img *Image, env Env, topic string, set map[string]string) {
 type tieredRetention struct {
 	total, local, copyLag             int64
 	totalName, localName, copyLagName string
-	refusal                           *kerr.Error
+	errorCode                         *kerr.Error
 }
 
 func topicRetention(l config.Layers, unit string) tieredRetention {
 	r := tieredRetention{totalName: "retention." + unit, localName: "local.retention." + unit,
-		copyLagName: "remote.copy.lag." + unit, refusal: kerr.InvalidConfig}
+		copyLagName: "remote.copy.lag." + unit, errorCode: kerr.InvalidConfig}
 	r.total, r.local = l.Long(config.Topic, r.totalName), l.Long(config.Topic, r.localName)
 	r.copyLag = l.Long(config.Topic, r.copyLagName)
 	return r
@@ -99,7 +99,7 @@ func topicRetention(l config.Layers, unit string) tieredRetention {
 func brokerRetention(static *config.Static, unit string) tieredRetention {
 	r := topicRetention(config.Layers{Static: static}, unit)
 	r.totalName, r.localName, r.copyLagName = "log."+r.totalName, "log."+r.localName, "log."+r.copyLagName
-	r.refusal = kerr.InvalidRequest
+	r.errorCode = kerr.InvalidRequest
 	return r
 }
 
@@ -108,10 +108,10 @@ func (r tieredRetention) checkLocal() *APIError {
 	switch {
 	case r.total < 0:
 	case r.local == unlimitedRetention:
-		return NewAPIError(r.refusal, "Invalid value -1 for configuration %s: Value must not be -1 as %s value is set as %d.",
+		return NewAPIError(r.errorCode, "Invalid value -1 for configuration %s: Value must not be -1 as %s value is set as %d.",
 			r.localName, r.totalName, r.total)
 	case r.local > r.total:
-		return NewAPIError(r.refusal, "Invalid value %d for configuration %s: Value must not be more than %s property "+
+		return NewAPIError(r.errorCode, "Invalid value %d for configuration %s: Value must not be more than %s property "+
 			"value: %d",
 			r.local, r.localName, r.totalName, r.total)
 	}
@@ -125,7 +125,7 @@ func (r tieredRetention) checkCopyLag() *APIError {
 		effective = r.total
 	}
 	if effective >= 0 && r.copyLag > effective {
-		return NewAPIError(r.refusal, "Invalid value %d for configuration %s: Value must not exceed %s (effective value: %d)",
+		return NewAPIError(r.errorCode, "Invalid value %d for configuration %s: Value must not exceed %s (effective value: %d)",
 			r.copyLag, r.copyLagName, r.localName, effective)
 	}
 	return nil
@@ -135,8 +135,8 @@ func (r tieredRetention) checkCopyLag() *APIError {
 func (c brokerChange) checkTiering() *APIError {
 	for _, unit := range []string{"ms", "bytes"} {
 		r := brokerRetention(c.after, unit)
-		if refusal := cmp.Or(r.checkLocal(), r.checkCopyLag()); refusal != nil {
-			return refusal
+		if err := cmp.Or(r.checkLocal(), r.checkCopyLag()); err != nil {
+			return err
 		}
 	}
 	return nil

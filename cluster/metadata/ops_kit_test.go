@@ -66,9 +66,9 @@ func staticOf(t testing.TB, settings ...string) *config.Static {
 	return s
 }
 
-// wantRefusal checks a rejection's Kafka error and, unless text is empty, its message. If kafka is nil, there must be
+// wantAPIError checks a rejection's Kafka error and, unless text is empty, its message. If kafka is nil, there must be
 // no rejection.
-func wantRefusal(t testing.TB, got *APIError, kafka *kerr.Error, text string) {
+func wantAPIError(t testing.TB, got *APIError, kafka *kerr.Error, text string) {
 	t.Helper()
 	switch {
 	case kafka == nil && got != nil:
@@ -84,8 +84,8 @@ func wantRefusal(t testing.TB, got *APIError, kafka *kerr.Error, text string) {
 
 func sameIDs(a, b []int32) bool { return slices.Equal(a, b) }
 
-// refusalOf returns the Refusal in an error, an empty one if there is none.
-func refusalOf(err error) *APIError {
+// apiErrorOf returns the APIError in an error, an empty one if there is none.
+func apiErrorOf(err error) *APIError {
 	r := &APIError{}
 	if !errors.As(err, &r) {
 		return &APIError{}

@@ -27,8 +27,8 @@ type SetLink struct {
 	Previous *Link `json:",omitempty"`
 }
 
-// Lasting returns true: a mirror without its link would accept writes.
-func (SetLink) Lasting() bool { return true }
+// NeedsSync returns true: a mirror without its link would accept writes.
+func (SetLink) NeedsSync() bool { return true }
 
 // Decide returns the link's record.
 func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
@@ -136,8 +136,8 @@ type FollowTopics struct {
 	Topics []SourceTopic
 }
 
-// Lasting returns true: the log is about to get records with these epochs.
-func (FollowTopics) Lasting() bool { return true }
+// NeedsSync returns true: the log is about to get records with these epochs.
+func (FollowTopics) NeedsSync() bool { return true }
 
 // Decide returns the records for the differences.
 func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
@@ -284,8 +284,8 @@ type MovedTopic struct {
 	Ends []int64
 }
 
-// Lasting returns true: records that are written after a promotion must never end up in a mirror.
-func (MoveFollowed) Lasting() bool { return true }
+// NeedsSync returns true: records that are written after a promotion must never end up in a mirror.
+func (MoveFollowed) NeedsSync() bool { return true }
 
 // Decide returns the records of the new states. Sealed partitions get a new leader epoch, above all of the source's.
 func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {

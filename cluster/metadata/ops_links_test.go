@@ -78,7 +78,7 @@ func TestLinks_a_mirror_rejects_changes_until_it_is_promoted(t *testing.T) {
 		}
 	}
 	for _, r := range changes() {
-		wantRefusal(t, r, kerr.PolicyViolation, ReadOnlyMirrorError("orders", "prod").Message)
+		wantAPIError(t, r, kerr.PolicyViolation, ReadOnlyMirrorError("orders", "prod").Message)
 	}
 	// Each step is made once, whoever repeats it, and none is made backwards after the seal.
 	move := func(from, to MirrorState, deadline int64) MoveFollowed {
@@ -103,7 +103,7 @@ func TestLinks_a_mirror_rejects_changes_until_it_is_promoted(t *testing.T) {
 		t.Errorf("the promoted partition has the epoch %d", epoch)
 	}
 	for _, r := range changes() {
-		wantRefusal(t, r, nil, "")
+		wantAPIError(t, r, nil, "")
 	}
 	l.do(RemoveLink{"prod"})
 	if state, _ := l.img.MirrorState("orders"); state != "" || l.img.HasLinks() || len(l.img.LinkNotes("prod", "")) > 0 {

@@ -20,8 +20,8 @@ var errNoProducerIDs = errors.New("producer IDs are exhausted")
 // by one block per Unix millisecond. They stay below 2^53, so that JSON parsers represent them exactly.
 type AllocateProducerIDs struct{}
 
-// Lasting returns true: an ID must not be allocated twice, even after a power loss with --durability os.
-func (AllocateProducerIDs) Lasting() bool { return true }
+// NeedsSync returns true: an ID must not be allocated twice, even after a power loss with --durability os.
+func (AllocateProducerIDs) NeedsSync() bool { return true }
 
 func (AllocateProducerIDs) Decide(img *Image, env Env) (Decision, error) {
 	first := max(env.Former.nextProducerID(img), min(env.NowMillis, maxBlockMillis)*ProducerIDBlock)

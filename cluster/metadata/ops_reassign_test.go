@@ -40,7 +40,7 @@ func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *
 			op := AlterReassignments{KeepReplicationFactor: c.keep,
 				Topics: []TopicReassignment{{c.topic, []Reassignment{{c.partition, c.replicas}}}}}
 			got, next := decide[[]TopicElections](t, img, op)
-			wantRefusal(t, got[0].Partitions[0].Refusal, c.kafka, c.text)
+			wantAPIError(t, got[0].Partitions[0].Refusal, c.kafka, c.text)
 			p := next.Topic("t").Partitions[0]
 			if !sameIDs(p.Replicas, c.want) || p.Leader != 1 {
 				t.Errorf("partition %+v, want replicas %v", p, c.want)
@@ -56,7 +56,7 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 		s.must(reassign(3, 4), "3,4,1,2 isr 1,2 leader 1 e4 adding 3,4 removing 1,2")
 		s.must(s.inSync(1, 2, 3), "3,4,1,2 isr 1,2,3 leader 1 e4 adding 3,4 removing 1,2")
 		rows := s.must(s.inSync(1, 2, 3, 4), "3,4 isr 3,4 leader 3 e5").([]AlteredPartition)
-		wantRefusal(t, rows[0].Refusal, kerr.NewLeaderElected, "")
+		wantAPIError(t, rows[0].Refusal, kerr.NewLeaderElected, "")
 	})
 	t.Run("a leader that stays goes on, in the next epoch where somebody left", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e4")
@@ -99,7 +99,7 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 	t.Run("cancelled where only what was added is in sync", func(t *testing.T) {
 		s := newStage(t, "3,4,1,2 isr 3 leader 3 e4 adding 3,4 removing 1,2")
 		r := outcome(s.must(reassign(), "3,4,1,2 isr 3 leader 3 e4 adding 3,4 removing 1,2"))
-		wantRefusal(t, r, kerr.InvalidReplicaAssignment,
+		wantAPIError(t, r, kerr.InvalidReplicaAssignment,
 			"Unable to revert partition assignment for t:0 because it would require an unclean leader election.")
 		s = newStage(t, "3,4,1,2 isr 3 leader 3 e4 adding 3,4 removing 1,2", uncleanElection, "true")
 		s.must(s.fence(1), "3,4,1,2 isr 3 leader 3 e4 adding 3,4 removing 1,2")
@@ -129,11 +129,11 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 			return s
 		}
 		r := outcome(stage().must(reassign(), "3,4,1,2 isr 3 leader 3 e4 elr 2 adding 3,4 removing 1,2"))
-		wantRefusal(t, r, kerr.InvalidReplicaAssignment,
+		wantAPIError(t, r, kerr.InvalidReplicaAssignment,
 			"Unable to revert partition assignment for t:0 because it would require an unclean leader election.")
 		r = outcome(stage(uncleanElection, "true").must(reassign(),
 			"3,4,1,2 isr 3 leader 3 e4 elr 2 adding 3,4 removing 1,2"))
-		wantRefusal(t, r, kerr.InvalidReplicaAssignment,
+		wantAPIError(t, r, kerr.InvalidReplicaAssignment,
 			"Unable to revert partition assignment for t:0 because none of its original replicas is available.")
 		stage().must(reassign(1, 4), "1,4,2,3 isr 3 leader 3 e4 elr 2 adding 4 removing 2,3")
 		s := stage()
@@ -146,7 +146,7 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 		op := reassign(2)
 		op.KeepReplicationFactor = true
 		r := outcome(s.must(op, "3,2,1 isr 1 leader 1 e4 adding 2,3 removing 1"))
-		wantRefusal(t, r, kerr.InvalidReplicationFactor, "The replication factor is changed from 2 to 1")
+		wantAPIError(t, r, kerr.InvalidReplicationFactor, "The replication factor is changed from 2 to 1")
 		op = reassign(2, 1)
 		op.KeepReplicationFactor = true
 		s.must(op, "2,1 isr 1 leader 1 e5 adding 2")

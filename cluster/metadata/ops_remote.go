@@ -38,8 +38,8 @@ type SetRemoteStoreID struct {
 	New string `json:"New"`
 }
 
-// Lasting is true: objects under a forgotten ID would never be deleted.
-func (SetRemoteStoreID) Lasting() bool { return true }
+// NeedsSync is true: objects under a forgotten ID would never be deleted.
+func (SetRemoteStoreID) NeedsSync() bool { return true }
 
 // Decide returns the record of the ID.
 func (op SetRemoteStoreID) Decide(img *Image, _ Env) (Decision, error) {
@@ -73,8 +73,8 @@ type ClaimRemoteStore struct {
 	Keep []string `json:"Keep"`
 }
 
-// Lasting is true: a forgotten token would look like another cluster's.
-func (ClaimRemoteStore) Lasting() bool { return true }
+// NeedsSync is true: a forgotten token would look like another cluster's.
+func (ClaimRemoteStore) NeedsSync() bool { return true }
 
 // Decide returns the record of the tokens.
 func (op ClaimRemoteStore) Decide(img *Image, _ Env) (Decision, error) {
@@ -192,8 +192,8 @@ type AppendRemoteSegments struct {
 	Segments []RemoteSegment `json:"Segments"`
 }
 
-// Lasting is true: replicas delete their local copies of these segments.
-func (AppendRemoteSegments) Lasting() bool { return true }
+// NeedsSync is true: replicas delete their local copies of these segments.
+func (AppendRemoteSegments) NeedsSync() bool { return true }
 
 // Decide returns the record that appends the segments.
 func (op AppendRemoteSegments) Decide(img *Image, _ Env) (Decision, error) {
@@ -239,8 +239,8 @@ type AdvanceRemoteLogStart struct {
 	Start int64 `json:"Start"`
 }
 
-// Lasting is true: the objects below the new start are deleted.
-func (AdvanceRemoteLogStart) Lasting() bool { return true }
+// NeedsSync is true: the objects below the new start are deleted.
+func (AdvanceRemoteLogStart) NeedsSync() bool { return true }
 
 // Decide returns the record of the new start, or none if the log starts there or later.
 func (op AdvanceRemoteLogStart) Decide(img *Image, _ Env) (Decision, error) {

@@ -28,8 +28,8 @@ type FormatCluster struct {
 	Formation string
 }
 
-// Lasting returns true: clients must not see a cluster that a power loss would erase.
-func (op FormatCluster) Lasting() bool { return true }
+// NeedsSync returns true: clients must not see a cluster that a power loss would erase.
+func (op FormatCluster) NeedsSync() bool { return true }
 
 // Decide returns the first records, or none if the cluster has an ID.
 func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
@@ -78,10 +78,10 @@ type StartNode struct {
 	NewDirs bool
 }
 
-// Lasting returns true after an unclean shutdown, because an epoch that a log may have seen must not be reused, even
+// NeedsSync returns true after an unclean shutdown, because an epoch that a log may have seen must not be reused, even
 // after a power loss with --durability os. It also returns true for new directories, which must be recorded before they
 // receive records.
-func (s StartNode) Lasting() bool { return s.Unclean || s.NewDirs }
+func (s StartNode) NeedsSync() bool { return s.Unclean || s.NewDirs }
 
 // Decide returns the records of the registration and of the partitions that change.
 func (s StartNode) Decide(img *Image, env Env) (Decision, error) {

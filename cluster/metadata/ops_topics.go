@@ -383,24 +383,24 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 		d.Records = append(append(d.Records, RemoveTopicRecord{ID: t.ID}), unlinkTopicRecords(img, name)...)
 		results = append(results, DeletedTopic{Name: &name, ID: t.ID})
 	}
-	refused := func(t TopicRef, kafka *kerr.Error, message string) {
+	reject := func(t TopicRef, kafka *kerr.Error, message string) {
 		results = append(results, DeletedTopic{Name: t.Name, ID: t.ID, Refusal: &APIError{Kafka: kafka, Message: message}})
 	}
 	for _, t := range op.Topics {
 		switch {
 		case t.Name == nil && t.ID == TopicID{}:
-			refused(t, kerr.InvalidRequest, "Neither topic name nor id were specified.")
+			reject(t, kerr.InvalidRequest, "Neither topic name nor id were specified.")
 		case t.Name != nil && t.ID != TopicID{}:
-			refused(t, kerr.InvalidRequest, "You may not specify both topic name and topic id.")
+			reject(t, kerr.InvalidRequest, "You may not specify both topic name and topic id.")
 		case t.Name == nil:
 			n, topic := ids[t.ID], img.TopicByID(t.ID)
 			ids[t.ID] = 0
 			switch {
 			case n == 0: // reported already
 			case n > 1:
-				refused(t, kerr.InvalidRequest, "Duplicate topic id.")
+				reject(t, kerr.InvalidRequest, "Duplicate topic id.")
 			case topic == nil:
-				refused(t, kerr.UnknownTopicID, "This server does not host this topic ID.")
+				reject(t, kerr.UnknownTopicID, "This server does not host this topic ID.")
 			case names[topic.Name] == 1:
 				// The entry for the topic name reports it.
 			default:
@@ -412,13 +412,13 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 			case n == 0: // reported already
 			case n > 1:
 				names[*t.Name] = 0
-				refused(t, kerr.InvalidRequest, "Duplicate topic name.")
+				reject(t, kerr.InvalidRequest, "Duplicate topic name.")
 			case topic == nil:
-				refused(t, kerr.UnknownTopicOrPartition, "This server does not host this topic-partition.")
+				reject(t, kerr.UnknownTopicOrPartition, "This server does not host this topic-partition.")
 			default:
 				if _, byID := ids[topic.ID]; byID {
 					t.ID = topic.ID
-					refused(t, kerr.InvalidRequest, "The provided topic name maps to an ID that was already supplied.")
+					reject(t, kerr.InvalidRequest, "The provided topic name maps to an ID that was already supplied.")
 					continue
 				}
 				remove(topic)

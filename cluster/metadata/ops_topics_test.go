@@ -107,7 +107,7 @@ func TestCreateTopics_META_24_25_26_27_28_29_rejections(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{c.topic}})
-			wantRefusal(t, got[0].Refusal, c.kafka, c.text)
+			wantAPIError(t, got[0].Refusal, c.kafka, c.text)
 			if made := next.NumTopics() - img.NumTopics(); (made == 1) != (c.kafka == nil) {
 				t.Errorf("%d topics were made", made)
 			}
@@ -121,8 +121,8 @@ func TestCreateTopics_META_27_same_name_twice_has_one_row(t *testing.T) {
 	if len(got) != 2 || got[0].Name != "t" || got[1].Name != "u" {
 		t.Fatalf("rows %+v", got)
 	}
-	wantRefusal(t, got[0].Refusal, kerr.InvalidRequest, "Duplicate topic name.")
-	wantRefusal(t, got[1].Refusal, nil, "")
+	wantAPIError(t, got[0].Refusal, kerr.InvalidRequest, "Duplicate topic name.")
+	wantAPIError(t, got[1].Refusal, nil, "")
 	if next.Topic("t") != nil || next.Topic("u") == nil {
 		t.Error("exactly u should have been made")
 	}
@@ -185,7 +185,7 @@ func TestCreateTopics_META_35_bounds(t *testing.T) {
 	got, _ := decide[[]CreatedTopic](t, img,
 		CreateTopics{Topics: []NewTopic{newTopic("t", 6000, 1), newTopic("u", 6000, 1)}})
 	for _, r := range got {
-		wantRefusal(t, r.Refusal, kerr.PolicyViolation, "Excessively large number of partitions per request.")
+		wantAPIError(t, r.Refusal, kerr.PolicyViolation, "Excessively large number of partitions per request.")
 	}
 	_, img = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t1", MaxPartitionsPerRequest, 1)}})
 	if img.NumPartitions() != MaxPartitionsPerRequest {
@@ -194,11 +194,11 @@ func TestCreateTopics_META_35_bounds(t *testing.T) {
 	full := Image{Index: img.Index, brokers: img.brokers, topicsByName: img.topicsByName, topicsByID: img.topicsByID,
 		partitions: MaxPartitionsPerCluster}
 	got, _ = decide[[]CreatedTopic](t, &full, CreateTopics{Topics: []NewTopic{newTopic("more", 1, 1)}})
-	wantRefusal(t, got[0].Refusal, kerr.InvalidPartitions,
+	wantAPIError(t, got[0].Refusal, kerr.InvalidPartitions,
 		"The cluster would have 200001 partitions; this broker supports 200000.")
 	grown, _ := decide[[]GrownTopic](t, &full,
 		CreatePartitions{Topics: []MorePartitions{{Topic: "t1", Total: MaxPartitionsPerRequest + 1}}})
-	wantRefusal(t, grown[0].Refusal, kerr.InvalidPartitions, "")
+	wantAPIError(t, grown[0].Refusal, kerr.InvalidPartitions, "")
 }
 
 func TestInternalTopics_META_07_15_have_their_own_settings(t *testing.T) {
@@ -328,7 +328,7 @@ func TestPlacement_REPL_11_brokers_that_stop_come_last_and_have_nothing_in_sync(
 	stopping.Draining = true
 	img, _ = mustApply(t, img, BrokerRecord{stopping})
 	got, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 6, 3)}})
-	wantRefusal(t, got[0].Refusal, nil, "")
+	wantAPIError(t, got[0].Refusal, nil, "")
 	for _, p := range next.Topic("t").Partitions {
 		if p.Replicas[2] != 1 || p.Leader == 1 || slices.Contains(p.ISR, 1) || len(p.ISR) != 2 {
 			t.Errorf("%+v", p)
@@ -337,9 +337,9 @@ func TestPlacement_REPL_11_brokers_that_stop_come_last_and_have_nothing_in_sync(
 	cordoned := ConfigRecord{ConfigResource{ResourceBroker, "2"}, "cordoned.log.dirs", new("*")}
 	img, _ = mustApply(t, img, cordoned)
 	got, _ = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 3)}})
-	wantRefusal(t, got[0].Refusal, kerr.InvalidReplicationFactor, "")
+	wantAPIError(t, got[0].Refusal, kerr.InvalidReplicationFactor, "")
 	got, next = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 2)}})
-	wantRefusal(t, got[0].Refusal, nil, "")
+	wantAPIError(t, got[0].Refusal, nil, "")
 	if p := next.Topic("t").Partitions[0]; !sameIDs(p.Replicas, []int32{3, 1}) {
 		t.Errorf("%+v", p)
 	}
@@ -409,7 +409,7 @@ func TestDeleteTopics_META_27_33(t *testing.T) {
 					got[i].ID != want.id {
 					t.Errorf("row %d is of %v %x", i, name, got[i].ID)
 				}
-				wantRefusal(t, got[i].Refusal, want.kafka, want.text)
+				wantAPIError(t, got[i].Refusal, want.kafka, want.text)
 			}
 			if next.NumTopics() != c.left {
 				t.Errorf("%d topics are left, want %d", next.NumTopics(), c.left)
@@ -457,7 +457,7 @@ func TestCreatePartitions_META_35(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]GrownTopic](t, img, CreatePartitions{Topics: []MorePartitions{c.grow}})
-			wantRefusal(t, got[0].Refusal, c.kafka, c.text)
+			wantAPIError(t, got[0].Refusal, c.kafka, c.text)
 			want := 2
 			if c.kafka == nil {
 				want = int(c.grow.Total)
@@ -489,7 +489,7 @@ func TestCreatePartitions_META_35(t *testing.T) {
 		if len(got) != 1 {
 			t.Fatalf("%d rows", len(got))
 		}
-		wantRefusal(t, got[0].Refusal, kerr.InvalidRequest, "Duplicate topic name.")
+		wantAPIError(t, got[0].Refusal, kerr.InvalidRequest, "Duplicate topic name.")
 	})
 }
 
@@ -533,7 +533,7 @@ func TestUpdateFeatures_ADM_05(t *testing.T) {
 				}
 				return
 			}
-			if r := refusalOf(err); r.Kafka != kerr.InvalidUpdateVersion || r.Message != all+c.text || d.Records != nil {
+			if r := apiErrorOf(err); r.Kafka != kerr.InvalidUpdateVersion || r.Message != all+c.text || d.Records != nil {
 				t.Errorf("error %v, records %v", err, d.Records)
 			}
 		})

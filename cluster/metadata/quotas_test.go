@@ -56,7 +56,7 @@ func TestQuotas_are_stored_as_released_versions_store_them(t *testing.T) {
 	}
 	for _, a := range op.Entities {
 		e, rejection := quotaEntity(a.Entity)
-		wantRefusal(t, rejection, nil, "")
+		wantAPIError(t, rejection, nil, "")
 		if got := img.Quota(e)[a.Changes[0].Key]; got != *a.Changes[0].Value {
 			t.Errorf("%+v has %v, want %v", e, got, *a.Changes[0].Value)
 		}
@@ -97,8 +97,8 @@ func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *t
 		good := setQuota(ProducerByteRate, 5, "user", "bob")
 		got, next := decide[[]*APIError](t, img, AlterClientQuotas{Entities: []QuotaAlteration{c.QuotaAlteration, good}})
 		t.Run(name, func(t *testing.T) {
-			wantRefusal(t, got[0], kerr.InvalidRequest, c.message)
-			wantRefusal(t, got[1], nil, "")
+			wantAPIError(t, got[0], kerr.InvalidRequest, c.message)
+			wantAPIError(t, got[1], nil, "")
 		})
 		if all := next.MatchingQuotas(nil, false); len(all) != 1 || all[0].Entity.User.Name != "bob" {
 			t.Errorf("%s: %v", name, all)
@@ -107,18 +107,18 @@ func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *t
 	twice := AlterClientQuotas{Entities: []QuotaAlteration{setQuota(ProducerByteRate, 1, "user", "a", "client-id", ""),
 		setQuota(ProducerByteRate, 2, "client-id", "", "user", "a")}}
 	got, next := decide[[]*APIError](t, img, twice)
-	wantRefusal(t, got[0], kerr.InvalidRequest, "")
-	wantRefusal(t, got[1], kerr.InvalidRequest, "")
+	wantAPIError(t, got[0], kerr.InvalidRequest, "")
+	wantAPIError(t, got[1], kerr.InvalidRequest, "")
 	if all := next.MatchingQuotas(nil, false); len(all) != 1 || all[0].Values[ProducerByteRate] != 1 {
 		t.Errorf("of an entity that is named twice the first entry counts, as in Kafka: %v", all)
 	}
 	both := setQuota(ProducerByteRate, 1, "user", "c")
 	both.Changes = append(both.Changes, both.Changes[0])
 	got, _ = decide[[]*APIError](t, img, AlterClientQuotas{Entities: []QuotaAlteration{both}})
-	wantRefusal(t, got[0], kerr.InvalidRequest, "Duplicate quota key producer_byte_rate")
+	wantAPIError(t, got[0], kerr.InvalidRequest, "Duplicate quota key producer_byte_rate")
 	got, next = decide[[]*APIError](t, img,
 		AlterClientQuotas{ValidateOnly: true, Entities: []QuotaAlteration{setQuota(ProducerByteRate, 1, "user", "a")}})
-	wantRefusal(t, got[0], nil, "")
+	wantAPIError(t, got[0], nil, "")
 	if all := next.MatchingQuotas(nil, false); len(all) != 0 {
 		t.Errorf("%v", all)
 	}
@@ -160,7 +160,7 @@ func TestQuotas_QUOTA_11_are_found_by_their_parts_and_go_with_null(t *testing.T)
 	remove := AlterClientQuotas{Entities: []QuotaAlteration{{Entity: entityParts("user", "a"),
 		Changes: []QuotaChange{{Key: ProducerByteRate}, {Key: ConsumerByteRate}}}}}
 	got, img := decide[[]*APIError](t, img, remove)
-	wantRefusal(t, got[0], nil, "")
+	wantAPIError(t, got[0], nil, "")
 	if left := img.MatchingQuotas([]QuotaMatch{exactly("user", "a")}, true); len(left) != 0 {
 		t.Errorf("left: %v", left)
 	}

@@ -219,9 +219,9 @@ func (e *imageEdit) tiered(topic string) bool {
 	return strings.EqualFold(strings.TrimSpace(settings[RemoteStorageEnable]), "true") && !IsInternalTopic(topic)
 }
 
-// followTieringSetting enables or disables the remote logs of a topic after its remote.storage.enable has changed. That
+// applyTieringConfig enables or disables the remote logs of a topic after its remote.storage.enable has changed. That
 // happens here, and not in each operation, so that the setting and the lists can never disagree.
-func (e *imageEdit) followTieringSetting(topic string) error {
+func (e *imageEdit) applyTieringConfig(topic string) error {
 	t, ok := e.byName.Get(ShardOfString(topic), topic)
 	enabled := e.tiered(topic)
 	if !ok || len(t.Partitions) == 0 || t.Partitions[0].Remote.Active() == enabled {

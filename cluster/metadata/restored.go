@@ -7,7 +7,7 @@ func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 	case kind == resourceController, kind == resourceFormation, kind == resourceBackup, kind == resourceTiering,
 		r.IsNodeMark():
 		return nil
-	case (kind == ResourceTopic || kind == resourceFollowed) && !keepTopic(r.Resource.Name):
+	case (kind == ResourceTopic || kind == resourceMirrorTopic) && !keepTopic(r.Resource.Name):
 		return nil
 	case kind == resourceAuthority && r.Key == "certificate":
 		return []Record{r, ConfigRecord{r.Resource, authorityRestoredKey, new("true")}}

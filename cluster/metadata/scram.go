@@ -156,9 +156,9 @@ func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	for _, d := range op.Deletions {
 		add(d.User, func() (Record, *APIError) { return d.decide(img) })
 	}
-	room := max(0, maxScramUsers-len(img.ConfigResources(resourceScram)))
+	remaining := max(0, maxScramUsers-len(img.ConfigResources(resourceScram)))
 	for _, u := range op.Upsertions {
-		add(u.User, func() (Record, *APIError) { return u.decide(img, &room) })
+		add(u.User, func() (Record, *APIError) { return u.decide(img, &remaining) })
 	}
 	d := Decision{Result: results}
 	for i, r := range records {
@@ -190,7 +190,7 @@ func (d ScramDeletion) decide(img *Image) (Record, *APIError) {
 	return ConfigRecord{Resource: resource, Key: key}, nil
 }
 
-func (u ScramUpsertion) decide(img *Image, room *int) (Record, *APIError) {
+func (u ScramUpsertion) decide(img *Image, remaining *int) (Record, *APIError) {
 	if r := checkScramUser(u.User, u.Mechanism); r != nil {
 		return nil, r
 	}
@@ -204,11 +204,11 @@ func (u ScramUpsertion) decide(img *Image, room *int) (Record, *APIError) {
 		return nil, NewAPIError(kerr.UnacceptableCredential, "The name or the salt is longer than %d bytes", maxScramBytes)
 	}
 	if len(img.Configs(resource)) == 0 {
-		if *room == 0 {
+		if *remaining == 0 {
 			return nil, NewAPIError(kerr.PolicyViolation, "The limit of %d users with SCRAM credentials has been reached.",
 				maxScramUsers)
 		}
-		*room--
+		*remaining--
 	}
 	value := c.encode()
 	return ConfigRecord{Resource: resource, Key: scramMechanisms[u.Mechanism], Value: &value}, nil

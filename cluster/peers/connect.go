@@ -56,12 +56,12 @@ func (p *Peers) connect(ctx context.Context, address string, service service, to
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 	made, err := p.tryConnect(ctx, address, service, to)
-	switch refused := (*rejectedError)(nil); {
+	switch rejected := (*rejectedError)(nil); {
 	case err == nil:
 		return made, nil
 	case p.ctx.Err() != nil:
 		return nil, errClosed
-	case errors.As(err, &refused) && refused.response.Status == sameProcess:
+	case errors.As(err, &rejected) && rejected.response.Status == sameProcess:
 		return nil, errSelf
 	default:
 		return nil, fmt.Errorf("%w to %s: %w", errNotSent, address, err)

@@ -20,7 +20,7 @@ import (
 )
 
 // knock connects to a node as a stranger, sends bytes, and returns what it gets until the connection ends.
-func knock(t *testing.T, c *cluster, m *member, say []byte) []byte {
+func sendUnauthenticated(t *testing.T, c *cluster, m *member, say []byte) []byte {
 	t.Helper()
 	nc, err := c.net.dialer("stranger:1")(context.Background(), "tcp", m.addr)
 	testkit.Check(t, err)
@@ -70,7 +70,7 @@ func TestHostile_unauthenticated_peers_learn_nothing_and_are_logged_once_a_minut
 		a, b := c.start(1), c.start(2)
 		for name, say := range says {
 			for range 3 {
-				if got := knock(t, c, a, say); c.key == nil && len(got) > 0 {
+				if got := sendUnauthenticated(t, c, a, say); c.key == nil && len(got) > 0 {
 					t.Errorf("%s was told %q", name, got)
 				}
 			}
@@ -81,7 +81,7 @@ func TestHostile_unauthenticated_peers_learn_nothing_and_are_logged_once_a_minut
 		}
 		before := a.log.count("rejected a connection")
 		time.Sleep(rejectionLogInterval)
-		knock(t, c, a, says["HTTP"])
+		sendUnauthenticated(t, c, a, says["HTTP"])
 		synctest.Wait()
 		if n := a.log.count("rejected a connection"); n != before+1 || a.log.count("suppressed=") != 1 {
 			t.Errorf("a minute later: %v", a.log)
@@ -223,7 +223,7 @@ func TestHostile_responses_from_the_wrong_node_are_rejected(t *testing.T) {
 }
 
 // shaken returns a connection after its hello. Whoever has the key can get that far.
-func shaken(t *testing.T, c *cluster, m *member, service service) net.Conn {
+func handshaken(t *testing.T, c *cluster, m *member, service service) net.Conn {
 	t.Helper()
 	nc, err := c.net.dialer("stranger:1")(context.Background(), "tcp", m.addr)
 	testkit.Check(t, err)
@@ -252,7 +252,7 @@ func TestHostile_malformed_frames_close_only_their_connection(t *testing.T) {
 			"a request that is too large":      {control, binary.BigEndian.AppendUint32(nil, maxControlMessage+1)},
 			"a request without a head":         {control, []byte{0, 0, 0, 3, 1, 2, 3}},
 		} {
-			nc := shaken(t, c, a, send.service)
+			nc := handshaken(t, c, a, send.service)
 			go func() { _, _ = nc.Write(send.bytes) }()
 			if _, err := io.Copy(io.Discard, nc); errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Errorf("%s: the connection stays", name)
@@ -336,7 +336,7 @@ func TestHostile_connections_of_a_node_have_a_bound(t *testing.T) {
 		a := c.start(1)
 		var all []net.Conn
 		for range 3 * maxConnectionsPerNode {
-			all = append(all, shaken(t, c, a, raft))
+			all = append(all, handshaken(t, c, a, raft))
 		}
 		synctest.Wait()
 		a.Peers.mu.Lock()
@@ -369,7 +369,7 @@ func TestHostile_requests_that_are_served_have_a_bound(t *testing.T) {
 			}
 			return nil
 		}
-		nc := shaken(t, c, a, control)
+		nc := handshaken(t, c, a, control)
 		go func() { _, _ = io.Copy(io.Discard, nc) }()
 		go func() {
 			for i := range 4 * maxServedCalls {

@@ -318,7 +318,7 @@ func TestLost_on_real_sockets(t *testing.T) {
 	handlers := []*recorder{{}, {}}
 	lost := make(chan int32, 10)
 	all := onLoopback(t, 2, func(id int32) (Config, Handler) {
-		return Config{Key: testKey}, lostTeller{handlers[id], lost}
+		return Config{Key: testKey}, exitNotifier{handlers[id], lost}
 	})
 	arrived := make(chan struct{}, 1000)
 	handlers[1].onRaft = func(int32, []byte) { arrived <- struct{}{} }
@@ -337,10 +337,10 @@ func TestLost_on_real_sockets(t *testing.T) {
 	}
 }
 
-// lostTeller is a recorder that also signals lost nodes.
-type lostTeller struct {
+// exitNotifier is a recorder that also signals lost nodes.
+type exitNotifier struct {
 	*recorder
 	lost chan int32
 }
 
-func (l lostTeller) Lost(exit Exit) { l.lost <- exit.Node }
+func (l exitNotifier) Lost(exit Exit) { l.lost <- exit.Node }

@@ -180,9 +180,9 @@ func (p *Peers) probe(id int32, n *node) {
 // inconclusive reports whether a probe failed in a way that is typical of an exiting process: the port accepted the
 // connection, and no response followed.
 func inconclusive(err error) bool {
-	var refused *rejectedError
+	var rejected *rejectedError
 	switch {
-	case err == nil, errors.As(err, &refused), connectionRefused(err), errors.Is(err, errClosed), errors.Is(err, errSelf),
+	case err == nil, errors.As(err, &rejected), connectionRefused(err), errors.Is(err, errClosed), errors.Is(err, errSelf),
 		errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return false
 	default:

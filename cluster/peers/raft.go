@@ -168,7 +168,7 @@ func (l *link) logFailure(address string, err error) {
 	if same {
 		return
 	}
-	if refused := (*rejectedError)(nil); errors.As(err, &refused) && refused.response.Status != notReady {
+	if rejected := (*rejectedError)(nil); errors.As(err, &rejected) && rejected.response.Status != notReady {
 		l.p.log.Warn("an unexpected node responded at a broker's address", "node", l.to, "address", address, "error", err)
 		return
 	}

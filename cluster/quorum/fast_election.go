@@ -207,19 +207,19 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 
 // takeover returns the initial state for a new supervisor on this node: the overdue brokers, and those whose process
 // has exited. img is the latest image.
-func (p *peerTracker) takeover(now int64, img *metadata.Image) (silent []OverdueBroker, lost []int32) {
+func (p *peerTracker) takeover(now int64, img *metadata.Image) (overdue []OverdueBroker, lost []int32) {
 	for _, id := range slices.Sorted(maps.Keys(p.overdue)) {
 		if last := p.overdue[id]; id != p.leader {
-			silent = append(silent, OverdueBroker{BrokerID: id, BrokerEpoch: last.epoch, Millis: max(now-last.at, 0)})
+			overdue = append(overdue, OverdueBroker{BrokerID: id, BrokerEpoch: last.epoch, Millis: max(now-last.at, 0)})
 		}
 	}
 	if p.leader >= 0 && p.leader != p.self {
-		silent = append(silent, OverdueBroker{BrokerID: p.leader, Millis: max(now-p.leaderHeard, 0)})
+		overdue = append(overdue, OverdueBroker{BrokerID: p.leader, Millis: max(now-p.leaderHeard, 0)})
 	}
 	for _, id := range slices.Sorted(maps.Keys(p.exits)) {
 		if p.hasExited(id, img) && now-p.exits[id].at < exitMemoryMillis {
 			lost = append(lost, id)
 		}
 	}
-	return silent, lost
+	return overdue, lost
 }

@@ -43,8 +43,8 @@ type HeartbeatResponse struct {
 	LeaseMillis int64
 	// MayStop is set when a controlled shutdown is complete.
 	MayStop bool
-	// Silent lists the brokers whose heartbeats are overdue, so that the next controller can continue their sessions.
-	Silent []OverdueBroker
+	// Overdue lists the brokers whose heartbeats are overdue, so that the next controller can continue their sessions.
+	Overdue []OverdueBroker `json:"Silent"`
 }
 
 // OverdueBroker describes a broker whose heartbeats are overdue, with the time since its last one.

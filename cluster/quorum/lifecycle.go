@@ -400,7 +400,7 @@ const maxStopping = 1024
 // When a whole cluster is stopped, the last brokers have no majority that could approve their shutdown.
 func (l *Lifecycle) AllOthersStopping() bool {
 	for id, epoch := range l.others {
-		if said, stops := l.stopping[id]; !stops || said != epoch {
+		if announced, stops := l.stopping[id]; !stops || announced != epoch {
 			return false
 		}
 	}

@@ -309,8 +309,8 @@ var ErrSecondCluster = errors.New("this node has bootstrapped a second cluster w
 // secondCluster reports whether an unknown node treats this node as a voter while this cluster is still empty.
 func (m *Member) secondCluster(message *raftpb.Message) bool {
 	img := m.core.Image()
-	asks := []raftpb.MessageType{raftpb.MsgPreVote, raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat}
-	return slices.Contains(asks, message.GetType()) && len(img.Brokers()) == 0 && img.NumTopics() == 0 &&
+	toVoter := []raftpb.MessageType{raftpb.MsgPreVote, raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat}
+	return slices.Contains(toVoter, message.GetType()) && len(img.Brokers()) == 0 && img.NumTopics() == 0 &&
 		len(m.core.quorum().Voters) == 1
 }
 
@@ -362,7 +362,7 @@ func (m *Member) Propose(p *Proposal) {
 // durableOperation is an operation whose records are fsynced before it returns, regardless of the durability mode.
 type durableOperation interface {
 	metadata.Operation
-	Lasting() bool
+	NeedsSync() bool
 }
 
 // Drive performs all pending work of the controller. An error is fatal: the controller's state is ahead of what is
@@ -398,7 +398,7 @@ func (m *Member) emit(out controllerOutput) {
 	if w := out.write; w != nil {
 		if m.current != nil {
 			op, ok := m.current.op.(durableOperation)
-			w.durable = ok && op.Lasting()
+			w.durable = ok && op.NeedsSync()
 		}
 		m.disk.queued = append(m.disk.queued, diskJob{write: w})
 	}

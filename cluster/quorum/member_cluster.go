@@ -283,8 +283,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 		return nil, a, fmt.Errorf("%w: broker %d was decommissioned. To add it again, start it with empty data directories",
 			ErrNodeIDTaken, r.NodeID)
 	}
-	allotted, known := m.assignedIDs[r.Directory]
-	id := allotted.id
+	assigned, known := m.assignedIDs[r.Directory]
+	id := assigned.id
 	if !known || r.NodeID >= 0 {
 		id = m.nodeIDFor(r)
 	}
@@ -306,7 +306,7 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	}
 	// A node without metadata is not the voter that had its ID, even in the same directory. It keeps the ID that it was
 	// assigned until it registers, since it may repeat its request.
-	other = (other || r.New) && (!known || allotted != assignedID{id, epoch})
+	other = (other || r.New) && (!known || assigned != assignedID{id, epoch})
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the requesting node has been replaced
 		return nil, a, fmt.Errorf("%w: node ID %d belongs to the broker that was last seen at %s", ErrNodeIDTaken, id, at)
@@ -380,8 +380,8 @@ func (m *Member) Successor() *VoterChange {
 	m.sup.syncBrokers(img)
 	m.sup.voters.update(m.sup, now, img, q)
 	q.Voters = slices.DeleteFunc(q.Voters, func(id int32) bool { return m.peers.hasExited(id, img) })
-	if heir := m.sup.voters.successor(m.sup, img, q); heir >= 0 {
-		return &VoterChange{Kind: transferLeader, Node: heir}
+	if successor := m.sup.voters.successor(m.sup, img, q); successor >= 0 {
+		return &VoterChange{Kind: transferLeader, Node: successor}
 	}
 	return nil
 }
@@ -402,8 +402,8 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatResponse {
 }
 
 // RecordOverdue records the overdue brokers from a heartbeat response.
-func (m *Member) RecordOverdue(silent []OverdueBroker) {
-	m.peers.recordOverdue(m.cfg.NowMillis(), silent)
+func (m *Member) RecordOverdue(overdue []OverdueBroker) {
+	m.peers.recordOverdue(m.cfg.NowMillis(), overdue)
 }
 
 // DescribeQuorum returns the state of the quorum with each node's progress, which only the controller knows. Times are

@@ -274,7 +274,7 @@ func (n *node) runBroker() {
 		answer := controller.Heartbeat(*next.Heartbeat)
 		controller.busy = true
 		life.OnHeartbeatResponse(c.now, next.Sent, next.Heartbeat.BrokerEpoch, answer)
-		n.RecordOverdue(answer.Silent)
+		n.RecordOverdue(answer.Overdue)
 	}
 }
 

@@ -206,17 +206,17 @@ func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
 
 func (s *corruptionSearch) corruptionError(i, pos int, why string) error {
 	file := s.segment(s.bases[i])
-	cut := fmt.Sprintf("truncate -s %d %s", pos, file)
+	command := fmt.Sprintf("truncate -s %d %s", pos, file)
 	if later := slices.Clone(s.bases[i+1:]); pos == 0 && s.bases[i] != s.next {
-		cut = "rm " + file + s.segments(later)
+		command = "rm " + file + s.segments(later)
 	} else if len(later) > 0 {
-		cut += " && rm" + s.segments(later)
+		command += " && rm" + s.segments(later)
 	}
 	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+
 		recoveryAdvice+
 		", or all changes from that entry on can be discarded, which turns later topics into stray directories: %s",
 		ErrMetadataCorrupt, s.next+1,
-		pos, file, why, s.dir, cut)
+		pos, file, why, s.dir, command)
 }
 
 // segments returns the segments' paths, each preceded by a space.

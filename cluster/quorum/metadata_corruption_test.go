@@ -25,9 +25,9 @@ const (
 	damagedEntries = 6
 )
 
-// logToDamage returns a log whose entries are all of one size, and the bytes of its segment. It has a checkpoint after
+// logToCorrupt returns a log whose entries are all of one size, and the bytes of its segment. It has a checkpoint after
 // that many entries, unless that is 0.
-func logToDamage(t *testing.T, checkpoint uint64, closed bool) (*vfs.Mem, []byte) {
+func logToCorrupt(t *testing.T, checkpoint uint64, closed bool) (*vfs.Mem, []byte) {
 	t.Helper()
 	fs := vfs.NewMem(vfs.MemOptions{})
 	s := openStored(t, fs, false)
@@ -58,7 +58,7 @@ func openWith(t *testing.T, fs *vfs.Mem, name string, contents []byte) (_ *vfs.M
 
 func TestMetadataLog_one_bad_byte_loses_no_entry_without_a_word(t *testing.T) {
 	for _, closed := range []bool{false, true} {
-		fs, good := logToDamage(t, 0, closed)
+		fs, good := logToCorrupt(t, 0, closed)
 		for at := range good {
 			for _, bad := range []byte{good[at] ^ 1, good[at] ^ 0xff, 0} {
 				b := slices.Clone(good)
@@ -79,7 +79,7 @@ func TestMetadataLog_one_bad_byte_loses_no_entry_without_a_word(t *testing.T) {
 }
 
 func TestMetadataLog_the_recovery_advice_in_the_error_works(t *testing.T) {
-	fs, b := logToDamage(t, 0, true)
+	fs, b := logToCorrupt(t, 0, true)
 	b[len(b)/2+70] ^= 1
 	_, _, err := openWith(t, fs, damagedSegment, b)
 	command := regexp.MustCompile(`truncate -s (\d+) ` + damagedDir + "/" + damagedSegment)
@@ -94,7 +94,7 @@ func TestMetadataLog_the_recovery_advice_in_the_error_works(t *testing.T) {
 
 func TestMetadataLog_corruption_that_a_checkpoint_covers_loses_nothing(t *testing.T) {
 	const covered = 4
-	fs, good := logToDamage(t, covered, true)
+	fs, good := logToCorrupt(t, covered, true)
 	for at := range len(good) / damagedEntries * covered {
 		b := slices.Clone(good)
 		b[at] ^= 0x80
@@ -113,7 +113,7 @@ func TestMetadataLog_corruption_that_a_checkpoint_covers_loses_nothing(t *testin
 
 func TestMetadataLog_zeros_are_a_loss_of_power_only_after_the_last_clean_stop(t *testing.T) {
 	for _, closed := range []bool{false, true} {
-		fs, b := logToDamage(t, 0, closed)
+		fs, b := logToCorrupt(t, 0, closed)
 		size := len(b) / damagedEntries
 		clear(b[2*size : 3*size])
 		if _, last, err := openWith(t, fs, damagedSegment, b); closed != errors.Is(err, ErrMetadataCorrupt) ||
@@ -124,7 +124,7 @@ func TestMetadataLog_zeros_are_a_loss_of_power_only_after_the_last_clean_stop(t 
 }
 
 func TestMetadataLog_the_log_replaces_its_first_checkpoint(t *testing.T) {
-	fs, b := logToDamage(t, 4, true)
+	fs, b := logToCorrupt(t, 4, true)
 	fs, last, err := openWith(t, fs, checkpointName(4, 1), []byte("garbage"))
 	if err != nil || last != damagedEntries {
 		t.Fatalf("%d entries: %v", last, err)

@@ -86,21 +86,21 @@ type quorumState struct {
 	Voters  []uint64 `json:"voters"`
 	// Committed is the Raft index of the latest voter change that is known to be committed.
 	Committed uint64 `json:"committed,omitempty"`
-	// Newcomer is set while a node that joined an existing cluster catches up.
-	Newcomer bool `json:"newcomer,omitempty"`
+	// Joining is set while a node that joined an existing cluster catches up.
+	Joining bool `json:"newcomer,omitempty"`
 }
 
 // openMetadataLog opens the directory, creating it if necessary, and returns the state that the controller starts from.
 // self is this node's Raft ID. voters and newcomer matter only for a new log: voters are its initial voters, where an
 // empty list means only self, and newcomer is set if the node joins an existing cluster.
-func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, newcomer, sync bool, now func() int64,
+func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, joining, sync bool, now func() int64,
 	out *slog.Logger) (*MetadataLog, controllerState, error) {
 	cfg := storage.DefaultLogConfig()
 	cfg.SegmentBytes, cfg.SegmentMillis = metadataSegmentBytes, math.MaxInt64
 	cfg.RetentionMillis, cfg.RetentionBytes, cfg.FileDeleteDelayMillis = -1, -1, 0
 	cfg.MaxMessageBytes = maxProposalBytes + metadataReadBytes
 	m := &MetadataLog{fs: fsys, dir: dir, sync: sync, self: self, maybeUnsynced: true, now: now, out: out,
-		joining: newcomer,
+		joining: joining,
 		builder: batch.NewBuilder()}
 	var state controllerState
 	var corrupt snapshotPoint
@@ -200,7 +200,7 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	}
 	m.joining = false
 	if err == nil {
-		m.stored, m.joining = q, q.Newcomer
+		m.stored, m.joining = q, q.Joining
 		s.committed = q.Committed
 		s.term, s.vote, s.voters = max(q.Term, lastTerm), q.Vote, q.Voters
 		if q.Term < lastTerm {
@@ -225,14 +225,14 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 // a later process creates it at startup.
 func (m *MetadataLog) maySkipStateFile() bool {
 	return !m.sync && (m.fresh || m.stored.Version != 0 && slices.Equal(m.stored.Voters, []uint64{m.self}) &&
-		m.stored.Committed == 0 && !m.stored.Newcomer)
+		m.stored.Committed == 0 && !m.stored.Joining)
 }
 
 func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
-	q := quorumState{Version: 1, Term: term, Vote: vote, Voters: m.voters, Committed: committed, Newcomer: m.joining}
+	q := quorumState{Version: 1, Term: term, Vote: vote, Voters: m.voters, Committed: committed, Joining: m.joining}
 	// Voters isn't compared: the initial voters never change.
 	if m.stored.Version == q.Version && m.stored.Term == term && m.stored.Vote == vote &&
-		m.stored.Committed == committed && m.stored.Newcomer == m.joining {
+		m.stored.Committed == committed && m.stored.Joining == m.joining {
 		return nil
 	}
 	contents, err := json.Marshal(q)

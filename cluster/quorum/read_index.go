@@ -77,13 +77,13 @@ func (m *Member) endReads(ended error) {
 // completeReads completes the callers that wait for the current request. They run in the background: the Member must
 // not wait for them.
 func (m *Member) completeReads(err error) {
-	askers := m.readIndex.waiters
+	waiters := m.readIndex.waiters
 	m.readIndex.waiters = nil
-	if len(askers) == 0 {
+	if len(waiters) == 0 {
 		return
 	}
 	m.cfg.Background(func() {
-		for _, done := range askers {
+		for _, done := range waiters {
 			done(err)
 		}
 	})
@@ -121,14 +121,14 @@ func (m *Member) read(ctx context.Context, now int64) error {
 
 // rename assigns a new unique name to the next request: a random prefix for this process, then a serial number.
 func (q *readIndexRequest) rename(random io.Reader) error {
-	const life = 16
+	const prefixBytes = 16
 	if q.name == nil {
-		q.name = make([]byte, life)
+		q.name = make([]byte, prefixBytes)
 		if _, err := io.ReadFull(random, q.name); err != nil {
 			return err
 		}
 	}
 	q.serial++
-	q.name = binary.BigEndian.AppendUint64(slices.Clone(q.name[:life]), q.serial)
+	q.name = binary.BigEndian.AppendUint64(slices.Clone(q.name[:prefixBytes]), q.serial)
 	return nil
 }

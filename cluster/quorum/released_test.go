@@ -88,8 +88,8 @@ func releasedLog(t *testing.T, files *vfs.Mem, dir string) (*metadata.Image, []*
 	return img, entries
 }
 
-// newcomersState returns the quorum state that a node stores until it has caught up after joining a cluster.
-func newcomersState(t *testing.T) quorumState {
+// joiningState returns the quorum state that a node stores until it has caught up after joining a cluster.
+func joiningState(t *testing.T) quorumState {
 	t.Helper()
 	const dir = "/data/" + MetadataTopic + "-0"
 	files := vfs.NewMem(vfs.MemOptions{})
@@ -107,7 +107,7 @@ func newcomersState(t *testing.T) quorumState {
 	testkit.Check(t, vfs.ReplaceFile(files, dir, QuorumStateFile, released.Form(t, "quorum-state-newcomer", b)))
 	m, state := open(nil)
 	released.Same(t, "a newcomer's "+QuorumStateFile, m.stored,
-		quorumState{Version: 1, Voters: voters(1, 2, 3), Newcomer: true})
+		quorumState{Version: 1, Voters: voters(1, 2, 3), Joining: true})
 	if !state.joining {
 		t.Error("after a start it isn't a newcomer any more")
 	}
@@ -130,7 +130,7 @@ func TestReleased_metadata_log(t *testing.T) {
 	defer m.Close() //nolint:errcheck // it is in memory
 	released.Same(t, QuorumStateFile, m.stored, quorumState{Version: 1, Term: 4, Vote: raftID(2), Voters: voters(1, 2, 3),
 		Committed: 3})
-	released.Filled(t, m.stored, newcomersState(t))
+	released.Filled(t, m.stored, joiningState(t))
 	conf := state.Snapshot.GetMetadata().GetConfState()
 	released.Same(t, "the snapshot's voters", [][]uint64{conf.GetVoters(), conf.GetLearners()},
 		[][]uint64{voters(1, 2, 3), voters(4)})

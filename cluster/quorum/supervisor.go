@@ -163,9 +163,9 @@ func newSupervisor(cfg supervisorConfig, now int64, img *metadata.Image) *superv
 	s.voters.begin(now)
 	s.growAt = now + growSettleMillis
 	s.syncBrokers(img)
-	for _, silence := range cfg.Overdue {
-		if b := s.brokers[silence.BrokerID]; b != nil && (silence.BrokerEpoch == 0 || silence.BrokerEpoch == b.epoch) {
-			b.contact = max(now-silence.Millis, now-cfg.SessionMillis+min(takeoverGraceMillis, cfg.SessionMillis))
+	for _, overdue := range cfg.Overdue {
+		if b := s.brokers[overdue.BrokerID]; b != nil && (overdue.BrokerEpoch == 0 || overdue.BrokerEpoch == b.epoch) {
+			b.contact = max(now-overdue.Millis, now-cfg.SessionMillis+min(takeoverGraceMillis, cfg.SessionMillis))
 		}
 	}
 	for _, id := range cfg.Lost {
@@ -300,7 +300,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 		return HeartbeatResponse{Status: HeartbeatStaleEpoch, Fenced: true}
 	}
 	b := s.brokers[h.BrokerID]
-	a := HeartbeatResponse{Fenced: info.Fenced, Silent: s.overdueBrokers(h.BrokerID)}
+	a := HeartbeatResponse{Fenced: info.Fenced, Overdue: s.overdueBrokers(h.BrokerID)}
 	if b.lost && s.at-b.lostAt < lostGuardMillis {
 		return a // the heartbeat may have been sent before the process exited
 	}
@@ -333,9 +333,9 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 }
 
 // overdueBrokers lists the brokers other than the requester whose heartbeats are overdue.
-func (s *supervisor) overdueBrokers(asker int32) (list []OverdueBroker) {
+func (s *supervisor) overdueBrokers(requester int32) (list []OverdueBroker) {
 	for id, b := range s.brokers {
-		if age := s.at - b.contact; id != asker && !b.fenced && (b.lost || age > s.cfg.SessionMillis/4) {
+		if age := s.at - b.contact; id != requester && !b.fenced && (b.lost || age > s.cfg.SessionMillis/4) {
 			list = append(list, OverdueBroker{BrokerID: id, BrokerEpoch: b.epoch, Millis: age})
 		}
 	}

@@ -91,12 +91,12 @@ func TestSupervisor_Thresholds(t *testing.T) {
 		return beat(with(supervisorConfig{Lost: []int32{2}}), after, 2).LeaseMillis > 0
 	})
 	flipsAt(t, "others are overdue", session/4+1, func(after int64) bool {
-		return len(beat(with(supervisorConfig{}), after, 2).Silent) == 2
+		return len(beat(with(supervisorConfig{}), after, 2).Overdue) == 2
 	})
 	for epoch, counts := range map[int64]bool{0: true, 1: true, 2: false} {
 		s := with(supervisorConfig{Overdue: []OverdueBroker{{BrokerID: 9, BrokerEpoch: 1},
 			{BrokerID: 3, BrokerEpoch: epoch, Millis: 900}}})
-		if silent := beat(s, 0, 2).Silent; len(silent) == 1 != counts {
+		if silent := beat(s, 0, 2).Overdue; len(silent) == 1 != counts {
 			t.Errorf("with a silence of epoch %d, the overdue brokers are %v", epoch, silent)
 		}
 	}

@@ -133,12 +133,12 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	if len(ps) == 0 {
 		return false
 	}
-	var asked []*Partition
+	var sent []*Partition
 	var changes []metadata.AlterPartition
 	var removals [][]ISRRemoval
 	for _, p := range ps {
 		if a, ok := p.ISRChange(); ok {
-			asked, changes, removals = append(asked, p), append(changes, a), append(removals, p.PendingRemovals())
+			sent, changes, removals = append(sent, p), append(changes, a), append(removals, p.PendingRemovals())
 		}
 	}
 	if len(changes) == 0 {
@@ -149,13 +149,13 @@ func (c *ISRChanges) sendSome(ctx context.Context) bool {
 	cancel()
 	now := c.nowMillis()
 	removed := removalLog{}
-	for i, p := range asked {
-		var answer *metadata.AlteredPartition
+	for i, p := range sent {
+		var response *metadata.AlteredPartition
 		if err == nil && i < len(rows) && rows[i].TopicID == changes[i].TopicID && rows[i].Partition == changes[i].Partition {
-			answer = &rows[i]
+			response = &rows[i]
 		}
-		p.OnISRResponse(now, changes[i], answer)
-		if changeOutcomeOf(answer) == changeAccepted {
+		p.OnISRResponse(now, changes[i], response)
+		if changeOutcomeOf(response) == changeAccepted {
 			removed.add(p, removals[i])
 		}
 	}
@@ -235,7 +235,7 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 
 // OnISRResponse passes the outcome of a change to the leader. The response is nil if none was received. If the change
 // was accepted, Update should be called first.
-func (p *Partition) OnISRResponse(now int64, a metadata.AlterPartition, answer *metadata.AlteredPartition) {
+func (p *Partition) OnISRResponse(now int64, a metadata.AlterPartition, response *metadata.AlteredPartition) {
 	l := p.opened.Load()
 	if l == nil {
 		return
@@ -244,7 +244,7 @@ func (p *Partition) OnISRResponse(now int64, a metadata.AlterPartition, answer *
 	p.mu.Lock()
 	if p.leads {
 		before := p.leader.highWatermark
-		w.readable = p.leader.onChangeResponse(now, a.LeaderEpoch, a.PartitionEpoch, changeOutcomeOf(answer))
+		w.readable = p.leader.onChangeResponse(now, a.LeaderEpoch, a.PartitionEpoch, changeOutcomeOf(response))
 		p.publishLeaderChanges(l, before, &w)
 	}
 	p.mu.Unlock()

@@ -138,9 +138,9 @@ func (l *leader) retryChange() {
 
 // finishChange clears the change once its outcome is known. If it had no effect, the next change is delayed by a
 // backoff.
-func (l *leader) finishChange(useless bool) {
+func (l *leader) finishChange(noEffect bool) {
 	next := int64(0)
-	if useless {
+	if noEffect {
 		next = l.nowMillis + isrRetryMillis
 	}
 	l.change = isrChange{retryMillis: next}

@@ -81,16 +81,16 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	p.writes.Begin(p.host.NowMillis)
 	l.AppendBatches(batches, done)
 	p.writes.End(p.host.NowMillis)
-	info, told := combineResults(done)
+	info, lastOffset := combineResults(done)
 	if remote := s.remote(); remote != nil {
 		reportLogStart(remote, done)
 	}
-	if told < 0 {
+	if lastOffset < 0 {
 		return
 	}
 	if info.Bytes == 0 {
 		p.mu.Lock()
-		p.recordAcknowledged(r, told)
+		p.recordAcknowledged(r, lastOffset)
 		p.mu.Unlock()
 		return
 	}
@@ -120,14 +120,14 @@ func (p *Partition) admit(s *partitionState, rs []AppendRequest) error {
 
 // combineResults combines the results of the appended batches, which are contiguous. Its Bytes are 0 if nothing was
 // appended. The second result is the last offset returned to the producers, including duplicates; -1 if there is none.
-func combineResults(done []storage.Appended) (info storage.AppendInfo, told int64) {
-	told = -1
+func combineResults(done []storage.Appended) (info storage.AppendInfo, lastOffset int64) {
+	lastOffset = -1
 	for i := range done {
 		d := &done[i]
 		if d.Err != nil {
 			continue
 		}
-		told = max(told, d.Info.LastOffset)
+		lastOffset = max(lastOffset, d.Info.LastOffset)
 		switch {
 		case d.Info.Duplicate:
 		case info.Bytes == 0:
@@ -137,7 +137,7 @@ func combineResults(done []storage.Appended) (info storage.AppendInfo, told int6
 			info.Bytes += d.Info.Bytes
 		}
 	}
-	return info, told
+	return info, lastOffset
 }
 
 // appended raises the high watermark as far as possible after an append, starts a sync if acknowledging needs one, and

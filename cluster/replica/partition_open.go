@@ -85,9 +85,9 @@ func (p *Partition) logNoWait() (*storage.Log, error) {
 	if !p.openMu.TryLock() {
 		return nil, ErrRecovering
 	}
-	err, told := p.openErr, ErrRecovering
+	err, retryErr := p.openErr, ErrRecovering
 	if p.retriableOpenErr != nil {
-		told = p.retriableOpenErr
+		retryErr = p.retriableOpenErr
 	}
 	p.openMu.Unlock()
 	if err != nil {
@@ -101,7 +101,7 @@ func (p *Partition) logNoWait() (*storage.Log, error) {
 		})
 	default: // enough logs are being opened; the caller tries again
 	}
-	return nil, told
+	return nil, retryErr
 }
 
 // RecoveryWait is how long after startup client requests wait for logs that are being recovered. Most are open by then,

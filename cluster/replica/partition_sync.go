@@ -74,14 +74,14 @@ func (p *Partition) recordAcknowledged(r *AppendRequest, last int64) {
 // syncAcknowledged makes records readable that were acknowledged before they were synced, if only the sync is missing
 // and not other replicas. It waits for a running sync, and starts another if that one began too early.
 func (p *Partition) syncAcknowledged(l *storage.Log) {
-	told := p.acknowledgedEnd.Load()
-	if told <= p.highWatermark.Load() {
+	acknowledged := p.acknowledgedEnd.Load()
+	if acknowledged <= p.highWatermark.Load() {
 		return
 	}
 	p.mu.Lock()
-	owes := p.leads && p.leader.needsSyncBelow(told)
+	needsSync := p.leads && p.leader.needsSyncBelow(acknowledged)
 	p.mu.Unlock()
-	if !owes {
+	if !needsSync {
 		return
 	}
 	if err := l.Sync(); err != nil {

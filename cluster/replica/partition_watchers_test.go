@@ -28,8 +28,8 @@ func (w *wakeCounter) Wake(more int64, mayServe bool) {
 	}
 }
 
-// ledAlone returns a partition whose only replica leads, and its log.
-func ledAlone(t *testing.T) (*Partition, *storage.Log) {
+// singleReplicaLeader returns a partition whose only replica leads, and its log.
+func singleReplicaLeader(t *testing.T) (*Partition, *storage.Log) {
 	t.Helper()
 	m, err := dirs.OpenManager(context.Background(),
 		dirs.ManagerConfig{FS: vfs.NewMem(vfs.MemOptions{}), Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1})
@@ -55,7 +55,7 @@ func oneRecord() []byte {
 // Two appends may reach the leader's core in the other order than the log. Readers that count bytes have to hear of
 // both, or they would sleep until their time is over.
 func TestWatchers_hear_of_every_byte_in_any_order(t *testing.T) {
-	p, l := ledAlone(t)
+	p, l := singleReplicaLeader(t)
 	reader := &wakeCounter{}
 	p.Watch(reader)
 	appendTo := func(origin storage.Origin) storage.AppendInfo {
@@ -84,7 +84,7 @@ func TestWatchers_hear_of_every_byte_in_any_order(t *testing.T) {
 
 // A watcher may serve its reader within the wake call if that is quick: if few are woken, and the append came alone.
 func TestWatchers_few_are_served_at_once(t *testing.T) {
-	p, _ := ledAlone(t)
+	p, _ := singleReplicaLeader(t)
 	few := len(wakeups{}.few)
 	var ws []*wakeCounter
 	for count := 1; count <= few+1; count++ {

@@ -143,11 +143,11 @@ func (r *Replicator) Run(ctx context.Context) {
 		case <-r.queueChanged:
 		}
 		r.mu.Lock()
-		looking, replicas := r.queued, r.replicas
+		keys, replicas := r.queued, r.replicas
 		r.queued, r.replicas = nil, map[fetcher.Key]*replica.Partition{}
 		r.mu.Unlock()
 		touched := map[*leaderFetcher]bool{}
-		for _, key := range looking {
+		for _, key := range keys {
 			if ctx.Err() != nil {
 				return
 			}

@@ -405,8 +405,8 @@ func TestReplication_a_follower_that_fails_holds_up_no_other(t *testing.T) {
 	})
 }
 
-// noRoomForSmallFiles lets records be appended, but not synced if the sync has to write leader epochs.
-func noRoomForSmallFiles(op vfs.Op) error {
+// noSpaceForSmallFiles lets records be appended, but not synced if the sync has to write leader epochs.
+func noSpaceForSmallFiles(op vfs.Op) error {
 	if (op.Kind == vfs.OpWrite || op.Kind == vfs.OpCreate) && !strings.HasSuffix(op.Name, ".log") {
 		return syscall.ENOSPC
 	}
@@ -422,7 +422,7 @@ func TestReplication_a_sync_that_lacked_room_is_made_up_for(t *testing.T) {
 		pair.wants("at first", 0)
 		pair.beginEpoch(1)
 		// The next sync has to write leader epochs.
-		pair.disk.SetFault(noRoomForSmallFiles)
+		pair.disk.SetFault(noSpaceForSmallFiles)
 		pair.append(0, "b")
 		time.Sleep(3 * time.Second)
 		if end, hw := pair.follows[0].LogEndOffset(), pair.leading[0].HighWatermark(); end != 2 || hw != 1 {
@@ -442,7 +442,7 @@ func TestReplication_REPL_01_a_new_epoch_waits_for_the_sync(t *testing.T) {
 		pair.append(0, "a")
 		pair.wants("at first", 0)
 		pair.beginEpoch(1)
-		pair.disk.SetFault(noRoomForSmallFiles)
+		pair.disk.SetFault(noSpaceForSmallFiles)
 		pair.append(0, "b")
 		time.Sleep(time.Second)
 		pair.beginEpoch(2)

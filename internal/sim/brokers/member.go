@@ -193,7 +193,7 @@ func (m *member) onHeartbeatResponse(step lifeStep, a *quorum.HeartbeatResponse)
 		return
 	}
 	if a.Status == quorum.HeartbeatAccepted {
-		m.q.RecordOverdue(a.Silent)
+		m.q.RecordOverdue(a.Overdue)
 	}
 	m.life.OnHeartbeatResponse(m.now(), step.sent, step.heartbeat.BrokerEpoch, *a)
 }
