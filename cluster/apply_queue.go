@@ -21,7 +21,7 @@ type applyQueue struct {
 	stopped bool
 	// changed is signaled when items are added.
 	changed chan struct{}
-	// emptied is signalled when a full queue has capacity again.
+	// emptied is signaled when a full queue has capacity again.
 	emptied chan struct{}
 }
 
@@ -56,8 +56,8 @@ func (n *Node) enqueueChange(item quorum.Committed) {
 	n.applyQueue.add(item)
 }
 
-// superseded reports whether newer metadata has ended p's leadership in leaderEpoch. That metadata may not be applied
-// on this node yet, while other nodes already act on it.
+// superseded reports whether committed metadata has ended p's leadership in leaderEpoch. Other nodes may already act on
+// that metadata before this node has applied it.
 func (n *Node) superseded(p *replica.Partition, leaderEpoch int32) bool {
 	img := n.latest.Load()
 	info := img.Partition(p.Name().Topic, p.Name().Partition)

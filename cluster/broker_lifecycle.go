@@ -96,7 +96,7 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		if had != 0 && leaseEnd == 0 && state == quorum.BrokerUnfenced {
 			b.log.Warn("lease expired; rejecting clients until the controller responds")
 		}
-		// A lease that expired before it was renewed counts as a new one, although this loop did not see it expire.
+		// If the lease expired before it was renewed, report a new lease, even though this loop did not observe the expiry.
 		if lost, got := had != 0 && leaseEnd == 0, leaseEnd > had && had <= b.now(); (lost || got) &&
 			b.deps.leaseChanged != nil {
 			b.deps.leaseChanged(got)
@@ -153,7 +153,7 @@ func (b *brokerLifecycle) sendHeartbeat(ctx context.Context, h quorum.Heartbeat,
 // mayLead reports whether the broker has a lease now. It costs no more than reading the clock.
 func (b *brokerLifecycle) mayLead() bool { return b.now() < b.leaseEnd.Load() }
 
-// await waits until the broker has reached a state or a later one.
+// await waits until the broker has reached the state want or a later one.
 func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) error {
 	for {
 		b.mu.Lock()
@@ -202,8 +202,10 @@ func (n *Node) AwaitUnfenced(ctx context.Context) error {
 }
 
 // Drain performs a controlled shutdown: it asks the controller to move partition leadership to other brokers. It waits
-// until that is done and all brokers know it, for at most 8 s, or 3 s if no controller responds. It also notifies the
-// other brokers, since there is nothing to wait for if all of them are stopping. The node keeps serving meanwhile.
+// until all brokers have applied that change, for at most 8 s, or 3 s if no controller responds. It also notifies the
+// other brokers, because there is no need to wait if all of them are stopping. The node keeps serving requests
+// meanwhile.
+//
 // Drain does nothing on a standalone node, or if controlled.shutdown.enable is false. A dedicated controller only
 // transfers the active controller role.
 func (n *Node) Drain(ctx context.Context) error {
@@ -218,14 +220,14 @@ func (n *Node) Drain(ctx context.Context) error {
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, other := range n.Image().Brokers() {
-		// Include brokers that are already stopping: they may have queried this one too early, and they receive no more
-		// metadata updates.
+		// Also notify brokers that are already stopping: they may have asked this broker before it began to stop, and they
+		// receive no more metadata updates.
 		if other.ID != n.cfg.NodeID {
 			calls.Go(func() { n.notifyStopping(notifying, other.ID) })
 		}
 	}
 	err := n.lifecycle.await(ctx, quorum.BrokerMayStop)
-	// A broker that stops at the same time must be notified, or it would wait for this one.
+	// Let the notifications finish. Otherwise a broker that is stopping at the same time would wait for this one.
 	defer time.AfterFunc(stopNoticeTimeout, cancel).Stop()
 	calls.Wait()
 	return err
@@ -266,8 +268,8 @@ func (n *Node) recordStoppingBroker(other stoppingBroker) {
 	n.lifecycle.update(func(_ int64, core *quorum.Lifecycle) { core.OnBrokerStopping(other.BrokerID, other.BrokerEpoch) })
 }
 
-// notifyStopping notifies another broker of this one's shutdown, and learns whether the other one is stopping too.
-// Errors are ignored: the broker may be down, or too old to know the request.
+// notifyStopping notifies another broker that this broker is shutting down, and records whether the other broker is
+// stopping too. Errors are ignored: the broker may be down, or run a version that doesn't support the request.
 func (n *Node) notifyStopping(ctx context.Context, other int32) {
 	a, err := n.call(ctx, other, callStopping, n.stoppingAnnouncement())
 	if err != nil {
@@ -279,8 +281,8 @@ func (n *Node) notifyStopping(ctx context.Context, other int32) {
 	}
 }
 
-// mayLead reports whether this broker may act as leader of the partitions that it leads according to its metadata. In a
-// cluster, this requires a lease.
+// mayLead reports whether this broker may act as the leader of the partitions for which its metadata lists it as
+// leader. In a cluster, this requires a lease.
 func (n *Node) mayLead() bool { return n.lifecycle == nil || n.lifecycle.mayLead() }
 
 // brokerState returns this broker's lifecycle state. A standalone node is always unfenced.
@@ -363,5 +365,6 @@ func (n *Node) leaseChanged(held bool) {
 	}
 }
 
-// OnLeaseEnd makes the node call fn, on its own goroutine, whenever it loses its lease. Only the last fn set is called.
+// OnLeaseEnd registers fn to be called, on a separate goroutine, whenever the node loses its lease. It replaces any
+// earlier callback.
 func (n *Node) OnLeaseEnd(fn func()) { n.leaseEnded.Store(&fn) }

@@ -13,15 +13,15 @@ import (
 // that was due at its start exactly once, ordered by dirty ratio. So a log that quickly becomes dirty again, or that
 // needs many passes, can't starve the others.
 type cleanQueue struct {
-	// round has the logs that are still to be compacted in this round.
+	// round holds the logs that remain to be compacted in this round.
 	round []storage.TopicPartition
-	// busy has the logs that are being compacted.
+	// busy holds the logs that are being compacted.
 	busy map[storage.TopicPartition]struct{}
-	// postponed has the logs that couldn't be compacted.
+	// postponed holds the logs whose compaction failed.
 	postponed map[storage.TopicPartition]postponedLog
 }
 
-// logStart is a log start offset with the topic ID, which detects that the topic was deleted and re-created.
+// logStart is a log start offset and the topic ID. The ID reveals whether the topic was deleted and re-created.
 type logStart struct {
 	topicID storage.TopicID
 	offset  int64
@@ -29,15 +29,15 @@ type logStart struct {
 
 func logStartOf(l *storage.Log) logStart { return logStart{l.TopicID(), l.LogStartOffset()} }
 
-// sameAs reports whether nothing has been deleted from the log since the given earlier value.
+// sameAs reports whether nothing has been deleted from the log between before and s.
 func (s logStart) sameAs(before logStart) bool {
 	return s.topicID == before.topicID && s.offset <= before.offset
 }
 
 // postponedLog is a log that couldn't be compacted.
 type postponedLog struct {
-	// untilMillis is when to retry. A corrupt log is retried only if its start changes, since the corrupt part may then be
-	// gone.
+	// untilMillis is the time of the next attempt. A corrupt log is retried only if its log start offset changes, since
+	// the corrupt segment may then have been deleted.
 	untilMillis int64
 	start       logStart
 	failures    int
@@ -115,8 +115,8 @@ const (
 	cleanCorrupt                     // failed because the log is corrupt
 )
 
-// done records the result of compacting a log. It reports whether this is the log's first failure, which is worth
-// logging.
+// done records the result of compacting a log. It reports whether this is the log's first failure, so that the caller
+// logs it only once.
 func (q *cleanQueue) done(now int64, tp storage.TopicPartition, o cleanOutcome, start logStart) (first bool) {
 	delete(q.busy, tp)
 	if o == cleanDone {

@@ -39,7 +39,7 @@ type cleaner struct {
 	runs, read, written atomic.Int64
 	// uncleanable is the number of logs that are skipped because they are corrupt.
 	uncleanable atomic.Int64
-	// lastMillis is when the last compaction finished. dirtyParts is the highest dirty ratio, in millionths.
+	// lastMillis is when the last compaction finished. dirtyParts is the highest dirty ratio, in parts per million.
 	lastMillis, dirtyParts atomic.Int64
 }
 
@@ -159,7 +159,7 @@ func (c *cleaner) change() <-chan struct{} {
 	return c.changed
 }
 
-// work runs worker i.
+// work is the main loop of worker i.
 func (c *cleaner) work(ctx context.Context, i int, rounds *clock.Rounds) {
 	defer rounds.Stop()
 	worked := false
@@ -188,8 +188,8 @@ func (c *cleaner) work(ctx context.Context, i int, rounds *clock.Rounds) {
 	}
 }
 
-// shouldExit reports whether worker i must exit because the thread count was lowered. Workers exit in descending order,
-// and a surplus worker is idle until its turn.
+// shouldExit reports whether worker i must exit because the thread count was lowered. Workers exit in descending order
+// of index. A surplus worker stays idle until all higher ones have exited.
 func (c *cleaner) shouldExit(i, threads int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -204,7 +204,7 @@ func (c *cleaner) shouldExit(i, threads int) bool {
 	return true
 }
 
-// next returns the log to compact now.
+// next returns the next log to compact, if any.
 func (c *cleaner) next() (storage.TopicPartition, bool) {
 	if c.pauses.active(time.Now()) {
 		return storage.TopicPartition{}, false
@@ -251,7 +251,7 @@ func (c *cleaner) due(wallMillis int64) (due bool) {
 	return due
 }
 
-// clean compacts a partition's log, if that is still due.
+// clean compacts a partition's log if it still needs compaction.
 func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.TopicPartition) {
 	outcome, start := cleanDone, logStart{}
 	var err error

@@ -6,19 +6,20 @@ import (
 	"time"
 )
 
-// maxCleanerPauses is how many holders can pause compaction at the same time. Further requests are ignored.
+// maxCleanerPauses is the maximum number of concurrent compaction pauses. Further requests are ignored.
 const maxCleanerPauses = 64
 
-// PauseCompaction keeps the cleaner from starting another compaction until the lease expires or the holder calls
-// ResumeCompaction. A running compaction continues. Backups use it to read compacted logs that don't change.
+// PauseCompaction prevents the cleaner from starting new compactions until the lease expires or the holder calls
+// ResumeCompaction. A running compaction continues. Backups use it so that compacted logs don't change while they are
+// read.
 func (n *Node) PauseCompaction(holder string, lease time.Duration) {
 	n.cleaner.pauses.add(holder, time.Now(), lease)
 }
 
-// ResumeCompaction ends a holder's pause.
+// ResumeCompaction ends the pause that holder requested.
 func (n *Node) ResumeCompaction(holder string) {
 	if n.cleaner.pauses.remove(holder) {
-		n.cleaner.settingsChanged() // wakes the workers, so that frequent backups can't starve them
+		n.cleaner.settingsChanged() // wake the workers, so that frequent backups can't starve them
 	}
 }
 
@@ -51,7 +52,7 @@ func (p *cleanerPauses) remove(holder string) (delayed bool) {
 	return delayed
 }
 
-// active reports whether the cleaner has to wait.
+// active reports whether compaction is paused.
 func (p *cleanerPauses) active(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,16 +10,16 @@ import (
 // ControllerCounts counts events in the cluster since this node started, for metrics. The counts are derived from
 // metadata changes, so they match on all nodes, except that a node that catches up from a snapshot misses some events.
 type ControllerCounts struct {
-	// LeaderElections is how often a partition got a new leader, or the same leader with a new epoch. UncleanElections is
-	// how often the new leader wasn't in the ISR.
+	// LeaderElections counts how often a partition got a new leader, or a new leader epoch for the same leader.
+	// UncleanElections counts the elections whose new leader wasn't in the ISR.
 	LeaderElections, UncleanElections uint64
-	// Offline is how often a partition lost its leader without a replacement.
+	// Offline counts how often a partition lost its leader and no other was elected.
 	Offline uint64
-	// Fencings is how often a broker was fenced, Unfencings how often one was unfenced.
+	// Fencings and Unfencings count how often a broker was fenced and unfenced.
 	Fencings, Unfencings uint64
 	// ISRShrinks and ISRExpands count changes of the ISR of partitions that this node leads.
 	ISRShrinks, ISRExpands uint64
-	// ControllerElections is how often a node became the active controller, including the same node again.
+	// ControllerElections counts elections of the active controller, including re-elections of the same node.
 	ControllerElections uint64
 	// ActiveController is the ID of the active controller, or -1 if it is unknown.
 	ActiveController int32
@@ -34,7 +34,7 @@ type controllerCounts struct {
 	// fenced holds the fenced state of each broker at the last recordDelta.
 	fenced          map[int32]bool
 	controllerEpoch int32
-	initialized     bool // the first delta, which contains the whole image and isn't counted, was seen
+	initialized     bool // set after the first delta, which contains the whole image and isn't counted
 }
 
 // recordDelta counts the events in a delta.

@@ -17,8 +17,8 @@ import (
 const (
 	// controllerRegisterBackoff is the backoff after a failed registration.
 	controllerRegisterBackoff = 500 * time.Millisecond
-	// stepDownTime is the maximum time that a stopping controller waits for a successor. stepDownRetry is how long it
-	// waits for one chosen successor, which may be stopping too.
+	// stepDownTime is the maximum time that a stopping controller waits for another voter to take over. stepDownRetry is
+	// the timeout of each attempt, since the chosen voter may be stopping too.
 	stepDownTime  = 2 * time.Second
 	stepDownRetry = 200 * time.Millisecond
 )

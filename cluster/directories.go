@@ -24,7 +24,7 @@ type dirFailure struct {
 // that case (ReplicaManager.handleLogDirFailure).
 var errMetadataDir = errors.New("the metadata directory has failed")
 
-// watchDirs makes the Manager report directories that fail. Each fails at most once, so the channel is never full.
+// watchDirs subscribes to directory failures. Each directory fails at most once, so the channel is never full.
 func (n *Node) watchDirs() error {
 	for _, d := range n.cfg.Manager.Dirs() {
 		if d.Err != nil && n.holdsMetadata(d.Path) {
@@ -35,7 +35,7 @@ func (n *Node) watchDirs() error {
 	return nil
 }
 
-// holdsMetadata reports whether the metadata log is in a data directory.
+// holdsMetadata reports whether dir contains the metadata log.
 func (n *Node) holdsMetadata(dir string) bool { return path.Clean(n.cfg.MetadataDir) == dir }
 
 // takeOffline handles failures of data directories: it takes their partitions offline and reports them to the
@@ -115,14 +115,15 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again
 	return result.(metadata.BrokerRegistration).Epoch, nil
 }
 
-// cordon tells the Manager which directories must not get new partitions.
+// cordon applies cordoned.log.dirs, the directories in which no new partitions may be placed.
 func (n *Node) cordon(img *metadata.Image) {
 	n.cfg.Manager.Cordon(n.layers(img, "").List(config.Broker, "cordoned.log.dirs"))
 }
 
-// MoveReplica moves this node's replica of a partition to another of its data directories. A mover copies it in the
-// background. If this node doesn't host the partition yet, the replica will be created there when it is assigned. It
-// returns the errors of dirs.CheckMove and of Partition, or storage.ErrStorage if the partition is offline.
+// MoveReplica moves this node's replica of a partition to another of its data directories. The log is copied in the
+// background. If this node doesn't host the partition yet, the replica is created in dir once it is assigned to this
+// node. MoveReplica returns the errors of dirs.CheckMove and Partition, or storage.ErrStorage if the partition is
+// offline.
 func (n *Node) MoveReplica(topic string, partition int32, dir string) error {
 	tp := storage.TopicPartition{Topic: topic, Partition: partition}
 	m := n.cfg.Manager

@@ -18,7 +18,7 @@ func (n *Node) DiskStall() (wait time.Duration, stalled bool) {
 	return replica.SaturatedMillis(millis), millis >= quorum.StallMillis(n.cfg.Static)
 }
 
-// longestDiskWait returns the longest wait for a disk, and the name of the log that is waiting.
+// longestDiskWait returns the age of the oldest pending disk operation, and the name of its log.
 func (n *Node) longestDiskWait() (millis int64, log string) {
 	now := n.nowMillis()
 	millis, log = n.metadataIO.WaitMillis(now), quorum.MetadataTopic
@@ -31,8 +31,9 @@ func (n *Node) longestDiskWait() (millis int64, log string) {
 	return millis, log
 }
 
-// watchDisks reports stalled disks to the controller until ctx is done. The controller then fences this broker, and
-// clients whose requests hang here are disconnected, so that they find the new leaders without waiting for a timeout.
+// watchDisks reports stalled disks to the controller until ctx is done. The controller then fences this broker. Once it
+// is fenced, the broker closes its client connections, so that clients with hanging requests find the new leaders
+// without waiting for a timeout.
 func (n *Node) watchDisks(ctx context.Context) {
 	threshold := quorum.StallMillis(n.cfg.Static)
 	var suspected, reported, disconnected bool

@@ -12,8 +12,9 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
-// Nodes send each other requests with Transport.Call: a byte for the kind, then JSON. The response is a
-// controllerResponse encoded as JSON. An empty response means that the node has not joined the cluster yet.
+// Nodes send each other requests with Transport.Call. A request is one byte for its kind, followed by JSON. The
+// response is a controllerResponse encoded as JSON. An empty response means that the node has not joined the cluster
+// yet.
 const (
 	callOperation byte = 1 + iota
 	callHeartbeat
@@ -90,7 +91,7 @@ func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	return result, err
 }
 
-// atController calls local if this node is the controller, or else remote. It tries again if the node that it reached
+// atController calls local if this node is the controller, and remote otherwise. It retries if the node that it reached
 // wasn't the controller, but never if the attempt may have taken effect.
 func (n *Node) atController(ctx context.Context, local func(context.Context) error,
 	remote func(ctx context.Context, controller int32) error) error {
@@ -127,8 +128,8 @@ func (n *Node) atController(ctx context.Context, local func(context.Context) err
 	}
 }
 
-// decide passes an operation to this node's loop and waits for the outcome. It returns ErrNotController if this node
-// isn't the controller.
+// decide passes an operation to this node's event loop and waits for the outcome. It returns ErrNotController if this
+// node isn't the controller.
 func (n *Node) decide(p *quorum.Proposal) error {
 	ctx := p.Context()
 	if err := ctx.Err(); err != nil {
@@ -150,7 +151,7 @@ func (n *Node) decide(p *quorum.Proposal) error {
 	}
 }
 
-// inLoop runs fn on the loop and waits for it.
+// inLoop runs fn on the node's event loop and waits for it to return.
 func (n *Node) inLoop(ctx context.Context, fn func(*quorum.Member)) error {
 	done := make(chan struct{})
 	select {
@@ -209,7 +210,7 @@ func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 // The text of errBadCall must not change: orUnsupported matches it in the errors of other versions.
 var errBadCall = errors.New("a request of another node can't be understood")
 
-// handleCall handles a request by its kind.
+// handleCall dispatches a request according to its kind.
 func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerResponse, err error) {
 	if len(request) == 0 {
 		return a, errBadCall
@@ -292,8 +293,8 @@ func callController[T any](ctx context.Context, n *Node, kind byte, body any, lo
 	return result, err
 }
 
-// heartbeat sends this broker's heartbeat to the controller, and records which brokers the controller hasn't heard
-// from. It does not wait for an election: the next controller needs a current heartbeat, not this one.
+// heartbeat sends this broker's heartbeat to the controller, and records which brokers' heartbeats the controller
+// reports as overdue. It does not wait for a controller election, because the heartbeat would be outdated by then.
 func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatResponse, err error) {
 	switch controller := n.Quorum().LeaderID; {
 	case controller < 0:
@@ -351,7 +352,7 @@ func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinResponse, err
 			return a, err
 		}
 		if c := n.latest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
-			// The ID belongs to the new node from now on, so that peers reject the previous owner and accept the new node.
+			// Assign the ID to the new node, so that peers accept it and reject the previous owner.
 			c := metadata.ControllerInfo{ID: c.ID, Directory: r.Directory, Internal: r.Internal}
 			if err := n.decide(quorum.NewProposal(ctx,
 				metadata.RegisterController{Controller: c, TakesOver: true})); err != nil {

@@ -46,7 +46,7 @@ func (n *Node) createInitialPartitions(img *metadata.Image) {
 	}
 }
 
-// applyChange reconciles this node's partitions with the new image. Calls must not overlap.
+// applyChange reconciles this node's partitions with the new image. It must not be called concurrently.
 func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 	n.applying.Store(img)
 	for _, t := range d.DeletedTopics {
@@ -91,8 +91,8 @@ func (n *Node) removeTopic(t *metadata.TopicInfo) {
 	}
 }
 
-// reconcilePartitions creates, updates and removes this node's partitions according to the delta. It returns the new
-// ones, whose logs are not open yet. isNew is set if they were just created in the cluster.
+// reconcilePartitions creates, updates and removes this node's partitions according to the delta. It returns the added
+// partitions, whose logs are not open yet. isNew is false at startup, when the delta describes existing partitions.
 func (n *Node) reconcilePartitions(d metadata.Delta, img *metadata.Image, isNew bool) (added []*replica.Partition) {
 	if len(d.Partitions) == 0 {
 		return nil
@@ -161,8 +161,8 @@ func (n *Node) remove(p *replica.Partition, err error) {
 	}
 }
 
-// openNew opens the logs of new partitions. A partition whose log cannot be opened is offline, and its calls return the
-// reason.
+// openNew opens the logs of new partitions. If a log cannot be opened, the partition is offline and its methods return
+// the error.
 func (n *Node) openNew(added []*replica.Partition) {
 	if len(added) == 1 {
 		_, _ = added[0].Log() // openFailed logs the error
@@ -230,7 +230,7 @@ func (n *Node) layers(img *metadata.Image, topic string) config.Layers {
 	return img.Layers(n.cfg.Static, n.cfg.NodeID, topic)
 }
 
-// configure applies changed settings to the hosted partitions (LOG-15).
+// configure applies changed configs to the hosted partitions (LOG-15).
 func (n *Node) configure(d metadata.Delta, img *metadata.Image) {
 	if len(d.Configs) > 0 {
 		defer n.cleaner.settingsChanged()

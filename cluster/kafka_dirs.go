@@ -14,16 +14,17 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// KafkaDir is a directory that Apache Kafka wrote and that kbroker hasn't adopted.
+// KafkaDir is a directory that Apache Kafka wrote and that has not been imported with kbroker adopt.
 type KafkaDir struct {
 	Dir string
 	dirs.Inventory
 }
 
-// FindKafkaDirs returns those of a node's data and metadata directories that belong to Apache Kafka. Call it before
-// anything is written: Kafka's partitions have the same files as kbroker's, and partitions that are missing from
-// kbroker's metadata would be renamed as strays. It changes nothing and takes no lock. It omits directories that were
-// only formatted, since they contain no data.
+// FindKafkaDirs returns the node's data and metadata directories that belong to Apache Kafka. It omits directories that
+// were only formatted, since they contain no data. It changes nothing and takes no lock.
+//
+// Call it before anything is written: Kafka's partitions have the same files as kbroker's, so they would be mistaken
+// for stray partitions and renamed.
 func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID int32) (found []KafkaDir, err error) {
 	paths := withMetadataDir(dataDirs, metadataDir)
 	for _, dir := range paths {
@@ -63,7 +64,8 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 
 // holdsKbrokerPartitions reports whether a directory's partitions belong to kbroker. They do if kbroker's metadata log
 // is in the same directory. They also do if that metadata contains the topic of one of the partitions, and no other
-// directory has that partition. If another directory has it, that may be a copy that was adopted from this directory.
+// directory has that partition. A partition that also exists in another directory proves nothing, since it may have
+// been imported from this one.
 func holdsKbrokerPartitions(fsys vfs.FS, paths []string, metadataDir string, nodeID int32,
 	partitions []dirs.StoredLog) (bool,
 	error) {

@@ -6,12 +6,13 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// A lease does not rule out another leader. When leadership is moved deliberately, or after a reported process exit, it
-// passes to another broker as soon as the change is committed. The old leader may be the last to learn of it. It may
-// also be out of the ISR, so that the new leader doesn't wait for it. Records that it still appends are never
-// committed, but its responses may be stale. So a response that must reflect the latest state first waits for
-// AwaitLatestMetadata, which gets the commit index from the quorum (a Raft ReadIndex). Concurrent callers share one
-// request.
+// Holding a lease does not guarantee that a broker is still the leader. After a deliberate leadership transfer or a
+// reported process exit, another broker leads as soon as the change is committed, and the old leader may be the last to
+// learn of it. The old leader may also have left the ISR, in which case the new leader doesn't wait for it. Records
+// that the old leader still appends are never committed, but its responses may be stale.
+//
+// A response that must reflect the latest state therefore first waits for AwaitLatestMetadata, which gets the commit
+// index from the quorum (a Raft ReadIndex request). Concurrent callers share one request.
 
 // AwaitLatestMetadata calls done(nil) once this node has all metadata that was committed at the time of the call. If
 // the broker is still the leader according to that metadata, it had not been replaced at that time. done gets

@@ -82,12 +82,13 @@ func (n *Node) loadImage(img *metadata.Image) error {
 	if err := n.cfg.Manager.SetClusterID(img.ClusterID); err != nil {
 		return err
 	}
-	if n.cfg.Transport != nil { // a standalone node already did this before it registered
+	if n.cfg.Transport != nil { // a standalone node compared its directories before it registered
 		if _, err := n.compareDirs(img); err != nil {
 			return err
 		}
 	}
-	// Clients may rely on the first metadata change, and the next startup relies on the directory IDs.
+	// Make sure that the directories are durable: clients may rely on the first metadata change, and the next startup
+	// relies on the directory IDs.
 	if n.host.Fsync || !n.singleDir() {
 		n.cfg.Manager.AwaitStartupSyncs()
 	}

@@ -101,7 +101,7 @@ func newTask(first, interval time.Duration) task {
 
 func (t task) again() { t.timer.Reset(t.interval) }
 
-// eachOpen calls fn for each partition whose log is open, until ctx ends.
+// eachOpen calls fn for each partition whose log is open, until ctx is done.
 func (n *Node) eachOpen(ctx context.Context, fn func(*replica.Partition)) {
 	n.Partitions(func(p *replica.Partition) bool {
 		if p.OpenedLog() != nil && !p.Stopped() {

@@ -26,7 +26,8 @@ func (n *Node) RollTopic(topic string) error {
 	})
 }
 
-// RetainTopic applies retention to the topic's logs on this node. If the topic is tiered, it first copies what is due.
+// RetainTopic applies retention to the topic's logs on this node. If the topic is tiered, it first uploads the segments
+// that are eligible for the object store.
 func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 	now := n.WallMillis()
 	err = n.eachLog(topic, func(p *replica.Partition, l *storage.Log) error {
@@ -76,7 +77,7 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 	return removed, err
 }
 
-// eachLog calls fn for each of a topic's logs on this node, and returns its errors.
+// eachLog calls fn for each of a topic's logs on this node, and returns all errors, joined.
 func (n *Node) eachLog(topic string, fn func(*replica.Partition, *storage.Log) error) error {
 	var errs []error
 	n.Partitions(func(p *replica.Partition) bool {

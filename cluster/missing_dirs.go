@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// This file handles data directories that have changed since the last startup (see package dirs). The node reports its
-// findings to the controller, and doesn't create an empty log for a partition whose directory may return.
+// This file handles data directories that have changed since the last startup (see package dirs). The node reports the
+// changes to the controller. It doesn't create an empty log for a partition whose directory may only be unmounted.
 
 // compareDirs compares the data directories with the metadata.
 func (n *Node) compareDirs(img *metadata.Image) (dirs.Findings, error) {
@@ -49,8 +49,8 @@ func (n *Node) awaitsDir(tp storage.TopicPartition, info *metadata.PartitionInfo
 	return info != nil && info.Abandoned() && hosts(info, n.cfg.NodeID) && !n.cfg.Manager.Holds(tp)
 }
 
-// updateAwaited updates Node.awaited. It returns the partitions that got a leader although their directory is still
-// missing. Those are re-created empty.
+// updateAwaited updates Node.awaited. It returns the partitions for which a leader was elected although their directory
+// is still missing. The caller re-creates them with empty logs.
 func (n *Node) updateAwaited(d metadata.Delta, img *metadata.Image) (recreated []storage.TopicPartition) {
 	if len(d.DeletedTopics) > 0 {
 		for tp := range n.awaited {

@@ -23,8 +23,8 @@ const (
 	moveTick = 100 * time.Millisecond
 )
 
-// moveReplicas moves partitions between data directories, at most num.replica.alter.log.dirs.threads at a time. By
-// default that is the number of directories.
+// moveReplicas moves partitions between data directories, at most num.replica.alter.log.dirs.threads at a time. The
+// default is the number of directories.
 func (n *Node) moveReplicas(ctx context.Context) {
 	threads := len(n.cfg.Manager.Dirs())
 	if set := n.cfg.Static.Int("num.replica.alter.log.dirs.threads"); set > 0 {
@@ -97,8 +97,8 @@ func (n *Node) moveLimit() int64 {
 	return n.layers(n.latest.Load(), "").Long(config.Broker, "replica.alter.log.dirs.io.max.bytes.per.second")
 }
 
-// moveThrottle keeps a node's moves below a limit, which may change at any time. Copied bytes are a debt that is paid
-// off as time passes.
+// moveThrottle limits the combined rate of a node's moves. The limit may change at any time. Copied bytes add to a
+// debt, which decreases over time at the allowed rate.
 type moveThrottle struct {
 	limit func() int64
 
@@ -107,7 +107,7 @@ type moveThrottle struct {
 	debt  float64 // bytes
 }
 
-// record records that bytes were copied.
+// record adds copied bytes to the debt.
 func (t *moveThrottle) record(bytes int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -61,11 +61,11 @@ type Config struct {
 	DiskBudget, DiskSoftBytes int64
 	// TieredStore is the object store of tiered topics; nil if there is none.
 	TieredStore objectstore.Store
-	// KeepStrays leaves directories that aren't in the metadata in place, since they are about to be adopted.
+	// KeepStrays leaves partition directories that aren't in the metadata in place, because they are about to be imported.
 	KeepStrays bool
-	// Transport connects the node with the others of its cluster; nil for a standalone node.
+	// Transport connects the node to the other nodes of its cluster. It is nil for a standalone node.
 	Transport Transport
-	// Instance identifies this process to the Transport of other nodes, which report it in a ProcessExit; 0: unknown.
+	// Instance identifies this process in the ProcessExit events of other nodes. It is 0 if unknown.
 	Instance uint64
 	// DialReplica connects to the brokers from which this node replicates partitions.
 	DialReplica replication.Dial
@@ -73,17 +73,17 @@ type Config struct {
 	DisconnectClients func()
 	// Voters are the initial voters of a new metadata log. If it is nil, this node is the only voter.
 	Voters []int32
-	// JoinedExisting is set if the node has joined an existing cluster, with the voters of its JoinResponse. It does not
-	// vote until it has caught up.
+	// JoinedExisting is set if the node has joined an existing cluster, in which case Voters comes from the JoinResponse.
+	// The node does not vote until it has caught up.
 	JoinedExisting bool
 	// Internal is the address at which other nodes reach this one, HOST:PORT.
 	Internal string
-	// Directory is the id of the node's metadata directory.
+	// Directory is the ID of the node's metadata directory.
 	Directory metadata.TopicID
 	// Clock provides the user-visible time, for timestamps, retention and expiration. If it is nil, the system clock is
 	// used. Inter-broker protocols always use the system clock.
 	Clock *clock.Clock
-	// BootID identifies the operating system's current boot; empty: unknown.
+	// BootID identifies the operating system's current boot. It is empty if unknown.
 	BootID string
 	// Random is the source of randomness for UUIDs. If it is nil, the operating system's is used.
 	Random io.Reader
@@ -108,15 +108,14 @@ type Node struct {
 	ops     chan *quorum.Proposal
 	ready   chan struct{}
 	stopped chan struct{} // closed when the node accepts no more operations
-	working chan struct{} // closed once the background tasks have started, so that advancing the clock waits for them
+	working chan struct{} // closed once the background tasks have registered with the clock
 	started time.Time
 
-	// inbox queues Raft messages for the loop. This field and the following ones, down to registered, matter only in a
-	// cluster.
+	// inbox queues Raft messages for the loop. The fields from here to registered are used only in a cluster.
 	inbox chan raftMessage
-	// lost receives the exits of other nodes' processes.
+	// lost receives an event when another node's process exits.
 	lost chan quorum.ProcessExit
-	// diskJobDone signals the end of I/O on the metadata log, which metadataIO tracks.
+	// diskJobDone is signaled when an I/O job on the metadata log completes. metadataIO tracks the pending job.
 	diskJobDone chan struct{}
 	metadataIO  replica.PendingIO
 	// onLoop queues functions to run on the loop.
@@ -132,13 +131,13 @@ type Node struct {
 	applyQueue *applyQueue
 	// committed receives each committed change, on the loop. It is enqueueChange, except in tests that delay changes.
 	committed func(quorum.Committed)
-	// imageAt announces each new image.
+	// imageAt is broadcast whenever a new image is published.
 	imageAt     *wake.Broadcaster
 	latestReads *quorum.ReadIndexQueue
 
 	image atomic.Pointer[metadata.Image]
-	// latest includes all committed changes, and logs take their configs from it. It is ahead of image until a change is
-	// applied.
+	// latest includes all committed changes, so it is ahead of image until they are applied. Logs take their configs from
+	// it.
 	latest atomic.Pointer[metadata.Image]
 	// applying is the image that is being applied to the partitions, or was applied last.
 	applying atomic.Pointer[metadata.Image]
@@ -171,7 +170,7 @@ type Node struct {
 	awaited map[storage.TopicPartition]bool
 }
 
-// hostedTopic has the partitions of a topic that this node hosts. It is replaced, never changed.
+// hostedTopic holds the partitions of a topic that this node hosts. It is immutable: a change replaces it.
 type hostedTopic struct {
 	id         metadata.TopicID
 	partitions []*replica.Partition // indexed by partition; nil if this node doesn't host it
@@ -251,9 +250,13 @@ func (n *Node) nowMillis() int64 { return n.started.UnixMilli() + n.monotonicMil
 // nowMillis returns the system time in Unix milliseconds.
 func nowMillis() int64 { return time.Now().UnixMilli() }
 
-// Ready is closed once the node has created the partitions that the metadata assigns to it. A standalone node is then
-// registered and leads its partitions. A node in a cluster then has all metadata that was committed when it started,
-// and may lead once AwaitUnfenced returns. A dedicated controller is then registered.
+// Ready returns a channel that is closed once the node has created the partitions that the metadata assigns to it. At
+// that point:
+//
+//   - A standalone node is registered and leads its partitions.
+//   - A broker in a cluster has all metadata that was committed when it started. It may lead once AwaitUnfenced
+//     returns.
+//   - A dedicated controller is registered.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Image returns the latest metadata that this node has applied.
@@ -265,11 +268,11 @@ func (n *Node) Quorum() quorum.Quorum { return *n.quorum.Load() }
 // Clock returns the clock for user-visible time.
 func (n *Node) Clock() *clock.Clock { return n.cfg.Clock }
 
-// NodeID returns this node's id.
+// NodeID returns this node's ID.
 func (n *Node) NodeID() int32 { return n.cfg.NodeID }
 
 // Partition returns a partition that this node hosts. It returns ErrUnknownTopicOrPartition if the partition doesn't
-// exist, and ErrNotLeader if this node doesn't host it yet or at all.
+// exist, and ErrNotLeader if it exists but this node doesn't currently host it.
 func (n *Node) Partition(topic string, partition int32) (*replica.Partition, error) {
 	t, ok := n.hosted.Load().Get(metadata.ShardOfString(topic), topic)
 	if ok && partition >= 0 && int(partition) < len(t.partitions) && t.partitions[partition] != nil {
@@ -300,8 +303,8 @@ func (n *Node) TopicStats(topic string) *replica.TopicStats {
 	return nil
 }
 
-// Subscribe makes the node call fn with every change, in order, after this node has applied the change and before Do
-// returns. The first call has the whole image, as if it had just been created. fn must not wait for the controller.
+// Subscribe registers fn to be called with every change, in order, after this node has applied the change and before Do
+// returns. The delta of the first call contains the whole image. fn must not wait for the controller.
 func (n *Node) Subscribe(fn func(metadata.Delta, *metadata.Image)) {
 	n.subscribeMu.Lock()
 	defer n.subscribeMu.Unlock()
@@ -385,7 +388,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	return n.loop(ctx, m, fatal)
 }
 
-// startTasks starts the goroutines that work on the hosted partitions.
+// startTasks starts the background goroutines that work on the hosted partitions.
 func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 	n.background.Go(func() { n.takeOffline(ctx, fatal) })
 	n.background.Go(func() { n.moveReplicas(ctx) })
@@ -434,7 +437,7 @@ func (n *Node) Lost(exit quorum.ProcessExit) {
 	}
 }
 
-// awaitIndex waits until the node has applied the metadata up to an index.
+// awaitIndex waits until the node has applied the metadata log up to index.
 func (n *Node) awaitIndex(ctx context.Context, index uint64) error {
 	return n.AwaitImage(ctx, func(img *metadata.Image) bool { return img.Index >= index })
 }

@@ -19,8 +19,8 @@ import (
 
 // operationKind is an operation that nodes send to their controller, with the type of its result.
 type operationKind struct {
-	// name is the same in all versions. The operation's fields are serialized under their Go names, so a renamed field
-	// must keep its old name in its tag.
+	// name must be the same in all versions. The operation's fields are serialized under their Go names, so a renamed
+	// field must keep its old name in its tag.
 	name string
 	// op is the operation's zero value.
 	op metadata.Operation
@@ -139,14 +139,14 @@ func decodeResult(op metadata.Operation, b json.RawMessage) (any, error) {
 type remoteError struct {
 	// Sentinel is the name of the sentinel that the error wraps.
 	Sentinel string `json:",omitempty"`
-	// Kafka is its Kafka error code.
+	// Kafka is the Kafka error code, if any.
 	Kafka int16 `json:",omitempty"`
 	// IsAPIError indicates that the error is a *metadata.APIError with this Message.
 	IsAPIError bool   `json:"Refused,omitempty"`
 	Message    string `json:",omitempty"`
 }
 
-// sentinel is an error that callers recognise with errors.Is, and its name in messages.
+// sentinel is an error that callers test for with errors.Is, and its serialized name.
 type sentinel struct {
 	name string
 	err  error

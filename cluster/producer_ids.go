@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// producerIDs allocates producer IDs from one block at a time. IDs that are unused when the process exits are never
-// used.
+// producerIDs allocates producer IDs from one block at a time. The rest of the block is discarded when the process
+// exits.
 type producerIDs struct {
 	// turn is a context-aware lock. The holder of its single token may access next and left.
 	turn       chan struct{}

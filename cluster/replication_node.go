@@ -63,7 +63,7 @@ func (n *Node) followLeaders(d metadata.Delta, _ *metadata.Image) {
 	}
 }
 
-// followTopic updates all followers of a topic, since its throttled replicas may have changed.
+// followTopic updates this node's follower replicas of a topic, since the list of throttled replicas may have changed.
 func (n *Node) followTopic(name string) {
 	t, ok := n.hosted.Load().Get(metadata.ShardOfString(name), name)
 	if !ok {

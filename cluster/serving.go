@@ -7,15 +7,15 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
-// servingWatchers are notified when a node may have started to serve partitions.
+// servingWatchers holds the callbacks that are registered with OnServing.
 type servingWatchers struct {
 	mu  sync.Mutex
 	all []func()
 }
 
-// OnServing makes the node call fn whenever it may have started to serve partitions that it leads according to its
-// metadata: it acquired its lease, or a log was opened after a crash. Subscribe reports changes of the metadata. fn
-// must return quickly.
+// OnServing registers fn to be called whenever a partition that this node leads may have become available without a
+// metadata change: the node acquired its lease, or a log was recovered after a crash. Use Subscribe for metadata
+// changes. fn must return quickly.
 func (n *Node) OnServing(fn func()) {
 	n.onServing.mu.Lock()
 	defer n.onServing.mu.Unlock()

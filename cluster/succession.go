@@ -2,15 +2,15 @@ package cluster
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
-// Succession is what a node inherits when it replaces an earlier one in the same process while clients keep running.
-// The zero value means that there is no earlier node.
+// Succession is the state that a node inherits when it replaces an earlier node in the same process, for example in a
+// test broker's reset, while clients keep running. The zero value means that there is no earlier node.
 type Succession struct {
 	// Former is the metadata that clients may still have cached from before a reset, or nil.
 	Former *metadata.Former
-	// Incarnation identifies the broker's process. If the broker is registered with it, it keeps its leaderships. If it is
-	// zero, a new ID is generated, so other brokers take over from the earlier process.
+	// Incarnation is the broker's incarnation ID. If the broker is already registered with this ID, it remains the leader
+	// of its partitions. If it is zero, a new ID is generated, and leadership moves to other brokers as after a restart.
 	Incarnation metadata.TopicID
-	// SimultaneousStart is set if all nodes of the cluster start at the same moment. A voter then campaigns without
-	// waiting for an existing leader.
+	// SimultaneousStart is set if all nodes of the cluster start at the same moment. A voter then starts an election
+	// without first waiting to hear from an existing leader.
 	SimultaneousStart bool
 }

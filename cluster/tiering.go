@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// announceRetry is the pause after the controller has rejected AnnounceTiering, as an older one does.
+// announceRetry is the backoff after the controller has rejected AnnounceTiering, which older versions don't support.
 const announceRetry = time.Second
 
-// setUpTiering creates the manager of tiered storage if this node is a broker with an object store.
+// setUpTiering creates the tiered storage manager if this node is a broker with an object store.
 func (n *Node) setUpTiering() {
 	if n.cfg.TieredStore == nil || n.controllerOnly {
 		return
@@ -33,7 +33,7 @@ func (n *Node) setUpTiering() {
 	})
 }
 
-// startTiering starts the work on tiered storage.
+// startTiering starts the background tasks of tiered storage.
 func (n *Node) startTiering(ctx context.Context) {
 	if n.tier == nil {
 		return
@@ -45,7 +45,7 @@ func (n *Node) startTiering(ctx context.Context) {
 	}
 }
 
-// announceTiering keeps this process listed as supporting tiered storage, until ctx ends.
+// announceTiering keeps this process registered as supporting tiered storage, until ctx is done.
 func (n *Node) announceTiering(ctx context.Context) {
 	op := metadata.AnnounceTiering{NodeID: n.cfg.NodeID}
 	op.Incarnation, _ = n.Image().Incarnation(op.NodeID) // the node has just registered
@@ -63,8 +63,8 @@ func (n *Node) announceTiering(ctx context.Context) {
 	}
 }
 
-// checkTieredStore returns an error if there are tiered topics and this broker has no object store. A node that
-// only adopts directories serves nothing, and needs none.
+// checkTieredStore returns an error if there are tiered topics and this broker has no object store. A node that is
+// started only to import directories serves no requests, so it needs no store.
 func (n *Node) checkTieredStore() error {
 	img := n.Image()
 	if n.tier != nil || n.controllerOnly || n.cfg.KeepStrays || img.NumTieredPartitions() == 0 {

@@ -15,7 +15,7 @@ import (
 // unsyncedFile is a file in the metadata directory. Its single line records which acknowledged records may not be on
 // disk yet:
 //
-//   - "synced": none, since records are fsynced before they are acknowledged.
+//   - "synced": no records, since records are fsynced before they are acknowledged.
 //   - A boot ID: some records may only be in the page cache of that boot. They survive a process exit, but not a
 //     reboot.
 //   - Empty: some records may be unsynced, and the boot ID is unknown.

@@ -18,14 +18,14 @@ import (
 // follows and from which offset, their state in the leader's fetch session, and which are backing off. Its methods must
 // not be called concurrently.
 //
-// It sends Kafka's Fetch requests in a session: a request lists only the partitions whose position changed. A fetch
-// offset acknowledges everything below it. So a partition is listed again only once the records of its last response
-// are appended, and synced with fsync durability.
+// It uses an incremental fetch session: a request lists only the partitions whose position changed. A fetch offset
+// acknowledges all records below it, so a partition is listed again only after the records of its last response are
+// appended (and synced, with fsync durability).
 //
-// One rule goes beyond Kafka's: until a partition is listed again, the leader sends no more records for it. So the
-// partitions of a session are independent: while one is busy the others continue. A second request completes the fetch
-// that is parked at the leader, so a long poll doesn't delay other partitions. Up to fetchesInFlight requests are in
-// flight.
+// Unlike in Kafka, the leader sends no more records for a partition until the partition is listed again. This makes the
+// partitions of a session independent: while one is being appended to, the others continue. A second request completes
+// the fetch that is parked at the leader, so a long poll doesn't delay other partitions. Up to fetchesInFlight requests
+// are in flight.
 type Fetcher struct {
 	cfg Config
 
@@ -78,9 +78,9 @@ type Config struct {
 	// The replica.fetch.* configs.
 	MaxWaitMillis, MinBytes, MaxBytes, ResponseMaxBytes int32
 	BackoffMillis                                       int64
-	// BrokerEpoch returns this broker's epoch in the image (KIP-903).
+	// BrokerEpoch returns this broker's epoch according to the metadata (KIP-903).
 	BrokerEpoch func() int64
-	// Quota limits throttled partitions; nil: no limit.
+	// Quota limits the rate of throttled partitions. If it is nil, there is no limit.
 	Quota *replica.ReplicationQuota
 }
 
@@ -126,22 +126,22 @@ type followedPartition struct {
 	inSession bool  // it is in the leader's session
 	listedIn  int64 // number of the fetch that listed the current position
 	since     int64 // number of the first fetch in this leader epoch, or 0
-	// generation is incremented to invalidate the responses and work in progress.
+	// generation is incremented to invalidate pending responses and work in progress.
 	generation  int64
 	retryAt     int64
 	failures    int
-	errorLogged bool // its error was reported; reset by the next success
+	errorLogged bool // the current error was logged; reset by the next success
 
 	// The leader's log start and end offsets, from the lookups.
 	leaderStart, leaderEnd int64
 	leaderEndEpoch         int32
-	lookupsDone            int // how many of the two lookups are complete; inverted (^) while one is in flight
+	lookupsDone            int // number of completed lookups, out of two; bitwise inverted while one is in flight
 }
 
 // sentRequest is a request in flight.
 type sentRequest struct {
 	serial    int64 // number of the fetch, or 0 for a lookup
-	session   int32 // session id in the request
+	session   int32 // session ID in the request
 	timestamp int64 // timestamp that a lookup asks for
 	requested []lookupOf
 }
@@ -176,17 +176,17 @@ const (
 	fetchedDiverging
 	// fetchedStartAt discards the log and restarts it at the leader's log start offset or log end offset.
 	fetchedStartAt
-	// fetchedSkipRemote: drop the log and start at the end of the remote log if the object store can be read.
+	// fetchedSkipRemote discards the log and restarts it at the end of the remote log, if the object store is readable.
 	fetchedSkipRemote
 )
 
-// New returns a fetcher that follows nothing and isn't connected.
+// New returns a disconnected fetcher without partitions.
 func New(cfg Config) *Fetcher {
 	return &Fetcher{cfg: cfg, partitions: map[Key]*followedPartition{}}
 }
 
-// Follow starts to follow a partition of the leader from at, the end of its log. If it is already followed, nothing
-// changes, unless the leader epoch changed or it failed.
+// Follow starts to replicate a partition from position at, the end of the local log. If the partition is already
+// followed, its position is reset only if the leader epoch has changed or the partition has failed.
 func (f *Fetcher) Follow(p *replica.Partition, at replica.FollowerPosition, throttled bool) {
 	f.follow(p.Name(), p.TopicID(), positionOf(at), throttled)
 }
@@ -201,10 +201,10 @@ func (f *Fetcher) String() string {
 	return s.String()
 }
 
-// Empty reports whether nothing is followed.
+// Empty reports whether the fetcher has no partitions.
 func (f *Fetcher) Empty() bool { return len(f.partitions) == 0 }
 
-// Follows reports whether a partition is followed in that leader epoch and hasn't failed.
+// Follows reports whether a partition is followed in the given leader epoch and hasn't failed.
 func (f *Fetcher) Follows(key Key, leaderEpoch int32) bool {
 	p := f.partitions[key]
 	return p != nil && p.at.leaderEpoch == leaderEpoch && p.state != followedFailed
@@ -242,7 +242,7 @@ func (f *Fetcher) Unfollow(key Key) {
 	}
 }
 
-// take removes a partition from the list that it is in and invalidates its work in progress.
+// take removes a partition from the list for its current state, and invalidates its work in progress.
 func (f *Fetcher) take(p *followedPartition) {
 	p.generation++
 	switch p.state {
@@ -283,7 +283,7 @@ func (f *Fetcher) delayPartition(now int64, p *followedPartition) {
 	f.waiting = append(f.waiting, p)
 }
 
-// backoff returns how many milliseconds to wait after this many failures in a row.
+// backoff returns how many milliseconds to wait after the given number of consecutive failures.
 func (f *Fetcher) backoff(failures int) int64 {
 	return min(f.cfg.BackoffMillis, minFetchBackoffMillis<<min(failures-1, 16))
 }
@@ -342,8 +342,8 @@ func (f *Fetcher) sorted() []*followedPartition {
 	return all
 }
 
-// Next returns the request to send now, nil for none, and the time at which to call Next again if there is no other
-// input (0 for never). The request is valid until the next call.
+// Next returns the request to send now, or nil if there is none. wakeAt is when to call Next again if no other event
+// occurs, or 0 for never. The request is valid until the next call.
 func (f *Fetcher) Next(now int64) (req kmsg.Request, wakeAt int64) {
 	f.due(now)
 	f.throttle(now)
@@ -402,8 +402,8 @@ func (f *Fetcher) throttle(now int64) {
 	f.changed = left
 }
 
-// mayFetch reports whether to send a fetch now: one fetch is always parked at the leader, and a second one is sent when
-// there is something to report.
+// mayFetch reports whether to send a fetch now. One fetch is always parked at the leader. A second one is sent when a
+// partition's position has changed or a partition was removed.
 func (f *Fetcher) mayFetch() bool {
 	switch {
 	case f.opening || f.fetches >= fetchesInFlight:
@@ -488,8 +488,8 @@ func (f *Fetcher) oldest() (sentRequest, error) {
 	return sent, nil
 }
 
-// handleRequestError handles an error for a whole request: the next request creates a new session. If only the session
-// was lost, that happens immediately, but not twice in a row; any other error causes a backoff.
+// handleRequestError handles a top-level error in a Fetch response. The next request creates a new session. After a
+// first session error, it is sent immediately. Any other error, or a second session error in a row, causes a backoff.
 func (f *Fetcher) handleRequestError(now int64, sent sentRequest, code int16) {
 	if sent.session != f.session {
 		return // its session was already discarded

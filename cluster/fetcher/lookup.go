@@ -11,7 +11,8 @@ import (
 // lookupDue reports whether the next response belongs to a lookup.
 func (f *Fetcher) lookupDue() bool { return len(f.inFlight) > 0 && f.inFlight[0].serial == 0 }
 
-// nextLookup returns a request for the leader's log start or log end, for all partitions that need it; nil for none.
+// nextLookup returns a ListOffsets request for the leader's log start offset or log end offset, for all partitions that
+// need it. It returns nil if none does.
 func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
 	var timestamp int64
 	var requested []lookupOf
@@ -98,9 +99,10 @@ func lookupRow(resp *kmsg.ListOffsetsResponse, tp storage.TopicPartition) *kmsg.
 	return nil
 }
 
-// reconcileRange handles a partition whose fetch offset was out of the leader's range. If the leader's log starts
-// later, or ends before the follower's start, the follower's log restarts there. If the leader's log ends earlier, the
-// follower's log is truncated. If the offset is in range by now, the fetch is retried.
+// reconcileRange handles a partition whose fetch offset was out of the leader's range. If the leader's log starts after
+// the fetch offset, the follower's log is reset to the leader's log start offset. If it ends before the follower's log
+// start offset, the follower's log is reset to the leader's log end offset. If it only ends before the fetch offset,
+// the follower's log is truncated. If the offset is in range by now, the fetch is retried.
 func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: -1, logStart: -1}
 	switch {

@@ -25,7 +25,7 @@ func (f *Fetcher) nextFetch() *kmsg.FetchRequest {
 	clear(f.changed)
 	f.changed = f.changed[:0]
 	if f.session == 0 {
-		r.MaxWaitMillis = 0 // get the session id without delay
+		r.MaxWaitMillis = 0 // get the session ID without delay
 		f.opening = true
 	} else {
 		for _, k := range f.forgotten {
@@ -91,7 +91,7 @@ func (f *Fetcher) addToRequest(p *followedPartition) {
 	}
 }
 
-// topicIndex returns a topic's index in the request, -1 if it isn't there. It looks at the latest one first.
+// topicIndex returns a topic's index in the request, or -1 if it isn't there. It checks the last topic first.
 func (f *Fetcher) topicIndex(topic metadata.TopicID) int {
 	topics := f.request.Topics
 	if n := len(topics); n > 0 && topics[n-1].TopicID == topic {

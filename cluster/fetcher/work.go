@@ -24,13 +24,13 @@ func Settings(s *config.Static) Config {
 // Key identifies the partition.
 func (w *Work) Key() Key { return w.key }
 
-// Diverging returns the end of the follower's last epoch in the leader's log; ok is false unless the work truncates the
-// log there.
+// Diverging returns the diverging epoch and its end offset in the leader's log. ok is false unless the work truncates
+// the follower's log to that point.
 func (w *Work) Diverging() (end storage.EpochEnd, ok bool) {
 	return w.diverging, w.kind == fetchedDiverging
 }
 
-// StartAt returns the offset at which the follower's log restarts; ok is false if it does not.
+// StartAt returns the offset to which the follower's log is reset. ok is false if the work doesn't reset the log.
 func (w *Work) StartAt() (offset int64, ok bool) { return w.startAt, w.kind == fetchedStartAt }
 
 // Done returns a copy of the work for Report, without the records, so that the response's buffer can be reused.
@@ -40,14 +40,15 @@ func (w *Work) Done() Work {
 	return done
 }
 
-// Prepare loads what a restarted log of a tiered partition begins with. It waits for the object store, and must precede
-// Apply if the work Truncates. If it fails, the work is reported with that error instead of being applied.
+// Prepare loads the producer state and leader epochs from the object store if the log of a tiered partition is about to
+// be reset. It blocks on the object store, and must be called before Apply if Truncates returns true. If it fails, the
+// caller passes the error to Report and doesn't call Apply.
 func (w *Work) Prepare(ctx context.Context, p *replica.Partition) (err error) {
 	if w.kind == fetchedStartAt || w.kind == fetchedSkipRemote {
 		w.remoteEnd, err = p.LoadRemoteEnd(ctx, w.startAt)
 	}
 	if w.kind == fetchedSkipRemote {
-		return nil // the leader still has the records
+		return nil // on failure, fetch the records from the leader, which still has them
 	}
 	return err
 }
@@ -60,7 +61,7 @@ func (w *Work) RemoteEnd() (offset int64, ok bool) {
 	return w.remoteEnd.Offset, true
 }
 
-// Apply does the work on its partition, without syncing.
+// Apply applies the work to its partition, without syncing.
 func (w *Work) Apply(p *replica.Partition) error {
 	if w.remoteEnd != nil {
 		return p.StartAtRemoteEnd(w.leaderEpoch, w.remoteEnd)
@@ -78,15 +79,16 @@ func (w *Work) Apply(p *replica.Partition) error {
 	return p.Replicated(w.leaderEpoch, w.records, w.highWatermark, w.logStart)
 }
 
-// Truncates reports whether the work removes records. That takes fsyncs, so it should not hold up other partitions.
+// Truncates reports whether the work removes records. That requires fsyncs, so the caller should not let it block other
+// partitions.
 func (w *Work) Truncates() bool { return w.kind != fetchedRecords }
 
 // Moves reports whether the work changes the log end offset.
 func (w *Work) Moves() bool { return w.kind != fetchedRecords || len(w.records) > 0 }
 
-// Report passes the result of a Work to the fetcher. at is the follower's position afterwards; following is false if
-// this node no longer follows. It returns the error if it should be logged: only the first of consecutive errors is,
-// since the work is retried.
+// Report passes the result of a Work to the fetcher. at is the follower's position afterwards, and following is false
+// if this node is no longer a follower. Report returns the error if the caller should log it. Since failed work is
+// retried, it returns only the first of consecutive errors.
 func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, following bool, err error) error {
 	if err == nil && !following {
 		err = replica.ErrFencedLeaderEpoch

@@ -12,7 +12,7 @@ const (
 	// slightly later is included.
 	settleMillis = 400
 	// listenMillis is how long a bootstrap node that may have lost its data waits to be contacted by its previous cluster.
-	// Nodes that can't reach any seed address retry several times within this period.
+	// Members of that cluster retry their seed addresses several times within this period.
 	listenMillis = 1_200
 	// retryMillis is how long to wait after a response or a timeout before the next request to the same node.
 	retryMillis = 300
@@ -30,7 +30,7 @@ const (
 	// rejectedRetryMillis is how long a node keeps retrying a rejected join, because the cluster may not know yet that the
 	// previous owner of the node ID has stopped.
 	rejectedRetryMillis = 6_000
-	// foreignMillis is how long a node with data waits for its own cluster if it discovers only other clusters.
+	// foreignMillis is how long a node with data keeps looking for its own cluster if it discovers only other clusters.
 	foreignMillis = 3_000
 	// duplicateWaitMillis is how long a node with data continues discovery after it has found its own cluster, because a
 	// duplicate process with its identity may be discovered last.
@@ -53,11 +53,11 @@ type peer struct {
 type state struct {
 	Version   int         `json:"version"`
 	Directory DirectoryID `json:"directory"`
-	// Seen is the latest ballot that this node has promised or rejected.
+	// Seen is the highest ballot that this node has promised to support or has rejected.
 	Seen     Ballot    `json:"seen"`
 	Promised *Proposal `json:"promised,omitempty"`
-	// Decided is set if this node proposed Promised and all members have promised. Released is set if this node has
-	// permanently rejected Promised.
+	// Decided is set if this node is the proposer of the Promised proposal and all members have promised to support it.
+	// Released is set if this node has permanently rejected that proposal.
 	Decided  bool    `json:"decided,omitempty"`
 	Released bool    `json:"released,omitempty"`
 	Formed   *Formed `json:"formed,omitempty"`
@@ -70,7 +70,8 @@ type coreConfig struct {
 	clusterID string // configured cluster ID, or empty for any
 	internal  string
 	expect    int
-	// withData is set if the node resumes as state.Formed, unless another running process has that identity.
+	// withData is set if the node has data. It then resumes with the identity in state.Formed, unless another running
+	// process has that identity.
 	withData bool
 	// listens is set if the node waits for listenMillis before it proposes a cluster.
 	listens bool
@@ -112,7 +113,8 @@ type core struct {
 	loggedAt            int64
 	lastLogged          string
 	ownSince            int64 // when a node with data first discovered its own cluster, or 0
-	// checked holds the members that appeared to have this node's identity, but were found not to be duplicate processes.
+	// checked holds the members that gossip lists with this node's identity, but that turned out not to be duplicate
+	// processes.
 	checked map[DirectoryID]bool
 }
 
@@ -131,7 +133,8 @@ type call struct {
 	request request
 }
 
-// output lists the actions for Formation: first persist the state if it changed, then send the calls and log the lines.
+// output lists the actions that Formation must perform: first persist the state if it changed, then send the requests
+// and log the messages.
 type output struct {
 	store bool
 	calls []call

@@ -8,19 +8,19 @@
 //   - a node whose data doesn't match the configured cluster ID or node ID does not start.
 //
 // Bootstrapping. Candidates are identified and sorted by the IDs of their metadata directories. The first candidate
-// proposes the first N as the initial voters of the new cluster, called its founders. Each candidate promises to
-// support one proposal at a time, and persists that promise. Once all have promised, the proposer decides, persists the
-// decision, and sends it to the others. A node that has the decision is called formed: it knows the cluster ID, its
-// node ID and the voters. The proposer becomes formed once it knows that a majority, including itself, has the
-// decision.
+// proposes the first N as the initial voters of the new cluster, called the founders. Each candidate
+// promises to support one proposal at a time, and persists that promise. Once all have promised, the proposer decides,
+// persists the decision, and sends it to the others. A node that has the decision is called formed: it knows the
+// cluster ID, its node ID and the voters. The proposer becomes formed once it knows that a majority, including itself,
+// has the decision.
 //
-// This never creates two clusters. A node is formed only by a proposal that all N members had promised to support at
-// the same time, and a member withdraws its promise only
+// This never creates two clusters. A node becomes formed only through a proposal that all N members had promised to
+// support at the same time, and a member withdraws its promise only
 //
 //   - when another member, such as the proposer, responds that it has not promised to support the proposal and never
-//     will. In that case the proposal was never decided, or the next rule released that member; or
+//     will. In that case, either the proposal was never decided, or that member withdrew under the next rule; or
 //   - when the proposer is unreachable and half of the members, rounded up, permanently reject the proposal. The
-//     proposal can then no longer get a majority, and a node that was formed by it will never become a leader.
+//     proposal can then no longer get a majority, so a node that has already accepted it can never be elected leader.
 //
 // Proposals are ordered by ballots (round, proposer). A node remembers the latest ballot that it rejected, so a delayed
 // message cannot make it support a proposal that the others have abandoned. A cluster that responds to a join request

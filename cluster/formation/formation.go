@@ -81,7 +81,8 @@ type Formation struct {
 	cfg Config
 	log *slog.Logger
 
-	// Guards the fields below; held while the state is persisted, so that no message is sent earlier.
+	// mu guards the fields below. It is held while the state is persisted, so that no message is sent before the state is
+	// durable.
 	mu           sync.Mutex
 	core         *core
 	failed       error
@@ -160,7 +161,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		if c.nodeID < 0 {
 			c.nodeID = defaultNodeID(c.state.Formed, quorum)
 		}
-		// The voters are in the log, but their initial addresses may still be useful.
+		// The log records the voters, but their initial addresses may still be useful.
 		formed := &Formed{ClusterID: c.clusterID, NodeID: c.nodeID}
 		if before := c.state.Formed; before != nil {
 			formed.Founders = before.Founders
@@ -175,7 +176,8 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		c.state = state{Version: stateVersion, Directory: c.state.Directory, Seen: c.state.Seen}
 		c.expect, c.lostLog = 0, true
 	case c.state.Formed != nil:
-		// The node was formed, but has no metadata log yet: it creates one, unless a different node ID is configured.
+		// The node belongs to a cluster but has no metadata log yet. It creates one, unless a different node ID is
+		// configured.
 		if c.nodeID >= 0 && c.nodeID != c.state.Formed.NodeID {
 			return c,
 				fmt.Errorf(
@@ -193,7 +195,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 	return c, nil
 }
 
-// hadLog reports whether the directories show that the node has had a metadata log.
+// hadLog reports whether the directories contain evidence that the node once had a metadata log.
 func (f *Formation) hadLog() bool {
 	_, err := f.cfg.FS.Stat(path.Join(f.cfg.MetadataDir, dirs.UnsyncedFile))
 	return err == nil || dirs.Layout{FS: f.cfg.FS, Data: f.cfg.DataDirs, Metadata: f.cfg.MetadataDir}.Used()
@@ -518,9 +520,9 @@ func (f *Formation) HasData() bool {
 	return f.core.cfg.withData
 }
 
-// Identity returns the node ID and cluster ID to present to other nodes: -1 and "" until both are confirmed. A node
-// with data must first query any other process that has its identity, and that process would reject a peer that claims
-// its node ID.
+// Identity returns the node ID and cluster ID to present to other nodes. They are -1 and "" until both are confirmed.
+// The reason is that a node with data must first query any other process that has its identity, and that process would
+// reject a connection from a peer with its own node ID.
 func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

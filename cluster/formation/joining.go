@@ -70,8 +70,8 @@ func (c *core) onJoinResponse(now int64, s pendingRequest, a response, failed bo
 	c.joinAt, c.joinBackoff = now+c.joinBackoff, min(2*c.joinBackoff, maxJoinMillis)
 }
 
-// resume resumes the identity of a node with data, unless another process has its identity, or all nodes that it
-// discovers belong to another cluster.
+// resume lets a node with data continue with its stored identity, unless another process has that identity, or all
+// discovered nodes belong to another cluster.
 func (c *core) resume(now int64) {
 	own, foreign := false, peer{}
 	for _, p := range c.peers {
@@ -86,7 +86,7 @@ func (c *core) resume(now int64) {
 		}
 		double := p.Directory == c.self() || p.NodeID == c.state.Formed.NodeID
 		if double && !c.checked[p.Directory] && p.Internal != c.cfg.internal {
-			// Query it directly: it may have stopped, and gossip detects that with a delay.
+			// Query the other process directly: it may have stopped, which gossip detects only after a delay.
 			c.sendRequest(now, p, request{kind: kindIdentify})
 			return
 		}

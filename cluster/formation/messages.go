@@ -73,7 +73,7 @@ func (p *Proposal) quorum() int { return len(p.Founders)/2 + 1 }
 // veto returns the number of rejections that prevent the proposal from reaching a quorum.
 func (p *Proposal) veto() int { return len(p.Founders) - p.quorum() + 1 }
 
-// Formed is the identity of a node that belongs to a cluster: its cluster ID and node ID.
+// Formed is the result of cluster formation for one node: its cluster ID, its node ID and the initial voters.
 type Formed struct {
 	ClusterID string `json:"cluster"`
 	NodeID    int32  `json:"node"`
@@ -100,7 +100,7 @@ func (p *Proposal) formed(self DirectoryID) *Formed {
 // Kind is the kind of a request, and its first byte.
 type Kind byte
 
-// FirstKind and LastKind are the range of kinds that belongs to this package.
+// FirstKind and LastKind delimit the range of request kinds that this package handles.
 const (
 	FirstKind Kind = 64
 	LastKind  Kind = 127
@@ -116,7 +116,7 @@ const (
 type request struct {
 	kind     Kind
 	Proposal *Proposal `json:"proposal,omitempty"` // for promise, commit and query
-	// Release requests a member to reject the proposal permanently if it can't reach the proposer either.
+	// Release asks the receiver to reject the proposal permanently if it can't reach the proposer either.
 	Release bool `json:"release,omitempty"`
 	// Join describes the joining node. If ClusterID isn't empty, the node may join only that cluster.
 	Join      *joinRequest `json:"join,omitempty"`
@@ -129,13 +129,13 @@ type joinRequest struct {
 	Internal  string      `json:"internal"`
 }
 
-// verdict is the result in a response.
+// verdict is the result code of a response.
 type verdict string
 
 const (
 	resultPromised   verdict = "promised" // the node has promised, or its promise still holds
 	resultBusy       verdict = "busy"     // the node has promised to support another proposal (Held)
-	resultNever      verdict = "never"    // the node isn't formed by this proposal and never will be
+	resultNever      verdict = "never"    // the node hasn't accepted this proposal and never will
 	resultNoPromise  verdict = "gone"     // the node has made no promise for this proposal and never will
 	resultIneligible verdict = "unfit"    // like resultNever, with a Reason for the operator
 	resultFormed     verdict = "formed"   // the node is in a cluster; for commit and query, the proposed one

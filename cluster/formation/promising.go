@@ -115,7 +115,8 @@ func (c *core) handleQuery(now int64, p *Proposal, release bool) response {
 	}
 	held := c.state.Promised
 	if c.state.Formed != nil {
-		// It may have promised and then joined another cluster; the other members may have been formed without it.
+		// This node may have promised and then joined another cluster. The other members may have formed the proposed cluster
+		// without it.
 		return response{Result: resultNever, Seen: c.state.Seen}
 	}
 	if held == nil || held.Ballot != p.Ballot {

@@ -26,7 +26,7 @@ func (c *core) joinOrPropose(now int64) {
 	}
 }
 
-// propose proposes a new cluster, if it is this node's turn.
+// propose proposes a new cluster if enough candidates are known and this node has the lowest directory ID.
 func (c *core) propose(now int64) {
 	candidates := []peer{{Directory: c.self(), NodeID: c.cfg.nodeID, ClusterID: c.cfg.clusterID, Expect: c.cfg.expect,
 		Internal: c.cfg.internal}}
@@ -190,7 +190,7 @@ func (c *core) onProposalResponse(now int64, s pendingRequest, a response) {
 		// be.
 		c.dropPromise()
 	case s.kind == kindQuery && a.Result == resultNever:
-		// This is final: a member that might still be formed responds that it has promised.
+		// This response is final: a member that might still accept the proposal would respond with resultPromised.
 		c.never[from] = true
 	case s.kind == kindQuery && proposer && a.Result == resultPromised:
 		c.lastHeardAt = now

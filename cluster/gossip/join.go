@@ -43,7 +43,7 @@ type joiner struct {
 	g        *Gossip
 	list     *memberlist.Memberlist
 	loggedAt map[string]time.Time // when an error was last logged, by name or address
-	// seedsUnreachable is true if seed addresses are configured and none of them had a member in the last round.
+	// seedsUnreachable is true if seed addresses are configured and no member was found at any of them in the last round.
 	seedsUnreachable bool
 }
 

@@ -51,14 +51,15 @@ func (s *stream) host() string {
 	return address
 }
 
-// openStreams tracks the inbound streams. A client that holds many streams open can't lock out other members, because
-// legitimate exchanges are short.
+// openStreams tracks the inbound streams. Since the oldest streams are evicted and legitimate exchanges are short, a
+// client that holds many streams open can't lock out other members.
 type openStreams struct {
 	mu   sync.Mutex
 	open []*stream // oldest first
 }
 
-// add adds a stream. If there are too many, it returns the one to close: the oldest from the address that has the most.
+// add adds a stream. If there are too many, it returns the one to close: the oldest stream of the host with the most
+// streams.
 func (o *openStreams) add(s *stream) (excess *stream) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -25,8 +25,8 @@ var (
 )
 
 const (
-	// DefaultTimeout is the default request timeout, including the time to connect. It is about the time until an
-	// unresponsive broker is fenced.
+	// DefaultTimeout is the default request timeout, including the time to connect. It is approximately the time after
+	// which an unresponsive broker is fenced.
 	DefaultTimeout = 3 * time.Second
 	// defaultMaxRequests is the default limit of in-flight requests per connection.
 	defaultMaxRequests = 64

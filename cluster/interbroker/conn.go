@@ -64,7 +64,7 @@ func (c *Conn) Add(r kmsg.Request) {
 	b = binary.BigEndian.AppendUint32(b, uint32(c.sent))
 	b = binary.BigEndian.AppendUint16(b, uint16(len(c.clientID)))
 	b = append(b, c.clientID...)
-	b = append(b, 0) // no tags
+	b = append(b, 0) // no tagged fields
 	b = r.AppendTo(b)
 	binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start-4))
 	c.out = b
@@ -103,7 +103,7 @@ func (c *Conn) Next() ([]byte, error) {
 	if id := int32(binary.BigEndian.Uint32(c.in[4:])); id != c.received+1 {
 		return nil, errCorrelation
 	}
-	if c.in[8] != 0 { // brokers send no tags in the header
+	if c.in[8] != 0 { // brokers send no tagged fields in the header
 		return nil, errFrame
 	}
 	c.received++

@@ -22,8 +22,9 @@
 //
 // # Queue
 //
-//   - A lane has one request in flight at a time, so its queries stay in order. Queries that arrive meanwhile are
-//     batched into the next request. A broker may have many lanes, which do not wait for each other.
+//   - A query is one item of a request, and a lane is an ordered sequence of queries to one broker. A lane has one
+//     request in flight at a time. Queries that arrive meanwhile are batched into the next request. A broker may have
+//     many lanes, which are independent of each other.
 //   - Each query completes exactly once. It is not retried after an error: its caller looks up the leader again.
 //   - If a request fails, the queries that wait in its lane fail with it, since another broker may become the leader
 //     soon.

@@ -93,15 +93,15 @@ func (l *link) serve() error {
 	err = l.write(conn, ended)
 	conn.Close()
 	readErr := <-ended
-	// If a deadline has passed, whichever goroutine notices first closes the connection. The other one then only sees
-	// that it is closed.
+	// When a deadline expires, the goroutine that notices it first closes the connection. The other goroutine only gets a
+	// closed-connection error, so check both errors for a timeout.
 	if readErr = timeoutOr(readErr); err == nil || errors.Is(readErr, errTimeout) {
 		return readErr
 	}
 	return timeoutOr(err)
 }
 
-// timeoutOr returns errTimeout for a deadline that has passed, and err for anything else.
+// timeoutOr returns errTimeout if err is an expired deadline, and err otherwise.
 func timeoutOr(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errTimeout

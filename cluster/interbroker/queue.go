@@ -28,15 +28,17 @@ func (NoPeers) Request(_ int32, _ kmsg.Request, done func(kmsg.Response, error))
 // ErrQueueFull means that too many queries are already waiting for a broker.
 var ErrQueueFull = errors.New("the queue for the broker is full")
 
-// Lane is a sequence of requests to a broker, one at a time. Lanes don't wait for each other.
+// Lane identifies an ordered sequence of requests to a broker, of which one is in flight at a time. Different lanes are
+// independent.
 type Lane struct {
 	Node int32
 	// Name distinguishes the lanes of a broker; it may be empty. A broker has at most Config.MaxRequests of them.
 	Name string
 }
 
-// Queue batches queries to other brokers. Queries for the same lane that arrive while a request is in flight are
-// combined into the next request. A Queue is safe for concurrent use once its exported fields are set.
+// Queue batches queries to other brokers. A query is one item of a request, such as a transaction marker. Queries for
+// the same lane that arrive while a request is in flight are combined into the next request. A Queue is safe for
+// concurrent use once its exported fields are set.
 type Queue[T any] struct {
 	Peers Requester
 	// MaxWaiting is the maximum number of waiting queries per lane. Above it, Enqueue rejects queries.

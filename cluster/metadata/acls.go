@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// ACLs are stored as settings of a private resource type, so brokers that don't know them keep them. The resource name
-// is the ACL's resource pattern, the config key is the access control entry, and the value is empty:
+// ACLs are stored as configs of a private resource type, so that older brokers preserve them. The resource name is the
+// ACL's resource pattern, the config key is the access control entry, and the value is empty:
 //
 //	resource  TYPE PATTERN NAME                     TOPIC PREFIXED orders-
 //	setting   PERMISSION OPERATION "HOST" PRINCIPAL  ALLOW READ "10.0.0.0/8" User:alice
@@ -18,7 +18,7 @@ import (
 // ignores entries with unknown keywords, since they refer to features that it doesn't support.
 const resourceACL int8 = -2
 
-// Kafka's codes for ACL resource types, pattern types and permission types, as far as this package needs them.
+// Kafka's codes for the ACL resource types, pattern types and permission types that this package uses.
 const (
 	aclResourceCluster int8 = 4
 
@@ -168,8 +168,8 @@ func (f *ACLFilter) matchesEntry(e ACLEntry) bool {
 		(f.Operation == aclAny || f.Operation == e.Operation) && (f.Permission == aclAny || f.Permission == e.Permission)
 }
 
-// exact returns the only patterns that the filter can match; ok is false if the filter must be compared with every
-// pattern.
+// exact returns the resource patterns that the filter can match, if they can be looked up directly. ok is false if the
+// filter must be compared with every pattern.
 func (f *ACLFilter) exact() (patterns []ACLPattern, ok bool) {
 	if f.Name == nil || f.ResourceType == aclAny || f.PatternType == aclPatternMatch {
 		return nil, false

@@ -44,7 +44,7 @@ func (r *APIError) Error() string {
 // Unwrap returns the Kafka error.
 func (r *APIError) Unwrap() error { return r.Kafka }
 
-// NewAPIError returns a Refusal with a formatted message.
+// NewAPIError returns an APIError with a formatted message.
 func NewAPIError(kafka *kerr.Error, format string, args ...any) *APIError {
 	return &APIError{Kafka: kafka, Message: fmt.Sprintf(format, args...)}
 }
@@ -69,7 +69,7 @@ type apiErrorJSON struct {
 	Message string `json:",omitempty"`
 }
 
-// KafkaError returns Kafka's error with that code, UnknownServerError for an unknown one.
+// KafkaError returns the Kafka error for a code, or UnknownServerError if the code is unknown.
 func KafkaError(code int16) *kerr.Error {
 	var e *kerr.Error
 	if errors.As(kerr.ErrorForCode(code), &e) {

@@ -2,8 +2,8 @@ package metadata
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// The CA that brokers with --tls share is stored as settings of a private resource type, so that older brokers keep it.
-// Its settings are
+// The CA that brokers with --tls share is stored as configs of a private resource type, so that older brokers keep it.
+// Its configs are
 //
 //	certificate  the CA certificate, in PEM
 //	key          its private key, which the brokers have encrypted with the cluster's key
@@ -28,8 +28,9 @@ func (i *Image) AuthorityRestored() bool {
 	return i.Configs(ConfigResource{Type: resourceAuthority})[authorityRestoredKey] != ""
 }
 
-// ShareAuthority stores a CA as the cluster's CA, unless another one is in use. If it is the cluster's CA already, the
-// encrypted key is replaced, which is needed after the cluster key has changed. It has no result.
+// ShareAuthority stores a CA as the cluster's CA, unless a different one is in use. If the same certificate is already
+// stored, only the encrypted key is replaced, which is needed after the cluster key has changed. The operation has no
+// result.
 type ShareAuthority struct {
 	Certificate string `json:"Certificate"`
 	SealedKey   string `json:"SealedKey"`

@@ -28,9 +28,9 @@ type ControllerInfo struct {
 	Rack string `json:",omitempty"`
 }
 
-// Controllers are stored as settings of a resource type of our own, so that older brokers keep them. The resource's
-// name is the node's id. Its only setting is "EPOCH DIRECTORY INCARNATION INTERNAL", with both ids in hexadecimal.
-// The URL-encoded rack follows as a fifth field if there is one; older brokers ignore it.
+// Controller registrations are stored as configs of a private resource type, so that older brokers preserve them. The
+// resource name is the node ID. Its only config has the value "EPOCH DIRECTORY INCARNATION INTERNAL", with both IDs in
+// hexadecimal. If there is a rack, it follows URL-encoded as a fifth field, which older brokers ignore.
 const (
 	resourceController int8 = -6
 	controllerKey           = "controller"
@@ -42,7 +42,7 @@ const maxControllers = 64
 // Controller returns a dedicated controller, or nil if there is none with this ID.
 func (i *Image) Controller(id int32) *ControllerInfo { return i.controllers[id] }
 
-// Controllers lists the dedicated controllers, by ID.
+// Controllers returns the dedicated controllers, sorted by ID.
 func (i *Image) Controllers() []*ControllerInfo {
 	return slices.SortedFunc(maps.Values(i.controllers), func(a, b *ControllerInfo) int { return int(a.ID) - int(b.ID) })
 }
@@ -109,8 +109,8 @@ func (e *imageEdit) setController(r ConfigRecord) {
 	}
 }
 
-// RegisterController registers a dedicated controller when its process starts. A former broker with the ID loses its
-// registration, unless it still has replicas.
+// RegisterController registers a dedicated controller when its process starts. If a broker is registered with the same
+// ID, it is unregistered. The operation fails if that broker still has replicas.
 type RegisterController struct {
 	// Controller is the new registration; Epoch is ignored.
 	Controller ControllerInfo
@@ -123,7 +123,7 @@ type RegisterController struct {
 // --durability os.
 func (op RegisterController) NeedsSync() bool { return true }
 
-// Decide makes the record of the registration.
+// Decide returns the records for the registration.
 func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 	c := op.Controller
 	c.Epoch = int64(img.Index) + 1

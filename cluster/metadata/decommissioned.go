@@ -7,11 +7,12 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// A broker is decommissioned by unregistering it while all its log directories are cordoned. Unlike other unregistered
-// brokers, it cannot register again with its data, which a running or restarted process would do immediately.
+// A broker is decommissioned by unregistering it while all its log directories are cordoned. A running or restarted
+// broker normally registers again immediately, but a decommissioned one is rejected as long as it has its old data.
 //
-// It is stored as a setting of a private resource type, which older brokers keep and ignore. The key is the broker ID,
-// and the value the ID of its metadata directory in hexadecimal. It is removed when another node takes the broker ID.
+// This state is stored as a config of a private resource type, which older brokers preserve and ignore. The key is the
+// broker ID, and the value is the ID of its metadata directory in hexadecimal. The config is removed when another node
+// registers with the broker ID.
 const resourceDecommissioned int8 = -11
 
 var decommissionedBrokers = ConfigResource{Type: resourceDecommissioned}
@@ -27,8 +28,8 @@ func (i *Image) hasDecommissioned(id int32) bool {
 	return i.Configs(decommissionedBrokers)[strconv.Itoa(int(id))] != ""
 }
 
-// decommission returns the records that mark a broker as decommissioned and remove its cordon, or none if it is not
-// cordoned. A single broker cannot be decommissioned: it could never start again.
+// decommission returns the records that mark a broker as decommissioned and clear its cordoned.log.dirs. It returns
+// none if the broker is not cordoned, or is the only broker, which could otherwise never start again.
 func decommission(img *Image, b *BrokerInfo) []Record {
 	id := strconv.Itoa(int(b.ID))
 	own := ConfigResource{Type: ResourceBroker, Name: id}
@@ -39,7 +40,8 @@ func decommission(img *Image, b *BrokerInfo) []Record {
 		ConfigRecord{decommissionedBrokers, id, new(hex.EncodeToString(b.Directory[:]))}}
 }
 
-// reuseID returns the record that clears the decommission mark of an ID for a new node, or none if the ID has no mark.
+// reuseID returns the record that clears the decommissioned state of a broker ID for a new node, or none if the ID
+// isn't decommissioned.
 func reuseID(img *Image, id int32) []Record {
 	if !img.hasDecommissioned(id) {
 		return nil

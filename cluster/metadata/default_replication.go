@@ -13,8 +13,8 @@ const maxDefaultReplicas = 3
 const defaultReplicationFactor = "default.replication.factor"
 
 // DefaultReplicas returns the replication factor for a request that doesn't specify one: default.replication.factor if
-// that is set, and otherwise the number of registered brokers, up to three. Brokers that are down count, so that they
-// also get replicas of topics that are created meanwhile.
+// that is set, and otherwise the number of registered brokers, up to three. Brokers that are down are included, so that
+// topics created during an outage still get the full replication factor.
 func DefaultReplicas(img *Image, static *config.Static) int {
 	if static.IsSet(defaultReplicationFactor) {
 		return static.Int(defaultReplicationFactor)
@@ -39,8 +39,8 @@ var clusterChoices, clusterDefaults = ConfigResource{Type: resourceChoices}, Con
 
 // unmatchedMinISR returns the value that the cluster's min.insync.replicas should be changed to: this broker's static
 // config if set, and otherwise the default for the number of brokers. ok is false if the cluster already has that
-// value, or if an operator set another one. Any value other than 1, with which a small cluster is formatted, counts as
-// set by an operator.
+// value, or if an operator set the current one. A small cluster is formatted with the value 1, so any other value is
+// assumed to be set by an operator.
 func unmatchedMinISR(img *Image, static *config.Static) (want string, ok bool) {
 	_, chosen := img.Configs(clusterChoices)[MinInsyncReplicas]
 	if chosen || len(img.brokers) < maxDefaultReplicas || img.Configs(clusterDefaults)[MinInsyncReplicas] != "1" {
@@ -71,10 +71,10 @@ func (a *alteration) recordMinISRChoice(next map[string]string) []Record {
 	return nil
 }
 
-// matchMinISR raises the cluster's min.insync.replicas to match the number of brokers, unless an operator set it. This
-// must not affect existing topics. If it would affect one with several replicas, the cluster-wide value is left
-// unchanged, and each new topic gets a topic-level override instead (topicCreation.matchMinISR). Only
-// __consumer_offsets gets its override here.
+// matchMinISR raises the cluster-wide min.insync.replicas to match the number of brokers, unless an operator set it.
+// The change must not affect existing replicated topics. If __consumer_offsets would be affected, it gets an override
+// with the old value. If any other topic would be affected, the cluster-wide value is left unchanged, and each new
+// topic gets a topic-level override instead (topicCreation.matchMinISR).
 func matchMinISR(img *Image, env Env) []Record {
 	want, ok := unmatchedMinISR(img, env.Static)
 	if !ok {

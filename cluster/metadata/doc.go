@@ -1,10 +1,10 @@
 // Package metadata defines the replicated state of a cluster: brokers, topics, partitions with their replicas and
-// leaders, settings, features, and the allocated producer IDs.
+// leaders, configs, features, and the allocated producer IDs.
 //
 //	Image       the whole state at one index of the metadata log: an immutable value that shares what did not change
 //	Record      one entry of the log; a batch of records yields the next Image, and a Delta of what changed
 //	Operation   a change requested from the controller: a pure function of the latest image that returns
-//	            records, or a Refusal with a Kafka error code
+//	            records, or an APIError with a Kafka error code
 //	elections   decides a partition's leader, ISR and ELR after any change; every operation uses it
 //	RemoteLog   the segments of a tiered partition that are in the object store, and its log start offset
 //
@@ -12,9 +12,9 @@
 //
 // # Formats
 //
-// Records and images are stored, and sent between brokers: record_codec.go and image_codec.go have the formats. Kinds
-// and fields keep their numbers and order permanently. A record may get more fields at its end, written only if they
-// are set, so that older brokers can read the metadata of a cluster that does not use them.
+// Records and images are stored, and sent between brokers: record_codec.go and image_codec.go define the formats.
+// Record kinds never change their numbers, and fields never change their order. A record may get more fields at its
+// end, written only if they are set, so that older brokers can read the metadata of a cluster that does not use them.
 //
 // # Elections
 //

@@ -27,8 +27,8 @@ type elections struct {
 	img      *Image
 	env      Env
 	eligible bool // the ELR feature is enabled
-	// The broker joins is treated as live and the broker leaves as not live, regardless of the image. Each may be
-	// noBroker.
+	// joins is the ID of a broker that is treated as live, and leaves the ID of one that is treated as not live,
+	// regardless of the image. Each may be noBroker.
 	joins, leaves int32
 
 	topic   *TopicInfo // topic that minISR and unclean belong to
@@ -57,7 +57,7 @@ func newElections(img *Image, env Env) *elections {
 		leaves: noBroker}
 }
 
-// loadTopicConfig loads the settings of a topic, unless they are loaded already.
+// loadTopicConfig loads the configs of a topic, unless they are loaded already.
 func (e *elections) loadTopicConfig(t *TopicInfo) {
 	if e.topic == t {
 		return
@@ -91,7 +91,7 @@ func (p *PartitionInfo) EffectiveMinISR(minInSyncReplicas int) int {
 type losses struct {
 	// unclean is a broker that crashed and may have lost its latest records.
 	unclean int32
-	// wiped is a broker that may have lost all records: it returned with another metadata directory, or without the
+	// wiped is a broker that may have lost all records: it restarted with another metadata directory, or without the
 	// replica's data directory.
 	wiped int32
 }
@@ -100,7 +100,7 @@ func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker} }
 
 // resolve returns the final state of a partition that changes from old to next. The caller has changed Replicas, ISR,
 // Offline, Adding, Removing or Recovering in next. This function completes a reassignment, elects a leader, and sets
-// all other fields. If changed is false, the partition remains old.
+// all other fields. If changed is false, the result equals old.
 func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo, kind electionKind,
 	lost losses) (settled PartitionInfo, changed bool) {
 	e.loadTopicConfig(t)
@@ -224,8 +224,9 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	}
 }
 
-// rememberLastLeader stores in LastKnownELR the leader at the time when the last member left the ISR: no replica has
-// more records, even if that broker lost some. LastKnownELR holds nothing else, as in Kafka.
+// rememberLastLeader records in LastKnownELR which broker was the leader when the ISR became empty. That replica is the
+// best candidate for an unclean election, even if it has lost some records. As in Kafka, LastKnownELR holds no other
+// broker.
 func (e *elections) rememberLastLeader(old, next *PartitionInfo, lost losses) {
 	switch {
 	case !e.eligible || next.Leader != noBroker:
@@ -275,7 +276,7 @@ func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind
 	return records
 }
 
-// leave returns the records that remove a broker as leader and from every ISR.
+// leave returns the records that remove a broker from every leader role and every ISR.
 func (e *elections) leave(broker int32) (records []Record) {
 	e.leaves = broker
 	for t, n := range e.img.partitionsWhere(func(p *PartitionInfo) bool {
@@ -297,8 +298,8 @@ func (e *elections) leaderless() (records []Record) {
 }
 
 // electionsAfter returns the partition records that result from changes to configs or features that affect elections.
-// For example, a partition without a leader may now accept an unclean one, or former ISR members stop being eligible
-// leaders.
+// For example, an unclean election may now be allowed for a leaderless partition, or former ISR members may stop being
+// eligible leaders.
 func electionsAfter(img *Image, env Env, records []Record) []Record {
 	matters, everywhere := false, false
 	topics := map[string]bool{}
@@ -375,7 +376,7 @@ func withinIDs(ids, all []int32) []int32 {
 	return keepIDs(ids, func(id int32) bool { return slices.Contains(all, id) })
 }
 
-// unionIDs returns a followed by those of b that aren't in a.
+// unionIDs returns the elements of a, followed by the elements of b that aren't in a.
 func unionIDs[ID comparable](a, b []ID) []ID {
 	all := slices.Clone(a)
 	for _, id := range b {

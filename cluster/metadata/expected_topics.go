@@ -15,7 +15,7 @@ type ExpectedTopic struct {
 	TakenMillis int64
 }
 
-// Expected topics are stored as settings of a private resource type, which clients can neither see nor change. Older
+// Expected topics are stored as configs of a private resource type, which clients can neither see nor change. Older
 // brokers preserve them.
 const (
 	resourceExpectedTopic int8 = -1

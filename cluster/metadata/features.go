@@ -10,20 +10,20 @@ import (
 // min.insync.replicas can't be set per broker.
 const FeatureEligibleLeaderReplicas = "eligible.leader.replicas.version"
 
-// FeatureMetadataVersion is the feature whose level is the version of the metadata.
+// FeatureMetadataVersion is the name of the metadata.version feature.
 const FeatureMetadataVersion = "metadata.version"
 
 // featureKRaftVersion is the feature that lets the voters of the metadata quorum change (KIP-853). Its level is
 // informational: the voters of a cluster can always change, and those of a single broker cannot.
 const featureKRaftVersion = "kraft.version"
 
-// Feature is a feature of the cluster and the levels that this broker supports: those of Kafka 4.4.
+// Feature is a feature flag with the range of levels that this broker supports. The ranges match Kafka 4.4.
 type Feature struct {
 	Name     string
 	Min, Max int16
 }
 
-// SupportedFeatures lists the features by name.
+// SupportedFeatures returns the supported features, sorted by name.
 func SupportedFeatures() []Feature {
 	return []Feature{
 		{FeatureEligibleLeaderReplicas, 0, 1},
@@ -53,7 +53,7 @@ type FeatureUpdate struct {
 }
 
 // UpdateFeatures changes the levels of features atomically. It has no result; if an update is rejected, the error is a
-// *Refusal.
+// *APIError.
 type UpdateFeatures struct {
 	Updates      []FeatureUpdate
 	ValidateOnly bool

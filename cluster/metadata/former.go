@@ -12,8 +12,8 @@ type Former struct {
 type FormerTopic struct {
 	// ID is reused because franz-go stops using a topic whose ID has changed.
 	ID TopicID
-	// LeaderEpoch is the first unused leader epoch. librdkafka and Java ignore metadata with an older one. A newer epoch
-	// lets consumers detect that the log was replaced, so that they apply auto.offset.reset.
+	// LeaderEpoch is the first unused leader epoch. librdkafka and the Java client ignore metadata with an older epoch. A
+	// newer epoch lets consumers detect that the log was replaced, so that they apply auto.offset.reset.
 	LeaderEpoch int32
 }
 

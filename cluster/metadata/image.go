@@ -43,8 +43,8 @@ type BrokerInfo struct {
 	Endpoints []Endpoint
 	// Internal is the address for other brokers, HOST:PORT; empty for a standalone node.
 	Internal string
-	// Directory is the ID of its metadata directory. If a broker comes back with another one, it has lost its data or is
-	// another broker. It must not be exposed to clients, because SCRAM salts are derived from it.
+	// Directory is the ID of its metadata directory. If a broker registers with a different directory ID, it has lost its
+	// data or is a different broker. The ID must not be exposed to clients, because SCRAM salts are derived from it.
 	Directory TopicID
 	// Incarnation is a random ID that changes with each restart.
 	Incarnation TopicID
@@ -53,8 +53,8 @@ type BrokerInfo struct {
 	// Full is set while the broker's disk is full. It then leads only partitions for which no in-sync replica has free
 	// space.
 	Full bool
-	// LogDirs are the ids of its data directories (KIP-858). If one of them is missing at the next registration, its
-	// replicas are lost.
+	// LogDirs are the IDs of its data directories (KIP-858). If a directory is missing at the next registration, the
+	// replicas in it are considered lost.
 	LogDirs []TopicID
 }
 
@@ -67,16 +67,16 @@ type PartitionInfo struct {
 	Offline        []int32
 	LeaderEpoch    int32
 	PartitionEpoch int32
-	// Adding and Removing are the replicas that the current reassignment adds and removes (KIP-455). Meanwhile Replicas
-	// has both the old and the new ones.
+	// Adding and Removing are the replicas that the current reassignment adds and removes (KIP-455). During the
+	// reassignment, Replicas contains both the old and the new replicas.
 	Adding, Removing []int32
-	// ELR are the eligible leader replicas: out of the ISR, but with every record below the high watermark.
+	// ELR are the eligible leader replicas, which are not in the ISR but have every record below the high watermark.
 	// LastKnownELR is the last leader of a partition that lost its leader and its whole ISR (KIP-966).
 	ELR, LastKnownELR []int32
 	// Recovering is set if the leader was elected from outside the ISR and has not confirmed its recovery yet (KIP-704).
 	Recovering bool
-	// Remote is what the object store has of the partition, or nil if it was never tiered. A PartitionRecord neither
-	// carries nor changes it.
+	// Remote describes the partition's segments in the object store. It is nil if the partition was never tiered. A
+	// PartitionRecord neither includes nor changes it.
 	Remote *RemoteLog `json:"-"`
 }
 
@@ -109,7 +109,7 @@ type Image struct {
 	acls        int
 	remote      remoteCounts
 
-	// NextProducerID is the first producer id of the next block (KIP-730).
+	// NextProducerID is the first producer ID of the next block (KIP-730).
 	NextProducerID int64
 
 	names *topicNames // nil in the zero Image
@@ -118,7 +118,7 @@ type Image struct {
 // topicNames caches the sorted names.
 type topicNames struct{ sorted atomic.Pointer[[]string] }
 
-// Topic returns a topic by name, nil if there is none.
+// Topic returns a topic by name, or nil if it doesn't exist.
 func (i *Image) Topic(name string) *TopicInfo {
 	t, _ := i.topicsByName.Get(ShardOfString(name), name)
 	return t
@@ -135,13 +135,13 @@ func (i *Image) Topics() iter.Seq[*TopicInfo] {
 	}
 }
 
-// TopicByID returns a topic by id, nil if there is none.
+// TopicByID returns a topic by ID, or nil if it doesn't exist.
 func (i *Image) TopicByID(id TopicID) *TopicInfo {
 	t, _ := i.topicsByID.Get(shardOfID(id), id)
 	return t
 }
 
-// TopicNames lists the topics, sorted. The slice must not be changed.
+// TopicNames returns the sorted topic names. The slice must not be modified.
 func (i *Image) TopicNames() []string {
 	if i.names != nil {
 		if p := i.names.sorted.Load(); p != nil {
@@ -165,8 +165,8 @@ func (i *Image) NumTopics() int { return i.topicsByName.n }
 // NumPartitions returns the total number of partitions.
 func (i *Image) NumPartitions() int { return i.partitions }
 
-// collidingTopic returns a topic whose name differs from name only by '.' and '_', so that both would have the same
-// metric names; "" if there is none.
+// collidingTopic returns the name of a topic that differs from name only by '.' and '_', so that both would have the
+// same metric names. It returns "" if there is none.
 func (i *Image) collidingTopic(name string) string {
 	key, ok := collisionKey(name)
 	if !ok {
@@ -189,7 +189,7 @@ func collisionKey(name string) (string, bool) {
 	return strings.ReplaceAll(name, ".", "_"), true
 }
 
-// Partition returns a partition, nil if there is none.
+// Partition returns a partition, or nil if it doesn't exist.
 func (i *Image) Partition(topic string, partition int32) *PartitionInfo {
 	t := i.Topic(topic)
 	if t == nil || partition < 0 || int(partition) >= len(t.Partitions) {
@@ -200,13 +200,13 @@ func (i *Image) Partition(topic string, partition int32) *PartitionInfo {
 
 func shardOfResource(r ConfigResource) uint8 { return ShardOfString(r.Name) }
 
-// Configs returns the dynamic settings of a resource. The map must not be changed.
+// Configs returns the dynamic configs of a resource. The map must not be changed.
 func (i *Image) Configs(r ConfigResource) map[string]string {
 	c, _ := i.configs.Get(shardOfResource(r), r)
 	return c
 }
 
-// ConfigResources lists the resources of a type that have dynamic settings, sorted by name.
+// ConfigResources lists the resources of a type that have dynamic configs, sorted by name.
 func (i *Image) ConfigResources(resourceType int8) []string {
 	var names []string
 	for r := range i.configs.All() {
@@ -218,10 +218,10 @@ func (i *Image) ConfigResources(resourceType int8) []string {
 	return names
 }
 
-// Broker returns a broker, nil if there is none.
+// Broker returns a registered broker, or nil if there is none with this ID.
 func (i *Image) Broker(id int32) *BrokerInfo { return i.brokers[id] }
 
-// Brokers lists the registered brokers by id.
+// Brokers returns the registered brokers, sorted by ID.
 func (i *Image) Brokers() []*BrokerInfo {
 	return slices.SortedFunc(maps.Values(i.brokers), func(a, b *BrokerInfo) int { return int(a.ID) - int(b.ID) })
 }

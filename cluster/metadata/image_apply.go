@@ -14,13 +14,14 @@ type PartitionChange struct {
 	Old, New  *PartitionInfo
 }
 
-// Delta is what one batch of records changed. Topics that the same batch created and deleted aren't in it.
+// Delta describes the changes of one batch of records. It omits topics that were both created and deleted in that
+// batch.
 type Delta struct {
 	CreatedTopics []*TopicInfo
 	DeletedTopics []*TopicInfo
 	// Partitions lists the new and changed partitions, including those of created topics, but not those of deleted ones.
 	Partitions []PartitionChange
-	// Configs lists the resources whose settings changed, excluding deleted topics.
+	// Configs lists the resources whose configs changed, excluding deleted topics.
 	Configs  []ConfigResource
 	Brokers  []int32
 	Features bool
@@ -45,7 +46,7 @@ type imageEdit struct {
 	remote         remoteCounts
 
 	fresh          map[TopicID]*TopicInfo               // topics that this edit owns and may change
-	freshConfigs   map[ConfigResource]map[string]string // settings that this edit owns and may change
+	freshConfigs   map[ConfigResource]map[string]string // configs that this edit owns and may change
 	changed        []changedPartition
 	created        []TopicID
 	deleted        []*TopicInfo
@@ -390,7 +391,7 @@ func (i *Image) FullDelta() Delta {
 	return d
 }
 
-// resources lists all resources with dynamic settings, in a fixed order.
+// resources lists all resources with dynamic configs, in a fixed order.
 func (i *Image) resources() []ConfigResource {
 	resources := make([]ConfigResource, 0, i.configs.n)
 	for r := range i.configs.All() {

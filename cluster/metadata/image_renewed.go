@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// Renewal describes how to turn an old image into the initial image of a new metadata log, while clients may have
-// cached newer metadata.
+// Renewal describes how to turn an old image into the initial image of a new metadata log, as when a test snapshot is
+// loaded. Running clients may have cached newer metadata.
 type Renewal struct {
 	// ClusterID is the new cluster ID. If it is empty, the image's ID is kept.
 	ClusterID string
 	// NextProducerID is the lowest producer ID that wasn't allocated yet.
 	NextProducerID int64
-	// Brokers are the new brokers, in ascending order of ID. Each replaces the image's broker at the same position, and is
+	// Brokers are the new brokers, in ascending order of ID. The nth one replaces the nth broker of the image. Each is
 	// registered as given, but unfenced and with a new epoch.
 	Brokers []BrokerInfo
 	// LeaderEpoch returns the lowest leader epoch of a topic that clients haven't seen.
@@ -75,7 +75,7 @@ func describeClusterSize(brokers int) string {
 }
 
 // withSuccessors returns the partition with each broker replaced by its successor. Brokers without a successor are
-// dropped. If no replica is left, the partition is assigned to the broker first.
+// dropped. If no replica is left, the partition is assigned to the broker whose ID is in the argument first.
 func (p PartitionInfo) withSuccessors(successor map[int32]int32, first int32) PartitionInfo {
 	to := func(ids []int32) (others []int32) {
 		for _, id := range ids {

@@ -9,7 +9,7 @@ import (
 
 // Cluster links, their topic states and their notes (see LinkNote) are stored as configs of private resource types.
 const (
-	// resourceLinks has one resource, with a link as JSON under each link's name.
+	// resourceLinks has a single resource. Each config key is a link's name, and its value is the link as JSON.
 	resourceLinks int8 = -16
 	// resourceMirrorTopic has a resource for each topic, with the three keys below.
 	resourceMirrorTopic int8 = -17
@@ -36,7 +36,7 @@ type Link struct {
 	SinceMillis int64 `json:"sinceMillis,omitempty"`
 	// BytesPerSecond limits the mirroring rate of the whole cluster; 0 means unlimited.
 	BytesPerSecond int64 `json:"bytesPerSecond,omitempty"`
-	// IntervalMillis is how often topics, settings, groups and ACLs are synced.
+	// IntervalMillis is how often topics, configs, groups and ACLs are synced.
 	IntervalMillis int64 `json:"intervalMillis"`
 	// Groups enables mirroring of committed offsets. Rights enables mirroring of ACLs and quotas.
 	Groups bool `json:"groups,omitempty"`
@@ -45,7 +45,7 @@ type Link struct {
 	Writable bool `json:"writable,omitempty"`
 	Forward  bool `json:"forward,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
-	// Ending marks a link that is removed once all of its topics are promoted.
+	// Ending is set if the link will be removed once all of its topics are promoted.
 	Ending bool `json:"ending,omitempty"`
 }
 
@@ -54,15 +54,17 @@ type Link struct {
 type MirrorState string
 
 const (
-	// Following topics are mirrors: they accept records only from the source.
+	// Following is the state of an active mirror topic, which accepts records only from the source.
 	Following MirrorState = "following"
-	// Stopped topics are mirrors that receive no more records, for a recorded reason.
+	// Stopped is the state of a mirror topic that receives no more records. MirrorTopic.Reason has the cause.
 	Stopped MirrorState = "stopped"
-	// Promoting topics are still mirrored, while producers get retriable errors. They may return to Following.
+	// Promoting is the state of a topic that is still mirrored during a promotion. Producers get retriable errors. The
+	// topic may return to Following.
 	Promoting MirrorState = "promoting"
-	// Sealed topics will never be mirrored again. They accept only the markers that end open transactions.
+	// Sealed is the state of a topic that will never be mirrored again. It accepts only the markers that end open
+	// transactions.
 	Sealed MirrorState = "sealed"
-	// Promoted topics are ordinary topics.
+	// Promoted is the state of a topic whose promotion is complete. It is an ordinary topic.
 	Promoted MirrorState = "promoted"
 )
 
@@ -78,11 +80,11 @@ type MirrorTopic struct {
 	State MirrorState `json:"-"`
 	// SourceID is the topic's ID at the source; zero if the source has no topic IDs.
 	SourceID TopicID `json:"sourceId"`
-	// Reason is why the topic is stopped, why a promotion failed, or what a promotion left behind.
+	// Reason is why the topic is stopped, why a promotion failed, or what a promotion did not copy.
 	Reason string `json:"reason,omitempty"`
 	// Promotion is the current or completed promotion.
 	Promotion Promotion `json:"promotion,omitzero"`
-	// Ends are the partitions' end offsets when the topic was sealed, at SealedMillis.
+	// Ends are the partitions' log end offsets at the time the topic was sealed, which is SealedMillis.
 	Ends         []int64 `json:"ends,omitempty"`
 	SealedMillis int64   `json:"sealedMillis,omitempty"`
 }
@@ -102,17 +104,19 @@ type Promotion struct {
 
 	// The fields below are new in format version 8. Older brokers drop them.
 
-	// Topics is the number of topics that the promotion started with. The promotion fails if any of them drops out.
+	// Topics is the number of topics that the promotion started with. The promotion fails if any of them is no longer part
+	// of it.
 	Topics int `json:"topics,omitempty"`
-	// All includes every topic that the link selects, including those that appear at the source meanwhile.
+	// All is set if the promotion covers every topic that the link selects, including topics that are created at the
+	// source during the promotion.
 	All bool `json:"all,omitempty"`
-	// AcceptLoss proceeds although the result differs from the source.
+	// AcceptLoss lets the promotion proceed even if the result differs from the source.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
 	// DirectQuietMillis is how long the source must have received no writes other than forwarded ones.
 	DirectQuietMillis int64 `json:"directQuietMillis,omitempty"`
 }
 
-// same reports whether two values describe the same promotion, even if one has passed through an older broker.
+// same reports whether two values describe the same promotion, ignoring the fields that older brokers drop.
 func (p Promotion) same(other Promotion) bool {
 	p.Topics, p.All, p.AcceptLoss = other.Topics, other.All, other.AcceptLoss
 	p.DirectQuietMillis = other.DirectQuietMillis
@@ -144,7 +148,7 @@ func (i *Image) MirrorState(topic string) (state MirrorState, link string) {
 	return MirrorState(c[mirrorStateKey]), c[mirrorLinkKey]
 }
 
-// MirrorTopic returns a link's state for a topic; ok is false if no link has the topic.
+// MirrorTopic returns the mirroring state of a topic. ok is false if the topic doesn't belong to a link.
 func (i *Image) MirrorTopic(topic string) (f MirrorTopic, ok bool) {
 	details, ok := i.Configs(ConfigResource{resourceMirrorTopic, topic})[mirrorDetailsKey]
 	f.State, f.Link = i.MirrorState(topic)
@@ -161,12 +165,13 @@ func (i *Image) MirrorTopics(link string) (topics []string) {
 	return topics
 }
 
-// MirrorTopicOf returns the topic whose link state a changed resource holds.
+// MirrorTopicOf returns the topic whose mirroring state is stored in a config resource. ok is false for other
+// resources.
 func MirrorTopicOf(r ConfigResource) (topic string, ok bool) {
 	return r.Name, r.Type == resourceMirrorTopic
 }
 
-// IsLinkResource reports whether a changed resource belongs to a link, its topics or its notes.
+// IsLinkResource reports whether a config resource stores a link, the state of its topics, or its notes.
 func IsLinkResource(r ConfigResource) bool {
 	return r.Type == resourceLinks || r.Type == resourceMirrorTopic || r.Type == resourceLinkNote
 }
@@ -177,7 +182,7 @@ func (i *Image) LinkNote(link, name string) (text string, ok bool) {
 	return text, ok
 }
 
-// LinkNotes returns a link's notes whose names start with prefix, by the rest of their names.
+// LinkNotes returns a link's notes whose names start with prefix, keyed by the name without the prefix.
 func (i *Image) LinkNotes(link, prefix string) map[string]string {
 	notes, whole := map[string]string{}, link+"/"+prefix
 	for r, c := range i.configs.All() {

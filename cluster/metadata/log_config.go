@@ -23,7 +23,7 @@ func (i *Image) Layers(static *config.Static, nodeID int32, topic string) config
 	return l
 }
 
-// GroupLayers returns the layers of settings for a group on a node.
+// GroupLayers returns the config layers for a group on a node.
 func (i *Image) GroupLayers(static *config.Static, nodeID int32, group string) config.Layers {
 	l := i.Layers(static, nodeID, "")
 	l.Group = i.Configs(ConfigResource{Type: ResourceGroup, Name: group})
@@ -64,7 +64,7 @@ func LogConfig(l config.Layers) storage.LogConfig {
 	}
 	policies := l.List(config.Topic, "cleanup.policy")
 	c.Delete, c.Compact = slices.Contains(policies, "delete"), slices.Contains(policies, "compact")
-	// The brokers' default policy may change after a topic was tiered. Objects can't be compacted.
+	// The broker's default cleanup policy may change after a topic was tiered, and remote segments can't be compacted.
 	c.Compact = c.Compact && !c.Tiering.Enabled
 	if l.Effective(config.Topic, "message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = batch.LogAppendTime
@@ -76,7 +76,7 @@ func LogConfig(l config.Layers) storage.LogConfig {
 	return c
 }
 
-// tieringConfig returns the settings of a tiered topic, with the values resolved that refer to other settings.
+// tieringConfig returns the configs of a tiered topic. Special values that mean "same as another config" are resolved.
 func tieringConfig(l config.Layers, c *storage.LogConfig) storage.TieringConfig {
 	setting := func(name string, inherit, inherited int64) int64 {
 		if value := l.Long(config.Topic, name); value != inherit {

@@ -23,7 +23,8 @@ func (d Delta) ChangesBrokerSettings(nodeID int32) bool {
 	})
 }
 
-// OnChange calls fn whenever the node's broker configs change, and initially if there are dynamic ones.
+// OnChange calls fn whenever the node's broker configs change. It also calls fn at the start if there are dynamic
+// broker configs.
 func (s NodeSettings) OnChange(fn func(config.Layers)) {
 	s.Subscribe(func(d Delta, img *Image) {
 		if d.ChangesBrokerSettings(s.NodeID) {
@@ -57,7 +58,7 @@ func NewTopicSetting[T any](s NodeSettings, name string,
 	return t
 }
 
-// Of returns a topic's value. It must not be changed.
+// Of returns the value for a topic. The caller must not modify it.
 func (t *TopicSetting[T]) Of(topic string) T {
 	v := t.values.Load()
 	if v.own.n > 0 {

@@ -22,7 +22,7 @@ const (
 	featureLevelACLRanges = 32
 )
 
-// CreateACLs adds ACLs. The result is []*Refusal, one for each ACL, in request order. An entry is nil if the ACL was
+// CreateACLs adds ACLs. The result is []*APIError, one for each ACL, in request order. An entry is nil if the ACL was
 // added or already existed.
 type CreateACLs struct{ ACLs []ACL }
 
@@ -98,7 +98,7 @@ func anyOr(n int8, other string) string {
 	return other
 }
 
-// DeletedACLs are the ACLs that one filter of DeleteACLs selected, or why it was rejected.
+// DeletedACLs is the result for one filter of DeleteACLs: the matching ACLs, or an error.
 type DeletedACLs struct {
 	ACLs    []ACL     `json:",omitempty"`
 	Refusal *APIError `json:",omitempty"`

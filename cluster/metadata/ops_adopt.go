@@ -6,28 +6,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// AdoptedTopic is a topic that another broker wrote and whose logs are in this node's data directories now.
+// AdoptedTopic is a topic that is imported from another broker. Its logs are already in this node's data directories.
 type AdoptedTopic struct {
 	Name string
 	ID   TopicID
 	// Configs are the topic-level config overrides.
 	Configs map[string]string
-	// LeaderEpochs has the new leader epoch of each partition, which is higher than every epoch in its log.
+	// LeaderEpochs holds the new leader epoch of each partition, which is higher than every epoch in its log.
 	LeaderEpochs []int32
 }
 
-// AdoptTopics atomically registers topics whose partitions are all on this node. A topic that already exists in the
-// same form stays as it is, so the operation can be repeated. Its result is the number of topics that it created; if it
-// is rejected, the error is a *Refusal.
+// AdoptTopics atomically registers imported topics whose partitions are all on this node. A topic that already exists
+// with the same ID and partition count is left unchanged, so the operation can be repeated. The result is the number of
+// topics created. If the operation is rejected, the error is an *APIError.
 type AdoptTopics struct {
 	Topics []AdoptedTopic
-	// Expected are topics that aren't adopted yet, but have committed offsets in the adopted __consumer_offsets.
+	// Expected are topics that aren't imported yet, but have committed offsets in the imported __consumer_offsets.
 	Expected map[string]ExpectedTopic
 	// NextProducerID is higher than every producer ID in the logs. New IDs are allocated from there.
 	NextProducerID int64
 }
 
-// NeedsSync returns true: the logs are already in place, and a power loss must not leave them without their topics.
+// NeedsSync returns true: the logs are already in place, so their metadata must survive a power loss.
 func (op AdoptTopics) NeedsSync() bool { return true }
 
 // Decide returns the topics' records.
@@ -85,7 +85,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// check reports whether the topic exists already, or why it can't be adopted.
+// check reports whether the topic already exists, or returns the reason why it can't be imported.
 func (t AdoptedTopic) check(img *Image) (known bool, r *APIError) {
 	if t.Name == ClusterMetadataTopic {
 		return false, NewAPIError(kerr.InvalidRequest, "%s is the metadata log and cannot be imported as a topic.", t.Name)

@@ -4,12 +4,12 @@ import "strconv"
 
 // RecordBackup stores the time of a complete backup, for Image.LastBackupMillis. It has no result.
 type RecordBackup struct {
-	// Millis is the backup's consistent point, in milliseconds since the epoch.
+	// Millis is the point in time that the backup captures, in Unix milliseconds.
 	Millis int64 `json:"Millis"`
 }
 
-// Decide keeps the later of the two times, because concurrent backups finish in any order. A stored time in the future,
-// caused by a wrong clock, is replaced, because it would hide that backups have stopped.
+// Decide keeps the later of the stored time and the new one, because concurrent backups finish in any order. A stored
+// time in the future, caused by a wrong clock, is replaced, since it would hide that backups have stopped.
 func (op RecordBackup) Decide(img *Image, env Env) (Decision, error) {
 	millis := min(op.Millis, env.NowMillis)
 	if last, ok := img.LastBackupMillis(); ok && millis <= last && last <= env.NowMillis {

@@ -9,12 +9,13 @@ import (
 )
 
 // RegisterBroker registers a broker when its process starts, with a higher broker epoch than any before (KIP-631). The
-// broker is fenced until UnfenceBroker. It loses the leaderships and ISR memberships of its earlier process; other ISR
-// members take over. If the same process registers again, it keeps its epoch. The result is a BrokerRegistration.
+// broker is fenced until UnfenceBroker. Its earlier process is removed from all ISRs, and other ISR members take over
+// the partitions that it led. If the same process registers again, it keeps its epoch. The result is a
+// BrokerRegistration.
 //
 // The operation rejects:
 //
-//   - an id that is registered with another metadata directory and isn't fenced (DUPLICATE_BROKER_REGISTRATION): it
+//   - an ID that is registered with another metadata directory and isn't fenced (DUPLICATE_BROKER_REGISTRATION): it
 //     belongs to another broker, or to a dedicated controller;
 //   - a directory that another broker is registered with, or that was decommissioned (INVALID_REGISTRATION).
 type RegisterBroker struct {
@@ -139,7 +140,7 @@ type UnfenceBroker struct {
 	BrokerEpoch int64
 }
 
-// Decide makes the records of the broker and of the partitions that it may lead.
+// Decide returns the records that unfence the broker and elect leaders for leaderless partitions.
 func (op UnfenceBroker) Decide(img *Image, env Env) (Decision, error) {
 	b, r := registered(img, op.BrokerID, op.BrokerEpoch)
 	if r != nil {
@@ -165,7 +166,7 @@ type FenceBroker struct {
 	BrokerEpoch int64
 }
 
-// Decide makes the records of the broker and of the partitions that it led or was in sync with.
+// Decide returns the records that fence the broker and remove it from all leader roles and ISRs.
 func (op FenceBroker) Decide(img *Image, env Env) (Decision, error) {
 	b, r := registered(img, op.BrokerID, op.BrokerEpoch)
 	if r != nil {
@@ -186,7 +187,7 @@ type DrainBroker struct {
 	BrokerEpoch int64
 }
 
-// Decide makes the records of the broker and of the partitions that it led or was in sync with.
+// Decide returns the records that mark the broker as shutting down and remove it from all leader roles and ISRs.
 func (op DrainBroker) Decide(img *Image, env Env) (Decision, error) {
 	b, r := registered(img, op.BrokerID, op.BrokerEpoch)
 	if r != nil {
@@ -214,11 +215,12 @@ func registered(img *Image, id int32, epoch int64) (*BrokerInfo, *APIError) {
 	return b, nil
 }
 
-// UnregisterBroker removes a broker's registration, even that of a running one, as Kafka does. The broker leads nothing
-// and is not advertised to clients until it registers again; then it leads the partitions that have no other leader. A
-// running broker of a cluster re-registers immediately, unless it is cordoned, which makes this a decommission. Its
-// replicas and log directories stay. A dedicated controller is removed in the same way, and soon leaves the metadata
-// quorum.
+// UnregisterBroker removes a broker's registration, even if the broker is running, as Kafka does. Its replicas and log
+// directories are kept. The broker leads no partition and is not advertised to clients until it registers again. It
+// then becomes the leader of its partitions that have no other leader.
+//
+// A running broker in a cluster registers again immediately, unless it is cordoned, in which case it is decommissioned.
+// A dedicated controller is unregistered in the same way, and soon leaves the metadata quorum.
 type UnregisterBroker struct{ BrokerID int32 }
 
 // Decide returns the records that move leadership away from the broker, possibly leaving partitions leaderless, and

@@ -24,7 +24,7 @@ const (
 
 var configOpNames = [...]string{"SET", "DELETE", "APPEND", "SUBTRACT"}
 
-// ConfigChange changes one setting of a resource. Op matters only for incremental alterations.
+// ConfigChange changes one config of a resource. Op matters only for incremental alterations.
 type ConfigChange struct {
 	Key   string
 	Op    ConfigOp
@@ -38,7 +38,7 @@ type ConfigAlteration struct {
 }
 
 // AlterConfigs changes dynamic configs, atomically per resource. Incremental changes affect only the keys that they
-// name; non-incremental ones replace all configs of the resource (KIP-339). The result is []*Refusal, one per resource
+// name; non-incremental ones replace all configs of the resource (KIP-339). The result is []*APIError, one per resource
 // in request order, and nil for a resource that was changed. Logger configs aren't cluster metadata and are rejected.
 //
 // The controller knows neither the static configuration of the broker that received the request nor the client's
@@ -49,7 +49,8 @@ type AlterConfigs struct {
 	ValidateOnly bool
 	// NodeID is the broker that received the request. Per-broker configs can only be changed through that broker.
 	NodeID int32
-	// Refused holds that broker's errors, one per entry of Resources. It is nil if there are none.
+	// Refused holds the errors that the receiving broker found, one per entry of Resources. It is nil if there are
+	// none.
 	Refused []*APIError
 }
 
@@ -90,7 +91,7 @@ func (op AlterConfigs) Authorized(authorize func(ConfigResource) *APIError) Alte
 	return op
 }
 
-// Decide makes the records that change the settings.
+// Decide returns the records that change the configs.
 func (op AlterConfigs) Decide(img *Image, env Env) (Decision, error) {
 	count := make(map[ConfigResource]int, len(op.Resources))
 	for _, r := range op.Resources {
@@ -138,13 +139,14 @@ type alteration struct {
 	static *config.Static
 }
 
-// resourceCounts counts the resources that exist only through their settings, including those that this request adds.
+// resourceCounts counts the resources that exist only because they have configs, including those that this request
+// adds.
 type resourceCounts struct {
 	img    *Image
 	counts map[int8]int
 }
 
-// add counts another resource of a type, or refuses it if there would be too many.
+// add counts another resource of a type, or returns an error if there would be too many.
 func (c *resourceCounts) add(resourceType int8) *APIError {
 	limit := maxConfiguredGroups
 	switch resourceType {
@@ -255,7 +257,7 @@ func (a *alteration) checkKeys(changes []ConfigChange) *APIError {
 	return nil
 }
 
-// release returns the Kafka release of the node that decides.
+// release returns the Kafka version that this node emulates (--kafka-version).
 func (a *alteration) release() config.KafkaVersion {
 	return cmp.Or(a.static, a.env.Static).KafkaVersion()
 }
@@ -273,7 +275,7 @@ func (a *alteration) checkResource() *APIError {
 	}
 	switch a.resource.Type {
 	case ResourceTopic, ResourceGroup, ResourceClientMetrics:
-		// Their names are checked after the settings, as in Kafka.
+		// Their names are checked after the configs, as in Kafka.
 	case ResourceBroker:
 		if name == "" {
 			return nil
@@ -291,7 +293,7 @@ func (a *alteration) checkResource() *APIError {
 	return nil
 }
 
-// scope returns the scope that lists the resource's keys.
+// scope returns the config scope in which the resource's keys are defined.
 func (a *alteration) scope() config.Scope {
 	switch a.resource.Type {
 	case ResourceTopic:
@@ -305,7 +307,7 @@ func (a *alteration) scope() config.Scope {
 	}
 }
 
-// apply returns the settings after the changes.
+// apply returns the configs after the changes.
 func (a *alteration) apply(changes []ConfigChange) (map[string]string, *APIError) {
 	next := map[string]string{}
 	if a.op.Incremental {
@@ -332,7 +334,7 @@ func (a *alteration) apply(changes []ConfigChange) (map[string]string, *APIError
 	return next, nil
 }
 
-// changeList appends to a list or removes from it. If the setting isn't set, the list starts with the default.
+// changeList applies APPEND or SUBTRACT to a list config. If the config isn't set, it starts from the default value.
 func (a *alteration) changeList(c ConfigChange) (string, *APIError) {
 	key, known := config.Lookup(a.scope(), c.Key)
 	switch broker := a.resource.Type == ResourceBroker; {

@@ -65,7 +65,7 @@ func (a *alteration) checkBroker(next map[string]string) *APIError {
 	if r := a.checkBrokerConsistency(next); r != nil {
 		return r
 	}
-	// With eligible leader replicas, one value has to apply everywhere (KIP-966).
+	// With eligible leader replicas, min.insync.replicas must be the same on all brokers (KIP-966).
 	if a.img.Features()[FeatureEligibleLeaderReplicas] > 0 {
 		_, had := a.current[MinInsyncReplicas]
 		_, has := next[MinInsyncReplicas]
@@ -80,7 +80,7 @@ func (a *alteration) checkBroker(next map[string]string) *APIError {
 	return nil
 }
 
-// listenerKeys are settings that Kafka applies to a running broker by opening and closing listeners. kbroker can't do
+// listenerKeys are configs that Kafka applies to a running broker by opening and closing listeners. kbroker can't do
 // that, so they keep the values that the broker was started with.
 var listenerKeys = []string{"listeners", "listener.security.protocol.map"}
 
@@ -99,7 +99,7 @@ func (a *alteration) isStartupValue(name, value string) bool {
 	return v == value
 }
 
-// clusterListenerKeys are the settings of a listener that may be set for the whole cluster.
+// clusterListenerKeys are the configs of a listener that may be set for the whole cluster.
 var clusterListenerKeys = []string{"max.connections", "max.connection.creation.rate", "num.network.threads"}
 
 // storeKeys are the keystore and truststore configs, which can only be changed per listener.

@@ -11,12 +11,13 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// brokerChange has a broker's settings before and after an alteration. It rejects the changes that Kafka's components
-// reject at run time (its Reconfigurables), although each value is valid by itself and would be accepted at startup.
+// brokerChange holds a broker's configs before and after an alteration. Its checks reject the changes that Kafka's
+// Reconfigurable components reject at run time, although each value is valid by itself and would be accepted at
+// startup.
 type brokerChange struct{ before, after *config.Static }
 
-// threadKeys are the thread count configs. Kafka allows one change to at most double or halve them. kbroker uses only
-// those for data directories.
+// threadKeys are the thread count configs. Kafka allows one change to at most double or halve them. kbroker applies the
+// same check, although most of them have no effect.
 var threadKeys = []string{
 	"background.threads", "num.io.threads", "num.network.threads", "num.recovery.threads.per.data.dir",
 	"num.replica.fetchers",
@@ -25,7 +26,7 @@ var threadKeys = []string{
 	"remote.log.reader.threads",
 }
 
-// classKeys are settings that name a Java class, each with the class that ships with Kafka.
+// classKeys are configs that name a Java class, each with the class that ships with Kafka.
 var classKeys = []struct{ key, known string }{
 	{"metric.reporters", "org.apache.kafka.common.metrics.JmxReporter"},
 	{"principal.builder.class", "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"},
@@ -52,7 +53,8 @@ func (c brokerChange) names(key string) []string {
 	return names
 }
 
-// numbers returns a setting's value before and after. A listener without its own value has the broker's.
+// numbers returns a numeric config's value before and after the change. A listener without its own value inherits the
+// broker's.
 func (c brokerChange) numbers(name string) (before, after int64) {
 	number := func(s *config.Static) int64 {
 		value, set := s.Get(name)

@@ -26,8 +26,8 @@ func enablesTiering(set map[string]string) bool {
 	return strings.EqualFold(strings.TrimSpace(set[RemoteStorageEnable]), "true")
 }
 
-// checkTopicTiering checks a topic's valid settings against the rules of tiered storage, with Kafka's messages. current
-// has its settings before the change; nil for a new topic.
+// checkTopicTiering checks a topic's already validated configs against the rules of tiered storage, with Kafka's error
+// messages. current holds the configs before the change, and is nil for a new topic.
 func checkTopicTiering(img *Image, env Env, current, set map[string]string) *APIError {
 	l := img.Layers(env.Static, env.NodeID, "")
 	l.Topic = set
@@ -37,7 +37,7 @@ func checkTopicTiering(img *Image, env Env, current, set map[string]string) *API
 		}
 		return nil
 	}
-	if !enablesTiering(current) { // a tiered topic stays configurable while a broker is being replaced
+	if !enablesTiering(current) { // an already tiered topic can be altered even while a broker is being replaced
 		if r := img.CheckTieringAvailable(env); r != nil {
 			return r
 		}
@@ -66,9 +66,9 @@ func checkTopicTiering(img *Image, env Env, current, set map[string]string) *API
 	return nil
 }
 
-// tierByDefault enables tiered storage in a new topic's settings if config.TieredByDefault asks for it, the topic
-// doesn't decide for itself, and its other settings allow it. Names that start with an underscore are for internal
-// topics, such as _schemas, which may have to be compacted later.
+// tierByDefault enables tiered storage for a new topic if config.TieredByDefault is set, the topic doesn't set
+// remote.storage.enable itself, and its other configs allow it. It skips names that start with an underscore: these are
+// internal topics, such as _schemas, which may have to be compacted later.
 func tierByDefault(img *Image, env Env, topic string, set map[string]string) {
 	if _, decided := set[RemoteStorageEnable]; decided || strings.HasPrefix(topic, "_") ||
 		!img.Layers(env.Static, env.NodeID, "").Bool(config.Broker, config.TieredByDefault) {
@@ -80,7 +80,8 @@ func tierByDefault(img *Image, env Env, topic string, set map[string]string) {
 	}
 }
 
-// tieredRetention has the total retention, the local retention and the copy lag in one unit, with their names.
+// tieredRetention holds the total retention, the local retention and the copy lag, either all in bytes or all in
+// milliseconds, and the names of their configs.
 type tieredRetention struct {
 	total, local, copyLag             int64
 	totalName, localName, copyLagName string
@@ -131,7 +132,7 @@ func (r tieredRetention) checkCopyLag() *APIError {
 	return nil
 }
 
-// checkTiering applies the rules for retention to a broker's defaults.
+// checkTiering checks the broker's default retention configs for tiered storage.
 func (c brokerChange) checkTiering() *APIError {
 	for _, unit := range []string{"ms", "bytes"} {
 		r := brokerRetention(c.after, unit)

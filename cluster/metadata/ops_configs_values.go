@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// checkTopicConfigs checks the settings of a topic that comes from another cluster.
+// checkTopicConfigs checks the configs of a topic that comes from another cluster.
 func checkTopicConfigs(set map[string]string) *APIError {
 	if enablesTiering(set) {
 		return NewAPIError(kerr.InvalidConfig, "%s cannot be copied from another cluster, because this cluster cannot read "+
@@ -20,7 +20,7 @@ func checkTopicConfigs(set map[string]string) *APIError {
 	return checkReleaseTopicConfigs(config.LatestKafka, nil, set)
 }
 
-// checkReleaseTopicConfigs checks that a topic's settings exist in a Kafka release and are valid. Configs that are
+// checkReleaseTopicConfigs checks that a topic's configs exist in a Kafka release and are valid. Configs that are
 // already in current are accepted, because they may have been set under another --kafka-version.
 func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[string]string) *APIError {
 	changed := slices.DeleteFunc(sortedKeys(set), func(name string) bool {

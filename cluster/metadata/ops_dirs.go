@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// DirectoryFailed reports which partitions of a broker are in a failed data directory (KIP-858): they get another
-// leader, or none. It changes nothing if the broker has restarted since.
+// DirectoryFailed reports which partitions of a broker are in a failed data directory (KIP-858). Their leadership moves
+// to other replicas, or they go offline. The operation changes nothing if the broker has restarted since.
 type DirectoryFailed struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -36,12 +36,13 @@ func (op DirectoryFailed) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// Abandoned reports whether no replica is known to have the partition's records, so that waiting for a broker can't
-// give it a leader. It needs an unclean election, or the return of a missing data directory.
+// Abandoned reports whether no replica is known to have the partition's records. Such a partition stays offline until
+// an unclean election is held or a missing data directory is restored.
 func (p *PartitionInfo) Abandoned() bool {
 	return p.Leader == noBroker && len(p.ISR)+len(p.ELR)+len(p.LastKnownELR) == 0
 }
 
-// recoversFromReturnedDir reports whether a replica in a data directory that has returned has all of the partition's
-// records. That is only certain for a single replica, because other replicas may have accepted writes in the meantime.
+// recoversFromReturnedDir reports whether a replica in a data directory that was missing and has been restored has all
+// of the partition's records. That is certain only if it is the only replica, because other replicas may have accepted
+// writes in the meantime.
 func (p *PartitionInfo) recoversFromReturnedDir() bool { return p.Abandoned() && len(p.Replicas) == 1 }

@@ -2,12 +2,12 @@ package metadata
 
 import "slices"
 
-// SetBrokerFull records that a broker's disk is full, or no longer is. If it is full, other in-sync replicas with free
-// space take over its leaderships, and it keeps those for which there is no such replica. Once it has space again,
-// BalanceLeaders moves leadership back. An unknown broker or a different epoch fails with STALE_BROKER_EPOCH.
+// SetBrokerFull records whether a broker's disk is full. If it is, leadership moves to other in-sync replicas with free
+// space. The broker remains the leader of partitions that have no such replica. Once it has space again, BalanceLeaders
+// moves leadership back. An unknown broker or a different epoch fails with STALE_BROKER_EPOCH.
 //
 // One operation produces at most maxElectionsAtATime records, so that they fit into the metadata log even if the
-// controller's own disk is full; the next operation continues.
+// controller's own disk is full. The next operation moves the remaining partitions.
 type SetBrokerFull struct {
 	BrokerID    int32
 	BrokerEpoch int64

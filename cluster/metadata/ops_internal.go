@@ -24,8 +24,8 @@ type topicGrowth struct {
 	More bool
 }
 
-// internalTopics lists the coordinators' topics, each with the prefix of its settings and the setting for its
-// min.insync.replicas, if there is one.
+// internalTopics lists the coordinators' topics. Each entry has the prefix of the topic's broker configs, and the name
+// of the config for its min.insync.replicas, if there is one.
 func internalTopics() [3]struct{ name, prefix, minISR string } {
 	return [3]struct{ name, prefix, minISR string }{
 		{ConsumerOffsetsTopic, "offsets.topic", ""},
@@ -74,9 +74,9 @@ func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// raisedMinISR returns the records that raise min.insync.replicas for internal topics whose last new replicas join the
-// ISR with changes. The value is raised up to the configured one, but always allows one replica to be down. Topics that
-// haven't gained replicas are left unchanged, since an operator may have lowered the value.
+// raisedMinISR returns the records that raise min.insync.replicas for internal topics whose replication factor increase
+// is completed by the records in changes. The value is raised up to the configured one, but always allows one replica
+// to be down. Topics that haven't gained replicas are left unchanged, since an operator may have lowered the value.
 func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 	for _, internal := range internalTopics() {
 		t := img.Topic(internal.name)

@@ -15,7 +15,7 @@ type AlterPartitions struct {
 	Partitions  []AlterPartition
 }
 
-// AlterPartition is the change of one partition. The epochs are those that the leader knows.
+// AlterPartition is the requested change to one partition. The epochs are the latest that the leader knows.
 type AlterPartition struct {
 	TopicID        TopicID
 	Partition      int32
@@ -37,8 +37,8 @@ type ISRMember struct {
 type AlteredPartition struct {
 	TopicID   TopicID
 	Partition int32
-	// Refusal is set if nothing was changed. The exception is NEW_LEADER_ELECTED: the change completed a reassignment,
-	// and now another broker leads.
+	// Refusal is set if nothing was changed. The exception is NEW_LEADER_ELECTED: the change completed a reassignment, and
+	// another broker is now the leader.
 	Refusal *APIError
 	// Info is the new state of the partition, if Refusal is nil.
 	Info *PartitionInfo

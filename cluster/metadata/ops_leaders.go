@@ -10,7 +10,7 @@ const (
 	UncleanElection   ElectionType = 1
 )
 
-// PartitionsOf names partitions of a topic.
+// PartitionsOf identifies partitions of a topic.
 type PartitionsOf struct {
 	Topic      string
 	Partitions []int32
@@ -20,7 +20,8 @@ type PartitionsOf struct {
 // []TopicElections.
 type ElectLeaders struct {
 	Type ElectionType
-	// Topics selects the partitions; nil means all, and then the result omits those that need no election.
+	// Topics selects the partitions. If it is nil, all partitions are selected, and the result omits those that need no
+	// election.
 	Topics []PartitionsOf
 }
 
@@ -83,7 +84,7 @@ func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// electLeader holds an election for one partition, as an operator requested.
+// electLeader runs an election that an operator requested for one partition.
 func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType) (PartitionInfo, *APIError) {
 	p := t.Partitions[partition]
 	if kind == PreferredElection && p.Leader == p.Replicas[0] || kind == UncleanElection && p.Leader != noBroker {
@@ -104,7 +105,7 @@ func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType
 	}
 }
 
-// maxElectionsAtATime is how many elections one BalanceLeaders may hold (Kafka's
+// maxElectionsAtATime is the maximum number of elections in one BalanceLeaders operation (Kafka's
 // QuorumController.MAX_ELECTIONS_PER_IMBALANCE).
 const maxElectionsAtATime = 1000
 
@@ -114,7 +115,7 @@ type BalanceLeaders struct{}
 
 // leaderBalance is the result of BalanceLeaders.
 type leaderBalance struct {
-	// Elected is how many partitions got another leader.
+	// Elected is the number of partitions whose leader changed.
 	Elected int
 	// More is set if there may be other partitions to balance.
 	More bool

@@ -12,22 +12,22 @@ import (
 const (
 	// maxLinks is how many links a cluster may have.
 	maxLinks = 32
-	// maxLinkBytes limits a link with its properties, which may hold certificates.
+	// maxLinkBytes limits the encoded size of a link, whose properties may include certificates.
 	maxLinkBytes = 256 << 10
-	// maxLinkNotes limits the notes of all links: a few for each ACL, quota, group and topic.
+	// maxLinkNotes limits the total number of notes. A link has a few for each ACL, quota, group and topic.
 	maxLinkNotes = 500_000
 )
 
 // SetLink creates or changes a link. It has no result.
 type SetLink struct {
 	Link Link
-	// New requires that the link does not exist; without it, the link must exist.
+	// If New is set, the link must not exist yet. Otherwise it must exist.
 	New bool
-	// Previous, if not nil, must be the current link. It keeps concurrent changes from overwriting each other.
+	// Previous, if not nil, must equal the current link. This prevents concurrent changes from overwriting each other.
 	Previous *Link `json:",omitempty"`
 }
 
-// NeedsSync returns true: a mirror without its link would accept writes.
+// NeedsSync returns true: if the link were lost in a power failure, its mirror topics would accept writes.
 func (SetLink) NeedsSync() bool { return true }
 
 // Decide returns the link's record.
@@ -75,7 +75,7 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// SetLinkNotes writes notes of a link; an empty text removes one. It has no result.
+// SetLinkNotes writes notes of a link (see Image.LinkNote). An empty value removes a note. The operation has no result.
 type SetLinkNotes struct {
 	Link  string
 	Notes map[string]string
@@ -130,16 +130,16 @@ type SourceTopic struct {
 }
 
 // FollowTopics creates mirror topics, or updates existing ones with the source's current partitions, epochs and
-// configs. The result is []*Refusal, one for each topic.
+// configs. The result is []*APIError, one for each topic.
 type FollowTopics struct {
 	Link   string
 	Topics []SourceTopic
 }
 
-// NeedsSync returns true: the log is about to get records with these epochs.
+// NeedsSync returns true: the leader epochs must be durable before records with those epochs are appended.
 func (FollowTopics) NeedsSync() bool { return true }
 
-// Decide returns the records for the differences.
+// Decide returns the records that make the mirror topics match the source.
 func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	if l, ok := img.Link(op.Link); !ok || l.Ending {
 		return Decision{}, noLink(op.Link)
@@ -193,7 +193,7 @@ func (c *topicCreation) createMirror(link string, t SourceTopic) *APIError {
 	return nil
 }
 
-// raiseEpochs gives new partitions the source's epochs.
+// raiseEpochs raises the leader epochs of new partitions to those of the source.
 func raiseEpochs(records []Record, epochs []int32) {
 	for i, r := range records {
 		if p, ok := r.(PartitionRecord); ok {
@@ -238,8 +238,8 @@ func (c *topicCreation) updateMirror(link string, t SourceTopic) *APIError {
 	return nil
 }
 
-// ChangedSettings returns the records that give a mirror these settings. min.insync.replicas is kept: it depends on
-// this cluster's replicas.
+// ChangedSettings returns the records that change a mirror topic's configs to wanted. It leaves min.insync.replicas
+// unchanged, because that depends on this cluster's replication factor.
 func ChangedSettings(img *Image, topic string, wanted map[string]string) (records []Record) {
 	r := ConfigResource{ResourceTopic, topic}
 	has, all := img.Configs(r), maps.Clone(wanted)
@@ -265,29 +265,31 @@ func withLeaderEpoch(t *TopicInfo, partition int, epoch int32) Record {
 	return PartitionRecord{TopicID: t.ID, Partition: int32(partition), PartitionInfo: p}
 }
 
-// MoveFollowed atomically moves topics of a link to another state. It has no result. Each topic must be in one of the
-// states in From, so two brokers that both act as the link's coordinator cannot both move it.
+// MoveFollowed atomically changes the MirrorState of a link's topics. It has no result. Each topic must be in one of
+// the states in From, so if two brokers both act as the link coordinator, only one of them succeeds.
 type MoveFollowed struct {
 	Link   string
 	Topics []MovedTopic
 	From   []MirrorState
 	To     MirrorState
-	// Promotion is the promotion to start. For a move from Promoting to Following or Sealed, it must match the one in
-	// progress.
+	// Promotion is the promotion to start. For a transition from Promoting to Following or Sealed, it must match the
+	// promotion in progress.
 	Promotion Promotion
 }
 
 // MovedTopic is a topic with the details to store for its new state.
 type MovedTopic struct {
 	Name, Reason string
-	// Ends are the end offsets, for a move to Sealed.
+	// Ends are the log end offsets, for a transition to Sealed.
 	Ends []int64
 }
 
-// NeedsSync returns true: records that are written after a promotion must never end up in a mirror.
+// NeedsSync returns true: a topic that has accepted writes after its promotion must not become a mirror again after a
+// power failure.
 func (MoveFollowed) NeedsSync() bool { return true }
 
-// Decide returns the records of the new states. Sealed partitions get a new leader epoch, above all of the source's.
+// Decide returns the records for the new states. Sealed partitions get a new leader epoch, higher than any epoch of the
+// source.
 func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {
 	for _, t := range op.Topics {
 		f, ok := img.MirrorTopic(t.Name)

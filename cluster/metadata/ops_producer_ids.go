@@ -8,16 +8,18 @@ import (
 // ProducerIDBlock is how many producer IDs a broker reserves at a time (KIP-730).
 const ProducerIDBlock = 1000
 
-// maxBlockMillis keeps a clock that is far ahead from using up all IDs.
+// maxBlockMillis caps the time that producer IDs are derived from, so that a clock that is far ahead can't use up all
+// IDs.
 const maxBlockMillis = 1 << 52 / ProducerIDBlock
 
 var errNoProducerIDs = errors.New("producer IDs are exhausted")
 
 // AllocateProducerIDs reserves the next block of producer IDs. Its result is the block's first ID.
 //
-// The record of allocated IDs can be lost while producers keep running, with in-memory storage or after a restore from
-// backup. The records of a second producer with the same ID would be dropped as duplicates. So IDs increase with time,
-// by one block per Unix millisecond. They stay below 2^53, so that JSON parsers represent them exactly.
+// With in-memory storage or after a restore from backup, the cluster can lose track of the allocated IDs while
+// producers keep running. If it allocated such an ID again, the second producer's records would be dropped as
+// duplicates. To prevent that, IDs increase with time, by one block per Unix millisecond. They stay below 2^53, so that
+// JSON parsers represent them exactly.
 type AllocateProducerIDs struct{}
 
 // NeedsSync returns true: an ID must not be allocated twice, even after a power loss with --durability os.

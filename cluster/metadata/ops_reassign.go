@@ -111,8 +111,8 @@ func (e *elections) reassigned(p *PartitionInfo, target []int32) PartitionInfo {
 	return next
 }
 
-// cancelled returns the partition with the replicas from before the current reassignment. If only replicas that were
-// being added could lead it, that needs an unclean election.
+// cancelled returns the partition with the replicas that it had before the current reassignment. If only the replicas
+// that were being added are eligible to lead, the cancellation requires an unclean election.
 func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *APIError) {
 	p := t.Partitions[partition]
 	next := *p

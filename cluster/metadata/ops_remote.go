@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// The state of tiered storage that isn't about one partition is stored as settings of a private resource type, which
-// older brokers keep and ignore.
+// The cluster-wide state of tiered storage is stored as configs of a private resource type, which older brokers
+// preserve and ignore.
 const (
 	resourceTiering int8 = -19
 	remoteStoreKey       = "id"
@@ -23,25 +23,27 @@ var (
 	tieringNodes = ConfigResource{Type: resourceTiering, Name: "nodes"}
 )
 
-// MaxRemoteSegments is how many remote segments a cluster may have: about 60 TiB in full ones. Each takes 72 bytes in
-// every node's memory, and about 45 in a metadata snapshot.
+// MaxRemoteSegments is the maximum number of remote segments in a cluster, about 60 TiB if they have the full size.
+// Each takes 72 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
 const MaxRemoteSegments = 2_000_000
 
-// RemoteStoreID is the random directory of this cluster's objects, or "" until a topic is tiered. The cluster ID would
-// not do: restored clusters and many test clusters share theirs.
+// RemoteStoreID returns the random name of the directory that holds this cluster's objects, or "" if no topic has been
+// tiered yet. The cluster ID is unsuitable for this, because restored clusters and many test clusters have the same
+// cluster ID.
 func (i *Image) RemoteStoreID() string { return i.Configs(remoteStoreResource)[remoteStoreKey] }
 
-// SetRemoteStoreID sets Image.RemoteStoreID if it is still Old and no segment is remote; otherwise it changes nothing.
-// Setting the current ID again syncs the metadata log of a standalone node. The operation has no result.
+// SetRemoteStoreID sets Image.RemoteStoreID to New if it is still Old and there are no remote segments. Otherwise it
+// changes nothing. Setting the current ID again syncs the metadata log of a standalone node. The operation has no
+// result.
 type SetRemoteStoreID struct {
 	Old string `json:"Old"`
 	New string `json:"New"`
 }
 
-// NeedsSync is true: objects under a forgotten ID would never be deleted.
+// NeedsSync returns true: if the ID were lost, the objects stored under it would never be deleted.
 func (SetRemoteStoreID) NeedsSync() bool { return true }
 
-// Decide returns the record of the ID.
+// Decide returns the record that sets the ID.
 func (op SetRemoteStoreID) Decide(img *Image, _ Env) (Decision, error) {
 	if img.RemoteStoreID() != op.Old || img.NumRemoteSegments() > 0 && op.New != op.Old || op.New == "" {
 		return Decision{}, nil
@@ -58,12 +60,14 @@ func RemoteStoreIDRecord(id string) Record {
 	return r
 }
 
-// RemoteStoreClaims returns the tokens with which this cluster has recently claimed its objects, oldest first.
+// RemoteStoreClaims returns this cluster's recent claim tokens, oldest first. A claim is an object with which a cluster
+// marks its directory in the object store, so that it can detect another cluster that uses the same directory.
 func (i *Image) RemoteStoreClaims() []string {
 	return strings.Fields(i.Configs(remoteStoreResource)[remoteClaimsKey])
 }
 
-// recentClaims is how many tokens are remembered although their objects weren't seen: those may still be on their way.
+// recentClaims is the number of tokens that are kept even if their objects were not found, since those may still be
+// uploading.
 const recentClaims = 16
 
 // ClaimRemoteStore adds a token to Image.RemoteStoreClaims. It has no result.
@@ -73,10 +77,10 @@ type ClaimRemoteStore struct {
 	Keep []string `json:"Keep"`
 }
 
-// NeedsSync is true: a forgotten token would look like another cluster's.
+// NeedsSync returns true: if a token were lost, its object would be mistaken for another cluster's claim.
 func (ClaimRemoteStore) NeedsSync() bool { return true }
 
-// Decide returns the record of the tokens.
+// Decide returns the record that stores the tokens.
 func (op ClaimRemoteStore) Decide(img *Image, _ Env) (Decision, error) {
 	var tokens []string
 	old := img.RemoteStoreClaims()
@@ -89,7 +93,7 @@ func (op ClaimRemoteStore) Decide(img *Image, _ Env) (Decision, error) {
 	return Decision{Records: []Record{ConfigRecord{remoteStoreResource, remoteClaimsKey, &value}}}, nil
 }
 
-// SupportsTiering reports whether that process of a node has announced its support for tiered storage.
+// SupportsTiering reports whether the given incarnation of a node has announced its support for tiered storage.
 func (i *Image) SupportsTiering(node int32, incarnation TopicID) bool {
 	return i.Configs(tieringNodes)[strconv.Itoa(int(node))] == fmt.Sprintf("%x", incarnation[:])
 }
@@ -98,14 +102,14 @@ func tieringSupportRecord(node int32, incarnation TopicID) Record {
 	return ConfigRecord{tieringNodes, strconv.Itoa(int(node)), new(fmt.Sprintf("%x", incarnation[:]))}
 }
 
-// AnnounceTiering records that a broker has an object store, or that a dedicated controller knows RemoteLogRecord. A
-// registration says so, too, but an older controller ignores that. The operation has no result.
+// AnnounceTiering records that a broker has an object store, or that a dedicated controller can decode RemoteLogRecord.
+// RegisterBroker carries the same information, but an older controller ignores it. The operation has no result.
 type AnnounceTiering struct {
 	NodeID      int32   `json:"NodeID"`
 	Incarnation TopicID `json:"Incarnation"`
 }
 
-// Decide returns the record of the announcement if that process is still registered.
+// Decide returns the record for the announcement if the node is still registered with that incarnation ID.
 func (op AnnounceTiering) Decide(img *Image, _ Env) (Decision, error) {
 	if id, ok := img.Incarnation(op.NodeID); !ok || id != op.Incarnation {
 		return Decision{}, nil
@@ -113,7 +117,7 @@ func (op AnnounceTiering) Decide(img *Image, _ Env) (Decision, error) {
 	return Decision{Records: []Record{tieringSupportRecord(op.NodeID, op.Incarnation)}}, nil
 }
 
-// Incarnation returns the process ID with which a broker or dedicated controller is registered.
+// Incarnation returns the incarnation ID with which a broker or dedicated controller is registered.
 func (i *Image) Incarnation(node int32) (TopicID, bool) {
 	if b := i.Broker(node); b != nil {
 		return b.Incarnation, true
@@ -124,8 +128,9 @@ func (i *Image) Incarnation(node int32) (TopicID, bool) {
 	return TopicID{}, false
 }
 
-// CheckTieringAvailable returns why remote.storage.enable can't be set to true, or nil. Every registered node must
-// support it, even one that is down: an older one can't read the metadata of a tiered partition.
+// CheckTieringAvailable returns an error if remote.storage.enable can't be set to true. Every registered node must
+// support tiered storage, including nodes that are down, because older versions can't read the metadata of a tiered
+// partition.
 func (i *Image) CheckTieringAvailable(env Env) *APIError {
 	const disabled = "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote " +
 		"log storage."
@@ -164,7 +169,8 @@ type RemoteLogChange struct {
 	LeaderEpoch int32   `json:"LeaderEpoch"`
 }
 
-// record returns a record that leaves the remote log as it is, or why the sender may not change it.
+// record returns a record with the current state of the remote log, for the caller to modify. It returns an error if
+// the sender may not change the remote log.
 func (c RemoteLogChange) record(img *Image) (RemoteLogRecord, *RemoteLog, error) {
 	t := img.TopicByID(c.TopicID)
 	if t == nil || c.Partition < 0 || int(c.Partition) >= len(t.Partitions) {
@@ -183,16 +189,16 @@ func (c RemoteLogChange) record(img *Image) (RemoteLogRecord, *RemoteLog, error)
 		nil
 }
 
-// AppendRemoteSegments adds uploaded segments to the end of a remote log, all or none. It fails with
-// FENCED_LEADER_EPOCH for a former leader, and with INVALID_UPDATE_VERSION if the list or the store has changed since
-// the upload began. It has no result.
+// AppendRemoteSegments atomically adds uploaded segments to the end of a remote log. It fails with FENCED_LEADER_EPOCH
+// for a former leader, and with INVALID_UPDATE_VERSION if the segment list or the store ID has changed since the upload
+// began. It has no result.
 type AppendRemoteSegments struct {
 	RemoteLogChange
 	StoreID  string          `json:"StoreID"`
 	Segments []RemoteSegment `json:"Segments"`
 }
 
-// NeedsSync is true: replicas delete their local copies of these segments.
+// NeedsSync returns true: replicas delete their local copies of these segments.
 func (AppendRemoteSegments) NeedsSync() bool { return true }
 
 // Decide returns the record that appends the segments.
@@ -225,24 +231,24 @@ func (op AppendRemoteSegments) Decide(img *Image, _ Env) (Decision, error) {
 	return Decision{Records: []Record{r}}, nil
 }
 
-// ErrTooManyRemoteSegments returns the refusal of an append beyond MaxRemoteSegments.
+// ErrTooManyRemoteSegments returns the error for an append that would exceed MaxRemoteSegments.
 func ErrTooManyRemoteSegments() *APIError {
 	return NewAPIError(kerr.PolicyViolation,
 		"The cluster has reached its limit of %d remote segments. Lower the retention "+
 			"of tiered topics, and raise segment.bytes.", MaxRemoteSegments)
 }
 
-// AdvanceRemoteLogStart moves the log start offset of a tiered partition up to Start, for retention and DeleteRecords.
-// Its refusals are those of AppendRemoteSegments. It has no result.
+// AdvanceRemoteLogStart advances the log start offset of a tiered partition to Start, for retention and DeleteRecords.
+// It fails with the same errors as AppendRemoteSegments. It has no result.
 type AdvanceRemoteLogStart struct {
 	RemoteLogChange
 	Start int64 `json:"Start"`
 }
 
-// NeedsSync is true: the objects below the new start are deleted.
+// NeedsSync returns true: the objects below the new log start offset will be deleted.
 func (AdvanceRemoteLogStart) NeedsSync() bool { return true }
 
-// Decide returns the record of the new start, or none if the log starts there or later.
+// Decide returns the record for the new log start offset, or none if the offset would not increase.
 func (op AdvanceRemoteLogStart) Decide(img *Image, _ Env) (Decision, error) {
 	r, _, err := op.record(img)
 	if err != nil || op.Start <= r.Start {

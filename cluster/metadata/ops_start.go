@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// initialFeatures are the features of a new cluster, each at its highest level (AV-10). The version of the quorum's
-// protocol isn't stored in the metadata.
+// initialFeatures are the features of a new cluster, each at its highest level (AV-10). kraft.version is omitted,
+// because it isn't stored in the metadata.
 func initialFeatures() []Feature {
 	return slices.DeleteFunc(SupportedFeatures(), func(f Feature) bool { return f.Name == featureKRaftVersion })
 }
@@ -21,8 +21,8 @@ type FormatCluster struct {
 	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, a new cluster gets a
 	// random ID, and any existing ID is accepted.
 	ClusterID string
-	// MinInSyncReplicas is the initial value of the cluster's dynamic min.insync.replicas, which Kafka sets, too: the
-	// static setting, or the value that matches the number of brokers.
+	// MinInSyncReplicas is the initial value of the cluster-wide dynamic min.insync.replicas, which Kafka also sets when
+	// it formats a cluster. It is the static config if that is set, and otherwise the default for the number of brokers.
 	MinInSyncReplicas string
 	// Formation is the formation ID (see Image.Formation).
 	Formation string
@@ -71,10 +71,11 @@ type StartNode struct {
 	Format  FormatCluster
 	Broker  BrokerInfo
 	Unclean bool
-	// Lost are the partitions whose data directory can't be read. Missing are those whose directory is gone, Returned
-	// those whose directory is back.
+	// Lost are the partitions whose data directory can't be read. Missing are those whose directory is gone. Returned are
+	// those whose directory was missing and has been restored.
 	Lost, Missing, Returned []storage.TopicPartition
-	// NewDirs is set if the data directories have changed. The next startup depends on that being recorded.
+	// NewDirs is set if the data directories have changed. The change must be recorded durably, because the next startup
+	// compares the directories with the metadata.
 	NewDirs bool
 }
 
@@ -125,7 +126,7 @@ func (s StartNode) concerns(p *PartitionInfo) bool {
 	return len(s.Lost)+len(s.Missing) > 0 || s.Unclean || p.Leader < 0 || len(p.Offline) > 0
 }
 
-// started returns the partition after this broker's startup.
+// started returns the state of a partition after this broker's startup.
 func (s StartNode) started(e *elections, t *TopicInfo, old *PartitionInfo, next PartitionInfo,
 	lost losses) (_ PartitionInfo, changed bool) {
 	next, changed = e.resolve(t, old, next, electAny, lost)

@@ -56,7 +56,7 @@ type CreatedTopic struct {
 	Configs map[string]string
 }
 
-// Decide makes the topics' records.
+// Decide returns the records that create the topics.
 func (op CreateTopics) Decide(img *Image, env Env) (Decision, error) {
 	count := make(map[string]int, len(op.Topics))
 	for _, t := range op.Topics {
@@ -112,7 +112,7 @@ type topicCreation struct {
 	env     Env
 	records []Record
 	total   int  // partitions in the cluster, including those of this request
-	matched bool // records already raises the cluster's min.insync.replicas
+	matched bool // set if records already contains the increase of the cluster-wide min.insync.replicas
 	// validating is set for validate-only requests, which create nothing.
 	validating bool
 }
@@ -169,8 +169,8 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 	return nil
 }
 
-// matchMinISR gives a new topic with three replicas or more the matching min.insync.replicas: through the cluster's
-// setting, or as a topic-level override if older topics prevent that.
+// matchMinISR applies the default min.insync.replicas to a new topic with three or more replicas. It raises the
+// cluster-wide value, or sets a topic-level override if existing topics prevent that.
 func (c *topicCreation) matchMinISR(name string, configs map[string]string, replicas int) {
 	want, unmatched := unmatchedMinISR(c.img, c.env.Static)
 	if _, own := configs[MinInsyncReplicas]; own || !unmatched || c.matched || replicas < maxDefaultReplicas ||
@@ -188,7 +188,7 @@ func (c *topicCreation) matchMinISR(name string, configs map[string]string, repl
 	configs[MinInsyncReplicas] = want
 }
 
-// newTopicConfigs checks the settings of a new topic. If a key appears twice, the last one counts.
+// newTopicConfigs checks the configs of a new topic. If a key appears twice, the last one counts.
 func newTopicConfigs(release config.KafkaVersion, configs []ConfigValue) (map[string]string, *APIError) {
 	set := make(map[string]string, len(configs))
 	var nulls []string
@@ -211,7 +211,7 @@ func newTopicConfigs(release config.KafkaVersion, configs []ConfigValue) (map[st
 	return set, checkReleaseTopicConfigs(release, nil, set)
 }
 
-// partitions places the topic's partitions.
+// partitions assigns the replicas of the topic's partitions.
 func (c *topicCreation) partitions(t NewTopic, id TopicID, result *CreatedTopic) ([]PartitionInfo, *APIError) {
 	if len(t.Assignment) > 0 {
 		return c.assigned(t)
@@ -265,7 +265,7 @@ func usableBrokers(img *Image) int {
 	return n
 }
 
-// placeableBrokers counts the brokers that can have replicas, now or once they are back.
+// placeableBrokers counts the brokers that can be assigned replicas, including those that are down.
 func placeableBrokers(img *Image, cordoned func(int32) bool) (n int) {
 	for id := range img.brokers {
 		if !cordoned(id) {
@@ -345,7 +345,7 @@ func checkAssignment(img *Image, replicas []int32, want int) *APIError {
 	return nil
 }
 
-// TopicRef names a topic by name or by id.
+// TopicRef identifies a topic by name or by ID.
 type TopicRef struct {
 	Name *string
 	ID   TopicID
@@ -361,7 +361,7 @@ type DeletedTopic struct {
 	Refusal *APIError
 }
 
-// Decide makes the records that remove the topics.
+// Decide returns the records that delete the topics.
 func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 	names, ids := map[string]int{}, map[TopicID]int{}
 	for _, t := range op.Topics {
@@ -402,7 +402,7 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 			case topic == nil:
 				reject(t, kerr.UnknownTopicID, "This server does not host this topic ID.")
 			case names[topic.Name] == 1:
-				// The entry for the topic name reports it.
+				// The request also lists this topic by name, and that entry reports the error.
 			default:
 				remove(topic)
 			}
@@ -450,7 +450,7 @@ type GrownTopic struct {
 	Refusal *APIError
 }
 
-// Decide makes the records of the additional partitions.
+// Decide returns the records that add the partitions.
 func (op CreatePartitions) Decide(img *Image, env Env) (Decision, error) {
 	cordoned := cordonedBrokers(img, env)
 	count := make(map[string]int, len(op.Topics))

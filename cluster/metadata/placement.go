@@ -11,21 +11,21 @@ import (
 )
 
 // placement assigns the replicas of new partitions to brokers (KIP-36). Leaders are assigned round-robin among the
-// active brokers. The replicas of a partition go to as many racks as possible, even if all brokers of a rack are down:
-// an outage must not leave a topic without that rack permanently. The followers of each leader are spread evenly over
-// the other brokers.
+// active brokers. The replicas of a partition go to as many racks as possible, including racks whose brokers are all
+// down. Otherwise a topic created during an outage would never have a replica in that rack. The followers of each
+// leader are spread evenly over the other brokers.
 //
 // A placement tracks its own assignments, so it must be used for only one topic. Its results depend only on its inputs.
 type placement struct {
-	ring   []*BrokerInfo // brokers that may lead; neighbours are in different racks where possible
+	ring   []*BrokerInfo // brokers that may lead; neighbors are in different racks where possible
 	others []*BrokerInfo // brokers that are fenced or shutting down
 	// follows counts the follower replicas of each broker. pairs counts them for each pair of leader and follower.
 	follows map[int32]int
 	pairs   map[[2]int32]int
 }
 
-// newPlacement returns a placement for topics with this many replicas, or why there can't be one. Cordoned brokers get
-// no replicas (KIP-1066).
+// newPlacement returns a placement for the given replication factor, or an error if there are too few brokers. Cordoned
+// brokers get no replicas (KIP-1066).
 func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) (*placement, *APIError) {
 	p := &placement{follows: map[int32]int{}, pairs: map[[2]int32]int{}}
 	byRack := map[string][]*BrokerInfo{}
@@ -116,8 +116,8 @@ func (p *placement) place(n, replicas int) []int32 {
 	return placed
 }
 
-// grown returns a partition's replica list, extended to the given count. An inactive broker is used only if it adds a
-// rack. Leaders are assigned round-robin, as in place.
+// grown returns a partition's replica list, extended to the given count. An inactive broker is used only if its rack
+// has no replica yet. Leaders are assigned round-robin, as in place.
 func (p *placement) grown(n int, has []int32, replicas int) []int32 {
 	grown, leader := slices.Clone(has), p.ring[n%len(p.ring)]
 	if len(grown) < replicas && !slices.Contains(grown, leader.ID) && p.replicasByRack(grown)[rackOf(leader)] == 0 {
@@ -158,7 +158,7 @@ func (p *placement) nextFollower(n int, placed []int32) (best *BrokerInfo, addsR
 			if !b.Active() {
 				inactive = 1
 			}
-			// Ties are broken pseudo-randomly. Taking the next broker on the ring would favour those that follow a skipped one.
+			// Ties are broken pseudo-randomly. Taking the next broker on the ring would favor those that follow a skipped one.
 			tie := rand.NewPCG(uint64(n), uint64(b.ID)).Uint64()
 			rank := [...]int{min(inRack[rackOf(b)], 1), inactive, inRack[rackOf(b)], p.pairs[[2]int32{placed[0], b.ID}],
 				p.follows[b.ID], int(tie >> 33)}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Client quotas are stored as settings of a private resource type, which DescribeConfigs doesn't expose. Older brokers
+// Client quotas are stored as configs of a private resource type, which DescribeConfigs doesn't expose. Older brokers
 // preserve them.
 //
 // Each resource is a quota entity, and each of its configs is a quota: the key is Kafka's name of the quota, the value
@@ -89,7 +89,7 @@ func (e QuotaEntity) resource() ConfigResource {
 	return ConfigResource{resourceQuota, strings.Join(parts, "&")}
 }
 
-// QuotaEntityOf returns the entity whose quotas are stored as the settings of a resource. ok is false if the resource
+// QuotaEntityOf returns the entity whose quotas are stored as the configs of a resource. ok is false if the resource
 // is something else.
 func QuotaEntityOf(r ConfigResource) (e QuotaEntity, ok bool) {
 	if r.Type != resourceQuota {
@@ -134,14 +134,14 @@ func quotaValues(settings map[string]string) map[string]float64 {
 	return values
 }
 
-// AlterClientQuotas changes client quotas, atomically per entity. The result is []*Refusal, one per entity in request
+// AlterClientQuotas changes client quotas, atomically per entity. The result is []*APIError, one per entity in request
 // order, and nil on success.
 type AlterClientQuotas struct {
 	Entities     []QuotaAlteration
 	ValidateOnly bool `json:",omitempty"`
 }
 
-// QuotaAlteration has the changes of one entity's quotas.
+// QuotaAlteration holds the quota changes for one entity.
 type QuotaAlteration struct {
 	Entity  []QuotaEntityPart
 	Changes []QuotaChange
@@ -242,7 +242,7 @@ func quotaEntity(parts []QuotaEntityPart) (e QuotaEntity, _ *APIError) {
 	return e, nil
 }
 
-// quotaLimits has the largest value of each quota that has to be a whole number, 0 for the others.
+// quotaLimits holds the maximum value of each integer quota, and 0 for the other quotas.
 var quotaLimits = map[string]float64{
 	ProducerByteRate: math.MaxInt64, ConsumerByteRate: math.MaxInt64, RequestPercentage: 0, ControllerMutationRate: 0,
 	ConnectionCreationRate: math.MaxInt32,
@@ -301,7 +301,7 @@ func checkQuota(key string, value float64, ofIP bool) *APIError {
 type QuotaMatch struct {
 	Type string
 	Any  bool
-	// Name is the part's name, empty for the default. It doesn't matter with Any.
+	// Name is the component's name, or empty for the default entity. It is ignored if Any is set.
 	Name string
 }
 

@@ -2,7 +2,7 @@ package metadata
 
 import "strconv"
 
-// The brokers that an automatic rebalance has taken into account are stored as settings of a private resource type,
+// The brokers that an automatic rebalance has taken into account are stored as configs of a private resource type,
 // which older brokers keep and ignore. The key is the broker ID.
 const resourceRebalanced int8 = -10
 

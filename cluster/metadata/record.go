@@ -36,9 +36,9 @@ type (
 		Partition int32
 		PartitionInfo
 	}
-	// RemoveTopicRecord deletes a topic, its partitions and its settings.
+	// RemoveTopicRecord deletes a topic, its partitions and its configs.
 	RemoveTopicRecord struct{ ID TopicID }
-	// ConfigRecord sets a dynamic setting, or removes it if Value is nil.
+	// ConfigRecord sets a dynamic config, or removes it if Value is nil.
 	ConfigRecord struct {
 		Resource ConfigResource
 		Key      string
@@ -67,8 +67,8 @@ func (BrokerRecord) recordKind() recordKind       { return kindBroker }
 func (FeatureRecord) recordKind() recordKind      { return kindFeature }
 func (RemoveBrokerRecord) recordKind() recordKind { return kindRemoveBroker }
 
-// Decision is the controller's decision about one operation: the records to commit, none if nothing changes, and the
-// result to return once they are applied.
+// Decision is the outcome of an operation: the records to commit, which are empty if nothing changes, and the result to
+// return once they are applied.
 type Decision struct {
 	Records []Record
 	Result  any
@@ -81,14 +81,14 @@ type Operation interface {
 	Decide(img *Image, env Env) (Decision, error)
 }
 
-// Env is all that a decision may depend on besides the image and the operation.
+// Env holds the inputs that a decision may depend on, besides the image and the operation.
 type Env struct {
 	NowMillis int64
-	// NewUUID returns a random id that is neither zero nor reserved and whose text form doesn't begin with '-'.
+	// NewUUID returns a random UUID that is neither zero nor reserved, and whose text form doesn't begin with '-'.
 	NewUUID func() TopicID
-	// NodeID is the controller's own node.
+	// NodeID is the controller's node ID.
 	NodeID int32
-	// Static has the settings that this node was started with.
+	// Static is the configuration that this node was started with.
 	Static *config.Static
 	// Former is the metadata that clients may still have cached from before a reset, or nil.
 	Former *Former

@@ -7,10 +7,10 @@ import (
 	"math"
 )
 
-// recordsVersion is the first byte of a batch of metadata records. Then each record has its kind (one byte), its length
-// (uvarint) and its fields. Integers are varints, strings and lists start with their length, and optional fields with a
-// byte 0 or 1. Trailing bytes are an error, so that an older program rejects what it does not understand instead of
-// applying half of it.
+// recordsVersion is the first byte of a batch of metadata records. Each record that follows consists of its kind (one
+// byte), its length (uvarint) and its fields. Integers are varints. Strings and lists start with their length, and
+// optional fields with a byte that is 0 or 1. Trailing bytes are an error, so that an older version rejects a record
+// with unknown fields instead of applying it partially.
 const recordsVersion = 1
 
 var ErrBadRecords = errors.New("metadata records can't be decoded")
@@ -187,7 +187,7 @@ func appendInts(b []byte, ints []int32) []byte {
 	return b
 }
 
-// RecordDecoder reads fields off the front of b; after the first error every read gives a zero value.
+// RecordDecoder reads fields from the front of B. After the first error, every read returns a zero value.
 type RecordDecoder struct {
 	B   []byte
 	Err error

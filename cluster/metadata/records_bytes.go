@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// AppendRecords appends the bytes of a read's records to dst and releases the read. It is for callers that parse the
-// records. To send records to a client, use the chunks.
+// AppendRecords appends the bytes of r to dst and releases r. It is for callers that parse the records. To send records
+// to a client, use r.Chunks instead.
 func AppendRecords(dst []byte, r storage.Records) ([]byte, error) {
 	defer r.Release()
 	dst = slices.Grow(dst, int(r.Bytes))

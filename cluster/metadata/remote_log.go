@@ -9,20 +9,21 @@ import (
 	"strings"
 )
 
-// RemoteStorageEnable is the topic setting that turns tiered storage on.
+// RemoteStorageEnable is the topic config that enables tiered storage.
 const RemoteStorageEnable = "remote.storage.enable"
 
-// RemoteLog is the part of a partition that is in the object store (KIP-405). It is the only record of what has been
-// copied. Values are shared and never changed in place. All methods work on nil, which means never tiered.
+// RemoteLog describes the part of a partition that is in the object store (KIP-405). It is the single source of truth
+// for which records have been copied. Values are shared and immutable. All methods accept a nil receiver, which means
+// that the partition was never tiered.
 type RemoteLog struct {
-	// Enabled follows the topic's own remote.storage.enable. Turning it off resets all fields but Version.
+	// Enabled reflects the topic-level remote.storage.enable. Disabling it resets all fields except Version.
 	Enabled bool
-	// Version rises with each append and each time tiering is turned off. An upload is made for one version, so it can't
-	// be added to the list after that.
+	// Version increases with each append, and each time tiering is disabled. An upload is valid for one version only, so
+	// it can't be added to Segments after the version has changed.
 	Version int64
 	// Start is the log start offset. It may lie inside the first segment, or beyond End.
 	Start int64
-	// End is the offset after the last copied record, or 0. It stays when retention empties the list.
+	// End is the offset after the last copied record, or 0. It is unchanged when retention deletes all segments.
 	End int64
 	// Bytes is the sum of the segments' Bytes.
 	Bytes int64
@@ -30,21 +31,21 @@ type RemoteLog struct {
 	Segments []RemoteSegment
 }
 
-// RemoteSegment is one immutable object with whole batches of a partition.
+// RemoteSegment describes an immutable object that contains complete record batches of a partition.
 type RemoteSegment struct {
-	// Base is the first offset and End the one after the last. The first batch may begin below Base.
+	// Base is the first offset, and End is the last offset plus one. The first batch may begin below Base.
 	Base int64 `json:"Base"`
 	End  int64 `json:"End"`
 	// Bytes is the size of the batches, which come first in the object. ObjectBytes includes the footer.
 	Bytes       int64 `json:"Bytes"`
 	ObjectBytes int64 `json:"ObjectBytes"`
-	// MaxTimestamp is the largest timestamp, or -1 if no batch has one. Retention then uses CopiedMillis.
+	// MaxTimestamp is the largest timestamp, or -1 if no batch has one. In that case, retention uses CopiedMillis.
 	MaxTimestamp int64 `json:"MaxTimestamp"`
 	CopiedMillis int64 `json:"CopiedMillis"`
 	// LastEpoch is the leader epoch of the last record.
 	LastEpoch int32 `json:"LastEpoch"`
-	// LeaderEpoch and Version are those of the partition and its RemoteLog during the upload. With the random Nonce, they
-	// make the object's name unique.
+	// LeaderEpoch and Version are the partition's leader epoch and RemoteLog.Version at the time of the upload. Together
+	// with the random Nonce, they make the object's name unique.
 	LeaderEpoch int32  `json:"LeaderEpoch"`
 	Version     int64  `json:"Version"`
 	Nonce       uint64 `json:"Nonce"`
@@ -64,7 +65,7 @@ func (r *RemoteLog) From(offset int64) []RemoteSegment {
 	return r.Segments[sort.Search(len(r.Segments), func(i int) bool { return r.Segments[i].End > offset }):]
 }
 
-// LogStart returns the log start offset over both tiers, for a replica whose local log starts at localStart.
+// LogStart returns the log start offset across both tiers, for a replica whose local log starts at localStart.
 func (r *RemoteLog) LogStart(localStart int64) int64 {
 	switch {
 	case r == nil:
@@ -106,8 +107,8 @@ func ParseRemoteKey(store, key string) (RemoteKey, bool) {
 	return k, err == nil && k.Partition >= 0 && s.Key(store, k.Topic, k.Partition) == key
 }
 
-// RemoteLogRecord changes a partition's RemoteLog: it sets the three numbers, appends Added, and drops the segments
-// that end at or below Start. Older brokers can't decode it; see Image.CheckTieringAvailable.
+// RemoteLogRecord changes a partition's RemoteLog: it sets Version, Start and End, appends Added, and drops the
+// segments that end at or below Start. Older brokers can't decode it; see Image.CheckTieringAvailable.
 type RemoteLogRecord struct {
 	TopicID             TopicID
 	Partition           int32
@@ -158,10 +159,10 @@ func (c *remoteCounts) add(r *RemoteLog, sign int) {
 	}
 }
 
-// NumTieredPartitions is how many partitions have tiered storage enabled.
+// NumTieredPartitions returns the number of partitions that have tiered storage enabled.
 func (i *Image) NumTieredPartitions() int { return i.remote.partitions }
 
-// NumRemoteSegments is how many segments all partitions together have in the object store.
+// NumRemoteSegments returns the total number of segments in the object store.
 func (i *Image) NumRemoteSegments() int { return i.remote.segments }
 
 func (e *imageEdit) applyRemoteLog(r RemoteLogRecord) error {
@@ -212,15 +213,16 @@ func (e *imageEdit) setRemoteLog(t *TopicInfo, partition int32, r *RemoteLog) {
 	e.changed = append(e.changed, changedPartition{t.ID, partition})
 }
 
-// tiered reports whether a topic's own settings enable tiered storage.
+// tiered reports whether tiered storage is enabled by a topic-level config.
 func (e *imageEdit) tiered(topic string) bool {
 	r := ConfigResource{Type: ResourceTopic, Name: topic}
 	settings, _ := e.configs.Get(shardOfResource(r), r)
 	return strings.EqualFold(strings.TrimSpace(settings[RemoteStorageEnable]), "true") && !IsInternalTopic(topic)
 }
 
-// applyTieringConfig enables or disables the remote logs of a topic after its remote.storage.enable has changed. That
-// happens here, and not in each operation, so that the setting and the lists can never disagree.
+// applyTieringConfig enables or disables the remote logs of a topic after its remote.storage.enable has changed. It
+// runs when the record is applied, rather than in each operation, so that the config and the remote logs are always
+// consistent.
 func (e *imageEdit) applyTieringConfig(topic string) error {
 	t, ok := e.byName.Get(ShardOfString(topic), topic)
 	enabled := e.tiered(topic)
@@ -244,7 +246,8 @@ func (e *imageEdit) applyTieringConfig(topic string) error {
 	return nil
 }
 
-// appendRemoteLogRecords appends the records that rebuild the remote logs. They must follow the topics' settings.
+// appendRemoteLogRecords appends the records that rebuild the remote logs. They must come after the topics' config
+// records.
 func (i *Image) appendRemoteLogRecords(records []Record) []Record {
 	for _, name := range i.TopicNames() {
 		t := i.Topic(name)

@@ -1,7 +1,8 @@
 package metadata
 
-// ForRestore returns what becomes of a setting when a cluster is restored from a backup. It omits what describes the
-// former cluster's nodes, backups and object store, and what belongs to topics that keepTopic rejects.
+// ForRestore returns the records that replace a config record when a cluster is restored from a backup. It drops
+// records that describe the original cluster's nodes, backups and object store, and records of topics for which
+// keepTopic returns false.
 func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 	switch kind := r.Resource.Type; {
 	case kind == resourceController, kind == resourceFormation, kind == resourceBackup, kind == resourceTiering,

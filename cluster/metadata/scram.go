@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// SCRAM credentials are stored as settings of a private resource type, which DescribeConfigs doesn't expose. Older
+// SCRAM credentials are stored as configs of a private resource type, which DescribeConfigs doesn't expose. Older
 // brokers preserve them.
 //
 // Each resource is a user, and each of its configs is a credential: the key is the name of the mechanism, and the value
@@ -140,7 +140,7 @@ type ScramResult struct {
 // Decide returns the records that change the credentials.
 func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	var results []ScramResult
-	var records []Record // the records for one user
+	var records []Record // one record per entry of results
 	index := map[string]int{}
 	add := func(user string, decide func() (Record, *APIError)) {
 		i, twice := index[user]

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Delegation tokens (KIP-48) are stored as settings of a private resource type, so brokers that don't know them keep
-// them. The resource's name is the token's ID. Its settings are
+// Delegation tokens (KIP-48) are stored as configs of a private resource type, so that older brokers preserve them. The
+// resource's name is the token's ID. Its configs are
 //
 //	owner      TYPE:NAME of the user that the token authenticates as
 //	requester  TYPE:NAME of the user who requested it
@@ -117,7 +117,7 @@ func later(nowMillis, millis int64) int64 {
 	return nowMillis + millis
 }
 
-// CreateToken creates a delegation token. Its result is a Token; if it is rejected, the error is a *Refusal.
+// CreateToken creates a delegation token. Its result is a Token; if it is rejected, the error is a *APIError.
 type CreateToken struct {
 	Owner, Requester string
 	Renewers         []string
@@ -148,7 +148,7 @@ func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 }
 
 // ChangeToken renews or expires a token. Its result is the expiry time in Unix milliseconds; if it is rejected, the
-// error is a *Refusal.
+// error is a *APIError.
 type ChangeToken struct {
 	ID string
 	// By is the requesting principal, as TYPE:NAME.

@@ -2,22 +2,22 @@ package metadata
 
 import "github.com/kbroker/kbroker/internal/config"
 
-// OverridePrefix is the prefix of a cluster-wide dynamic setting that overrides one of overridable. Kafka can change
-// these only by a restart, but Redpanda's setup scripts change them on a running cluster.
+// OverridePrefix is the prefix of the cluster-wide dynamic configs that override the static configs listed in
+// overridable. Kafka needs a restart to change those, but Redpanda's setup scripts change them on a running cluster.
 const OverridePrefix = "kbroker."
 
 const autoCreateTopics = "auto.create.topics.enable"
 
 var overridable = []string{autoCreateTopics, "num.partitions", defaultReplicationFactor}
 
-// WithOverrides returns a broker's static settings with the cluster's overrides.
+// WithOverrides returns a broker's static configuration with the cluster-wide overrides applied.
 func (i *Image) WithOverrides(static *config.Static) *config.Static {
 	for _, name := range overridable {
 		value, set := i.Configs(clusterDefaults)[OverridePrefix+name]
 		if !set {
 			continue
 		}
-		// An older controller doesn't validate these settings. An invalid one is ignored.
+		// An older controller doesn't validate these configs. An invalid one is ignored.
 		if overridden, err := static.With(config.Setting{Name: name, Value: value}); err == nil {
 			static = overridden
 		}
@@ -25,7 +25,7 @@ func (i *Image) WithOverrides(static *config.Static) *config.Static {
 	return static
 }
 
-// AutoCreatesTopics reports whether topics are created on first use. configured is the broker's static setting.
+// AutoCreatesTopics reports whether topics are created on first use. configured is the broker's static config.
 func (i *Image) AutoCreatesTopics(configured bool) bool {
 	if _, set := i.Configs(clusterDefaults)[OverridePrefix+autoCreateTopics]; !set {
 		return configured

@@ -15,16 +15,16 @@ const (
 	VoterAutomatic VoterPin = ""
 	// VoterAdded makes the node a voter whenever it is running and has caught up.
 	VoterAdded VoterPin = "added"
-	// VoterRemoved keeps the node from voting.
+	// VoterRemoved prevents the node from being a voter.
 	VoterRemoved VoterPin = "removed"
 )
 
-// Pins are stored as settings of a private resource type, which older brokers keep and ignore. The key is the node ID.
+// Pins are stored as configs of a private resource type, which older brokers keep and ignore. The key is the node ID.
 const resourceVoterPins int8 = -9
 
 var voterPins = ConfigResource{Type: resourceVoterPins}
 
-// maxPinnedVoters is the largest quorum that an operator can build.
+// maxPinnedVoters is the maximum number of voters that an operator can configure.
 const maxPinnedVoters = 9
 
 // VoterPin returns the pin of a node. A decommissioned broker counts as removed.
@@ -36,8 +36,8 @@ func (i *Image) VoterPin(id int32) VoterPin {
 }
 
 // PinVoter adds a node to the voters of the metadata quorum or removes it. The other voters are pinned too, so that the
-// controller does not compensate for the change by demoting one of them. Brokers that are only voters in place of
-// missing dedicated controllers aren't pinned. A pin lasts until its node is unregistered. The operation has no result.
+// controller does not compensate for the change by demoting one of them. Brokers that are voters only because there are
+// too few dedicated controllers aren't pinned. A pin lasts until its node is unregistered. The operation has no result.
 type PinVoter struct {
 	NodeID int32    `json:"NodeID"`
 	Pin    VoterPin `json:"Pin"`

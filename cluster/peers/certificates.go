@@ -30,8 +30,8 @@ var (
 )
 
 // verifyPeer verifies the certificate of another node. It must chain to the roots; host names aren't verified. A
-// certificate for server authentication only is accepted, because public CAs issue no others. Since public CAs issue
-// certificates to anyone, such a certificate must be for the same registered domain as this node's own.
+// certificate that allows only server authentication is accepted, because public CAs issue no other kind. Since public
+// CAs issue certificates to anyone, such a certificate must be for the same registered domain as this node's own.
 func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 {
 		return errors.New("no certificate")

@@ -60,7 +60,7 @@ type conn struct {
 	cause       error
 }
 
-// busy is the value of lastRead while a frame is being handled: meanwhile the peer does not count as idle.
+// busy is the value of lastRead while a frame is being handled. The idle timeout doesn't apply during that time.
 const busy = math.MaxInt64
 
 // newConn returns a conn, which must be passed to register.
@@ -203,8 +203,7 @@ func (c *conn) putWait(f frame) bool {
 
 func (c *conn) fits(f frame) bool { return fits(len(c.queue), c.bytes, f.size()) }
 
-// fits reports whether a queue has capacity for another message. One that is larger than the whole queue fits if the
-// queue is empty.
+// fits reports whether a queue has capacity for another message. An empty queue accepts a message of any size.
 func fits(queued, bytes, size int) bool {
 	return queued == 0 || queued < maxQueuedMessages && bytes+size <= maxQueuedBytes
 }

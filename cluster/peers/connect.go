@@ -12,7 +12,7 @@ import (
 
 // establishedConn is a connection whose hello was accepted.
 type establishedConn struct {
-	raw       net.Conn // the TCP connection; closing it never waits, unlike TLS
+	raw       net.Conn // the TCP connection; unlike the TLS connection, closing it never blocks
 	nc        net.Conn
 	node      int32
 	instance  uint64

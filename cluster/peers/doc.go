@@ -8,10 +8,10 @@
 // Each connection serves one service. The requesting node opens it. With a cluster key or with certificates, it uses
 // TLS 1.3, both sides present a certificate, and the ALPN protocol is "kbroker-peers/1". With a key, each node creates
 // its own certificate when it starts, signed by the cluster's CA. The CA is an Ed25519 key that HKDF-SHA256 derives
-// from the cluster key, so exactly the nodes that have the key can sign certificates. The key itself is never sent, but
-// a short one could be guessed from a signature; hence minKeyBytes. Configured certificates have to chain to the
-// configured CA. Their host names aren't verified, since nodes are reached at whatever address gossip reports. With
-// neither key nor certificates, connections are plain TCP.
+// from the cluster key, so exactly the nodes that have the key can sign certificates. The cluster key itself is never
+// sent, but a short key could be brute-forced from a signature, so it must have at least minKeyBytes. Configured
+// certificates have to chain to the configured CA. Their host names aren't verified, since nodes are reached at
+// whatever address gossip reports. With neither key nor certificates, connections are plain TCP.
 //
 // # Hello
 //
@@ -38,12 +38,12 @@
 //	directory   16 bytes
 //	text        uint16 length and bytes: the reason for a rejection
 //
-// A dialer that doesn't begin with the magic gets no response. The whole handshake, TLS included, has to be done within
+// A dialer that doesn't send the magic bytes gets no response. The whole handshake, TLS included, has to be done within
 // handshakeTimeout.
 //
 // If a process is suspended for a long time, another broker may take over its node ID. From then on, the process may
-// not act as that node; Config.Replaced distinguishes the two by their directories. Its Raft and Kafka connections are
-// rejected and closed. It can still use Control, like a node without an ID, and receives the reason.
+// not act as that node; Config.Replaced distinguishes the two by their directory IDs. Its Raft and Kafka connections
+// are rejected and closed. It can still use Control, like a node without an ID, to find out why it is rejected.
 //
 // # Frames
 //

@@ -54,8 +54,8 @@ func (f *frame) write(w *bufio.Writer) error {
 	return err
 }
 
-// readFrame reads a frame of at most maxBytes into new memory. It allocates as bytes arrive, not by the announced
-// length. It returns nil for an empty frame.
+// readFrame reads a frame of at most maxBytes into a new buffer. The buffer grows as bytes arrive, rather than being
+// sized by the length prefix. It returns nil for an empty frame.
 func readFrame(r io.Reader, maxBytes int) ([]byte, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {

@@ -118,7 +118,7 @@ func (h hello) append() []byte {
 	return withPrefix(append(b, h.ClusterID...))
 }
 
-// readHello reads a hello. With errVersion, only Version is set.
+// readHello reads a hello. If the error is errVersion, only Version is set.
 func readHello(r io.Reader) (hello, error) {
 	const fixed = 1 + 4 + 4 + 8 + 16 + 1
 	v, b, err := readPrefixed(r)

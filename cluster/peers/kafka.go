@@ -19,7 +19,7 @@ type kafkaListener struct {
 
 type addrBox struct{ net.Addr }
 
-// portAddr is the listener's address before the port is served.
+// portAddr is the listener's placeholder address until Serve is called.
 type portAddr struct{}
 
 func (portAddr) Network() string { return "tcp" }

@@ -54,7 +54,7 @@ const (
 	maxBackoff = 500 * time.Millisecond
 	// backoffResetAfter is how long a connection must stay open before the reconnect backoff is reset.
 	backoffResetAfter = time.Second
-	// linkExpiry is how long a link is kept after its node has lost its address.
+	// linkExpiry is how long a link is kept after its node's address has become unknown.
 	linkExpiry = time.Minute
 	// maxCallTimeout is the maximum timeout of a call and of its handler.
 	maxCallTimeout = time.Minute

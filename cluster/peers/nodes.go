@@ -27,7 +27,8 @@ func (n *node) connectionsOf(instance uint64) int {
 	return alive
 }
 
-// nodeLocked returns a node's entry and creates it if necessary; nil if there are too many. p.mu is held.
+// nodeLocked returns a node's entry and creates it if necessary. It returns nil if there are too many nodes. p.mu is
+// held.
 func (p *Peers) nodeLocked(id int32) *node {
 	if n := p.nodes[id]; n != nil {
 		return n
@@ -48,10 +49,10 @@ func (p *Peers) nodeLocked(id int32) *node {
 	return n
 }
 
-// recordInstance records that a node's process is alive. If it is a new process, the old one has exited. Its
-// connections get replacedWait to close; then the handler is notified, before any message from the new process is
-// accepted. If connections of the old process remain, two processes have the same ID, and both continue. It returns
-// false if there are too many nodes.
+// recordInstance records that a node's process is alive. If it is a new process, the old one has presumably exited.
+// recordInstance waits up to replacedWait for the old connections to close, and then notifies the handler, before any
+// message from the new process is accepted. If old connections remain, two processes have the same node ID, and both
+// stay connected. It returns false if there are too many nodes.
 func (p *Peers) recordInstance(id int32, instance uint64) bool {
 	for waited := time.Duration(0); ; waited += time.Millisecond {
 		p.mu.Lock()
@@ -109,8 +110,8 @@ func (p *Peers) onOtherProcess(id int32, address string, instance uint64) {
 	p.maybeReportExit(id, address, instance, "another process is at its address")
 }
 
-// gone reports a node's exit because its address refuses connections or now belongs to another process. It does so only
-// if the node last responded at that address and has no connections left.
+// maybeReportExit reports a node's exit because its address refuses connections or now belongs to another process. It
+// does so only if the node last responded at that address and has no connections left.
 func (p *Peers) maybeReportExit(id int32, address string, instance uint64, reason string) {
 	p.mu.Lock()
 	n := p.nodes[id]

@@ -23,7 +23,8 @@ type link struct {
 	lastErrorAt time.Time
 }
 
-// linkTo returns the link to a node and creates it if necessary; nil if there are too many or after Close.
+// linkTo returns the link to a node and creates it if necessary. It returns nil if there are too many links, or after
+// Close.
 func (p *Peers) linkTo(to int32) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,7 +65,7 @@ func (l *link) send(message []byte) {
 func (l *link) run() {
 	p := l.p
 	pause := time.Duration(0)
-	unknown := time.Time{} // when the node lost its address
+	unknown := time.Time{} // when the node's address became unknown
 	for {
 		if pause > 0 && !p.sleep(pause, l.kick) {
 			return

@@ -109,7 +109,7 @@ func (p *Peers) handleIncoming(h *handshake) {
 }
 
 // acceptHandshake does the handshake of an incoming connection. It returns the function that serves the connection, or
-// nil if it was rejected or is complete.
+// nil if the connection was rejected or was only a probe.
 func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 	raw := h.raw
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
@@ -202,7 +202,7 @@ func (p *Peers) checkHello(h hello) (status, rejectionKind, string) {
 	}
 }
 
-// respond responds to a hello and reports whether that was sent.
+// respond sends the response to a hello and reports whether it succeeded.
 func (p *Peers) respond(nc net.Conn, st status, text string) bool {
 	_, err := nc.Write(helloResponse{Status: st, Node: p.cfg.NodeID(), Instance: p.instance, Directory: p.cfg.Directory,
 		Text: text}.append())

@@ -55,7 +55,7 @@ func logPartitionChanges(log *slog.Logger, op metadata.Operation, delta metadata
 	}
 }
 
-// hasOthers reports whether the first list has a member that is not in known.
+// hasOthers reports whether ids has an element that is not in known.
 func hasOthers(ids, known []int32) bool {
 	return slices.ContainsFunc(ids, func(id int32) bool { return !slices.Contains(known, id) })
 }

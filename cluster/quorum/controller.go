@@ -40,8 +40,8 @@ var (
 
 // controller is the state machine of the metadata quorum: etcd's Raft, and the image that results from the committed
 // entries. It has no goroutine, clock or I/O. Its owner, a Member, passes it events (campaign, Tick, step, submit) and
-// calls work while hasWork is true. Writes are asynchronous: the owner makes them durable in order, and then passes
-// each to written.
+// calls work while hasWork is true. Writes are asynchronous: the owner makes them durable in order, and calls written
+// for each.
 //
 // Only one operation is in flight at a time, so each is decided on an image that includes all earlier ones.
 type controller struct {
@@ -64,9 +64,9 @@ type controller struct {
 	// lastReadState is the latest response to a ReadIndex request.
 	lastReadState raft.ReadState
 
-	// joining is set while a node that joined an existing cluster catches up. It neither votes nor campaigns: a former
-	// node with the same ID may have voted, and acknowledged entries that this node is missing. The log may even start
-	// with that former node as the only voter.
+	// joining is set while a node that joined an existing cluster catches up. During that time it neither votes nor
+	// campaigns, because a former node with the same ID may have voted, or acknowledged entries that this node is missing.
+	// The log may even start with that former node as the only voter.
 	joining bool
 	// ticksSinceLeader counts the ticks since a leader last sent a heartbeat, entries or a snapshot.
 	ticksSinceLeader int
@@ -226,8 +226,9 @@ func (c *controller) Tick() {
 	if !c.joining {
 		c.raft.Tick()
 	}
-	// In Raft, a learner never times out its leader. But the leader may have removed this node from the quorum, and then
-	// sends it nothing more. So forget an unresponsive leader, which makes the node send a new join request.
+	// In Raft, a learner never times out waiting for its leader. But the leader may have removed this node from the
+	// quorum, in which case it sends no more messages. So forget an unresponsive leader, which makes the node send a new
+	// join request.
 	c.ticksSinceLeader++
 	if c.ticksSinceLeader >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
@@ -242,7 +243,8 @@ func (c *controller) step(m *raftpb.Message) error {
 	case raftpb.MsgHeartbeat, raftpb.MsgApp, raftpb.MsgSnap:
 		c.ticksSinceLeader = 0
 	}
-	// A leader's heartbeat has a commit index that this node has acknowledged. Raft panics if the log ends before it.
+	// The commit index in a leader's heartbeat never exceeds what this node has acknowledged. Raft panics if the log ends
+	// before that index.
 	if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.raft.BasicStatus().GetTerm() {
 		last, err := c.storage.LastIndex()
 		if err != nil {
@@ -292,8 +294,8 @@ func (c *controller) isFromPreviousNode(m *raftpb.Message) bool {
 }
 
 // joinSnapshot adds this node to a snapshot's learners if the snapshot doesn't list it. Raft ignores a snapshot that
-// doesn't list its receiver, and the leader's snapshot may be older than this node's admission. Following as a learner
-// is safe: learners don't count towards a majority, and the entry that admits this node comes after the snapshot.
+// doesn't list its receiver, and the leader's snapshot may have been taken before this node joined. Acting as a learner
+// is safe: learners don't count towards a majority, and the entry that adds this node comes after the snapshot.
 func (c *controller) joinSnapshot(conf *raftpb.ConfState) {
 	if conf != nil && !slices.Contains(conf.GetVoters(), c.id) && !slices.Contains(conf.GetLearners(), c.id) {
 		conf.Learners = append(conf.Learners, c.id)
@@ -320,9 +322,9 @@ func (c *controller) sendReadIndex(name []byte) {
 	}
 }
 
-// commitIndexIsStale reports whether this node has won an election and not yet committed an entry. Raft postpones
-// requests for the commit index meanwhile, except as the only voter: then it responds with its initial, possibly stale
-// commit index.
+// commitIndexIsStale reports whether this node is the only voter, has won an election, and has not yet committed an
+// entry. With several voters, Raft postpones ReadIndex requests in this state. With one voter, it responds with its
+// initial commit index, which may be stale.
 func (c *controller) commitIndexIsStale() bool {
 	return len(c.conf.GetVoters()) == 1 && c.Leader() == c.id && !c.Leads()
 }
@@ -333,8 +335,8 @@ func (c *controller) hasAppliedRead(name []byte) bool {
 	return bytes.Equal(c.lastReadState.RequestCtx, name) && c.applied >= c.lastReadState.Index
 }
 
-// CaughtUp reports whether this node has applied everything that was committed when requestReadIndex got its response
-// or, on the leader, when it was elected.
+// CaughtUp reports whether this node has applied all entries up to the commit index from requestReadIndex. On the
+// leader, it reports whether all entries of earlier terms are applied.
 func (c *controller) CaughtUp() bool {
 	return c.Leads() || c.readIndex > 0 && c.applied >= c.readIndex
 }
@@ -372,7 +374,7 @@ type controllerOutput struct {
 	messages []*raftpb.Message
 	// write must be made durable after all earlier writes. It may be nil.
 	write *raftWrite
-	// applied has the newly committed batches, in order.
+	// applied holds the newly committed batches, in order.
 	applied []appliedBatch
 	// lost is set if this node lost the leadership with an operation in flight, which may or may not take effect.
 	lost bool

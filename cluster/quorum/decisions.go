@@ -31,7 +31,7 @@ type decision struct {
 	newPartitions int
 }
 
-// decide decides op on the latest image.
+// decide evaluates op against the latest image.
 func (c *controller) decide(op metadata.Operation, env metadata.Env) (decision, error) {
 	if !c.Leads() || c.busy() {
 		return decision{}, ErrNotController
@@ -97,8 +97,8 @@ func (c *controller) proposeChange(v VoterChange) error {
 	return nil
 }
 
-// notProposed translates the error of a proposal that Raft did not accept. Raft drops proposals during a leadership
-// transfer: ErrNotController makes the caller retry at the next leader.
+// notProposed translates the error for a proposal that Raft did not accept. Raft drops proposals during a leadership
+// transfer. These become ErrNotController, so that the caller retries with the next leader.
 func notProposed(err error) error {
 	if errors.Is(err, raft.ErrProposalDropped) {
 		return ErrNotController

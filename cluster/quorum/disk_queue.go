@@ -15,8 +15,8 @@ const (
 	storageRetry = 100 * time.Millisecond
 )
 
-// diskQueue runs all I/O on the metadata log in order, one job at a time. In a cluster that happens in the background,
-// so that a slow disk delays only what has to be durable, and not heartbeats.
+// diskQueue runs all I/O on the metadata log in order, one job at a time. In a cluster, jobs run in the background, so
+// that a slow disk delays only writes and not heartbeats.
 type diskQueue struct {
 	queued  []diskJob
 	running *runningJob
@@ -29,7 +29,8 @@ type diskQueue struct {
 // diskJob is either a write for Raft or other I/O.
 type diskJob struct {
 	write *raftWrite
-	// run does the other I/O. done then receives its error on the owner's goroutine; an error from done is fatal.
+	// run performs the I/O of a job that isn't a Raft write. done then receives its error on the owner's goroutine. An
+	// error from done is fatal.
 	run  func() error
 	done func(error) error
 }
@@ -100,7 +101,7 @@ func (m *Member) advanceDisk(stop <-chan struct{}) (bool, error) {
 	if run == nil {
 		w := combineWrites(job.jobs)
 		run, needsIO = func() error { return m.store(stop, w) }, !w.empty()
-		if d.background && !needsIO { // responses that only had to wait for earlier writes
+		if d.background && !needsIO { // nothing to write: the responses only had to wait for earlier writes
 			run = func() error { return nil }
 		}
 	}

@@ -1,10 +1,10 @@
 // Package quorum implements the controller: it replicates the metadata log with the other voters and supervises the
-// brokers. All types are state machines without goroutines, and only MetadataLog does I/O. Nodes (package cluster) and
+// brokers. Its types are state machines without goroutines, and only MetadataLog does I/O. Nodes (package cluster) and
 // simulations drive a Member. docs/running/failure-detection.md describes the timeouts for operators.
 //
-//	Member        one node in the quorum; it runs the next three
+//	Member        one node in the quorum; it drives the next three types
 //	controller    etcd's Raft and the latest metadata.Image: takes proposals, returns messages, writes and images
-//	MetadataLog   the log, the quorum state and snapshots on disk; its documentation has the formats
+//	MetadataLog   the log, the quorum state and snapshots on disk; its documentation defines the formats
 //	supervisor    the active controller's view of the brokers: fencing, controlled shutdown, leader balance, voters
 //	Lifecycle     a broker's view of the controller: registration, heartbeats, its lease, controlled shutdown
 //
@@ -18,15 +18,16 @@
 //
 // Brokers send a heartbeat every broker.heartbeat.interval.ms; heartbeats are not committed. A broker is fenced
 //
-//   - immediately when the inter-broker port reports that its registered process has exited (ProcessExit). After a
-//     false report it is unfenced with its next heartbeat; after three in a minute, a report only shortens its session;
+//   - immediately when the inter-broker port reports that its registered process has exited (ProcessExit). If the
+//     report was false, the broker is unfenced after its next heartbeat. After three false reports in a minute, another
+//     report only shortens its session;
 //   - after a session timeout without a heartbeat. Time in which the controller itself was paused does not count, and
-//     the timeout grows while fencings prove premature (sessionBackoff);
+//     the timeout grows if running brokers are fenced repeatedly (sessionBackoff);
 //   - when it reports a stalled disk.
 //
-// A heartbeat response grants a lease, during which no other broker takes over this one's partitions because of missing
-// heartbeats. A broker without a lease rejects clients. Partitions that are moved deliberately, or after a reported
-// exit, get a new leader regardless of the lease; docs/running/operations.md describes the consequences.
+// A heartbeat response grants a lease, during which the broker is not fenced for missing heartbeats. A broker without a
+// lease rejects clients. Partitions that are moved deliberately, or after a reported exit, get a new leader regardless
+// of the lease; docs/running/operations.md describes the consequences.
 //
 // # Controller elections
 //
@@ -38,5 +39,5 @@
 // # Voters
 //
 // The number of voters is odd and at most five, spread so that no rack holds a majority. Dedicated controllers are
-// preferred as voters. If there are fewer than three, brokers vote too. voterWatch.choose has all rules.
+// preferred as voters. If there are fewer than three, brokers vote too. voterWatch.choose lists all rules.
 package quorum

@@ -5,8 +5,8 @@ import "github.com/kbroker/kbroker/internal/config"
 const (
 	// maxElectionBackoff is the largest factor by which failed elections lengthen the election timeout.
 	maxElectionBackoff = 8
-	// maxClockSlowdown is the largest factor by which Raft's clock slows down while sessions are extended. Heartbeats of
-	// the leader must still reach older brokers within their fixed timeout of one second.
+	// maxClockSlowdown is the largest factor by which Raft's clock slows down while broker session timeouts are extended.
+	// The leader's heartbeats must still reach older brokers within their fixed timeout of one second.
 	maxClockSlowdown = 4
 	// minElectionTicks is the shortest timeout that tolerates a late heartbeat.
 	minElectionTicks = 3
@@ -18,16 +18,17 @@ func electionTicksOf(static *config.Static) int {
 	return max(static.Int("controller.quorum.fetch.timeout.ms")/2/int(RaftTick.Milliseconds()), minElectionTicks)
 }
 
-// electionClock decides which ticks reach Raft, whose own timeout is fixed. Withholding ticks lengthens it:
+// electionClock adapts Raft's election timeout. The timeout is a fixed number of ticks, so electionClock lengthens it
+// by withholding ticks:
 //
 //   - A non-leader doesn't time out while it waits for its own disk, since it can neither vote nor win in that time.
 //   - While an election is in progress the timeout is controller.quorum.election.timeout.ms, doubled after each term
 //     without a winner, which leaves time for the disks of the other voters.
 //   - When the cluster is overloaded, all timeouts grow with the broker session timeout.
 type electionClock struct {
-	// raftMillis is Raft's own timeout, electionMillis the configured one for an election in progress.
+	// raftMillis is Raft's own election timeout. electionMillis is the configured timeout for an election in progress.
 	raftMillis, electionMillis int64
-	// ledTerm is the last term in which this node knew a leader, or the term in which it started.
+	// ledTerm is the last term in which this node knew of a leader, or the term in which the node started.
 	ledTerm uint64
 	// credit is the accumulated fraction of a tick, in units of 1/raftMillis ticks.
 	credit int64
@@ -39,7 +40,7 @@ type clockState struct {
 	leaderKnown, leads bool
 	// writing is set while the node waits for its disk.
 	writing bool
-	// slowdown is the factor by which sessions are extended.
+	// slowdown is the factor by which the broker session timeout is currently extended.
 	slowdown int64
 }
 
@@ -67,7 +68,7 @@ func (c *electionClock) timeoutMillis(s clockState) int64 {
 		c.electionMillis*slowdown)
 }
 
-// ticks returns how many times to tick Raft now that one RaftTick has passed.
+// ticks is called once per RaftTick, and returns how many times to tick Raft.
 func (c *electionClock) ticks(s clockState) int {
 	if s.writing && !s.leads {
 		return 0

@@ -15,33 +15,33 @@ const (
 	electionTurnMillis = 60
 	// electionRetryMillis is the interval between a voter's attempts.
 	electionRetryMillis = 150
-	// maxFastElectionTries is how many attempts a voter makes before it leaves the election to Raft's timers.
+	// maxFastElectionTries is how many attempts a voter makes before it falls back to Raft's election timeout.
 	maxFastElectionTries = 8
 	// fastElectionCooldownMillis is the minimum time between a failed fast election and the next one.
 	fastElectionCooldownMillis = 2_000
-	// staleMessageMillis is how long after the report of an exit a message that the process sent earlier may still arrive.
+	// staleMessageMillis is how long messages from a process may still arrive after its exit was reported.
 	staleMessageMillis = 100
 	// exitMemoryMillis is how long a new controller takes an exit into account. The previous controller has handled older
 	// exits.
 	exitMemoryMillis = 2_000
 )
 
-// peerTracker tracks, on every node, which other processes have exited and which brokers' heartbeats are overdue at the
-// controller. It lets a voter campaign immediately when the controller's process exits, rather than after Raft's
-// election timeout, and tells a new controller which brokers not to wait for.
+// peerTracker tracks, on every node, which other processes have exited and which brokers' heartbeats the controller
+// reports as overdue. This lets a voter campaign as soon as the controller's process exits, rather than after Raft's
+// election timeout. It also lets a new controller fence those brokers without waiting for a full session timeout.
 //
-// Campaigning is harmless if the report is false: a voter that still hears from its leader rejects the pre-vote, and
-// the term stays the same. Every voter forgets the leader on the report, since a voter that knows a leader withholds
-// its vote for an election timeout. The leader's next message makes it follow again. Voters campaign in the order of
-// their IDs, to avoid a split vote.
+// Campaigning is harmless if the exit report is false: a voter that still hears from its leader rejects the pre-vote,
+// and the term stays the same. Every voter forgets the leader when it gets the report, because a voter that knows a
+// leader withholds its vote for an election timeout. It follows the leader again on the leader's next message. Voters
+// campaign in the order of their IDs, to avoid a split vote.
 type peerTracker struct {
 	self int32
 	// leader is the last known leader, or -1.
 	leader      int32
 	leaderHeard int64 // time of leader's last message
-	// exits has the nodes whose process has exited, by ID.
+	// exits holds the nodes whose process has exited, by ID.
 	exits map[int32]reportedExit
-	// overdue has the brokers whose heartbeats are overdue at the controller.
+	// overdue holds the brokers whose heartbeats the controller reports as overdue.
 	overdue  map[int32]lastContact
 	election *fastElection // nil if no fast election is in progress
 	// holdUntil is the earliest time to campaign again, after a slow write of a vote.
@@ -49,10 +49,11 @@ type peerTracker struct {
 	abandonedAt int64 // when a fast election was last abandoned
 }
 
-// lastContact is when the active controller last heard from a broker that was registered with epoch (0: unknown).
+// lastContact is the time at which the active controller last heard from a broker, and that broker's epoch (0 if
+// unknown).
 type lastContact struct{ at, epoch int64 }
 
-// reportedExit is a reported exit.
+// reportedExit is a ProcessExit with the time at which it was reported.
 type reportedExit struct {
 	exit  ProcessExit
 	at    int64
@@ -67,7 +68,7 @@ type fastElection struct {
 	tries int
 	// next is when to try again.
 	next     int64
-	split    bool  // an attempt was due while this node was still a candidate, so the vote seems to be split
+	split    bool  // this node was still a candidate at its next attempt, so the vote is probably split
 	forgotAt int64 // when ForgetLeader was last called, or 0
 }
 
@@ -86,8 +87,8 @@ func newPeerTracker(self int32) *peerTracker {
 		abandonedAt: -fastElectionCooldownMillis}
 }
 
-// recordMessage records a message from another node. leads is set if that node leads the quorum, as far as this node
-// knows.
+// recordMessage records a message from another node. leads is set if that node is the quorum leader, as far as this
+// node knows.
 func (p *peerTracker) recordMessage(now int64, node int32, leads bool) {
 	if leads {
 		p.leader, p.leaderHeard = node, now
@@ -95,7 +96,7 @@ func (p *peerTracker) recordMessage(now int64, node int32, leads bool) {
 	if l, lost := p.exits[node]; lost && now-l.at >= staleMessageMillis {
 		delete(p.exits, node)
 		if p.election != nil && p.election.lost == node {
-			p.election = nil // a false alarm
+			p.election = nil // the exit report was false
 		}
 	}
 }
@@ -141,7 +142,8 @@ func (p *peerTracker) turn(img *metadata.Image, q Quorum) (turn int64) {
 }
 
 // onCandidacy is called when this node has become a candidate through Raft's timeout and there is a competing
-// candidate. Each candidate then campaigns once more in its turn, rather than after another election timeout.
+// candidate. The candidates then campaign once more, in the order of their IDs, rather than waiting for another
+// election timeout.
 func (p *peerTracker) onCandidacy(now int64, img *metadata.Image, q Quorum) electionStep {
 	if p.election != nil || now-p.abandonedAt < fastElectionCooldownMillis {
 		return electionStep{}
@@ -167,9 +169,9 @@ func (p *peerTracker) onStart(now int64, img *metadata.Image, q Quorum) (at int6
 	return max(p.election.next, 1)
 }
 
-// Due returns what Raft has to do now. candidate is set if this node has already won the pre-vote
-// (raft.StateCandidate). The first attempt is then skipped, since votes may be in flight. If it is still a candidate at
-// the next attempt, the vote is split, and it campaigns one last time in its turn.
+// Due returns the Raft calls that are due. candidate is set if this node has already won the pre-vote
+// (raft.StateCandidate). In that case one attempt is skipped, since votes may be in flight. If the node is still a
+// candidate at the next attempt, the vote is split, and the node campaigns one last time when it is its turn.
 func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 	h := p.election
 	if h == nil {

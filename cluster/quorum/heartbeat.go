@@ -13,8 +13,8 @@ type Heartbeat struct {
 	WantDrain bool
 	// Full is set while the broker's disk has no space for the partitions that it leads.
 	Full bool
-	// HeardMillis is the age of the latest heartbeat that got a response, or -1 if none has in this epoch. It tells the
-	// controller whether its responses arrive.
+	// HeardMillis is the time since the broker sent the latest heartbeat that got a response, or -1 if none has in this
+	// epoch. The controller uses it to detect that its responses are being lost.
 	HeardMillis int64
 	// Stalled is set while an operation on one of the broker's disks hangs. Older controllers ignore it.
 	Stalled bool `json:",omitempty"`
@@ -39,7 +39,8 @@ type HeartbeatResponse struct {
 	Status HeartbeatStatus
 	// Fenced is set if the broker is fenced.
 	Fenced bool
-	// LeaseMillis is how long after the heartbeat was sent the broker's session is guaranteed to last; 0 for no lease.
+	// LeaseMillis is how long the broker's session is guaranteed to last, counted from when the heartbeat was sent. 0
+	// means no lease.
 	LeaseMillis int64
 	// MayStop is set when a controlled shutdown is complete.
 	MayStop bool

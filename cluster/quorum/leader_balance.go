@@ -18,14 +18,14 @@ const (
 	balanceMaxWaitMillis = 30_000
 )
 
-// leaderBalance decides when leadership returns to the preferred replicas automatically. Kafka does that every
-// leader.imbalance.check.interval.seconds; here that is the upper bound. The election runs as soon as all brokers are
-// back and have been in sync for a short time, so a rolling restart ends with the leaders where they were. A flapping
-// broker must be stable for longer each time.
+// leaderBalance decides when to run an automatic preferred leader election. Kafka runs one every
+// leader.imbalance.check.interval.seconds; kbroker uses that as the maximum interval. It also runs one as soon as all
+// brokers are back and have been in sync for a short time, so that a rolling restart ends with the original leaders. A
+// flapping broker must be stable for longer each time.
 type leaderBalance struct {
 	interval int64
 	at       int64 // end of the current interval
-	pending  bool  // brokers have come back since leadership was last balanced
+	pending  bool  // a broker has rejoined since the last preferred leader election
 	since    int64 // when pending was set
 	// checkAt is when to check the partitions next.
 	checkAt int64
@@ -33,7 +33,7 @@ type leaderBalance struct {
 
 func (l *leaderBalance) begin(at, interval int64) {
 	l.interval, l.at = interval, at+interval
-	l.onBrokerReturned(at) // the previous controller may have left work undone
+	l.onBrokerReturned(at) // the previous controller may have had an election pending
 }
 
 // onBrokerReturned records that a broker may lead again.
@@ -41,7 +41,7 @@ func (l *leaderBalance) onBrokerReturned(at int64) {
 	l.pending, l.since, l.checkAt = true, at, at+balanceSettleMillis
 }
 
-// due reports whether it is time to balance. The caller must then do so.
+// due reports whether a preferred leader election is due. If so, the caller must run it.
 func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 	if s.at >= l.at {
 		l.at = s.at + l.interval
@@ -68,7 +68,7 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 	return ready > 0 && (waiting == 0 || s.at-l.since >= balanceMaxWaitMillis)
 }
 
-// exponentialBackoff returns millis * 2^(times-1), capped at most.
+// exponentialBackoff returns min(millis * 2^(times-1), most).
 func exponentialBackoff(millis int64, times int, most int64) int64 {
 	for range times - 1 {
 		millis = min(2*millis, most)

@@ -17,13 +17,13 @@ const (
 	// registerBackoffMillis is the backoff after a failed registration. It doubles up to maxRegisterBackoffMillis.
 	registerBackoffMillis    = 100
 	maxRegisterBackoffMillis = 2_000
-	// RegisterRejectedMillis is how long a broker retries a rejected registration: the broker that it replaces may not be
-	// fenced yet.
+	// RegisterRejectedMillis is how long a broker retries a rejected registration, since the broker that it replaces may
+	// not be fenced yet.
 	RegisterRejectedMillis = 15_000
 	// drainMillis is the maximum duration of a controlled shutdown.
 	drainMillis = 8_000
-	// drainUnresponsiveMillis is how long a draining broker waits for an unresponsive controller: the whole cluster may be
-	// stopping.
+	// drainUnresponsiveMillis is how long a broker in controlled shutdown waits for an unresponsive controller. It is
+	// short because the whole cluster may be stopping.
 	drainUnresponsiveMillis = 3_000
 )
 
@@ -65,10 +65,11 @@ func (s BrokerState) String() string {
 // shutdown. It has no goroutine, clock or I/O: its owner reports events and performs the actions that Next returns.
 //
 // A heartbeat response grants a lease: for LeaseMillis after the heartbeat was sent, the controller does not fence this
-// broker for missing heartbeats. Without a lease a broker must not act as a leader for clients: its partitions may have
-// new leaders, and it may be the last to learn that. So an isolated broker rejects its clients rather than keep them
-// waiting for acknowledgements that cannot come. The lease runs on the broker's own clock, which includes pauses of the
-// process. It does not cover partitions that are moved deliberately or after a reported exit: see AwaitLatestMetadata.
+// broker for missing heartbeats. Without a lease, a broker must not act as a leader for clients, because its partitions
+// may have new leaders without its knowledge. So an isolated broker rejects client requests instead of letting them
+// wait for replication that cannot complete. The lease is measured on the broker's own clock, which keeps running while
+// the process is paused. The lease does not protect partitions whose leadership is moved deliberately or after a
+// reported exit: see AwaitLatestMetadata.
 type Lifecycle struct {
 	nodeID int32
 	// heartbeat is the interval between heartbeats.
@@ -83,7 +84,7 @@ type Lifecycle struct {
 	registerAt      int64 // when to register next
 	registerBackoff int64
 	rejectedAt      int64 // when the controller started to reject the registration, or 0
-	err             error // why the broker has given up, or nil
+	err             error // the fatal registration error, or nil
 
 	sent     int64 // when the latest heartbeat was sent
 	waiting  bool  // the latest heartbeat has no response yet
@@ -95,16 +96,16 @@ type Lifecycle struct {
 	ready    bool
 	full     bool
 	stalled  bool
-	// leased is the length of the last lease; 0 if the broker never had one. knownFenced is set if the controller has
-	// reported the broker as fenced since.
+	// leased is the duration of the last lease, or 0 if the broker never had one. knownFenced is set if the controller has
+	// reported the broker as fenced since then.
 	leased      int64
 	knownFenced bool
-	// info is this broker in the applied image; nil if it is not registered there. unfenced is set if it may lead
-	// according to that image.
+	// info is this broker's registration in the applied image, or nil. unfenced is set if the broker is unfenced in that
+	// image.
 	info           *metadata.BrokerInfo
 	unfenced       bool
 	mayStop        bool
-	drainAt        int64 // when the broker was told to stop
+	drainAt        int64 // when the controlled shutdown started
 	drain          bool
 	lastResponseAt int64 // when the latest response arrived
 	// others are the other active brokers according to this node's metadata. stopping are the brokers that have announced
@@ -151,7 +152,7 @@ func (l *Lifecycle) State() BrokerState {
 // Epoch returns the broker epoch, or -1 if the broker isn't registered.
 func (l *Lifecycle) Epoch() int64 { return l.epoch }
 
-// Err returns why the broker has given up, or nil.
+// Err returns the error with which the registration failed permanently, or nil.
 func (l *Lifecycle) Err() error { return l.err }
 
 // LeaseEnd returns when the broker's lease expires, or 0 if it has none.
@@ -169,7 +170,7 @@ const (
 	StandingCurrent Standing = iota
 	// StandingLeaseExpired means that other brokers may have taken over its partitions.
 	StandingLeaseExpired
-	// StandingFenced means that the controller has fenced the broker and moved its leaderships.
+	// StandingFenced means that the controller has fenced the broker and elected new leaders for its partitions.
 	StandingFenced
 )
 
@@ -297,7 +298,8 @@ func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, a HeartbeatRespo
 	if l.heard && sent < l.heardAt {
 		return // a later heartbeat got its response first
 	}
-	// The controller ignores a heartbeat whose last response is this old, so send another one.
+	// The controller ignores a heartbeat whose HeardMillis exceeds half the session timeout. This one may have been
+	// ignored, so send another one.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
 	l.knownFenced = a.Fenced && l.leased > 0
@@ -319,7 +321,7 @@ func (l *Lifecycle) Failed(now, sent int64) {
 	}
 }
 
-// ControllerMoved reports a new controller, which gets a heartbeat or a registration immediately.
+// ControllerMoved reports that there is a new controller, so that a heartbeat or a registration is sent immediately.
 func (l *Lifecycle) ControllerMoved(now int64) {
 	l.waiting, l.nextAt = false, now
 	if l.epoch < 0 && !l.registering {
@@ -386,7 +388,7 @@ func (l *Lifecycle) OnBrokerStopping(id int32, epoch int64) {
 	}
 }
 
-// OnBrokerExited records that another broker's process has exited. It comes back with another epoch.
+// OnBrokerExited records that another broker's process has exited. After a restart, that broker has a new epoch.
 func (l *Lifecycle) OnBrokerExited(id int32) {
 	if epoch, ok := l.others[id]; ok {
 		l.OnBrokerStopping(id, epoch)
@@ -396,8 +398,9 @@ func (l *Lifecycle) OnBrokerExited(id int32) {
 // maxStopping limits the number of remembered stopping brokers that aren't in this node's metadata.
 const maxStopping = 1024
 
-// AllOthersStopping reports whether all other brokers have exited or are shutting down too, so that none can take over.
-// When a whole cluster is stopped, the last brokers have no majority that could approve their shutdown.
+// AllOthersStopping reports whether all other brokers have exited or are also shutting down, so that none can take over
+// leadership. When a whole cluster is stopped, the last brokers must not wait for the controller, because the quorum
+// has lost its majority.
 func (l *Lifecycle) AllOthersStopping() bool {
 	for id, epoch := range l.others {
 		if announced, stops := l.stopping[id]; !stops || announced != epoch {

@@ -73,8 +73,8 @@ type MemberConfig struct {
 	// FS and MetadataDir locate the metadata log.
 	FS          vfs.FS
 	MetadataDir string
-	// Sync makes a standalone node fsync what it stores. In a cluster that always happens: a voter must not forget its
-	// votes or what it has acknowledged.
+	// Sync makes a standalone node fsync its metadata log. In a cluster, the log is always fsynced, because a voter must
+	// not lose its votes or the entries that it has acknowledged.
 	Sync   bool
 	Static *config.Static
 	Logger *slog.Logger
@@ -95,12 +95,12 @@ type MemberConfig struct {
 	Changed func(Quorum)
 	// Background runs a function concurrently with the Member's owner.
 	Background func(func())
-	// Disk runs a function that does I/O concurrently with the owner, which calls DiskJobDone and Drive when it has
-	// returned. Only a node in a cluster needs it.
+	// Disk runs an I/O function concurrently with the owner. When the function has returned, the owner calls DiskJobDone
+	// and Drive. Only a node in a cluster needs it.
 	Disk  func(func())
 	Reads *ReadIndexQueue
 	// SnapshotEntries is the number of entries between metadata snapshots; 0 selects the default. KeptEntries is the
-	// number of entries before a snapshot that stay in the log. It applies only if SnapshotEntries is set.
+	// number of entries before a snapshot that stay in the log. KeptEntries applies only if SnapshotEntries is set.
 	SnapshotEntries, KeptEntries int
 }
 
@@ -122,7 +122,7 @@ type clusterState struct {
 	supervised      *Proposal
 	pausedTo        int64 // the supervisor isn't called before this time
 	readIndexSentAt int64 // when a starting node last requested the commit index
-	// heard has the time of each node's last message.
+	// heard holds the time of each node's last message.
 	heard       map[int32]int64
 	snapshotsTo map[uint64]int64 // when a snapshot was sent, by Raft ID
 	// peers tracks the other nodes, so that a new controller can be elected without delay.
@@ -143,8 +143,8 @@ type clusterState struct {
 	stallMillis int64
 	// resignAgainAt is the earliest time for the next attempt to transfer leadership because of a stalled disk.
 	resignAgainAt int64
-	// assignedIDs holds the node IDs assigned to joining nodes, by metadata directory. An ID belongs to the node that
-	// received it last.
+	// assignedIDs holds the node IDs assigned to joining nodes, by metadata directory. If an ID was assigned twice, only
+	// the latest assignment is kept.
 	assignedIDs map[metadata.TopicID]assignedID
 }
 
@@ -188,7 +188,8 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	return m, nil
 }
 
-// Close fails the proposal in flight, fails the callers of Reads with the given error, and closes the metadata log.
+// Close fails the proposal in flight, fails pending ReadIndex requests with the error ended, and closes the metadata
+// log.
 func (m *Member) Close(ended error) error {
 	m.endReads(ended)
 	if m.current != nil {
@@ -202,7 +203,7 @@ func (m *Member) Close(ended error) error {
 }
 
 // StartStandalone starts a standalone node: it wins the election, replays the log, registers the node and loads the
-// image. register returns the operation, or why the node cannot start with this metadata.
+// image. register returns the registration operation, or an error if the node cannot start with this metadata.
 func (m *Member) StartStandalone(ctx context.Context, register func(*metadata.Image) (metadata.Operation,
 	error)) error {
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
@@ -267,7 +268,7 @@ func (m *Member) Receive(from int32, b []byte) {
 			message.GetType().String())
 		return
 	}
-	if m.core.Leads() && !m.core.Member(from) { // a leader knows all members; it must not vote in another cluster
+	if m.core.Leads() && !m.core.Member(from) { // a leader knows all members, so the sender belongs to another cluster
 		if m.secondCluster(message) {
 			m.failed = fmt.Errorf("%w: node %d belongs to the original cluster, whose quorum state is missing from this "+
 				"node's data directory. Restart with the original directory, or with an empty one while the other nodes are "+
@@ -306,7 +307,8 @@ func needsDisk(t raftpb.MessageType) bool {
 // previous cluster were down.
 var ErrSecondCluster = errors.New("this node has bootstrapped a second cluster with the same cluster ID")
 
-// secondCluster reports whether an unknown node treats this node as a voter while this cluster is still empty.
+// secondCluster reports whether an unknown node treats this node as a voter while this node's own cluster is still
+// empty. That means that this node has bootstrapped a duplicate of the sender's cluster.
 func (m *Member) secondCluster(message *raftpb.Message) bool {
 	img := m.core.Image()
 	toVoter := []raftpb.MessageType{raftpb.MsgPreVote, raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat}
@@ -317,7 +319,7 @@ func (m *Member) secondCluster(message *raftpb.Message) bool {
 // Busy reports whether a proposal is in flight. Propose must not be called until it is finished or committed.
 func (m *Member) Busy() bool { return m.current != nil }
 
-// Propose starts to decide p. p is finished immediately if nothing has to be committed.
+// Propose evaluates p and proposes its records to Raft. p is finished immediately if it has nothing to commit.
 func (m *Member) Propose(p *Proposal) {
 	if err := p.ctx.Err(); err != nil {
 		p.Finish(nil, err)
@@ -413,7 +415,7 @@ func (m *Member) emit(out controllerOutput) {
 	}
 }
 
-// committed passes on a committed change. Its proposal is finished once the node has applied the change.
+// committed passes a committed change to the node. The change's proposal is finished once the node has applied it.
 func (m *Member) committed(b appliedBatch) {
 	var p *Proposal
 	if b.Own {

@@ -204,7 +204,7 @@ func (m *Member) supervise(ctx context.Context) error {
 		cfg := newSupervisorConfig(m.cfg.NodeID, m.cfg.Static)
 		cfg.SessionMillis = m.sessions.sessionMillis(now)
 		brokers := len(m.cfg.Voters)
-		if m.cfg.Static.ControllerOnly() { // it is raised later, when brokers register
+		if m.cfg.Static.ControllerOnly() { // min.insync.replicas is raised later, when brokers register
 			brokers = 0
 		}
 		cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
@@ -244,7 +244,7 @@ func (m *Member) supervise(ctx context.Context) error {
 	return nil
 }
 
-// checkSupervised pauses the supervisor if its last proposal has failed.
+// checkSupervised makes the supervisor back off if its last proposal has failed.
 func (m *Member) checkSupervised(now int64) {
 	p := m.supervised
 	if p == nil || m.current == p {
@@ -259,7 +259,7 @@ func (m *Member) checkSupervised(now int64) {
 	if p.err == nil {
 		return
 	}
-	// Otherwise this node is transferring leadership.
+	// These two errors are expected while this node is transferring leadership.
 	if !errors.Is(p.err, ErrNotController) && !errors.Is(p.err, ErrControllerMoved) {
 		m.cfg.Logger.Warn("controller operation failed; retrying", "operation", fmt.Sprintf("%T", p.op), "error", p.err)
 	}
@@ -304,8 +304,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	if other && running {
 		return nil, a, fmt.Errorf("%w: node ID %d belongs to a broker that is running at %s", ErrNodeIDTaken, id, at)
 	}
-	// A node without metadata is not the voter that had its ID, even in the same directory. It keeps the ID that it was
-	// assigned until it registers, since it may repeat its request.
+	// A node without metadata must not be treated as the voter that had its ID, even if it has the same directory ID. The
+	// exception is a node that was just assigned the ID and has not registered yet, since it may be repeating its request.
 	other = (other || r.New) && (!known || assigned != assignedID{id, epoch})
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the requesting node has been replaced
@@ -393,7 +393,7 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatResponse {
 	}
 	m.wakeAt = 0
 	now := m.cfg.NowMillis()
-	if m.current != nil { // the supervisor is not called meanwhile, and a slow commit must not shorten the lease
+	if m.current != nil { // the supervisor doesn't run during a commit, and a slow commit must not shorten the lease
 		q := m.core.quorum()
 		q.Progress = m.core.progress(m.heard)
 		m.sup.observeQuorum(now, q)

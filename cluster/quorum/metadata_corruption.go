@@ -13,12 +13,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Opening a log truncates it at its first bad batch. That is right for the tail that a crash leaves, but after
+// Opening a log truncates it at its first bad batch. That is right for a tail torn by a crash, but after
 // corruption it would silently drop topics, users and ACLs. So the metadata log is checked before it is opened:
 //
 //	the bad batch                                    action at startup
 //	-----------------------------------------------  --------------------------------------------------
-//	is followed by all entries after the checkpoint  drop the start of the log; nothing is lost
+//	is followed by all entries after the snapshot    drop the start of the log; nothing is lost
 //	was present at a clean shutdown                  fail
 //	is in a segment before the last                  fail: those segments were synced
 //	has zeros where a write didn't reach the disk    truncate there: it was a power loss
@@ -40,7 +40,7 @@ type corruptionSearch struct {
 	fs  vfs.FS
 	dir string
 	out *slog.Logger
-	// covered is the offset below which the checkpoint has all entries.
+	// covered is the offset below which the snapshot contains all entries.
 	covered int64
 	// closed is the log end offset at the last clean shutdown or the last segment roll, or 0 if neither has happened.
 	closed int64
@@ -61,8 +61,8 @@ func FindCorruption(fsys vfs.FS, dir string, out *slog.Logger) error {
 	return findCorruption(fsys, dir, int64(s.GetMetadata().GetIndex()), out)
 }
 
-// findCorruption returns ErrMetadataCorrupt if opening the log would lose entries from offset covered on that were once
-// written completely. It removes corrupt data below that offset.
+// findCorruption returns ErrMetadataCorrupt if opening the log would lose completely written entries at or above the
+// offset covered. It removes corrupt data below that offset.
 func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) error {
 	s := &corruptionSearch{fs: fsys, dir: dir, covered: covered, out: out}
 	if err := s.list(); err != nil || len(s.bases) == 0 {
@@ -91,7 +91,8 @@ func (s *corruptionSearch) segment(base int64) string {
 	return path.Join(s.dir, storage.SegmentFileName(base, storage.FileLog))
 }
 
-// list finds the segments, and the last clean shutdown: closing a log leaves a producer snapshot at its end.
+// list finds the segments and the offset of the last clean shutdown. Closing a log writes a producer snapshot at its
+// log end offset.
 func (s *corruptionSearch) list() error {
 	files, err := s.fs.ReadDir(s.dir)
 	for _, f := range files {
@@ -106,8 +107,8 @@ func (s *corruptionSearch) list() error {
 	return err
 }
 
-// skipGood returns the position of a segment's first batch that isn't the next entry. The checksum covers neither a
-// batch's offset nor its term.
+// skipGood returns the position of the first batch in a segment that isn't the expected next entry. It checks the
+// offset and term too, because the checksum doesn't cover them.
 func (s *corruptionSearch) skipGood(b []byte) (pos int) {
 	for {
 		h, ok := wholeBatch(b[pos:])
@@ -151,7 +152,7 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	case !last && s.bases[i+1] <= s.covered:
 		return s.beginAt(s.bases[i+1], nil)
 	case last && good == len(b) && s.next < s.covered && s.closed <= s.covered:
-		return nil // the log continues after the checkpoint
+		return nil // the log continues after the snapshot
 	case s.next < s.closed:
 		return s.corruptionError(i, bad, "it had been completely written to disk")
 	case !last:
@@ -166,12 +167,12 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	return nil
 }
 
-// neverWritten reports whether b[from:to] has the zeros that a power loss leaves: from the previous end of the file to
-// the end of that sector or write, or in a whole sector.
+// neverWritten reports whether b[from:to] contains zeros in a pattern that a power loss causes: either from the
+// previous end of the file to the end of that sector or write, or a whole sector of zeros.
 func neverWritten(b []byte, from, to int) bool {
 	zeros := func(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
 	sector := from - from%sectorBytes + sectorBytes
-	// Offset and length are never both zero in a batch.
+	// A valid batch never has both a zero offset and a zero length.
 	if end := min(from+batch.HeaderSize, max(sector, from+batch.Overhead), to); zeros(b[from:end]) {
 		return true
 	}
@@ -183,8 +184,8 @@ func neverWritten(b []byte, from, to int) bool {
 	return false
 }
 
-// beginAt drops the log before an offset, and searches the rest. rest are the batches from there to the end of their
-// segment, or nil if a segment starts there. If a crash interrupts it, the next startup repeats it.
+// beginAt deletes the log before offset, and checks the remainder. rest holds the batches from offset to the end of
+// their segment, or is nil if a segment starts at offset. If a crash interrupts beginAt, the next startup repeats it.
 func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
 	s.out.Warn("dropping a corrupt part of the metadata log whose entries are in a snapshot", "dir", s.dir,
 		"entry", s.next+1)

@@ -48,10 +48,9 @@ const (
 //     previous snapshot is kept, with the entries that follow it, in case the latest one is corrupted.
 //
 // The commit index is stored only for voter changes, because a leader re-establishes it. quorum-state and snapshots are
-// durable before anything relies on them: a trimmed log can't be read without the snapshot that it continues. With
-// sync, entries are durable before the controller is told that they are written, since other nodes rely on them.
-// Without it they are durable when the operating system has written them, and a restart continues from whatever is on
-// disk.
+// always fsynced, because a trimmed log is unusable without the preceding snapshot. If sync is set, entries are fsynced
+// before Write returns, since other nodes rely on them. Otherwise the operating system flushes them, and a restart
+// continues from whatever is on disk.
 type MetadataLog struct {
 	fs  vfs.FS
 	dir string
@@ -91,8 +90,8 @@ type quorumState struct {
 }
 
 // openMetadataLog opens the directory, creating it if necessary, and returns the state that the controller starts from.
-// self is this node's Raft ID. voters and newcomer matter only for a new log: voters are its initial voters, where an
-// empty list means only self, and newcomer is set if the node joins an existing cluster.
+// self is this node's Raft ID. voters and joining matter only for a new log: voters are its initial voters, where an
+// empty list means only self, and joining is set if the node joins an existing cluster.
 func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, joining, sync bool, now func() int64,
 	out *slog.Logger) (*MetadataLog, controllerState, error) {
 	cfg := storage.DefaultLogConfig()
@@ -142,7 +141,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, join
 // keys and secrets.
 func (m *MetadataLog) createDir() error {
 	err := errors.Join(vfs.MakeDurableDir(m.fs, path.Dir(m.dir)), m.fs.MkdirAll(m.dir))
-	if err == nil && m.sync { // votes survive a crash only if the directory does; the log syncs it for its entries
+	if err == nil && m.sync { // votes survive a crash only if the directory entry is durable
 		err = m.fs.SyncDir(path.Dir(m.dir))
 	}
 	if err != nil {
@@ -221,8 +220,8 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 
 // maySkipStateFile reports whether QuorumStateFile may stay unchanged or missing although the term has changed. That is
 // true for a standalone node that does not fsync: no other node has ever voted, so its own votes do not matter, and
-// startup takes the term from the last entry. The first process creates the file when it exits. If it is still missing,
-// a later process creates it at startup.
+// startup takes the term from the last entry. The process that created the log writes the file when it exits. If the
+// file is still missing after a crash, the next process writes it at startup.
 func (m *MetadataLog) maySkipStateFile() bool {
 	return !m.sync && (m.fresh || m.stored.Version != 0 && slices.Equal(m.stored.Voters, []uint64{m.self}) &&
 		m.stored.Committed == 0 && !m.stored.Joining)
@@ -291,7 +290,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 	}
 	for len(w.entries) > 0 {
 		b := m.encode(w.entries[0])
-		// findCorruption relies on earlier segments being synced
+		// findCorruption relies on all segments but the last being synced.
 		if m.log.ActiveBytes()+int64(len(b)) > metadataSegmentBytes {
 			if err := m.log.Sync(); err != nil {
 				return err
@@ -321,7 +320,7 @@ type logWrite struct {
 	// newState is set if term and vote may have changed.
 	newState   bool
 	term, vote uint64
-	// entries replace any stored ones from the first one's index on.
+	// entries replace any stored entries at or after the index of the first one.
 	entries []*raftpb.Entry
 	// changed is the index of the latest committed membership change; 0 if there is none.
 	changed uint64
@@ -414,15 +413,15 @@ func decodeEntry(h batch.Header, b []byte) (*raftpb.Entry, error) {
 	return e, nil
 }
 
-// trim is called once the snapshot at index snapshot is stored. It drops the entries up to and including index, and
-// older snapshots, but keeps the previous snapshot and the entries that follow it.
+// trim is called once the snapshot with the index in snapshot is stored. It deletes older snapshots, and the entries up
+// to and including index. It keeps the previous snapshot and the entries that follow it.
 func (m *MetadataLog) trim(index, snapshot uint64) error {
-	if snapshot <= m.checkpoint { // the leader has sent a newer one meanwhile
+	if snapshot <= m.checkpoint { // the leader has sent a newer snapshot meanwhile
 		return nil
 	}
 	older := m.checkpoint
 	m.checkpoint = snapshot
-	if err := m.log.Sync(); err != nil { // the entries can replace the snapshot only if they are equally durable
+	if err := m.log.Sync(); err != nil { // the entries are the fallback for a corrupt snapshot, so they must be durable
 		return ignoreOutOfSpace(err)
 	}
 	if start := int64(min(index, older)); start > m.log.LogStartOffset() && start <= m.log.LogEndOffset() {
@@ -457,7 +456,8 @@ func ignoreOutOfSpace(err error) error {
 
 // Close closes the log, and creates QuorumStateFile if it was omitted.
 func (m *MetadataLog) Close() error {
-	// findCorruption takes the files of a closed log as proof that its entries were durable. Closing reports the error.
+	// findCorruption treats a cleanly closed log as proof that its entries were durable, so sync first. If the sync fails,
+	// m.log.Close returns the error.
 	_ = m.log.Sync()
 	err := m.log.Close(m.now())
 	if term := m.log.LatestEpoch(); err == nil && m.stored.Version == 0 && m.maySkipStateFile() && term > 0 {

@@ -16,8 +16,8 @@ const (
 	MetadataReserveFile = "reserve"
 	// ProbeFile is written to test for free space.
 	ProbeFile = "probe.tmp"
-	// metadataReserve is the size of MetadataReserveFile in bytes. It is for the changes that free a full disk: deleting
-	// topics and lowering their retention takes a few hundred bytes each.
+	// metadataReserve is the size of MetadataReserveFile in bytes. The reserve allows the metadata changes that free a
+	// full disk, such as deleting a topic or lowering its retention, which take a few hundred bytes each.
 	metadataReserve = 256 << 10
 	// metadataSlack is the estimated overhead of a change in bytes, in addition to its records.
 	metadataSlack = 16 << 10
@@ -25,9 +25,9 @@ const (
 	partitionFiles = 16 << 10
 )
 
-// metadataSpace ensures that there is space for whatever is proposed, since Raft cannot roll back a proposal. It tests
-// for space by writing a file, because the remaining file system quota cannot be queried. Changes that create no
-// partitions may use a reserve. Only jobs of the diskQueue use it.
+// metadataSpace ensures that there is disk space for a change before it is proposed, since Raft cannot roll back a
+// proposal. It tests for space by writing a file, because the remaining file system quota cannot be queried. Changes
+// that create no partitions may use the reserve. Only diskQueue jobs use a metadataSpace.
 type metadataSpace struct {
 	fs  vfs.FS
 	dir string
@@ -36,7 +36,7 @@ type metadataSpace struct {
 	filler   []byte // incompressible, since some file systems store zeros without using space
 }
 
-// newMetadataSpace looks for the reserve that an earlier process may have left.
+// newMetadataSpace returns a metadataSpace that reuses the reserve file of an earlier process, if there is one.
 func newMetadataSpace(fsys vfs.FS, dir string) *metadataSpace {
 	r := &metadataSpace{fs: fsys, dir: dir}
 	if info, err := fsys.Stat(path.Join(dir, MetadataReserveFile)); err == nil && info.Size() == metadataReserve {

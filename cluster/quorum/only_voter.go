@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// errVoteLost means that quorum-state is missing or corrupt, and with it this node's vote. If the node voted a second
+// errVoteLost means that quorum-state, which stores this node's vote, is missing or corrupt. If the node voted a second
 // time in a term, the cluster could have two controllers.
 var errVoteLost = errors.New(
 	"this node's vote is lost, and its log does not show that it was the only voter. " +
@@ -63,7 +63,7 @@ func wasOnlyVoter(self uint64, s *controllerState) bool {
 }
 
 // nothingCommitted reports whether the previous process was a standalone node that exited before it committed anything.
-// A cluster node can be ruled out, because it first stores how its cluster was formed.
+// A cluster node would have written the cluster formation file first.
 func (m *MetadataLog) nothingCommitted(s *controllerState) bool {
 	_, err := m.fs.Stat(path.Join(path.Dir(m.dir), dirs.FormationFile))
 	return errors.Is(err, fs.ErrNotExist) && s.Snapshot == nil &&

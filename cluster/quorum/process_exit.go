@@ -11,7 +11,7 @@ import (
 // restarted broker learns of the exit only when it connects to the next process, which may have been serving for hours.
 type ProcessExit struct {
 	Node int32
-	// Instance identifies the process that exited, as the inter-broker port knows it; 0 if unknown.
+	// Instance is the exited process's instance ID on the inter-broker port, or 0 if it is unknown.
 	Instance uint64
 	// Replaced is set if the only evidence is that another process now uses the node ID.
 	Replaced bool
@@ -36,8 +36,9 @@ func InstanceOf(incarnation metadata.TopicID) uint64 {
 	return binary.BigEndian.Uint64(incarnation[:])
 }
 
-// Concerns reports whether the process that exited is the one registered in img. If the registration does not identify
-// its process, only direct evidence counts: a replacement takes over by registering anyway.
+// Concerns reports whether the process that exited is the one registered in img. If either instance ID is unknown, it
+// returns false for an exit that was only inferred from a replacement process. That process fences the old one anyway
+// when it registers.
 func (e ProcessExit) Concerns(img *metadata.Image) bool {
 	var registered uint64
 	if b := img.Broker(e.Node); b != nil {

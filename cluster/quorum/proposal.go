@@ -30,7 +30,7 @@ func NewChange(ctx context.Context, change *VoterChange) *Proposal {
 	return p
 }
 
-// Then registers f to be called at the end of Finish. It must be called before the proposal is passed to a Member.
+// Then registers f to be called at the end of Finish. Call Then before the proposal is passed to a Member.
 func (p *Proposal) Then(f func()) *Proposal {
 	p.then = f
 	return p
@@ -48,7 +48,7 @@ func (p *Proposal) Finish(result any, err error) {
 // Context returns the proposer's context.
 func (p *Proposal) Context() context.Context { return p.ctx }
 
-// Done is closed when the proposal is finished.
+// Done returns a channel that is closed when the proposal is finished.
 func (p *Proposal) Done() <-chan struct{} { return p.done }
 
 // Outcome returns the outcome of a finished proposal. index is a metadata index that includes its effect.

@@ -45,7 +45,7 @@ func (c *controller) quorum() Quorum {
 	return q
 }
 
-// progress returns the replication progress of the other nodes, if this node leads. lastContact has the time of each
+// progress returns the replication progress of the other nodes, if this node leads. lastContact holds the time of each
 // node's last message.
 func (c *controller) progress(lastContact map[int32]int64) map[int32]ReplicaProgress {
 	all := map[int32]ReplicaProgress{}

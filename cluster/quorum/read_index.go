@@ -33,7 +33,7 @@ type readIndexRequest struct {
 	waiters []func(error) // empty if there is no request
 	name    []byte        // unique among all requests, including those of other processes
 	serial  uint64
-	// since is when the request was first sent, proposedAt when it was last repeated.
+	// since is when the request was first sent, and sentAt when it was last repeated.
 	since, sentAt int64
 	leader        int32 // the leader that the request was last sent to
 }
@@ -74,8 +74,8 @@ func (m *Member) endReads(ended error) {
 	m.completeReads(ended)
 }
 
-// completeReads completes the callers that wait for the current request. They run in the background: the Member must
-// not wait for them.
+// completeReads completes the callers that are waiting for the current request. Their callbacks run in the background,
+// so that they can't block the Member.
 func (m *Member) completeReads(err error) {
 	waiters := m.readIndex.waiters
 	m.readIndex.waiters = nil

@@ -64,7 +64,7 @@ func (c *controller) snapshotStored(s snapshotPoint) (trim uint64, err error) {
 	return trim, nil
 }
 
-// restore replaces the controller's state by a snapshot.
+// restore replaces the controller's state with a snapshot.
 func (c *controller) restore(s *raftpb.Snapshot) error {
 	img, err := metadata.DecodeSnapshot(s.GetData())
 	if err != nil {

@@ -31,8 +31,8 @@ func (s *supervisor) stalledBrokers() (ids []int32) {
 	return ids
 }
 
-// fencesStall reports whether a stalled disk is a reason to fence a broker. It is not if most brokers have the same
-// problem, as on shared storage: the rest could not take over.
+// fencesStall reports whether a broker must be fenced because its disk is stalled. It returns false if most brokers
+// have a stalled disk, as on shared storage, because the remaining brokers could not take over.
 func (s *supervisor) fencesStall(img *metadata.Image, id int32) bool {
 	return s.brokers[id].stalled && s.othersCanLead(img, id) && 2*len(s.stalledBrokers()) <= len(s.brokers)
 }
@@ -48,7 +48,7 @@ func (s *supervisor) diskRecovered(img *metadata.Image, id int32) bool {
 func (m *Member) SetDiskStalled(stalled bool) { m.diskStalled = stalled }
 
 // resignIfStalled transfers quorum leadership to a voter whose disk works. A leader with a stalled disk would keep
-// sending heartbeats without being able to apply any change, not even its own fencing.
+// sending heartbeats but could not commit any change, including its own fencing.
 func (m *Member) resignIfStalled(now int64) bool {
 	stalled := m.diskStalled || m.DiskBusyMillis() >= m.stallMillis
 	if !stalled || m.leader != m.cfg.NodeID || now < m.resignAgainAt {

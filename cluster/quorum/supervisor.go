@@ -11,18 +11,18 @@ import (
 const (
 	// minSessionMillis is the lower bound for broker.session.timeout.ms.
 	minSessionMillis = 500
-	// maxClockStepMillis caps the time that is counted between two checks. If more has passed, this controller was paused
-	// and could not receive heartbeats.
+	// maxClockStepMillis caps the time that is counted between two checks. If more time has passed, this controller was
+	// paused and could not receive heartbeats.
 	maxClockStepMillis = 500
 	// checkIntervalMillis is the longest time between two checks of the brokers.
 	checkIntervalMillis = 250
 	// takeoverGraceMillis is the minimum time that a new controller waits for a broker whose heartbeats were already
 	// overdue: it may only have lost its connection to the previous controller.
 	takeoverGraceMillis = 500
-	// lostGuardMillis is how long after the report of an exit a heartbeat that the process sent earlier may still arrive.
+	// lostGuardMillis is how long heartbeats from a process may still arrive after its exit was reported.
 	lostGuardMillis = 100
-	// After falseAlarms false reports within falseAlarmMillis, a reported exit no longer fences the broker. It only
-	// shortens the broker's session to suspectSessionMillis.
+	// If a broker's exit has been falsely reported falseAlarms times within falseAlarmMillis, another report no longer
+	// fences the broker. It only shortens the broker's session to suspectSessionMillis.
 	falseAlarms          = 3
 	falseAlarmMillis     = 60_000
 	suspectSessionMillis = 700
@@ -42,7 +42,7 @@ const (
 
 // supervisorConfig configures a supervisor.
 type supervisorConfig struct {
-	// NodeID is the controller's own node.
+	// NodeID is the controller's node ID.
 	NodeID int32
 	// SessionMillis is the time without a heartbeat after which a broker is fenced.
 	SessionMillis int64
@@ -57,7 +57,7 @@ type supervisorConfig struct {
 	Lost []int32
 }
 
-// newSupervisorConfig takes NodeID and all times from the settings.
+// newSupervisorConfig builds a supervisorConfig from the broker's static configuration.
 func newSupervisorConfig(nodeID int32, static *config.Static) supervisorConfig {
 	return supervisorConfig{
 		NodeID:        nodeID,
@@ -80,27 +80,28 @@ func HeartbeatMillis(static *config.Static) int64 {
 
 // supervisor is the state machine with which the active controller decides which brokers are alive, which may lead and
 // which vote. A node creates a new one each time it becomes the controller. It has no goroutine, clock or I/O: it takes
-// heartbeats, process exits and the time, and returns the next operation or voter change to commit. It learns from the
-// image what was committed.
+// heartbeats, process exits and the time, and returns the next operation or voter change to commit. It uses the image
+// to find out what was committed.
 //
 // Rules:
 //
 //   - A broker whose process has exited is fenced immediately, and an unresponsive one after a session timeout. Time in
 //     which this controller was paused does not count.
-//   - A heartbeat does not extend the session of a broker that receives no responses: its lease has expired.
+//   - A heartbeat does not extend the session of a broker that isn't receiving the responses, because that broker's
+//     lease has expired.
 //   - A broker with a stalled disk is fenced until the disk has worked for a while.
 //   - A broker is unfenced once it is ready and has applied its own registration.
-//   - A broker in controlled shutdown loses its leaderships. It may stop once it leads nothing and all other brokers
-//     have applied that change.
-//   - A broker whose disk is full hands over the partitions for which other in-sync replicas have space. It leads again
-//     once it has had free space for a while.
-//   - A false report of an exit costs a broker its leaderships until its next heartbeat, and nothing more.
+//   - A broker in controlled shutdown loses its leaderships. It may stop once it leads no partition and all other
+//     brokers have applied that change.
+//   - A broker whose disk is full gives up leadership of the partitions for which other in-sync replicas have space. It
+//     leads again once it has had free space for a while.
+//   - After a false report of an exit, a broker is fenced only until its next heartbeat.
 type supervisor struct {
 	cfg supervisorConfig
-	// lastNow is the latest time on the caller's clock. at is the same without the time in which this controller was
-	// paused; sessions are measured on this clock. Both are in milliseconds.
+	// lastNow is the latest time on the caller's clock. at is the supervisor's own clock, which excludes the time during
+	// which this controller was paused. Sessions are measured with at. Both are in milliseconds.
 	at, lastNow int64
-	// startedAt is when this supervisor was created, on the clock of at.
+	// startedAt is the value of at when this supervisor was created.
 	startedAt int64
 	// quorumAgeMillis is the age of the last contact with a majority, measured at quorumSeen on the caller's clock.
 	quorumAgeMillis, quorumSeen int64
@@ -114,8 +115,8 @@ type supervisor struct {
 	formatProposedAt int64
 }
 
-// brokerSession is what the controller knows of a registered broker in addition to the metadata. Its times are on the
-// clock of supervisor.at.
+// brokerSession is the controller's in-memory state for a registered broker. Its times are on the supervisor's clock
+// (supervisor.at).
 type brokerSession struct {
 	epoch int64
 	// fenced and full are the image's values at the last check.
@@ -126,10 +127,10 @@ type brokerSession struct {
 	contact int64
 	// grantedMillis is the length of the session that began at contact.
 	grantedMillis int64
-	// applied is the index up to which it has applied the metadata.
+	// applied is the index up to which the broker has applied the metadata.
 	applied uint64
 	ready   bool
-	// heard is set once it has sent a heartbeat to this controller in this epoch.
+	// heard is set once the broker has sent a heartbeat to this controller in this epoch.
 	heard bool
 
 	lost   bool // its process is reported to have exited
@@ -137,16 +138,16 @@ type brokerSession struct {
 	alarms []int64 // times of the last falseAlarms false exit reports
 
 	wantDrain bool
-	drainedAt uint64 // image index at which it was first seen to lead nothing, or 0
-	drainFrom int64  // when its drain started; 0 if it is not draining
+	drainedAt uint64 // image index at which it first led no partition, or 0
+	drainFrom int64  // when its controlled shutdown started, or 0
 
-	// stalled is set while it reports a stalled disk. stalledAt is when it last did; 0 if never.
+	// stalled is set while the broker reports a stalled disk. stalledAt is the time of its last such report, or 0.
 	stalled   bool
 	stalledAt int64
 	stalls    recentTimes // times of recent disk stalls
 
 	reportsFull bool
-	// fullAt is when it last reported a full disk, or when this controller first saw it.
+	// fullAt is when the broker last reported a full disk, or when this controller first saw the broker.
 	fullAt int64
 
 	fencings      recentTimes // times of recent fencings, except for controlled shutdowns
@@ -227,8 +228,8 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 	}
 }
 
-// onBrokerReturned records that another broker may lead, which delays balancing and the growth of internal topics until
-// the brokers are stable.
+// onBrokerReturned records that another broker has become eligible to lead. This postpones preferred leader election
+// and the expansion of internal topics until the brokers are stable.
 func (s *supervisor) onBrokerReturned() {
 	s.balance.onBrokerReturned(s.at)
 	s.growAt = s.at + growSettleMillis
@@ -269,7 +270,7 @@ func (s *supervisor) lost(now int64, node int32) {
 	}
 }
 
-// markExited marks the broker as lost. After too many false alarms it only shortens the broker's session.
+// markExited marks a broker's process as exited. After too many false reports, it only shortens the broker's session.
 func (s *supervisor) markExited(node int32) {
 	b := s.brokers[node]
 	if b == nil {
@@ -343,8 +344,8 @@ func (s *supervisor) overdueBrokers(requester int32) (list []OverdueBroker) {
 	return list
 }
 
-// quorumAge returns how long ago a majority of the voters was last known to follow this controller. No other node can
-// have been the controller before then.
+// quorumAge returns how long ago a majority of the voters was last known to follow this controller. No other controller
+// can have been elected before that time.
 func (s *supervisor) quorumAge(now int64) int64 {
 	return s.quorumAgeMillis + max(now-s.quorumSeen, 0)
 }
@@ -386,7 +387,8 @@ func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *
 	return info.ID != s.cfg.NodeID || !s.voters.canTransferLeader // otherwise the next controller approves the shutdown
 }
 
-// drained reports whether a draining broker leads nothing any more and all active brokers have applied that change.
+// drained reports whether a broker in controlled shutdown no longer leads any partition, and all active brokers have
+// applied that change.
 func (s *supervisor) drained(img *metadata.Image, id int32, b *brokerSession) bool {
 	if b.drainedAt == 0 {
 		if leadsAnything(img, id) {
@@ -419,9 +421,9 @@ func leadsAnything(img *metadata.Image, id int32) bool {
 	return false
 }
 
-// next returns what to commit next: an operation, a voter change, or nothing. The caller proposes it immediately and
-// then calls next again. Otherwise it calls next whenever something has changed, and at the latest by wakeAt, on the
-// clock of now.
+// next returns what to commit next: an operation, a voter change, or nothing. If there is something, the caller
+// proposes it immediately and calls next again. Otherwise the caller calls next whenever something has changed, and no
+// later than wakeAt, which is on the same clock as now.
 func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata.Operation, change *VoterChange,
 	wakeAt int64) {
 	s.advance(now)
@@ -490,7 +492,8 @@ func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (
 	return op, s.at
 }
 
-// expiry returns when a broker's session ends. A session that has been shortened still honours the last lease.
+// expiry returns when a broker's session expires. Even if the session timeout has been lowered, it never expires before
+// the last lease that was granted.
 func (s *supervisor) expiry(b *brokerSession) int64 {
 	return b.contact + max(s.cfg.SessionMillis, b.grantedMillis)
 }

@@ -24,8 +24,8 @@ type voterChoice struct {
 //   - Dedicated controllers are preferred. Brokers are added only up to a total of votersBesideControllers, and are
 //     replaced by controllers that register later.
 //   - An operator's decision to add or remove a voter (metadata.VoterPin) overrides the three rules above.
-//   - A learner is promoted once it is caught up and stable. If that makes the number of voters even, another learner
-//     must be ready to follow.
+//   - A learner is promoted once it is caught up and stable. If that makes the number of voters even, a second learner
+//     must also be ready for promotion.
 //   - A voter that is down for deadVoterMillis is replaced by a learner. Two of five voters that are down for
 //     deadVotersMillis are demoted even without a replacement.
 //   - A voter that was unregistered is removed.
@@ -51,8 +51,8 @@ func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (Voter
 	if change, ok := c.improve(); ok {
 		return change, true
 	}
-	// This node is the only voter that a waiting dedicated controller could replace, so another voter must become the
-	// leader first.
+	// This node is a broker that a waiting dedicated controller could replace as a voter. The leader cannot demote itself,
+	// so it first transfers leadership to another voter.
 	if next, ok := c.bestLearner(); ok && !next.standIn && w.member(s, img, q, s.cfg.NodeID).standIn {
 		if successor := w.successor(s, img, q); successor >= 0 && img.Broker(successor) == nil {
 			return VoterChange{Kind: transferLeader, Node: successor}, true
@@ -115,7 +115,8 @@ func (c voterChoice) makeOdd(overdue bool) (VoterChange, bool) {
 	return VoterChange{}, false
 }
 
-// improve returns the next change for an odd number of voters. After a promotion makeOdd completes it.
+// improve returns the next change for an odd number of voters. If that is a promotion, makeOdd later restores an odd
+// number.
 func (c voterChoice) improve() (VoterChange, bool) {
 	next, ok := c.bestLearner()
 	if len(c.voters) > c.wanted {
@@ -158,7 +159,8 @@ func (c voterChoice) replacesStandIn(next quorumMember) bool {
 		slices.ContainsFunc(c.voters, func(m quorumMember) bool { return m.standIn && !m.self && isUnpinned(m) })
 }
 
-// spreadsBetter reports whether swapping a voter for next takes a vote from a rack that holds a majority.
+// spreadsBetter reports whether replacing a voter with next reduces the number of voters in a rack that holds a
+// majority.
 func (c voterChoice) spreadsBetter(next quorumMember) bool {
 	if _, avoidable := MajorityRack(c.img, c.voterIDs()); !avoidable {
 		return false

@@ -29,8 +29,8 @@ func rackCounts(img *metadata.Image, nodes []int32) map[string]int {
 	return counts
 }
 
-// criticalRack returns a rack without which the voters have no majority, and its number of voters; "" and 0 if the
-// quorum survives the loss of any rack.
+// criticalRack returns a rack whose loss would leave the voters without a majority, and the number of voters in it. It
+// returns "" and 0 if the quorum survives the loss of any rack.
 func criticalRack(img *metadata.Image, voters []int32) (rack string, count int) {
 	for name, n := range rackCounts(img, voters) {
 		if 2*n >= len(voters) && (n > count || n == count && name < rack) {

@@ -10,8 +10,9 @@ import (
 const (
 	// maxVoters is the maximum number of voters. All other nodes replicate the metadata log as learners.
 	maxVoters = 5
-	// votersBesideControllers is the number of voters up to which brokers are added to the dedicated controllers. Three
-	// voters tolerate one failure, while the loss of a single controller would stop the cluster.
+	// votersBesideControllers is the minimum quorum size in a cluster with dedicated controllers. If there are fewer of
+	// those, brokers fill the remaining places. Three voters tolerate one failure, while the loss of a single controller
+	// would stop the cluster.
 	votersBesideControllers = 3
 	// voterLiveMillis is the maximum age of a member's last message for it to count as live. Raft's heartbeats trigger a
 	// message every 100 ms.
@@ -25,17 +26,19 @@ const (
 	// deadVotersMillis is how long two of five voters must be unresponsive before they are demoted even without a
 	// replacement.
 	deadVotersMillis = 120_000
-	// evenVotersMillis is how long an even number of voters waits for an additional voter before one is demoted.
+	// evenVotersMillis is how long the controller waits for an additional voter when the number of voters is even. After
+	// that, it demotes one.
 	evenVotersMillis = 10_000
 	// unregisteredMillis is how long a voter or learner stays in the quorum after its broker was unregistered.
 	unregisteredMillis = 10_000
-	// unknownMillis is the same for a node that this controller has never seen registered: it may be about to register.
+	// unknownMillis is like unregisteredMillis, for a node that this controller has never seen registered. It is longer
+	// because the node may be about to register.
 	unknownMillis = 120_000
 	// changeRetryMillis is how long the controller waits for a change to take effect before it proposes the change again.
 	changeRetryMillis = 2_000
 )
 
-// voterWatch tracks the quorum's members for the controller. Times are on the clock of supervisor.at.
+// voterWatch tracks the quorum's members for the controller. Times are on the supervisor's clock (supervisor.at).
 type voterWatch struct {
 	members    map[int32]*memberWatch
 	evenSince  int64       // when the number of voters became even, or 0 while it is odd
@@ -69,7 +72,8 @@ func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quo
 			w.members[id] = m
 		}
 		p := q.Progress[id]
-		// A node whose disk hangs still responds to heartbeats, so one that is behind must also make progress.
+		// A node whose disk hangs still responds to heartbeats. So a node that lags counts as live only if it is making
+		// progress.
 		if p.LastContactMillis != 0 && (int64(p.Match) >= q.HighWatermark || p.Match > m.match) {
 			m.contact = max(m.contact, s.at-max(now-p.LastContactMillis, 0))
 		}
@@ -119,7 +123,7 @@ func (w *voterWatch) next(s *supervisor, img *metadata.Image, q Quorum) (change 
 	return &c, 0
 }
 
-// quorumMember is a voter or learner with everything that the rules depend on.
+// quorumMember holds the properties of a voter or learner that the rules in choose depend on.
 type quorumMember struct {
 	id int32
 	// self is set for this node, the active controller.
@@ -130,7 +134,7 @@ type quorumMember struct {
 	idleMillis int64
 	match      uint64
 	draining   bool
-	// standIn is set for a broker in a cluster with dedicated controllers, which take precedence.
+	// standIn is set for a broker in a cluster with dedicated controllers, which are preferred as voters.
 	standIn bool
 	rack    string
 	pin     metadata.VoterPin
@@ -167,7 +171,7 @@ func (w *voterWatch) removeUnregistered(s *supervisor, q Quorum, c voterChoice) 
 	return VoterChange{}, false
 }
 
-// member gathers what the rules depend on for one voter or learner.
+// member returns the quorumMember for a voter or learner.
 func (w *voterWatch) member(s *supervisor, img *metadata.Image, q Quorum, id int32) quorumMember {
 	m := w.members[id]
 	r := quorumMember{id: id, self: id == s.cfg.NodeID, idleMillis: s.at - m.contact, match: q.Progress[id].Match}

@@ -60,14 +60,15 @@ type ReadRequest struct {
 	Isolation          Isolation
 	CurrentLeaderEpoch int32 // not checked if negative
 	LastFetchedEpoch   int32 // not checked if negative
-	// ToLogEnd allows reading up to the log end offset, from any replica (replica id -2, a debugging consumer).
+	// ToLogEnd allows reading up to the log end offset, from any replica (replica ID -2, a debugging consumer).
 	ToLogEnd bool
 	// FromFollower allows a follower to serve the read, up to its own high watermark (KIP-392).
 	FromFollower bool
 	// Acknowledged indicates that the reader won't wait for records. Records that were acknowledged but not yet synced are
 	// synced first, so that the read returns them.
 	Acknowledged bool
-	// Enough, if positive, is the last offset that the reader needs. A read from tiered storage ends with its batch.
+	// Enough, if positive, is the last offset that the reader needs. A read from tiered storage stops after the batch that
+	// contains this offset.
 	Enough int64
 	// Unmetered exempts a read from the fetch quota of tiered storage.
 	Unmetered bool
@@ -77,14 +78,14 @@ type ReadRequest struct {
 type ReadResult struct {
 	Records                                         storage.Records
 	HighWatermark, LastStableOffset, LogStartOffset int64
-	// Aborted lists, for ReadCommitted, the aborted transactions that overlap the records (never nil then).
+	// Aborted lists the aborted transactions that overlap the records. It is non-nil for ReadCommitted, and nil otherwise.
 	Aborted []storage.AbortedTxn
 	// Diverging is set if LastFetchedEpoch and Offset diverge from this log.
 	Diverging *storage.EpochEnd
-	// OlderSegment indicates that Offset is in an earlier segment than the readable end. Such a fetch completes
-	// immediately (FETCH-10).
+	// OlderSegment indicates that Offset is in an earlier segment than the end of the readable records. Such a fetch
+	// completes immediately (FETCH-10).
 	OlderSegment bool
-	// EndSegment is the base offset of the segment that holds the readable end. A waiting fetch reads again when it
+	// EndSegment is the base offset of the segment in which the readable records end. A parked fetch reads again when it
 	// changes.
 	EndSegment int64
 }
@@ -95,8 +96,8 @@ type ReadResult struct {
 // more is the number of bytes that became readable. 0 means that something else happened (an error, a deletion, or a
 // change of the leader or log start offset), and the watcher must check the partition.
 //
-// mayServe indicates that the watcher may complete its fetch before Wake returns, because only a few watchers are
-// woken, all for this partition.
+// mayServe indicates that the watcher may complete its fetch synchronously, inside Wake. It is set if only a few
+// watchers are woken, all for this partition.
 type Watcher interface {
 	Wake(more int64, mayServe bool)
 }

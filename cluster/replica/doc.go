@@ -1,5 +1,5 @@
-// Package replica implements a partition replica on a node, as leader or follower. Package replication feeds the
-// followers.
+// Package replica implements a partition replica on a node, as leader or follower. Package replication fetches records
+// for the followers.
 //
 //	Partition     what clients and coordinators append to and read from; leads or follows according to the metadata
 //	Host          what the partitions of a node share
@@ -21,20 +21,22 @@
 // # Following
 //
 // A fetch from an offset acknowledges everything before it. So a follower fetches a partition again only once its
-// records are appended, and synced with fsync durability; the leader sends no more records for it until then. If the
+// records are appended (and synced, with fsync durability). The leader sends no more records for it until then. If the
 // logs have diverged, the leader returns the end offset of the follower's last epoch, and the follower truncates there,
-// never at its high watermark. If they have nothing in common it restarts from the leader's log start offset.
+// never at its high watermark. If the logs have no records in common, the follower restarts from the leader's log start
+// offset.
 //
 // # Tiered partitions
 //
-// The offsets that clients see span both tiers; followers fetch only from the local log. An empty follower, and one
-// whose leader no longer has its next offset locally, restarts at the end of the remote log. An elected leader whose
-// log contradicts the remote log does the same before it leads (BehindTier).
+// The offsets that clients see span both tiers; followers fetch only from the local log. A follower restarts at the end
+// of the remote log if its log is empty, or if the leader no longer has its next offset locally. An elected leader
+// whose log contradicts the remote log does the same before it leads (BehindTier).
 //
 // # Leaving the ISR
 //
 // A follower leaves the ISR when it lags for replica.lag.time.max.ms. It leaves sooner if it is unreachable or its disk
-// is full, provided that two replicas and min.insync.replicas remain; follower_health.go has the rules.
+// is full, provided that the remaining ISR has at least two replicas and satisfies min.insync.replicas. See
+// follower_health.go.
 //
 // High watermarks are stored every replica.high.watermark.checkpoint.interval.ms, and before a truncation below them. A
 // new leader that does not know the high watermark yet returns OFFSET_NOT_AVAILABLE (KIP-207).

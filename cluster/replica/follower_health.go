@@ -2,28 +2,28 @@ package replica
 
 import "sync"
 
-// A follower has replica.lag.time.max.ms to catch up, and acks=all waits for it meanwhile. There are two cases in which
-// waiting is pointless, and the follower leaves the ISR sooner, provided that enough replicas remain.
+// A follower has replica.lag.time.max.ms to catch up, and acks=all requests wait for it during that time. In two cases
+// waiting is pointless, and the follower is removed from the ISR sooner, provided that enough replicas remain.
 //
-// The follower is unreachable. A leader and its follower may both reach the controller while the link between them is
-// broken, so neither is fenced. A follower normally sends a fetch at least every replica.fetch.wait.max.ms, but not
-// while it receives a large response over a slow link or waits for its disk. So the leader probes a broker whose
-// fetches have stopped, over another connection. A broker that neither fetches nor confirms that it is still connected
+// The follower is unreachable. A leader and its follower may both reach the controller while the network between them
+// is broken, so neither is fenced. A follower normally sends a fetch at least every replica.fetch.wait.max.ms, but not
+// while it receives a large response over a slow network or waits for its disk. So if a broker's fetches have stopped,
+// the leader probes it over another connection. A broker that neither fetches nor confirms that it is still connected
 // for Host.UnreachableMillis is unreachable.
 //
-// The follower's disk is full. It then fetches records again that it has already been sent. It has fullGraceMillis to
-// free space, or no time if the controller already knows that its disk is full. It rejoins once it has the whole log
-// and has had space for fullMillis, or immediately if too few others are in sync. Otherwise a follower that
-// intermittently has a little free space would delay every producer each time.
+// The follower's disk is full. It then repeatedly fetches records that it has already received. It gets fullGraceMillis
+// to free space, or no grace period if the controller already knows that its disk is full. It rejoins the ISR once it
+// has caught up and has had free space for fullMillis, or immediately if too few other replicas are in sync. Without
+// that delay, a follower whose disk keeps filling up would stall all producers each time.
 
 const (
-	// maxIdleStepMillis is the maximum that one check adds to a follower's idle time. If the leader itself was paused for
-	// longer, it cannot know who was idle meanwhile.
+	// maxIdleStepMillis is the maximum that one check adds to a follower's idle time. A longer gap between checks means
+	// that the leader itself was paused, which must not count against the follower.
 	maxIdleStepMillis = 500
 	// probeAfterMillis is how long a follower that is missing records may be idle before its broker is probed.
 	probeAfterMillis = 500
-	// minISRAfterEarlyRemoval is the smallest ISR that an early removal may leave: a broken link is no reason to rely on a
-	// single replica.
+	// minISRAfterEarlyRemoval is the smallest ISR that an early removal may leave, so that a network failure doesn't
+	// reduce a partition to a single in-sync replica.
 	minISRAfterEarlyRemoval = 2
 	// fullGraceMillis is how long a follower may keep fetching the same records.
 	fullGraceMillis = 200
@@ -31,7 +31,7 @@ const (
 	fullMillis = 10_000
 )
 
-// Contacts tells leaders which brokers are reachable.
+// Contacts reports to partition leaders which brokers are reachable.
 type Contacts interface {
 	// Count returns a number that grows with each fetch of a broker, for any partition, and each successful probe.
 	Count(broker int32) uint64
@@ -49,7 +49,8 @@ func (l *leader) checkContacts(now int64, contacts Contacts) {
 	l.checkedMillis = now
 	for i := range l.members {
 		m := &l.members[i]
-		// A follower that has the whole log is not probed, so its idle time must leave room for a probe later.
+		// A follower that is caught up is not probed. Cap its idle time, so that there is time to probe it once it falls
+		// behind.
 		switch count := contacts.Count(m.id); {
 		case count != m.contacts:
 			m.contacts, m.idleMillis = count, 0
@@ -94,8 +95,8 @@ func (l *leader) unreachable(m *member) bool {
 // unavailable reports whether it is pointless to wait for a follower.
 func (l *leader) unavailable(m *member) bool { return l.full(m) || l.unreachable(m) }
 
-// removeUnavailable marks unavailable followers that are missing records to leave the ISR, as long as enough others
-// remain. It reports whether it marked any.
+// removeUnavailable marks followers that are unavailable and behind for removal from the ISR, as long as enough other
+// replicas remain. It reports whether it marked any.
 func (l *leader) removeUnavailable() (changed bool) {
 	remaining := 1 // this node
 	for i := range l.members {
@@ -142,7 +143,7 @@ func (l *leader) removals() (removals []ISRRemoval) {
 
 // BrokerContacts implements Contacts. It only tracks brokers that are in the metadata.
 type BrokerContacts struct {
-	// Send sends a probe without blocking, and calls done once with whether the broker confirmed its connection.
+	// Send sends a probe without blocking. It calls done exactly once, with true if the broker confirmed its connection.
 	Send func(broker int32, done func(connected bool))
 
 	mu      sync.Mutex
@@ -160,14 +161,14 @@ func (c *BrokerContacts) Add(broker int32) {
 	c.counts[broker]++
 }
 
-// Count is part of Contacts.
+// Count implements Contacts.
 func (c *BrokerContacts) Count(broker int32) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.counts[broker]
 }
 
-// Probe is part of Contacts. At most one probe for each broker is in flight.
+// Probe implements Contacts. At most one probe per broker is in flight.
 func (c *BrokerContacts) Probe(broker int32) {
 	if c.Send == nil || !c.setProbing(broker, true) {
 		return

@@ -8,7 +8,7 @@ type FollowerLag struct {
 	InSync  bool
 }
 
-// FollowerLags returns the lag of the other replicas, for metrics; nil if this node doesn't lead the partition.
+// FollowerLags returns the lag of each follower, for metrics. It returns nil if this node doesn't lead the partition.
 func (p *Partition) FollowerLags() []FollowerLag {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -18,19 +18,20 @@ type Host struct {
 	WallMillis func() int64
 	// Open opens the partition's log, or creates it.
 	Open func(p *Partition) (*storage.Log, error)
-	// Background runs f, which syncs or opens a log, and doesn't wait for it.
+	// Background runs f, which syncs or opens a log, asynchronously.
 	Background func(f func())
 	// FlushLater schedules a call of Partition.Flush after a delay.
 	FlushLater func(p *Partition, afterMillis int64)
 	// Remote reads tiered storage; nil if the node has none.
 	Remote *object.Reader
-	// Tier serves tiered partitions; nil if the node has no object store.
+	// Tier gives tiered partitions access to the controller and the object store. It is nil if the node has no object
+	// store.
 	Tier Tier
 	// Disk reports whether there is space for appends. If it is nil, space is unlimited.
 	Disk DiskSpace
-	// OnOpen is called, without locks, for each log that was opened after a crash; may be nil.
+	// OnOpen, if set, is called for each log that was opened after a crash. No lock is held.
 	OnOpen func(p *Partition)
-	// OnOpenFailure is called when a log can't be opened, unless that was for lack of memory or disk space; may be nil.
+	// OnOpenFailure, if set, is called when a log can't be opened for a reason other than lack of memory or disk space.
 	// The log itself reports later failures.
 	OnOpenFailure func(p *Partition, err error)
 	// LagMillis is replica.lag.time.max.ms.
@@ -45,16 +46,16 @@ type Host struct {
 	Broker func(id int32) *metadata.BrokerInfo
 	// CheckpointedHighWatermark returns the high watermark that was last stored on disk; may be nil.
 	CheckpointedHighWatermark func(tp storage.TopicPartition) (int64, bool)
-	// OnISRChange is called, without locks, when ISRChange has something to send; may be nil.
+	// OnISRChange, if set, is called when Partition.ISRChange has a change to send. No lock is held.
 	OnISRChange func(p *Partition)
-	// OnRoleChange is called, without locks, when this node may have gained or lost the leadership of the partition, or
-	// its followers. It may be nil.
+	// OnRoleChange, if set, is called when this node may have gained or lost the leadership of the partition, or the set
+	// of followers may have changed. No lock is held.
 	OnRoleChange func(p *Partition)
-	// HasLease reports whether the controller still guarantees that no other broker leads this node's partitions; nil for
-	// a standalone node.
+	// HasLease reports whether the controller still guarantees that no other broker leads this node's partitions. It is
+	// nil for a standalone node.
 	HasLease func() bool
-	// Superseded reports whether newer metadata ended this epoch's leadership; nil if partitions get new metadata without
-	// delay.
+	// Superseded reports whether committed metadata that isn't applied yet has ended the leadership in leaderEpoch. It is
+	// nil if metadata is applied to partitions without delay.
 	Superseded func(p *Partition, leaderEpoch int32) bool
 	// MirrorState returns a topic's mirror state in the image that is being applied. If it is nil, there are no cluster
 	// links.

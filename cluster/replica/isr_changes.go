@@ -23,10 +23,11 @@ const (
 	maxISRChanges = 1000
 )
 
-// ISRChanges sends this node's ISR changes to the controller: many partitions in one request, one request at a time. It
-// also calls Partition.Tick. It costs nothing while this node leads no partition with other replicas.
+// ISRChanges sends this node's ISR changes to the controller. It batches many partitions into one request, and has one
+// request in flight at a time. It also calls Partition.Tick periodically. It is idle while this node leads no partition
+// with followers.
 type ISRChanges struct {
-	// Log receives the reasons for removals from the ISR; nil: they are not logged.
+	// Log, if set, receives the reasons for removals from the ISR.
 	Log *slog.Logger
 	// send sends a request to the controller. The response has one entry per change, in the same order.
 	send      func(ctx context.Context, changes []metadata.AlterPartition) ([]metadata.AlteredPartition, error)
@@ -57,7 +58,7 @@ func (c *ISRChanges) Add(p *Partition) {
 	wake.Signal(c.due)
 }
 
-// Track tracks whether this node leads the partition and the partition has followers. It implements Host.OnRoleChange.
+// Track records whether this node leads the partition and the partition has followers. It implements Host.OnRoleChange.
 func (c *ISRChanges) Track(p *Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,7 +73,7 @@ func (c *ISRChanges) Track(p *Partition) {
 	}
 }
 
-// BrokersChanged makes every leader check immediately which replicas may be in sync.
+// BrokersChanged makes every leader check immediately which replicas are eligible for the ISR.
 func (c *ISRChanges) BrokersChanged() { wake.Signal(c.tickNow) }
 
 // Tick periodically calls Partition.Tick of all leaders until ctx is done.
@@ -105,7 +106,7 @@ func (c *ISRChanges) Tick(ctx context.Context) {
 	}
 }
 
-// Run sends changes until ctx ends.
+// Run sends changes until ctx is done.
 func (c *ISRChanges) Run(ctx context.Context) {
 	for {
 		select {
@@ -222,8 +223,8 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	}
 	a.TopicID, a.Partition = p.topicID, p.tp.Partition
 	for i, m := range a.ISR {
-		// An in-sync replica that hasn't fetched yet gets the broker epoch from the metadata. If the broker had restarted,
-		// the controller would have removed it from the ISR.
+		// If an in-sync replica hasn't fetched yet, use its broker epoch from the metadata. That is safe: if the broker had
+		// restarted, the controller would have removed it from the ISR.
 		if m.BrokerEpoch < 0 && p.host.Broker != nil {
 			if b := p.host.Broker(m.BrokerID); b != nil {
 				a.ISR[i].BrokerEpoch = b.Epoch

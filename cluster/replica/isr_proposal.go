@@ -7,9 +7,9 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// isrChange is a leader's request to the controller: to change the ISR, or to record that the leader has recovered.
-// There is one at a time. Its outcome is known once the partition epoch advances. Until then, regardless of the
-// response, joining replicas count as in sync: the controller may have accepted an earlier attempt.
+// isrChange is a leader's request to the controller to change the ISR, or to record that the leader has recovered. A
+// partition has at most one pending change. Its outcome is known once the partition epoch advances. Until then, joining
+// replicas count as in sync regardless of the response, because the controller may have accepted an earlier attempt.
 type isrChange struct {
 	state changeState
 	// partitionEpoch is the partition epoch that the change is based on.
@@ -29,7 +29,7 @@ const (
 	changeNone    changeState = iota
 	changeDue                 // to be sent
 	changeSent                // sent, no response yet
-	changeAwaited             // responded to; the metadata will show the outcome
+	changeAwaited             // response received; waiting for the metadata to show the outcome
 )
 
 func (c *isrChange) open() bool { return c.state != changeNone }
@@ -37,14 +37,14 @@ func (c *isrChange) open() bool { return c.state != changeNone }
 // isrRetryMillis is how long a leader waits after a change that wasn't accepted.
 const isrRetryMillis = 100
 
-// propose checks whether the ISR should change, unless a change is in progress, and reports whether there is one to
-// send (KIP-497; Kafka's Partition.maybeExpandIsr and maybeShrinkIsr).
+// propose reports whether there is an ISR change to send. If none is in progress, it checks whether the ISR should
+// change (KIP-497; Kafka's Partition.maybeExpandIsr and maybeShrinkIsr).
 //
 //   - A follower joins if it has reached the high watermark and the start of the leader epoch, unless it is fenced or
 //     stopping (KIP-841) or would be removed again immediately. The latter can happen to a disconnected follower while
 //     the high watermark isn't advancing.
 //   - A follower leaves if it hasn't caught up for lagMillis.
-//   - A follower leaves sooner if it is missing records and unavailable, as long as enough others stay.
+//   - A follower leaves sooner if it is missing records and unavailable, as long as enough other replicas remain.
 func (l *leader) propose() bool {
 	if l.change.open() {
 		if l.change.state == changeSent || l.change.state == changeAwaited || l.nowMillis < l.change.retryMillis {

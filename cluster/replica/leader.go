@@ -11,14 +11,15 @@ import (
 // request, and the high watermark. It has no I/O, lock or clock; its Partition owns it and passes the time with each
 // input that needs it.
 //
-// The leader's own log end counts once records are appended, or synced with fsync durability. Another member's log end
-// is the offset that it fetches from next. A member of the ISR that has not fetched yet holds the high watermark back.
+// The leader's own log end offset advances when records are appended, or when they are synced if fsync durability is
+// used. A follower's log end offset is the offset of its latest fetch. An ISR member that has not fetched yet prevents
+// the high watermark from advancing.
 //
-// The high watermark is the smallest log end of the maximal ISR: the ISR that the controller has, and the replicas
-// whose addition the leader has requested. The leader may learn late that they were added. If it had not waited for
-// them and one of them became leader, acknowledged records would be lost (KIP-497). While the ISR is smaller than
-// min.insync.replicas, the high watermark does not advance (KIP-966). The leader also waits for replicas that are
-// caught up but not yet in the ISR, which otherwise might never join it.
+// The high watermark is the smallest log end offset in the maximal ISR: the committed ISR plus the replicas whose
+// addition the leader has requested. The controller may have added those replicas before the leader learns of it. If
+// the leader did not wait for them and one of them became the leader, acknowledged records would be lost (KIP-497).
+// While the ISR is smaller than min.insync.replicas, the high watermark does not advance (KIP-966). The leader also
+// waits for replicas that are caught up but not yet in the ISR, since they might otherwise never join it.
 type leader struct {
 	self  int32
 	fsync bool
@@ -28,7 +29,8 @@ type leader struct {
 	unreachableMillis int64
 
 	epoch, partitionEpoch int32
-	// epochStart is the log end when the epoch began. Everything acknowledged earlier is below it.
+	// epochStart is the log end offset at the start of the leader epoch. All records acknowledged in earlier epochs are
+	// below it.
 	epochStart int64
 	// isrSize is the size of the ISR, this node included. minISR is the effective min.insync.replicas.
 	isrSize, minISR int
@@ -54,26 +56,27 @@ type appendedBytes struct{ end, bytes int64 }
 type member struct {
 	id    int32
 	inISR bool
-	// joining and leaving are set while its addition to or removal from the ISR is requested.
+	// joining and leaving are set while a request to add the replica to the ISR, or to remove it, is pending.
 	joining, leaving bool
 	// eligible is set if the metadata allows the replica in the ISR: its broker isn't fenced or stopping, hasn't restarted
 	// since the fetch, and its data directory works. offline is set if its data directory has failed.
 	eligible, offline bool
-	// end is the offset that it fetches from next, -1 before its first fetch in this epoch. start is its log start, -1
-	// while unknown.
+	// end is the follower's log end offset, or -1 before its first fetch in this epoch. start is its log start offset, or
+	// -1 while that is unknown.
 	end, start int64
 	// brokerEpoch is the broker epoch in its last fetch, -1 while unknown (KIP-903).
 	brokerEpoch int64
-	// caughtUpMillis is when it last had the whole log.
+	// caughtUpMillis is when the follower was last fully caught up.
 	caughtUpMillis int64
 	// fetchMillis is the time of its last fetch. fetchEnd is the leader's log end at that time, -1 before the first
 	// fetch.
 	fetchMillis, fetchEnd int64
-	// contacts is Contacts.Count of its broker at the last check. idleMillis is how long that has not changed.
+	// contacts is the value of Contacts.Count for its broker at the last check. idleMillis is how long that value has been
+	// unchanged.
 	contacts   uint64
 	idleMillis int64
-	// repeatedOffset is the offset that it last fetched again after the records had been sent, first at
-	// repeatedSinceMillis.
+	// repeatedOffset is the last offset that the follower fetched again although the records had already been sent.
+	// repeatedSinceMillis is when it first did so.
 	repeatedOffset, repeatedSinceMillis int64
 	// fullUntilMillis is the time until which the follower counts as out of disk space.
 	fullUntilMillis int64
@@ -86,14 +89,14 @@ const neverMillis = math.MinInt64 / 2
 // to the metadata.
 type eligibility func(id int32, brokerEpoch int64) bool
 
-// caughtUp reports whether the member has the whole log, or had it at most lag milliseconds ago (Kafka's
+// caughtUp reports whether the follower is fully caught up, or was at most lag milliseconds ago (Kafka's
 // ReplicaState.isCaughtUp).
 func (m *member) caughtUp(end, now, lag int64) bool {
 	return m.end == end || now-m.caughtUpMillis <= lag
 }
 
-// lead starts a leader epoch. The log ends at end and is synced up to durable; highWatermark is the one that this
-// replica knows.
+// lead starts a leader epoch. The log ends at end and is synced up to durable. highWatermark is this replica's current
+// high watermark.
 func (l *leader) lead(now int64, info *metadata.PartitionInfo, minISR int, end, durable, highWatermark int64,
 	eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
@@ -141,7 +144,7 @@ func (l *leader) updateMetadata(info *metadata.PartitionInfo, minISR int, eligib
 	return l.advance()
 }
 
-// member returns another replica, nil if there is none with this id.
+// member returns the follower with the given ID, or nil if there is none.
 func (l *leader) member(id int32) *member {
 	for i := range l.members {
 		if l.members[i].id == id {
@@ -162,7 +165,7 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 	case offset >= l.end:
 		m.caughtUpMillis = max(m.caughtUpMillis, l.nowMillis)
 	case m.fetchEnd >= 0 && offset >= m.fetchEnd:
-		m.caughtUpMillis = max(m.caughtUpMillis, m.fetchMillis) // it now has what the log held at its last fetch
+		m.caughtUpMillis = max(m.caughtUpMillis, m.fetchMillis) // it has reached the log end offset as of its previous fetch
 	}
 	m.end, m.start, m.brokerEpoch = offset, start, brokerEpoch
 	m.fetchMillis, m.fetchEnd, m.idleMillis = l.nowMillis, l.end, 0
@@ -170,7 +173,7 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 	return l.advance()
 }
 
-// tick advances the time, and checks again who may be in the ISR.
+// tick advances the time, and checks again which replicas are eligible for the ISR.
 func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
 	for i := range l.members {
@@ -180,8 +183,9 @@ func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 	return l.advance()
 }
 
-// appended records that the log grew by bytes and ends at end or later. It returns the number of bytes that became
-// readable. For both values, 0 means that readers must check the partition, regardless of what they are waiting for.
+// appended records that the log grew by bytes, and now ends at end or later. It returns the number of bytes that became
+// readable. A value of 0, for bytes or the result, means that all readers must check the partition, regardless of how
+// many bytes they are waiting for.
 func (l *leader) appended(end, bytes int64) (readable int64) {
 	l.end = max(l.end, end)
 	if len(l.unread) == 0 && l.committable() >= end {
@@ -255,11 +259,12 @@ func (l *leader) unsynced() bool { return l.durable < l.end }
 // belowMinISR reports whether too few replicas are in sync, in which case nothing is committed.
 func (l *leader) belowMinISR() bool { return l.isrSize < l.minISR }
 
-// behind reports whether the high watermark may still be below the one that an earlier leader announced (KIP-207).
+// behind reports whether the high watermark may still be lower than the previous leader's (KIP-207).
 func (l *leader) behind() bool { return l.highWatermark < l.epochStart }
 
-// lowWatermark returns the smallest log start offset of this log (start) and all live replicas (KIP-107); -1 if one of
-// them has not reported its own. A replica whose data directory has failed does not count: it has nothing to delete.
+// lowWatermark returns the smallest log start offset among this log (start) and all live replicas (KIP-107), or -1 if a
+// replica has not reported its log start offset. It ignores replicas whose data directory has failed, since they have
+// nothing to delete.
 func (l *leader) lowWatermark(start int64, alive func(id int32) bool) int64 {
 	low := start
 	for i := range l.members {

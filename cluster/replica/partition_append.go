@@ -55,8 +55,8 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 		err = s.checkMirrorAppend(p.tp.Topic, rs[0].Origin)
 	}
 	if err != nil {
-		// The client may have learned of this node's leadership before the node itself. Its next batch may arrive after the
-		// node has become the leader.
+		// The client may have learned that this node is the leader before the node itself did. Record the rejection, because
+		// the client's next batch may be accepted and must not overtake this one.
 		recordRejected(l, rs)
 		rejectAll(done, err)
 		return
@@ -118,8 +118,8 @@ func (p *Partition) admit(s *partitionState, rs []AppendRequest) error {
 	return p.host.admit(rs[0].Origin, bytes)
 }
 
-// combineResults combines the results of the appended batches, which are contiguous. Its Bytes are 0 if nothing was
-// appended. The second result is the last offset returned to the producers, including duplicates; -1 if there is none.
+// combineResults combines the results of the appended batches, which are contiguous. info.Bytes is 0 if nothing was
+// appended. lastOffset is the last offset returned to the producers, including for duplicates, or -1 if there is none.
 func combineResults(done []storage.Appended) (info storage.AppendInfo, lastOffset int64) {
 	lastOffset = -1
 	for i := range done {
@@ -140,8 +140,8 @@ func combineResults(done []storage.Appended) (info storage.AppendInfo, lastOffse
 	return info, lastOffset
 }
 
-// appended raises the high watermark as far as possible after an append, starts a sync if acknowledging needs one, and
-// collects the watchers and waiters to wake.
+// appended advances the high watermark as far as possible after an append, starts a sync if the durability mode
+// requires one, and collects the watchers and waiters to wake.
 func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.AppendInfo, w *wakeups) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,7 +10,7 @@ type DeletedRecords struct {
 	// Before is the requested offset: the log now starts there, or later.
 	Before int64
 	// LowWatermark is the smallest log start offset of the live replicas (KIP-107), or -1 if one of them hasn't reported
-	// it yet. The followers catch up soon, which Partition.LowWatermark shows.
+	// it yet. Use Partition.LowWatermark to see when the followers have caught up.
 	LowWatermark int64
 }
 
@@ -36,8 +36,9 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 	return d, nil
 }
 
-// advanceLogStart checks the offset and moves the log start there. If the controller has to do that, it returns the
-// state in which it has checked as tiered.
+// advanceLogStart validates the offset and advances the log start offset to it. For a tiered partition, only the
+// controller can advance it. In that case advanceLogStart changes nothing, and returns in tiered the partition state
+// that it validated against.
 func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedRecords, tiered *partitionState, moved bool,
 	err error) {
 	p.leadership.RLock()
@@ -68,8 +69,8 @@ func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedReco
 	return DeletedRecords{Before: before, LowWatermark: p.lowWatermark(l)}, nil, moved, nil
 }
 
-// LowWatermark returns the smallest log start of the live replicas, as this leader knows it. Errors are those of
-// Serving.
+// LowWatermark returns the smallest log start offset of the live replicas, as known to this leader. It returns the same
+// errors as Serving.
 func (p *Partition) LowWatermark() (int64, error) {
 	l, err := p.logForClient()
 	if err != nil {
@@ -93,8 +94,8 @@ func (p *Partition) lowWatermark(l *storage.Log) int64 {
 	return p.leader.lowWatermark(p.logStart(l), p.host.alive)
 }
 
-// WatchStarts wakes w, until UnwatchStarts, when the low watermark may have moved or this node stopped leading the
-// partition. It is idempotent.
+// WatchStarts registers w to be woken when the low watermark may have changed or this node stops leading the partition,
+// until UnwatchStarts is called. It is idempotent.
 func (p *Partition) WatchStarts(w Watcher) {
 	p.mu.Lock()
 	p.startWatchers = p.startWatchers.with(w)

@@ -1,7 +1,7 @@
 package replica
 
-// LeaseEnded fails all requests that are waiting on this node as the leader: another node may lead the partition by
-// now, and this one may be the last to learn it. Appended records stay, and may still be committed.
+// LeaseEnded fails all requests that are waiting on this node as the leader, because another node may have become the
+// leader without this node's knowledge. Appended records are kept, and may still be committed.
 func (p *Partition) LeaseEnded() {
 	var w wakeups
 	p.mu.Lock()

@@ -54,7 +54,7 @@ func (p *Partition) ApplyRetention(now int64) (segments int) {
 		p.WakeAll()
 	}
 	if err != nil && p.state.Load().err == nil {
-		p.fail(l, err) // the log has reported it
+		p.fail(l, err) // the log has already logged the error
 	}
 	return segments
 }

@@ -10,15 +10,15 @@ import (
 )
 
 // A partition can be a mirror of a partition in another cluster. Its leader then appends the batches that it has
-// fetched from the source, with their original offsets and leader epochs, and local followers replicate as usual. No
-// leader epoch of this cluster enters the log until the mirror is sealed, so the source's epochs and offsets identify
-// the same records on every replica.
+// fetched from the source, with their original offsets and leader epochs, and local followers replicate as usual. This
+// cluster's own leader epochs are not written to the log until mirroring has ended (metadata.Sealed), so the source's
+// epochs and offsets identify the same records on every replica.
 
 var (
 	// ErrEpochAhead is the error for batches whose leader epoch is higher than the partition's. The controller must raise
 	// the partition's epoch first.
 	ErrEpochAhead = errors.New("the source's leader epoch is higher than the mirror partition's")
-	// ErrMirrorMoved means that the log end is no longer at the position that the caller expects.
+	// ErrMirrorMoved means that the log no longer ends at the position that the caller expects.
 	ErrMirrorMoved = errors.New("the mirror partition's log end offset has changed unexpectedly")
 	// errNoMarker wraps the error that coordinators interpret as "this partition needs no marker".
 	errNoMarker = fmt.Errorf("%w: a mirror partition does not accept this cluster's transaction markers", storage.ErrInvalidProducerEpoch)
@@ -60,7 +60,8 @@ func (p *Partition) leadsMirror() (*partitionState, error) {
 	return s, err
 }
 
-// continues returns the state if this node leads a mirror partition that ends at from. leadership is held.
+// continues returns the partition's state if this node leads a mirror partition whose log ends at from. leadership is
+// held.
 func (p *Partition) continues(l *storage.Log, from MirrorPosition) (*partitionState, error) {
 	s, err := p.leadsMirror()
 	if at := positionOf(l); err == nil && (at.End != from.End || at.LastEpoch != from.LastEpoch && at.LastEpoch >= 0) {
@@ -184,9 +185,9 @@ func (s *partitionState) checkMirrorAppend(topic string, origin storage.Origin) 
 	return metadata.ReadOnlyMirrorError(topic, s.link)
 }
 
-// mirrorDivergence is like divergence, for a follower of a mirror partition. That follower may have been the leader
-// before, and may have source epochs that this log hasn't reached. It must truncate them, because they may belong to a
-// diverged history.
+// mirrorDivergence is like divergence, for a follower of a mirror partition. The follower may have been the leader
+// before, and may have records with source epochs that this log hasn't reached. It must truncate those records, because
+// the source's log may have diverged since.
 func mirrorDivergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*storage.EpochEnd, error) {
 	switch latest := l.LatestEpoch(); {
 	case latest < 0:

@@ -10,14 +10,14 @@ import (
 )
 
 // After a crash, everything after a log's recovery point has to be read again, which can take minutes. Only callers
-// that need nothing but this partition wait for that. Metadata that arrives meanwhile is applied when the log is open
-// (activate). Callers that also work on other partitions get ErrRecovering and try again.
+// that work on this single partition wait for the recovery. Callers that also work on other partitions get
+// ErrRecovering and retry. Metadata that arrives during the recovery is applied once the log is open (see activate).
 
 // recovery is the state of log recovery after a crash, shared by all partitions of a node.
 type recovery struct {
 	slots       chan struct{}     // limits how many logs are opened in the background
 	clientsGone chan struct{}     // closed once client requests no longer wait for recovery
-	opened      *wake.Broadcaster // announces each log that was opened, or couldn't be
+	opened      *wake.Broadcaster // broadcast after each attempt to open a log
 }
 
 // Recover reports that the previous process crashed, so opening one of its logs may take minutes. At most parallel logs
@@ -34,13 +34,13 @@ func (h *Host) EndRecoveryWait() {
 	}
 }
 
-// LogSettings are the settings of a topic that its logs need.
+// LogSettings are the topic configs that apply to a log.
 type LogSettings struct {
 	Log                  storage.LogConfig
 	ProducerExpiryMillis int64
 }
 
-// Log returns the log, and opens it first if necessary, however long that takes.
+// Log returns the log, and opens it first if necessary. It blocks until any recovery is complete.
 func (p *Partition) Log() (*storage.Log, error) {
 	if err := p.offline.Load(); err != nil {
 		return nil, *err
@@ -66,7 +66,7 @@ func (p *Partition) Log() (*storage.Log, error) {
 // recovers reports whether opening the log may take minutes.
 func (p *Partition) recovers() bool { return p.host.recovery != nil && !p.IsNew }
 
-// ErrRecovering is returned in place of waiting for a log that is being recovered.
+// ErrRecovering is returned to callers that don't wait for a log that is being recovered.
 var ErrRecovering = fmt.Errorf("%w: its log is still being recovered", ErrNotLeader)
 
 // ErrDirMissing is returned by Host.Open while a partition waits for the data directory that has its log. A later
@@ -104,9 +104,9 @@ func (p *Partition) logNoWait() (*storage.Log, error) {
 	return nil, retryErr
 }
 
-// RecoveryWait is how long after startup client requests wait for logs that are being recovered. Most are open by then,
-// and clients notice nothing. After that a request gets an error for such a partition, and the client tries again, so
-// that its other partitions aren't held up.
+// RecoveryWait is how long after startup client requests wait for logs that are being recovered. Most logs are open by
+// then, so clients see no errors. After that, a request gets a retriable error for a partition that is still
+// recovering, so that the request's other partitions aren't delayed.
 const RecoveryWait = 5 * time.Second
 
 // logForClient is like Log, for client requests. It waits for recovery only within the RecoveryWait period.
@@ -126,8 +126,8 @@ func (p *Partition) logForClient() (*storage.Log, error) {
 	return l, err
 }
 
-// logFor is like Log, for an append. Coordinator appends don't wait for recovery, because a coordinator writes the
-// markers of many transactions in sequence, and retries.
+// logFor is like Log, for an append. Coordinator appends don't wait for recovery, because that would delay the markers
+// of other transactions. The coordinator retries instead.
 func (p *Partition) logFor(o storage.Origin) (*storage.Log, error) {
 	if o == storage.OriginCoordinator {
 		return p.logNoWait()
@@ -176,12 +176,12 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 	return l, nil
 }
 
-// openAndActivate opens the log, however long that takes, and activates it. openMu is held.
+// openAndActivate opens the log, including any recovery, and activates it. openMu is held.
 func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	p.activateMu.Lock()
 	p.pendingSettings = nil // Host.Open uses the latest settings
 	p.activateMu.Unlock()
-	if p.IsNew { // there is nothing to recover, so it should be quick
+	if p.IsNew { // there is nothing to recover, so a slow open counts as a disk stall
 		p.writes.Begin(p.host.NowMillis)
 		defer p.writes.End(p.host.NowMillis)
 	}

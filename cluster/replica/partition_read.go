@@ -32,20 +32,20 @@ func (p *Partition) Serving() error {
 	return err
 }
 
-// view has the offsets of a partition at one moment: start <= lastStable <= highWatermark <= end.
+// view is a consistent snapshot of a partition's offsets: start <= lastStable <= highWatermark <= end.
 type view struct {
 	start, lastStable, highWatermark, end int64
-	// localStart is where the local log starts. Offsets from start up to it are in remote, which is nil unless the
-	// partition is tiered.
+	// localStart is the local log start offset. The offsets from start up to localStart are in remote, which is nil unless
+	// the partition is tiered.
 	localStart int64
 	remote     *metadata.RemoteLog
 }
 
-// view loads each offset once. The order makes them consistent:
+// view loads each offset once. The order of the loads makes the offsets consistent:
 //
 //   - The log start never passes a high watermark that is loaded after it.
-//   - A transaction that begins after the high watermark was loaded begins above it. One that ends between the two
-//     loads is already committed or aborted. So no transaction is open below the smaller of the two offsets.
+//   - A transaction that begins after the high watermark was loaded starts at a higher offset. One that ends between
+//     the two loads is already committed or aborted. So no transaction is open below the smaller of the two offsets.
 func (p *Partition) view(l *storage.Log) view {
 	var v view
 	v.start, v.localStart, v.remote = p.starts(l)
@@ -68,10 +68,10 @@ func (v view) readable(iso Isolation) int64 {
 
 func noRecords(next int64) storage.Records { return storage.Records{Next: next, Release: func() {}} }
 
-// Read finds records for a fetch. It doesn't wait for records. Errors: storage.ErrOffsetOutOfRange (below the log start
-// or beyond the log end; FETCH-13), ErrNotLeader, ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch,
-// ErrUnknownTopicOrPartition, or the log's failure. Below the local log, there are also ErrRemoteUnavailable and
-// ErrRemotePending, which comes with the offsets in the result.
+// Read returns records for a fetch, without waiting for new ones. It returns storage.ErrOffsetOutOfRange (below the log
+// start offset or beyond the log end offset; FETCH-13), ErrNotLeader, ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch,
+// ErrUnknownTopicOrPartition, or the error with which the log failed. A read from tiered storage can also return
+// ErrRemoteUnavailable or ErrRemotePending. With ErrRemotePending, the offsets in the result are valid.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	open := p.logForClient
 	if r.ToLogEnd { // a coordinator that loads its state can wait
@@ -103,8 +103,8 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	}
 }
 
-// localStartMoved reports whether a tiered partition's local log has lost segments since v. What they had is in the
-// tier, so a read or lookup that relied on v has to be repeated.
+// localStartMoved reports whether local segments of a tiered partition have been deleted since v was loaded. Their
+// records are now only in the object store, so a read or lookup that relied on v has to be repeated.
 func (p *Partition) localStartMoved(l *storage.Log, v view) bool {
 	return p.RemoteLog() != nil && l.LogStartOffset() != v.localStart
 }
@@ -155,12 +155,13 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 	return result, nil
 }
 
-// CountSent counts bytes of records that were sent to a reader, for the metrics. Read can't count them: a long poll
-// reads more than once.
+// CountSent adds to the metric of bytes sent to readers. Read can't count them, because a long poll reads more than
+// once.
 func (p *Partition) CountSent(bytes int64) { p.stats.BytesOut.Add(bytes) }
 
-// Offsets returns the three offsets as of one moment, zeros if the log can't be opened. It may sync first: everything
-// acknowledged before the call is below the high watermark, unless followers haven't replicated it yet.
+// Offsets returns a consistent snapshot of the log start offset, high watermark and last stable offset, or zeros if the
+// log can't be opened. It syncs the log first if necessary, so that all records acknowledged before the call are below
+// the high watermark, unless followers haven't replicated them yet.
 func (p *Partition) Offsets() (logStart, highWatermark, lastStable int64) {
 	if l, err := p.Log(); err == nil {
 		p.syncAcknowledged(l)
@@ -178,7 +179,7 @@ func (p *Partition) OffsetsNoSync() (logStart, highWatermark, lastStable int64) 
 	return v.start, v.highWatermark, v.lastStable
 }
 
-// LogRange returns the log's first offset and the offset of the next record, or why the log can't be opened.
+// LogRange returns the log start offset and the log end offset, or an error if the log can't be opened.
 func (p *Partition) LogRange() (start, end int64, err error) {
 	l, err := p.Log()
 	if err != nil {
@@ -199,8 +200,8 @@ func (p *Partition) LogEndOffset() int64 {
 
 var noTimestampOffset = storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
 
-// OffsetsKnown returns ErrOffsetNotAvailable while a new leader's high watermark may be below the one that an earlier
-// leader announced. Requests for the latest offset and lookups by time are rejected until then (KIP-207, LOFF-11).
+// OffsetsKnown returns ErrOffsetNotAvailable while a new leader's high watermark may be lower than the previous
+// leader's. Requests for the latest offset and lookups by timestamp are rejected during that time (KIP-207, LOFF-11).
 func (p *Partition) OffsetsKnown() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -210,9 +211,9 @@ func (p *Partition) OffsetsKnown() error {
 	return nil
 }
 
-// OffsetForTimestamp returns the first record at or after the time that the isolation level may see; Offset is -1 if
-// there is none (LOFF-03, LOFF-04). It also works on a follower; the caller must check whether that is allowed. Like
-// Read, it may return ErrRemotePending.
+// OffsetForTimestamp returns the first record with the given timestamp or a later one that is visible at the isolation
+// level. Offset is -1 if there is none (LOFF-03, LOFF-04). It also works on a follower; the caller must check whether
+// that is allowed. Like Read, it may return ErrRemotePending.
 func (p *Partition) OffsetForTimestamp(timestampMillis int64, iso Isolation) (storage.TimestampOffset, error) {
 	return p.lookUp(func(l *storage.Log, v view) (storage.TimestampOffset, error) {
 		return p.offsetForTimestamp(l, v, timestampMillis, v.readable(iso))
@@ -257,7 +258,7 @@ func (p *Partition) EpochOf(offset int64) int32 {
 	return l.EpochOf(offset)
 }
 
-// EndOffsetForEpoch returns the largest known epoch that isn't above epoch, and where it ends (LOFF-13, LOFF-14).
+// EndOffsetForEpoch returns the largest known epoch that isn't above epoch, and its end offset (LOFF-13, LOFF-14).
 func (p *Partition) EndOffsetForEpoch(epoch int32) storage.EpochEnd {
 	l, err := p.Log()
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// nextState returns the state after old, which may be nil.
+// nextState returns the state that results from applying new metadata to old, which may be nil.
 func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 	minInSyncReplicas int) *partitionState {
 	s := &partitionState{info: info, minISR: info.EffectiveMinISR(minInSyncReplicas), since: -1}
@@ -25,9 +25,9 @@ func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 	return s
 }
 
-// Update applies new metadata of the partition: this node remains its leader, becomes it, or stops being it. In the
-// last case all commit waiters fail immediately, since the new leader determines whether their records are committed.
-// If the log cannot store its new epoch, it has failed and accepts no more appends.
+// Update applies new metadata to the partition. If this node stops being the leader, all commit waiters fail
+// immediately, since the new leader determines whether their records are committed. If this node is the leader in a new
+// epoch and the log cannot store that epoch, the log fails and accepts no more appends.
 func (p *Partition) Update(info *metadata.PartitionInfo, minInSyncReplicas int) {
 	var w wakeups
 	p.take(info, minInSyncReplicas, &w)
@@ -57,7 +57,7 @@ func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w 
 	switch {
 	case s.mirrorState.IsMirror():
 	case s.since >= 0 && (old.since < 0 || info.LeaderEpoch > old.info.LeaderEpoch):
-		_ = l.AssignEpoch(info.LeaderEpoch) // the log remembers its failure
+		_ = l.AssignEpoch(info.LeaderEpoch) // on an error, the log marks itself as failed
 	case s.since < 0 && old.since >= 0:
 		l.RemoveIdleEpochs()
 	}
@@ -94,7 +94,7 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 	p.startSync(l)
 	p.publishLeaderChanges(l, p.highWatermark.Load(), w)
 	if p.leader.belowMinISR() {
-		w.waiters = p.waiters.takeAll(w.waiters) // wake supplies the error
+		w.waiters = p.waiters.takeAll(w.waiters) // wake fails them with ErrNotEnoughReplicasAfterAppend
 	}
 }
 
@@ -113,15 +113,15 @@ func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeup
 // Stopped reports whether the partition was stopped.
 func (p *Partition) Stopped() bool { return p.state.Load().err != nil }
 
-// Stop makes every later call return err. When it returns, appends in progress are done, an opening of the log has been
-// aborted, and all waiters have received err.
+// Stop makes every later call return err. When Stop returns, appends in progress have completed, any attempt to open
+// the log has been aborted, and all waiters have received err.
 func (p *Partition) Stop(err error) {
 	p.leadership.Lock()
 	if old := p.state.Load(); old.err == nil {
 		p.state.Store(&partitionState{info: old.info, minISR: old.minISR, since: old.since, err: err})
 	}
 	p.leadership.Unlock()
-	p.openMu.Lock()   // wait for an opening in progress
+	p.openMu.Lock()   // wait until a concurrent open has returned
 	p.openMu.Unlock() //nolint:staticcheck // waiting is all that is wanted
 	p.host.note(p)
 	p.failWaiters(err)

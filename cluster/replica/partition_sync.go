@@ -7,11 +7,12 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// With fsync durability, readers see only what was synced, and appends share their syncs. A record with acks 0 or 1 is
-// acknowledged before it is synced. So requests that need such records sync first: for the partition's end offset, for
-// reads that don't wait, and for deletions up to the end.
+// With fsync durability, readers see only synced records, and concurrent appends share one sync. A record with acks=0
+// or acks=1 is acknowledged before it is synced. So requests that must see all acknowledged records sync the log first:
+// requests for the end offset, reads that don't wait, and DeleteRecords.
 
-// startSync starts to sync the log in the background if acknowledging needs that and no sync is running. mu is held.
+// startSync starts a background sync if fsync durability is used, the log has unsynced records, and no sync is running.
+// mu is held.
 func (p *Partition) startSync(l *storage.Log) {
 	held.Check(&p.mu)
 	if p.leads && p.leader.fsync && !p.syncing && p.leader.unsynced() {
@@ -40,7 +41,7 @@ func (p *Partition) sync(l *storage.Log) {
 	}
 }
 
-// syncTracked syncs the log for a caller whose progress depends on it.
+// syncTracked syncs the log, and tracks the sync for the detection of stalled disks.
 func (p *Partition) syncTracked(l *storage.Log) error {
 	p.syncs.Begin(p.host.NowMillis)
 	defer p.syncs.End(p.host.NowMillis)
@@ -71,8 +72,9 @@ func (p *Partition) recordAcknowledged(r *AppendRequest, last int64) {
 	}
 }
 
-// syncAcknowledged makes records readable that were acknowledged before they were synced, if only the sync is missing
-// and not other replicas. It waits for a running sync, and starts another if that one began too early.
+// syncAcknowledged syncs records that were acknowledged before they were synced, so that they become readable. It does
+// nothing if the high watermark is waiting for followers rather than for the sync. It waits for a running sync, and
+// starts another if that one doesn't cover the records.
 func (p *Partition) syncAcknowledged(l *storage.Log) {
 	acknowledged := p.acknowledgedEnd.Load()
 	if acknowledged <= p.highWatermark.Load() {
@@ -98,8 +100,9 @@ func (p *Partition) syncAcknowledged(l *storage.Log) {
 // SyncRetryMillis is how long to wait after a sync that failed for lack of space.
 const SyncRetryMillis = 1000
 
-// onSyncFailure handles a failed sync by failing all waiters. But if there was no space for the log's small files, the
-// sync is retried later and the waiters keep waiting: records are readable and acknowledged once they are durable.
+// onSyncFailure handles a failed sync by failing all waiters. The exception is a full disk, which can prevent the log
+// from writing its auxiliary files. The sync is then retried later and the waiters keep waiting, so the records are
+// acknowledged once they are durable.
 func (p *Partition) onSyncFailure(l *storage.Log, err error) {
 	if !errors.Is(err, storage.ErrNoSpace) {
 		p.fail(l, err)

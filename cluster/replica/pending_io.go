@@ -2,10 +2,10 @@ package replica
 
 import "sync/atomic"
 
-// PendingIO tracks disk operations of one kind, to notice when they hang. It is safe for concurrent use.
+// PendingIO tracks disk operations of one kind, to detect when they hang. It is safe for concurrent use.
 type PendingIO struct {
 	count atomic.Int32
-	// progressMillis is when an operation last completed, or began with none pending.
+	// progressMillis is when an operation last completed, or when one started while none was pending.
 	progressMillis atomic.Int64
 }
 

@@ -5,7 +5,7 @@ import "slices"
 // SyncFollower is an in-sync follower that a consumer may fetch from.
 type SyncFollower struct {
 	ID int32
-	// End is its log end, as the leader knows it.
+	// End is the follower's log end offset, as known to the leader.
 	End int64
 }
 

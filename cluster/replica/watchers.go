@@ -9,8 +9,8 @@ const (
 	spareWatchers = 4
 )
 
-// watcherSet is a set of watchers; nil is an empty one. One fetch may watch thousands of partitions, so a partition
-// with few watchers must cost little: they are in a slice, since the smallest map takes more memory than ten of them.
+// watcherSet is a set of watchers; nil is an empty set. One fetch may watch thousands of partitions, so small sets must
+// be cheap. They are stored in a slice, because the smallest map takes more memory than a slice of ten watchers.
 type watcherSet struct {
 	few  []Watcher
 	many map[Watcher]struct{} // replaces few while there are too many watchers for a slice

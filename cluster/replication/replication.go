@@ -32,8 +32,9 @@ type Replicator struct {
 	replicas map[fetcher.Key]*replica.Partition // replica of each queued partition; nil if removed from this node
 	placed   map[fetcher.Key]placedReplica
 	fetchers map[int32]*leaderFetcher
-	syncing  map[fetcher.Key]bool // partitions that are synced before they are followed
-	// truncating has the partitions whose log is being truncated. A non-nil value is queued again afterwards.
+	syncing  map[fetcher.Key]bool // partitions whose log is being synced before fetching starts
+	// truncating holds the partitions whose log is being truncated. If the value isn't nil, the partition is queued again
+	// afterwards.
 	truncating map[fetcher.Key]*replica.Partition
 	running    sync.WaitGroup
 }
@@ -56,7 +57,7 @@ type Config struct {
 	// Throttled reports whether the topic's settings throttle replication of this partition to this broker. It applies
 	// only while the replica isn't in sync.
 	Throttled func(tp storage.TopicPartition) bool
-	// Fetcher has the settings of all fetchers.
+	// Fetcher is the configuration that all fetchers share.
 	Fetcher fetcher.Config
 	// SocketTimeout is how long a leader may be unresponsive, at most maxResponseDelay. MaxRequestBytes is
 	// socket.request.max.bytes.
@@ -159,8 +160,8 @@ func (r *Replicator) Run(ctx context.Context) {
 	}
 }
 
-// place assigns a partition to the fetcher of its leader, or to none. It adds the fetchers that may have something to
-// send to touched.
+// place assigns a partition to the fetcher of its leader, or to none. Fetchers that may now have a request to send are
+// added to touched.
 func (r *Replicator) place(ctx context.Context, key fetcher.Key, p *replica.Partition,
 	touched map[*leaderFetcher]bool) {
 	var at replica.FollowerPosition
@@ -199,7 +200,7 @@ func (r *Replicator) place(ctx context.Context, key fetcher.Key, p *replica.Part
 	touched[f] = true
 }
 
-// follows reports whether a partition is followed already from that leader, in that epoch.
+// follows reports whether a partition is already being fetched from the leader and in the epoch given by at.
 func (r *Replicator) follows(key fetcher.Key, p *replica.Partition, at replica.FollowerPosition) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -207,8 +208,8 @@ func (r *Replicator) follows(key fetcher.Key, p *replica.Partition, at replica.F
 	return known && old.p == p && old.f.leader == at.Leader && old.f.follows(key, at.LeaderEpoch)
 }
 
-// syncFirst syncs a log and then queues its partition again: a fetch from the log's end acknowledges everything before
-// it as synced.
+// syncFirst syncs a log and then queues its partition again. The sync is needed because a fetch from the log end offset
+// acknowledges all earlier records as synced.
 func (r *Replicator) syncFirst(ctx context.Context, key fetcher.Key, p *replica.Partition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -269,7 +270,7 @@ type leaderFetcher struct {
 	sending    bool              // a goroutine is in send, and will notice new requests
 	timer      *time.Timer
 
-	// Only the goroutine of run uses these.
+	// The fields below are used only by the goroutine of run.
 	work []fetcher.Work
 	lost bool // the connection failure was logged
 }
@@ -395,7 +396,7 @@ func (f *leaderFetcher) responsesDue() bool {
 	return f.core.HasInFlight()
 }
 
-// do applies one Work. Truncations, and with fsync durability syncs, run in the background.
+// do applies one Work. Truncations and syncs run in the background.
 func (f *leaderFetcher) do(ctx context.Context, w *fetcher.Work) {
 	f.mu.Lock()
 	p := f.partitions[w.Key()]
