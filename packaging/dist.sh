@@ -34,7 +34,7 @@ go build -o "$work/bin/" ./packaging/archive
 GOBIN=$work/bin go install $nfpm
 GOBIN=$work/bin go install $cyclonedx
 
-# licenses prints the licenses of the modules in the binary. Most of them require this.
+# licenses prints the licenses of the modules in the binary. Most licenses require their text to be shipped.
 licenses() {
   printf '== Go\n\n'
   cat "$(go env GOROOT)/LICENSE"

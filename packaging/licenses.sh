@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the licenses of the modules in the binary for GOOS and GOARCH. Most of them require this.
+# Prints the licenses of the modules in the binary for GOOS and GOARCH. Most licenses require their text to be shipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 printf '== Go\n\n'

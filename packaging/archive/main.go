@@ -25,7 +25,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 2 {
-		return errors.New("usage: archive OUT.tar.gz|OUT.zip FOLDER")
+		return errors.New("usage: archive OUT.tar.gz|OUT.zip DIR")
 	}
 	seconds, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
 	if err != nil {

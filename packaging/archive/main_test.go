@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// pack archives a directory that has a program and a text.
+// pack archives a directory that has an executable and a text file.
 func pack(t *testing.T, name string, written time.Time) []byte {
 	t.Helper()
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), name)
@@ -48,6 +48,6 @@ func TestArchive_depends_on_nothing_but_the_files(t *testing.T) {
 		}
 	}
 	if _, err := archive.Next(); !errors.Is(err, io.EOF) {
-		t.Errorf("the archive goes on: %v", err)
+		t.Errorf("the archive has more entries: %v", err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// release is what the chart makes.
+// release holds the objects that the chart renders.
 type release struct {
 	kinds    []string
 	set      appsv1.StatefulSet
@@ -112,7 +112,7 @@ func TestChart_makes_what_Kubernetes_takes(t *testing.T) {
 			if got := strings.Join(r.kinds, " "); got != c.kinds {
 				t.Fatalf("the chart makes %s, want %s", got, c.kinds)
 			}
-			checkTogether(t, r.services[0], r.set)
+			checkReferences(t, r.services[0], r.set)
 			r.checkSecrets(t)
 			r.checkSelectors(t)
 		})

@@ -62,12 +62,12 @@ func TestManifests_are_valid_for_Kubernetes(t *testing.T) {
 				t.Errorf("%s %s isn't checked", kind.APIVersion, kind.Kind)
 			}
 		}
-		checkTogether(t, service, set)
+		checkReferences(t, service, set)
 	}
 }
 
-// checkTogether checks the names by which the parts of a manifest refer to one another.
-func checkTogether(t *testing.T, service corev1.Service, set appsv1.StatefulSet) {
+// checkReferences checks the names by which the parts of a manifest refer to one another.
+func checkReferences(t *testing.T, service corev1.Service, set appsv1.StatefulSet) {
 	t.Helper()
 	labels := set.Spec.Template.Labels
 	if set.Spec.ServiceName != service.Name {

@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus has no kbroker targets, so no other alert can fire.
-          action: Check the targets and the job's name.
+          action: Check the scrape targets, and that the job name starts with kbroker.
       - alert: KbrokerDown
         expr: up{job=~"kbroker.*"} == 0
         for: 2m
@@ -22,7 +22,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has fenced {{ $value }} of its brokers."
-          action: kbroker cluster status lists them. Start them, or run kbroker cluster decommission for lost ones.
+          action: Run kbroker cluster status to list them. Restart them, or run kbroker cluster decommission if they are permanently lost.
       - alert: KbrokerNoController
         expr: max by (job) (kbroker_active_controller{job=~"kbroker.*"}) == 0
         for: 2m
@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: >-
             The certificate of {{ $labels.listener }} at {{ $labels.instance }} expires in {{ humanizeDuration $value }}.
-          action: Replace its file. The broker reloads it without a restart.
+          action: Replace the certificate file. The broker reloads it without a restart.
 
   - name: kbroker-partitions
     rules:
@@ -61,21 +61,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.job }} have no leader and cannot be read or written."
-          action: kbroker cluster status lists them. Start a broker that has their replicas.
+          action: Run kbroker cluster status to list them, and start a broker that has their replicas.
       - alert: KbrokerUnderMinISR
         expr: sum by (job) (kbroker_under_min_isr_partitions{job=~"kbroker.*"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.job }} reject producers with acks=all."
-          action: kbroker cluster status lists them. Bring their replicas back, or lower min.insync.replicas.
+          action: Run kbroker cluster status to list them. Restart the brokers that have their replicas, or lower min.insync.replicas.
       - alert: KbrokerUnderReplicated
         expr: sum by (job) (kbroker_under_replicated_partitions{job=~"kbroker.*"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.job }} are under-replicated."
-          action: kbroker cluster status shows whether a broker is missing or full. Do not stop another broker until it recovers.
+          action: kbroker cluster status shows whether a broker is down or has a full disk. Do not stop another broker until it recovers.
       - alert: KbrokerUncleanElection
         expr: max by (job) (increase(kbroker_unclean_leader_elections_total{job=~"kbroker.*"}[5m])) > 0
         labels: {severity: critical}
@@ -93,7 +93,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.dir }} at {{ $labels.instance }} has {{ humanizePercentage $value }} free."
           action: Enlarge the disk, lower the retention of topics, or move partitions to other brokers.
-      # The threshold is above --disk-budget-soft (85%), where a busy broker stays, and below the hard limit (93.75% or more).
+      # The threshold is above --disk-budget-soft (85%), at which a busy broker's usage levels off, and below the hard limit (93.75% or more).
       - alert: KbrokerDiskBudgetNearlyUsed
         expr: kbroker_disk_used_bytes{job=~"kbroker.*"} / (kbroker_disk_budget_bytes{job=~"kbroker.*"} > 0) > 0.9
         for: 5m
@@ -128,7 +128,7 @@ groups:
       # Drops the instance label, so that a group's history continues when its coordinator changes.
       - record: consumergroup_topic:kbroker_lag:max
         expr: max by (job, consumergroup, topic) (kafka_consumergroup_lag_sum{job=~"kbroker.*"})
-      # Compares the lowest points: lag that rises and falls with each commit or burst doesn't count.
+      # Compares minimums, so that lag that rises and falls with each commit or burst doesn't count.
       - alert: KbrokerLagGrows
         expr: >-
           min_over_time(consumergroup_topic:kbroker_lag:max{job=~"kbroker.*", consumergroup!~"console-consumer-.*"}[5m])
@@ -167,8 +167,8 @@ groups:
         annotations:
           summary: >-
             A transaction at {{ $labels.instance }} has been open for {{ humanizeDuration $value }}. Consumers with
-            read_committed wait for it.
-          action: kafka-transactions list shows it. Restart its producer, which aborts it.
+            read_committed are blocked until it ends.
+          action: Find the transaction with kafka-transactions list. Restart its producer to abort it.
 
   - name: kbroker-tiered-storage
     rules:
@@ -177,9 +177,9 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot copy to its object store, or cannot delete from it."
+          summary: "{{ $labels.instance }} cannot upload to its object store, or cannot delete from it."
           action: kbroker status shows the error. Records stay on disk until they are copied.
-      # Compares the lowest points, so that a backlog that is being worked off doesn't count.
+      # Compares minimums, so that a shrinking backlog doesn't count.
       - alert: KbrokerTierCopyLag
         expr: >-
           min_over_time(kbroker_tier_copy_lag_bytes{job=~"kbroker.*"}[5m])
@@ -198,7 +198,7 @@ groups:
         expr: max by (job, topic) (kbroker_tier_unreadable_segments{job=~"kbroker.*"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Objects of {{ $labels.topic }} are missing or corrupt. Consumers that reach them are stuck."
+          summary: "Remote segments of {{ $labels.topic }} are missing or corrupt. Consumers cannot read past them."
           action: >-
             The brokers' logs name the objects. Restore them, or delete their records with kafka-delete-records. Remove
             lifecycle rules from the bucket.
@@ -212,18 +212,18 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Link {{ $labels.link }} is {{ humanizeDuration $value }} behind in {{ $labels.topic }}."
+          summary: "Cluster link {{ $labels.link }} is {{ humanizeDuration $value }} behind in {{ $labels.topic }}."
           action: kbroker follow status shows the cause. The source may be down, or --rate too low.
       - alert: KbrokerLinkStopped
         expr: max by (job, link, topic) (kbroker_follow_topic_state{job=~"kbroker.*", state="stopped"}) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Link {{ $labels.link }} has stopped copying {{ $labels.topic }}."
+          summary: "Cluster link {{ $labels.link }} has stopped mirroring {{ $labels.topic }}."
           action: kbroker follow status shows the cause, and kbroker follow resume retries.
       - alert: KbrokerLinkLateRecords
         expr: max by (job, link, topic) (kbroker_follow_late_records{job=~"kbroker.*"}) == 1
         labels: {severity: critical}
         annotations:
-          summary: "The source of link {{ $labels.link }} has received records in {{ $labels.topic }} after the promotion."
-          action: A producer still writes there. Move it; kbroker follow recover copies the records that are missing here.
+          summary: "The source of cluster link {{ $labels.link }} has received records in {{ $labels.topic }} after the promotion."
+          action: Move the remaining producers to this cluster, then run kbroker follow recover to copy the missing records.

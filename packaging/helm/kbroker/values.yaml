@@ -33,7 +33,7 @@ existingUsersSecret: ""
 # A Secret whose key "key" is the cluster key. Without one, the chart generates a key and keeps it across upgrades.
 existingClusterKeySecret: ""
 
-# The schema registry, at port 8081 of the service NAME-registry.
+# The schema registry, on port 8081 of the Service NAME-registry.
 registry:
   enabled: false
 
@@ -43,7 +43,7 @@ settings: {}
 env: []
 
 # Access from outside Kubernetes: one Service for each broker. Broker N advertises NAME-N.DOMAIN, which must resolve to
-# the address of its Service. external-dns does that by itself.
+# the address of its Service. external-dns creates these records automatically.
 external:
   enabled: false
   domain: ""

@@ -1,6 +1,6 @@
 package main
 
-// number is a figure at the top, with its colours for 0 and for more.
+// number is a stat panel at the top of the dashboard, with its colors for 0 and for higher values.
 type number struct{ title, query, zero, more string }
 
 type row struct {
@@ -8,7 +8,7 @@ type row struct {
 	graphs []graph
 }
 
-// graph is a panel over time. unit is one of Grafana's.
+// graph is a time series panel. unit is a Grafana unit ID.
 type graph struct {
 	title, unit, help string
 	lines             []line
@@ -16,12 +16,13 @@ type graph struct {
 
 type line struct{ legend, query string }
 
-// job selects a metric's series of the chosen cluster.
+// job is the label selector for the selected cluster.
 const job = `{job="$job"}`
 
 func rate(counter string) string { return "rate(" + counter + job + "[$__rate_interval])" }
 
-// largest keeps a panel readable in a cluster with thousands of topics or groups.
+// largest limits a query to the top 20 series, to keep a panel readable
+// in a cluster with thousands of topics or groups.
 func largest(query string) string { return "topk(20, " + query + ")" }
 
 func byTopic(counter string) []line {

@@ -1,4 +1,4 @@
-{{/* The name of the StatefulSet and its service. It leaves room for what Kubernetes and this chart append. */}}
+{{/* The name of the StatefulSet and its service. It is truncated to leave room for the suffixes that Kubernetes and this chart append. */}}
 {{- define "kbroker.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-kbroker" .Release.Name) (contains "kbroker" .Release.Name) -}}
 {{- if regexMatch "^[0-9]" $name }}{{ $name = print "k" $name }}{{ end -}}

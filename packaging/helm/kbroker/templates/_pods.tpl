@@ -35,7 +35,7 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{/* What commands need to reach the brokers: the CA, in addition to the image's public ones, and a user. */}}
+{{/* What kbroker commands need to connect: the brokers' CA, in addition to the image's public CAs, and credentials. */}}
 {{- define "kbroker.accessEnv" -}}
 {{- if .Values.tls.enabled }}
 - {name: SSL_CERT_DIR, value: /etc/kbroker/ca}
@@ -77,7 +77,7 @@ resources: {requests: {storage: {{ .Values.storage.size }}}}
 {{ dict "app.kubernetes.io/name" "kbroker-job" "app.kubernetes.io/instance" .Release.Name | mergeOverwrite (dict) (.Values.podLabels | default dict) | toYaml }}
 {{- end }}
 
-{{/* What the backup and restore containers share: access to the backup's location. */}}
+{{/* The settings with which the backup and restore containers access the backup location. */}}
 {{- define "kbroker.backupContainer" -}}
 {{ include "kbroker.container" . }}
 {{- with (.Values.backup).existingSecret }}

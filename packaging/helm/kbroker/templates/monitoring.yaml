@@ -21,7 +21,7 @@ spec:
       {{- end }}
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ include "kbroker.job" . }}}
-        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]} # addresses change
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]} # pod IPs aren't stable
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
 ---

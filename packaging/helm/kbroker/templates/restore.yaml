@@ -1,4 +1,4 @@
-{{- /* While restore.enabled is set, the StatefulSet has no pods, and one Job fills the volume of each broker. */ -}}
+{{- /* While restore.enabled is set, the StatefulSet has no pods, and one Job restores the volume of each broker. */ -}}
 {{- if (.Values.restore).enabled }}
 {{- $name := include "kbroker.name" . }}
 {{- $args := concat (list "restore" .Values.backup.location "--backup" .Values.restore.backup "--data-dir" "/data" "--profile" "production") (.Values.restore.extraArgs | default list) }}
@@ -11,14 +11,14 @@ kind: PersistentVolumeClaim
 metadata:
   name: {{ $claim }}
   labels: {{- include "kbroker.labels" $ | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep} # the StatefulSet takes it over
+  annotations: {helm.sh/resource-policy: keep} # the StatefulSet uses this volume afterwards
 spec: {{- include "kbroker.volumeClaim" $ | nindent 2 }}
 {{- end }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  # A Job cannot be changed, so different values give it a different name.
+  # Jobs are immutable, so the name depends on the values.
   name: {{ $name | trunc 44 | trimSuffix "-" }}-restore-{{ toJson $.Values | sha256sum | trunc 6 }}-{{ $index }}
   labels:
     {{- include "kbroker.labels" $ | nindent 4 }}

@@ -28,7 +28,7 @@ data:
 {{- $oldDomain := dig "metadata" "annotations" "kbroker.io/external-domain" "" $old }}
 {{- $ca := dig "data" (dict) (lookup "v1" "Secret" .Release.Namespace (print $name "-ca")) }}
 {{- $data := dig "data" (dict) $old }}
-{{- /* The certificate is issued once, and again with the same CA when it lacks the external names. */}}
+{{- /* The certificate is issued once. It is reissued with the same CA if it doesn't cover the external names. */}}
 {{- if or (not $old) (and $domain (ne $domain $oldDomain)) }}
   {{- if and $old (not $ca) }}
     {{- fail (printf "the certificate in the Secret %s-tls is not valid for *.%s, and the key of its CA was not kept. Set tls.existingSecret, or delete that Secret and give all clients the new CA" $name $domain) }}

@@ -22,7 +22,7 @@ spec:
         checksum/users: {{ toJson .Values.users | print .Release.Namespace $name | sha256sum | trunc 8 | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      terminationGracePeriodSeconds: 30 # time to hand over leaderships
+      terminationGracePeriodSeconds: 30 # time for a controlled shutdown
       {{- include "kbroker.podSettings" . | nindent 6 }}
       {{- with .Values.serviceAccountName }}
       serviceAccountName: {{ quote . }}
@@ -57,7 +57,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # A single broker is a cluster of one, so that an upgrade can add more.
+            # Even a single broker runs in cluster mode, so that an upgrade can add more.
             - name: KBROKER_NODE_ID # pod 0 is broker 0, even if its volume is lost
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - name: KBROKER_CLUSTER_KEY
@@ -90,7 +90,7 @@ spec:
             - {name: KBROKER_TIERED_STORAGE, value: {{ quote . }}}
             {{- end }}
             {{- if .Values.registry.enabled }}
-            - {name: KBROKER_REGISTRY, value: "on"} # the image gives it port 8081
+            - {name: KBROKER_REGISTRY, value: "on"} # the image's default port is 8081
             {{- end }}
             {{- include "kbroker.settings" . | nindent 12 }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
