@@ -23,10 +23,10 @@ var (
 	errNoRemoteReader = fmt.Errorf("%w: this broker was started without --tiered-storage", ErrRemoteUnavailable)
 )
 
-// remoteWaiter is a Partition as an object.Waiter.
+// remoteWaiter adapts a Partition to object.Waiter.
 type remoteWaiter struct{ p *Partition }
 
-// RemoteReady wakes the partition's readers. Followers never read the tier, so they aren't woken.
+// RemoteReady wakes the partition's readers. Followers never read from tiered storage, so they aren't woken.
 func (r remoteWaiter) RemoteReady() {
 	var w wakeups
 	r.p.mu.Lock()
@@ -68,7 +68,8 @@ func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadR
 	return true, nil
 }
 
-// remoteOffsetForTimestamp is storage.Log.OffsetForTimestamp for the records below the local log, from an offset on.
+// remoteOffsetForTimestamp is like storage.Log.OffsetForTimestamp, for the records that are only in tiered storage. The
+// search starts at the offset from.
 func (p *Partition) remoteOffsetForTimestamp(v view, timestampMillis, from int64) (storage.TimestampOffset, error) {
 	segments := v.remoteOnly()
 	switch {
@@ -92,7 +93,8 @@ func (p *Partition) offsetForTimestamp(l *storage.Log, v view, timestampMillis, 
 	return found, err
 }
 
-// maxTimestamp is storage.Log.MaxTimestamp over both tiers. It uses the store only if the record is there.
+// maxTimestamp is like storage.Log.MaxTimestamp, across both tiers. It reads from the object store only if the record
+// is there.
 func (p *Partition) maxTimestamp(l *storage.Log, v view) (storage.TimestampOffset, error) {
 	largest := int64(-1)
 	for _, s := range v.remoteOnly() {
@@ -130,8 +132,8 @@ func (s signal) Wake(more int64, _ bool) {
 	}
 }
 
-// AwaitRemote repeats a read or a lookup of p until it no longer returns ErrRemotePending, or ctx ends. It blocks, so
-// request handlers must not use it.
+// AwaitRemote repeats a read or a lookup of p until it no longer returns ErrRemotePending, or ctx is done. It blocks,
+// so request handlers must not use it.
 func AwaitRemote[T any](ctx context.Context, p Watchable, read func() (T, error)) (T, error) {
 	result, err := read()
 	if !errors.Is(err, ErrRemotePending) {
@@ -152,7 +154,8 @@ func AwaitRemote[T any](ctx context.Context, p Watchable, read func() (T, error)
 	}
 }
 
-// ReadWait is Read for the broker's own readers: it waits for tiered storage, and the fetch quota doesn't apply.
+// ReadWait is like Read, for the broker's internal readers. It blocks on tiered storage, and the fetch quota doesn't
+// apply.
 func (p *Partition) ReadWait(ctx context.Context, r ReadRequest) (ReadResult, error) {
 	r.Unmetered = true
 	return AwaitRemote(ctx, p, func() (ReadResult, error) { return p.Read(r) })

@@ -9,25 +9,28 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Tier is what tiered partitions need of the controller and the object store. Its methods are called without locks.
+// Tier is the interface through which tiered partitions use the controller and the object store. Its methods are called
+// without locks.
 type Tier interface {
-	// Verified reports whether this broker's store is known to be the cluster's. Until then nothing counts as copied.
+	// Verified reports whether this broker's object store has been verified to be the one that the cluster uses. Until
+	// then, no segment counts as copied.
 	Verified() bool
-	// AdvanceLogStart has the controller move a partition's log start offset, and waits until this node has applied that.
+	// AdvanceLogStart asks the controller to advance a partition's log start offset, and waits until this node has applied
+	// the change.
 	AdvanceLogStart(p *Partition, leaderEpoch int32, offset int64) error
-	// LoadRemoteEnd returns the end of the partition's remote log according to the latest metadata, with the state there.
-	// It returns nil if the remote log is empty or ends below atLeast.
+	// LoadRemoteEnd returns the end offset of the partition's remote log according to the latest metadata, with the
+	// producer state and leader epochs at that offset. It returns nil if the remote log is empty or ends below atLeast.
 	LoadRemoteEnd(ctx context.Context, p *Partition, atLeast int64) (*RemoteEnd, error)
 }
 
-// RemoteEnd is where a replica can begin its log without the records before it.
+// RemoteEnd is the end of a remote log, where a replica can start its local log without fetching the earlier records.
 type RemoteEnd struct {
 	Offset int64
 	State  storage.ResumeState
 }
 
-// errBehindTier is returned by a leader that has to continue its log at the end of the remote log first.
-var errBehindTier = fmt.Errorf("%w: it is loading its state from the object store", ErrNotLeader)
+// errBehindTier is returned by an elected leader that must first reset its log to the end of the remote log.
+var errBehindTier = fmt.Errorf("%w: the new leader is loading its state from the object store", ErrNotLeader)
 
 // remote returns the remote log, or nil unless the partition is tiered. A mirror isn't tiered until it is promoted,
 // because it truncates committed records when its source does.
@@ -38,7 +41,7 @@ func (s *partitionState) remote() *metadata.RemoteLog {
 	return nil
 }
 
-// RemoteLog returns what the object store has of this partition, or nil unless the partition is tiered.
+// RemoteLog returns the partition's remote log, or nil unless the partition is tiered.
 func (p *Partition) RemoteLog() *metadata.RemoteLog { return p.state.Load().remote() }
 
 // starts returns the log start offset, the local log start offset and the remote log. The local start is loaded first:
@@ -65,7 +68,7 @@ func (p *Partition) LocalLogStartOffset() int64 {
 	return max(start, localStart)
 }
 
-// reportLogStart replaces the local log start in the results of appends with the one over both tiers.
+// reportLogStart replaces the local log start offset in append results with the log start offset across both tiers.
 func reportLogStart(remote *metadata.RemoteLog, done []storage.Appended) {
 	for i := range done {
 		var rejected *storage.AppendError
@@ -95,7 +98,7 @@ func (p *Partition) CopiedEnd() int64 {
 	return 0
 }
 
-// followRemoteStart moves the local log start up to the one in the metadata, as far as the log is committed.
+// followRemoteStart advances the local log start offset to the one in the metadata, but not beyond the high watermark.
 func (p *Partition) followRemoteStart(l *storage.Log, remote *metadata.RemoteLog) error {
 	err := l.AdvanceLogStart(min(remote.Start, p.highWatermark.Load()))
 	if errors.Is(err, storage.ErrOffsetOutOfRange) {
@@ -132,7 +135,7 @@ func (p *Partition) deleteRemoteRecords(l *storage.Log, leaderEpoch int32, befor
 	return DeletedRecords{Before: before, LowWatermark: low}, err
 }
 
-// LeaderView is what the leader of a tiered partition decides on.
+// LeaderView is the state on which the leader of a tiered partition bases its tiering decisions.
 type LeaderView struct {
 	Log                       *storage.Log
 	Remote                    *metadata.RemoteLog
@@ -158,8 +161,8 @@ func (p *Partition) TieredLeader() (LeaderView, bool) {
 		LastStable: v.lastStable}, true
 }
 
-// lacksRemoteEnd reports whether an empty log can start at the end of the remote log: it ends earlier, or a crash
-// interrupted an earlier attempt.
+// lacksRemoteEnd reports whether a log is empty and must be reset to the end of the remote log, because it ends earlier
+// or a crash interrupted an earlier reset.
 func lacksRemoteEnd(l *storage.Log, remote *metadata.RemoteLog) bool {
 	if remote.Empty() || l.LogStartOffset() < l.LogEndOffset() {
 		return false
@@ -168,8 +171,9 @@ func lacksRemoteEnd(l *storage.Log, remote *metadata.RemoteLog) bool {
 	return end < last.End || end == last.End && last.LastEpoch >= 0 && l.EpochOf(end-1) < 0
 }
 
-// contradicts reports whether a log can't continue the remote log: it is shorter, or has other records at its end. That
-// happens after an unclean election or a power failure. The remote log has only committed records, so it wins.
+// contradicts reports whether a local log is inconsistent with the remote log: it is shorter, or has different records
+// at the remote log's end. That happens after an unclean election or a power failure. The remote log takes precedence,
+// because it has only committed records.
 func contradicts(l *storage.Log, remote *metadata.RemoteLog) bool {
 	switch {
 	case remote == nil:
@@ -183,32 +187,32 @@ func contradicts(l *storage.Log, remote *metadata.RemoteLog) bool {
 	if theirs < 0 || l.EpochOf(remote.End-1) == theirs {
 		return false
 	}
-	// The log is about to be dropped, so only the batch itself is proof. If compaction removed it before this replica
-	// fetched that part, the replica's list of epochs is imprecise there.
+	// A mismatch discards the log, so check the epoch of the batch itself. The leader epoch cache can be imprecise where
+	// compaction removed batches before this replica fetched them.
 	own := l.BatchEpoch(remote.End - 1)
 	return own >= 0 && own != theirs
 }
 
-// skipsRemote reports whether a follower should drop its log and continue at the end of the remote log. One with
-// records does that only if its disk is full: it could not catch up otherwise.
+// skipsRemote reports whether a follower should discard its log and continue at the end of the remote log. A follower
+// with records does that only if its disk is full, because it could not catch up otherwise.
 func (p *Partition) skipsRemote(l *storage.Log, s *partitionState) bool {
 	remote := s.remote()
 	return !remote.Empty() && s.info.LeaderEpoch >= p.noSkipBefore.Load() &&
 		(lacksRemoteEnd(l, remote) || l.LogEndOffset() < remote.End && p.host.full(p.host.NodeID))
 }
 
-// checkTier keeps a new leader from leading if its log contradicts the remote log. s is not published yet.
+// checkTier prevents a newly elected leader from leading if its log contradicts the remote log. s is not published yet.
 func (s *partitionState) checkTier(l *storage.Log) {
 	if s.since >= 0 && contradicts(l, s.remote()) {
 		s.since, s.behindTier = -1, true
 	}
 }
 
-// BehindTier reports whether this node was elected, but leads only after LeadFromRemoteEnd.
+// BehindTier reports whether this node was elected leader, but can't lead until LeadFromRemoteEnd has reset its log.
 func (p *Partition) BehindTier() bool { return p.state.Load().behindTier }
 
-// LeadFromRemoteEnd replaces the log of a partition that is BehindTier by an empty one at the end of the remote log,
-// and begins to lead. It waits for the object store. If the metadata change meanwhile, it does nothing.
+// LeadFromRemoteEnd replaces the log of a partition that is BehindTier with an empty log at the end of the remote log,
+// and starts to lead. It blocks on the object store. If the metadata changes meanwhile, it does nothing.
 func (p *Partition) LeadFromRemoteEnd(ctx context.Context) error {
 	before := p.state.Load()
 	l := p.opened.Load()
@@ -240,7 +244,7 @@ func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *Remote
 		end = &RemoteEnd{Offset: max(s.remote().Start, s.remote().End)}
 	}
 	if end.Offset != max(s.remote().Start, s.remote().End) {
-		return nil // newer metadata are about to be applied
+		return nil // newer metadata is about to be applied
 	}
 	if err := p.resetTo(l, end, w); err != nil {
 		return err
@@ -267,8 +271,8 @@ func (p *Partition) resetTo(l *storage.Log, end *RemoteEnd, w *wakeups) error {
 	return nil
 }
 
-// LoadRemoteEnd returns where a follower continues that has to skip the records below offset, or nil if the remote log
-// doesn't reach that far. It waits for the object store.
+// LoadRemoteEnd returns the position at which a follower continues if it must skip the records below offset. It returns
+// nil if the remote log ends below offset. It blocks on the object store.
 func (p *Partition) LoadRemoteEnd(ctx context.Context, offset int64) (*RemoteEnd, error) {
 	if p.host.Tier == nil {
 		return nil, nil //nolint:nilnil // without a store there is no remote log
@@ -276,8 +280,8 @@ func (p *Partition) LoadRemoteEnd(ctx context.Context, offset int64) (*RemoteEnd
 	return p.host.Tier.LoadRemoteEnd(ctx, p, offset)
 }
 
-// FetchRemoteRecords makes a follower fetch from its leader what it could have skipped, in this leader epoch. It
-// is for when the object store fails.
+// FetchRemoteRecords makes a follower fetch tiered records from its leader instead of skipping them, for the rest of
+// this leader epoch. It is called when the object store fails.
 func (p *Partition) FetchRemoteRecords(leaderEpoch int32) { p.noSkipBefore.Store(leaderEpoch + 1) }
 
 // StartAtRemoteEnd drops a follower's log and continues it at the end of the remote log. Errors are those of
