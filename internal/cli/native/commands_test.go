@@ -103,7 +103,7 @@ func TestGroup_lag_includes_partitions_without_a_committed_offset(t *testing.T) 
 func TestProduce_reports_where_it_failed(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t).Addr()}
 	_, err := s.run("a=1\n\nb=2\nc\n", "produce", "orders", "--key-separator", "=")
-	if err == nil || err.Error() != `line 4: the key separator "=" is missing in "c" (produced 2 records before it)` {
+	if err == nil || err.Error() != `line 4: the key separator "=" is missing in "c" (produced 2 records before the error)` {
 		t.Errorf("error %v", err)
 	}
 	_, err = s.run("a\n"+strings.Repeat("x", 2_000_000), "produce", "orders")
