@@ -40,7 +40,10 @@ func (r *run) snapshot(ctx context.Context) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	return st, r.describeLogs(ctx, st)
+	if err := r.describeLogs(ctx, st); err != nil {
+		return nil, err
+	}
+	return st, r.describeTiers(ctx, st)
 }
 
 // execute waits for the ongoing reassignments in st, then executes the moves. If some moves could not be executed as
@@ -243,7 +246,7 @@ func (r *run) bytesMissing(ctx context.Context, st *state, moves []balance.Move)
 	}
 	for _, m := range moves {
 		for _, broker := range m.Added() {
-			missing += max(m.Bytes-sizes[broker][idOf(m.Partition)], 0)
+			missing += max(m.Bytes-m.TieredBytes-sizes[broker][idOf(m.Partition)], 0)
 		}
 	}
 	return missing

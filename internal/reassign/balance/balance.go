@@ -25,6 +25,8 @@ type Partition struct {
 	Replicas  []int32
 	// Bytes is the size of one replica.
 	Bytes int64
+	// TieredBytes is the part of Bytes that is also in tiered storage. A new replica doesn't copy it.
+	TieredBytes int64
 }
 
 // Move changes the replicas of a partition, or only their order.
@@ -39,7 +41,7 @@ func (m Move) Added() []int32 {
 }
 
 // BytesToCopy returns how much data the move copies.
-func (m Move) BytesToCopy() int64 { return int64(len(m.Added())) * m.Bytes }
+func (m Move) BytesToCopy() int64 { return int64(len(m.Added())) * (m.Bytes - m.TieredBytes) }
 
 // Load summarizes the replicas on a broker. Leaders is the number of partitions for which it is the preferred leader.
 type Load struct {

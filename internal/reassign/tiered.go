@@ -1,0 +1,97 @@
+package reassign
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The special timestamps of ListOffsets.
+const (
+	latestTimestamp        = -1
+	earliestLocalTimestamp = -4
+	latestTieredTimestamp  = -5
+)
+
+// describeTiers sets TieredBytes for the partitions of tiered topics. Kafka's protocol doesn't report that size, so it
+// is estimated from offsets, as if all local records had the same size. It stays 0 if a broker rejects a request.
+func (r *run) describeTiers(ctx context.Context, st *state) error {
+	const enableKey = "remote.storage.enable"
+	configs, err := r.topicConfigs(ctx, slices.Sorted(maps.Keys(st.internal)), enableKey)
+	if _, rejected := errors.AsType[*kerr.Error](err); err != nil && !rejected {
+		return err
+	}
+	byLeader := map[int32][]partitionID{}
+	for _, p := range st.partitions {
+		leader := st.details[idOf(p)].leader
+		if configs[p.Topic][enableKey].value == "true" && st.registered(leader) && !slices.Contains(st.fenced, leader) {
+			byLeader[leader] = append(byLeader[leader], idOf(p))
+		}
+	}
+	shares := map[partitionID]float64{}
+	for leader, partitions := range byLeader {
+		if err := r.addTieredShares(ctx, leader, partitions, shares); err != nil {
+			return err
+		}
+	}
+	for i, p := range st.partitions {
+		st.partitions[i].TieredBytes = int64(float64(p.Bytes) * shares[idOf(p)])
+		if m, moving := st.moving[idOf(p)]; moving {
+			m.TieredBytes = st.partitions[i].TieredBytes
+			st.moving[idOf(p)] = m
+		}
+	}
+	return nil
+}
+
+// addTieredShares stores, for each of a leader's partitions, the fraction of its local records that is also in tiered
+// storage.
+func (r *run) addTieredShares(ctx context.Context, leader int32, partitions []partitionID,
+	shares map[partitionID]float64) error {
+	var offsets [3]map[partitionID]int64
+	for i, timestamp := range []int64{earliestLocalTimestamp, latestTieredTimestamp, latestTimestamp} {
+		var err error
+		if offsets[i], err = r.listOffsets(ctx, leader, partitions, timestamp); err != nil {
+			return err
+		}
+	}
+	for id, localStart := range offsets[0] {
+		lastTiered, found := offsets[1][id]
+		if end := offsets[2][id]; found && localStart <= lastTiered && lastTiered < end {
+			shares[id] = float64(lastTiered+1-localStart) / float64(end-localStart)
+		}
+	}
+	return nil
+}
+
+// listOffsets returns the offsets for a timestamp. Partitions with an error are omitted. partitions must be sorted.
+func (r *run) listOffsets(ctx context.Context, leader int32, partitions []partitionID,
+	timestamp int64) (map[partitionID]int64, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Version, req.ReplicaID = 9, -1
+	for i, id := range partitions {
+		if i == 0 || partitions[i-1].topic != id.topic {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: id.topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions,
+			kmsg.ListOffsetsRequestTopicPartition{Partition: id.partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+	}
+	resp, err := send[*kmsg.ListOffsetsResponse](ctx, r, leader, req)
+	if err != nil {
+		return nil, err
+	}
+	offsets := map[partitionID]int64{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				offsets[partitionID{t.Topic, p.Partition}] = p.Offset
+			}
+		}
+	}
+	return offsets, nil
+}
