@@ -23,6 +23,7 @@ var errorCodes = []struct {
 	{batch.ErrTooLarge, kerr.MessageTooLarge},
 	{batch.ErrUnsupportedCodec, kerr.UnsupportedCompressionType},
 	{storage.ErrOffsetOutOfRange, kerr.OffsetOutOfRange},
+	{replica.ErrOffsetMovedToTieredStorage, kerr.OffsetMovedToTieredStorage},
 	{storage.ErrCorruptMessage, kerr.CorruptMessage},
 	{storage.ErrInvalidRecord, kerr.InvalidRecord},
 	{storage.ErrInvalidTimestamp, kerr.InvalidTimestamp},

@@ -110,7 +110,7 @@ func (e *fetchEncoder) appendRecords(records []vfs.Chunk, n int64) {
 // row encodes a partition. leader is the current leader to include, or nil.
 func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInfo) {
 	highWatermark, lastStable, logStart := row.read.HighWatermark, row.read.LastStableOffset, row.read.LogStartOffset
-	if row.code != 0 {
+	if row.code != 0 && row.code != kerr.OffsetMovedToTieredStorage.Code { // FETCH-36
 		highWatermark, lastStable, logStart = -1, -1, -1 // FETCH-14
 	}
 	e.int32(row.request.partition)

@@ -1,12 +1,17 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
+
+// ErrOffsetMovedToTieredStorage means that a follower has fetched an offset that is only in tiered storage. Followers
+// never fetch such records. The result that comes with the error has the high watermark and the log start offset.
+var ErrOffsetMovedToTieredStorage = errors.New("offset moved to tiered storage")
 
 // ReplicaRead is a follower's fetch request for one partition.
 type ReplicaRead struct {
@@ -73,8 +78,11 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 		}
 	}
 	v := p.view(l)
-	v.start = max(v.start, v.localStart) // replicas never fetch from the object store
 	result := ReadResult{Records: noRecords(r.Offset)}
+	if r.Offset >= v.start && r.Offset < v.localStart {
+		result.HighWatermark, result.LastStableOffset, result.LogStartOffset = v.highWatermark, -1, v.start
+		return result, ErrOffsetMovedToTieredStorage
+	}
 	compare := divergence
 	if s.mirrorState.IsMirror() {
 		compare = mirrorDivergence
