@@ -312,6 +312,9 @@ func (h *earlyHeap) Pop() any {
 	return x
 }
 
+// earlyRollBytes returns the size from which an active segment is rolled early if all logs may have limit bytes.
+func earlyRollBytes(limit int64) int64 { return max(limit/earlyRollShare, minEarlyRoll) }
+
 // earlyDrops counts what was deleted early from one topic.
 type earlyDrops struct {
 	segments int
@@ -329,9 +332,7 @@ func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64
 		if !l.Config().Delete || !usesDefaultRetention(img, p.Name().Topic) || p.RemoteLog() != nil {
 			return 0, false
 		}
-		if _, err := l.RollActive(now, max(limit/earlyRollShare, minEarlyRoll)); err != nil {
-			_ = p.Reason(l, err)
-		}
+		p.RollEarly(l, now, earlyRollBytes(limit))
 		return p.HighWatermark(), true
 	})
 	for _, t := range topics {
@@ -392,7 +393,7 @@ func (n *Node) dropOldest(ctx context.Context, bytes int64,
 			c.p.WakeAll()
 		}
 		if err != nil && !errors.Is(err, storage.ErrClosed) {
-			_ = c.p.Reason(c.l, err)
+			c.p.HandleLogError(c.l, err)
 		}
 	}
 	n.removeDeletedNow()

@@ -33,12 +33,10 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 		if p.RemoteLog() == nil || l.Err() != nil || l.Config().Tiering.CopyDisabled {
 			return
 		}
-		if _, err := l.RollActive(now, min(max(limit/earlyRollShare, minEarlyRoll), maxEvictionRoll)); err != nil {
-			_ = p.Reason(l, err)
-		}
+		p.RollEarly(l, now, min(earlyRollBytes(limit), maxEvictionRoll))
 		soon += l.Size() - l.ActiveBytes()
 	})
-	n.tier.Hurry()
+	n.tier.CopyUrgently()
 	if !n.tier.Healthy() {
 		soon = 0
 	}

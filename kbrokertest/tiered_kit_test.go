@@ -68,7 +68,7 @@ func (s *gatedStore) hold() (release func()) {
 	return func() { s.gate.Store(nil); close(gate) }
 }
 
-func (s *gatedStore) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+func (s *gatedStore) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
 	if gate := s.gate.Load(); gate != nil {
 		s.held.Add(1)
 		select {
@@ -76,7 +76,7 @@ func (s *gatedStore) GetRange(ctx context.Context, name string, offset, length i
 		case <-ctx.Done():
 		}
 	}
-	return s.Memory.GetRange(ctx, name, offset, length)
+	return s.Memory.ReadAt(ctx, name, buf, offset)
 }
 
 // tieredBroker is a broker whose store the test controls. Its settingsBroker has only a client.

@@ -219,7 +219,7 @@ func (p *Partition) afterCommit() error {
 }
 
 // Reason returns the error to respond with after a call failed with err. If the log was closed, that is the reason why
-// it was closed. The first failure of a log fails all its waiters.
+// it was closed. Otherwise Reason calls HandleLogError.
 func (p *Partition) Reason(l *storage.Log, err error) error {
 	if errors.Is(err, storage.ErrClosed) {
 		if s := p.state.Load(); s.err != nil {
@@ -229,13 +229,19 @@ func (p *Partition) Reason(l *storage.Log, err error) error {
 			return *off
 		}
 	}
+	p.HandleLogError(l, err)
+	return err
+}
+
+// HandleLogError reacts to an error of the partition's log. A storage failure fails all waiters, and a full disk is
+// reported to the node. Other errors have no effect.
+func (p *Partition) HandleLogError(l *storage.Log, err error) {
 	switch {
 	case errors.Is(err, storage.ErrStorage):
 		p.fail(l, err)
 	case errors.Is(err, storage.ErrNoSpace):
 		p.host.recordNoSpace(err)
 	}
-	return err
 }
 
 // fail fails all waiters after a failure of the log.

@@ -68,9 +68,10 @@ func (n *tieredNode) LoadRemoteEnd(context.Context, *replica.Partition, int64) (
 	return n.end, n.storeErr
 }
 
-func (n *tieredNode) GetRange(_ context.Context, name string, offset, length int64) ([]byte, error) {
+func (n *tieredNode) ReadAt(_ context.Context, name string, buf []byte, offset int64) error {
 	time.Sleep(time.Millisecond)
-	return slices.Clone(n.objects[name][offset : offset+length]), nil
+	copy(buf, n.objects[name][offset:])
+	return nil
 }
 
 // withRemoteRecords runs a test with a leader that has these timestamps. All but the last are only in the store.
@@ -109,7 +110,9 @@ func TestTieredRecordsAreReadFromTheStore(t *testing.T) {
 			want(t, "the next offset, log start and aborted transactions", []any{got.Records.Next, got.LogStartOffset,
 				got.Aborted, got.OlderSegment}, []any{offset + 1, int64(0), []storage.AbortedTxn(nil), true})
 		}
-		wantErr(t, "a follower", errOf(n.p.ReadAsReplica(n.replicaRead(2, 1))), storage.ErrOffsetOutOfRange)
+		moved, err := n.p.ReadAsReplica(n.replicaRead(2, 1))
+		wantErr(t, "a follower", err, replica.ErrOffsetMovedToTieredStorage)
+		want(t, "its high watermark and log start", []int64{moved.HighWatermark, moved.LogStartOffset}, []int64{3, 0})
 		want(t, "an append's log start", testkit.Must(n.p.Append(request(1, records(1)))).LogStartOffset, 0)
 
 		n.host.Remote = nil
@@ -144,6 +147,8 @@ func TestTheControllerMovesTheStartOfATieredLog(t *testing.T) {
 			want(t, "deleted", testkit.Must(n.p.DeleteRecords(offset)),
 				replica.DeletedRecords{Before: offset, LowWatermark: offset})
 			want(t, "the local start", n.p.OpenedLog().LogStartOffset(), max(offset, 2))
+			wantErr(t, "a follower's deleted record", errOf(n.p.ReadAsReplica(n.replicaRead(2, offset-1))),
+				storage.ErrOffsetOutOfRange)
 			wantErr(t, "a deleted record", errOf(n.read(consumerRead(offset-1))), storage.ErrOffsetOutOfRange)
 		}
 		numbered := func(sequence int32) error {

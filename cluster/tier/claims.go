@@ -14,17 +14,18 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// A copy of a data directory has the original's store ID, and its retention would delete objects that the original
-// still lists. So each sweeper claims the store: it commits a random token to the metadata, and then writes an object
-// with that name. A sweeper that finds a token which its metadata don't have deletes nothing, and answers with a new
-// token, which stops the other one too. A new sweeper waits for such an answer before its first deletion.
+// A copy of a data directory has the same store ID as the original, so its retention would delete objects that the
+// original still lists. To detect this, each sweeper claims the store: it commits a random token to the metadata, and
+// then writes an object named after the token. A sweeper that finds a token which is not in its metadata stops deleting
+// and writes a new token, which stops the other cluster's sweeper too. A new sweeper waits for such a response before
+// its first deletion.
 //
-// This protects an original that is running, or that has been restarted since it was copied. One that has been down
-// ever since can't be told from a data directory that was moved.
+// This protects an original that is running, or that has been restarted since it was copied. If the original has been
+// down ever since, the copy is indistinguishable from a data directory that was moved.
 
 const (
 	claimsDir = "claims"
-	// claimGraceRounds is how long a new sweeper waits for an answer, in task intervals.
+	// claimGraceRounds is how long a new sweeper waits for another cluster to respond to its claim, in task intervals.
 	claimGraceRounds = 3
 )
 
@@ -33,29 +34,29 @@ var ErrSharedStore = errors.New("a copy of this cluster uses the same objects in
 
 // claim is this process's claim on the store.
 type claim struct {
-	// busy has a value while a goroutine checks the claims. It guards the other fields.
+	// busy is a lock that is held while the claims are checked. It guards the other fields.
 	busy chan struct{}
-	// token is the latest one, and written is set once its object exists.
+	// token is the latest token of this process. written is set once its object exists.
 	token   string
 	written bool
-	// answered is set if the token was written after a foreign one was found.
-	answered bool
-	// graceEnd is when deletions may begin.
+	// responded is set if the token was written after another cluster's token was found.
+	responded bool
+	// graceEnd is the earliest time for a deletion.
 	graceEnd time.Time
 }
 
-// keepClaim checks the claims once per task interval while this broker is the sweeper, until ctx ends.
-func (m *Manager) keepClaim(ctx context.Context) {
+// claimLoop checks the claims once per task interval while this broker is the sweeper, until ctx is done.
+func (m *Manager) claimLoop(ctx context.Context) {
 	for wake.Sleep(ctx, m.interval) {
 		if m.sweeper.active.Load() && m.Verified() {
-			_, _ = m.mayDelete(ctx) // it reports its failures
+			_, _ = m.mayDelete(ctx) // mayDelete logs its own errors
 		} else {
 			m.counts.claimFailure.clear()
 		}
 	}
 }
 
-// mayDelete reports whether this cluster is the only user of its objects, as far as that can be known.
+// mayDelete checks the claims. It reports whether the grace period is over and no other cluster has claimed the store.
 func (m *Manager) mayDelete(ctx context.Context) (bool, error) {
 	select {
 	case m.claim.busy <- struct{}{}:
@@ -96,11 +97,11 @@ func (m *Manager) checkClaims(ctx context.Context) error {
 		}
 	}
 	c := &m.claim
-	if !c.written || !slices.Contains(own, c.token) || len(foreign) > 0 && !c.answered {
+	if !c.written || !slices.Contains(own, c.token) || len(foreign) > 0 && !c.responded {
 		if err := m.writeClaim(ctx, dir, own); err != nil {
 			return err
 		}
-		c.answered = len(foreign) > 0
+		c.responded = len(foreign) > 0
 		if len(objects) > 0 {
 			c.graceEnd = time.Now().Add(min(m.interval, time.Hour) * claimGraceRounds)
 		}
@@ -112,7 +113,7 @@ func (m *Manager) checkClaims(ctx context.Context) error {
 	return nil
 }
 
-// writeClaim replaces this cluster's earlier tokens by a new one.
+// writeClaim replaces this cluster's earlier tokens with a new one.
 func (m *Manager) writeClaim(ctx context.Context, dir string, earlier []string) error {
 	c := &m.claim
 	if c.written || c.token == "" {
@@ -127,7 +128,7 @@ func (m *Manager) writeClaim(ctx context.Context, dir string, earlier []string) 
 	c.written = true
 	for _, token := range earlier {
 		if token != c.token {
-			_ = m.cfg.Store.Delete(ctx, dir+"/"+token) // the next claim tries again
+			_ = m.cfg.Store.Delete(ctx, dir+"/"+token) // if this fails, the next claim retries it
 		}
 	}
 	return nil

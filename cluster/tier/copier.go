@@ -18,39 +18,41 @@ import (
 )
 
 const (
-	// objectBytes is the size at which a local segment is split into objects. The last one takes up to
-	// maxLastObjectBytes, so that a small rest costs no request.
+	// objectBytes is the size of the objects into which a local segment is split. The last object may have up to
+	// maxLastObjectBytes, so that a small remainder doesn't need a request of its own.
 	objectBytes        = 32 << 20
 	maxLastObjectBytes = 48 << 20
 	// readBytes is how much is read from the log at a time, and the unit of the copy quota.
 	readBytes = 1 << 20
-	// putAttempts is how often an upload is tried before the whole segment waits for the next round.
+	// putAttempts is the number of attempts to upload an object. After that, the whole segment is retried in the next
+	// round.
 	putAttempts = 3
 	putBackoff  = 50 * time.Millisecond
 	// minUploadRate, in bytes per second, determines the deadline of an upload.
 	minUploadRate = 64 << 10
-	// urgentTime is how long Hurry lasts.
+	// urgentTime is how long remote.copy.lag.* is ignored after a call of CopyUrgently.
 	urgentTime = 5 * time.Second
-	// minReliefBytes is the smallest segment that is closed early for a follower.
-	minReliefBytes = 1 << 20
+	// minFollowerRollBytes is the minimum size of an active segment that is rolled because a follower's disk is full.
+	minFollowerRollBytes = 1 << 20
 )
 
 // copier is the state of one partition's uploads. Manager.mu guards it.
 type copier struct {
-	// done is closed when its goroutine ends, and nil if there is none.
+	// done is closed when the copier's goroutine exits. It is nil if no goroutine is running.
 	done chan struct{}
-	// again is set if more may have become due since the goroutine last looked.
+	// again is set if another segment may have become due since the goroutine last checked.
 	again bool
-	// err is why the last attempt failed, at failedAt.
+	// err is the error of the last attempt, and failedAt its time.
 	err      error
 	failedAt time.Time
 }
 
-// Hurry copies all closed segments now, whatever remote.copy.lag.* says, because the disk is short of space.
-func (m *Manager) Hurry() {
+// CopyUrgently starts copying all closed segments, regardless of remote.copy.lag.*. It is called when disk space is
+// low.
+func (m *Manager) CopyUrgently() {
 	m.urgentUntil.Store(int64(time.Since(m.started) + urgentTime))
 	m.eachTiered(func(p *replica.Partition) bool {
-		if !m.failedJustNow(p) {
+		if !m.failedRecently(p) {
 			m.startCopier(p)
 		}
 		return true
@@ -60,7 +62,7 @@ func (m *Manager) Hurry() {
 // Healthy reports whether the store is the cluster's and the last upload succeeded.
 func (m *Manager) Healthy() bool { return m.Verified() && m.counts.copyFailure.get() == nil }
 
-// urgent reports whether this broker or another replica's is short of space.
+// urgent reports whether disk space is low on this broker or on the broker of another replica.
 func (m *Manager) urgent(p *replica.Partition) bool {
 	return int64(time.Since(m.started)) < m.urgentUntil.Load() || m.replicaFull(p)
 }
@@ -75,26 +77,22 @@ func (m *Manager) replicaFull(p *replica.Partition) bool {
 	})
 }
 
-// relieveFollowers closes the leader's active segment if a follower's disk is full. A follower can only delete what its
-// leader has copied.
-func (m *Manager) relieveFollowers(p *replica.Partition) {
-	v, ok := p.TieredLeader()
-	if !ok || !m.replicaFull(p) || v.Log.Config().Tiering.CopyDisabled {
-		return
-	}
-	if _, err := v.Log.RollActive(m.cfg.Clock.NowMillis(), minReliefBytes); err != nil {
-		_ = p.Reason(v.Log, err)
+// rollForFullFollower rolls the leader's active segment if a follower's disk is full. A follower can delete only the
+// segments that its leader has copied.
+func (m *Manager) rollForFullFollower(p *replica.Partition) {
+	if v, ok := p.TieredLeader(); ok && m.replicaFull(p) && !v.Log.Config().Tiering.CopyDisabled {
+		p.RollEarly(v.Log, m.cfg.Clock.NowMillis(), minFollowerRollBytes)
 	}
 }
 
-func (m *Manager) failedJustNow(p *replica.Partition) bool {
+func (m *Manager) failedRecently(p *replica.Partition) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := m.copiers[p]
 	return c != nil && c.err != nil && time.Since(c.failedAt) < retryInterval
 }
 
-// startCopier copies in the background what is due of a partition, and reports whether anything is.
+// startCopier starts copying a partition's due segments in the background, and reports whether there are any.
 func (m *Manager) startCopier(p *replica.Partition) bool {
 	_, s, due := leaderSnapshot(p)
 	if due {
@@ -105,7 +103,7 @@ func (m *Manager) startCopier(p *replica.Partition) bool {
 	c := m.copiers[p]
 	if !due || m.closed {
 		if c != nil && c.done == nil {
-			delete(m.copiers, p) // its error no longer matters
+			delete(m.copiers, p) // the error of an earlier attempt is obsolete
 		}
 		return false
 	}
@@ -125,8 +123,8 @@ func (m *Manager) startCopier(p *replica.Partition) bool {
 	return true
 }
 
-// runCopier copies until nothing is due or an attempt fails. Each segment waits for its turn, so that a long backlog
-// doesn't hold up other partitions.
+// runCopier copies segments until none is due or an attempt fails. It acquires an upload slot for each segment
+// separately, so that a long backlog doesn't delay other partitions.
 func (m *Manager) runCopier(p *replica.Partition, c *copier) {
 	for {
 		copied, err := false, m.stopped.Err()
@@ -139,14 +137,14 @@ func (m *Manager) runCopier(p *replica.Partition, c *copier) {
 		if copied {
 			m.retainLocal(p)
 		}
-		if !m.continues(p, c, copied, err) {
+		if !m.finishAttempt(p, c, copied, err) {
 			return
 		}
 	}
 }
 
-// continues records the result of an attempt, and reports whether the copier makes another one.
-func (m *Manager) continues(p *replica.Partition, c *copier, copied bool, err error) bool {
+// finishAttempt records the result of an attempt, and reports whether the copier should make another one.
+func (m *Manager) finishAttempt(p *replica.Partition, c *copier, copied bool, err error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped.Err() != nil || superseded(err) {
@@ -162,7 +160,7 @@ func (m *Manager) continues(p *replica.Partition, c *copier, copied bool, err er
 	failedBefore := c.err != nil
 	c.err, c.failedAt = err, time.Now()
 	if copied && failedBefore && m.failingCopier() == nil && m.counts.copyFailure.clear() {
-		m.log.Info("copying to tiered storage works again")
+		m.log.Info("copying to tiered storage has resumed")
 	}
 	if err == nil && (copied || c.again) {
 		c.again = false
@@ -183,8 +181,9 @@ func (m *Manager) failingCopier() error {
 	return nil
 }
 
-// forgetIdleCopiers drops the entries that hold neither a goroutine nor the error of a hosted tiered partition.
-func (m *Manager) forgetIdleCopiers() {
+// removeIdleCopiers removes the copiers that aren't running, except those that hold the error of a tiered partition
+// that this broker still hosts.
+func (m *Manager) removeIdleCopiers() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for p, c := range m.copiers {
@@ -197,7 +196,7 @@ func (m *Manager) forgetIdleCopiers() {
 	}
 }
 
-// awaitCopier waits for a partition's uploads, and returns why the last one failed.
+// awaitCopier waits for a partition's uploads, and returns the error of the last one.
 func (m *Manager) awaitCopier(p *replica.Partition) error {
 	m.mu.Lock()
 	c := m.copiers[p]
@@ -221,7 +220,7 @@ func (m *Manager) copyError(p *replica.Partition) error {
 	return nil
 }
 
-// superseded reports whether an attempt ended because the partition has changed, which is no failure.
+// superseded reports whether an attempt was aborted because the partition has changed. That doesn't count as a failure.
 func superseded(err error) bool {
 	for _, target := range []error{errSuperseded, kerr.FencedLeaderEpoch, kerr.InvalidUpdateVersion,
 		kerr.UnknownTopicOrPartition, storage.ErrOffsetOutOfRange, storage.ErrClosed} {
@@ -241,10 +240,11 @@ type upload struct {
 	leader  replica.LeaderView
 	storeID string
 	segment storage.SegmentInfo
-	// sent are the objects that may be in the store.
+	// sent lists the objects whose upload was started, and which may therefore exist in the store.
 	sent []metadata.RemoteSegment
-	// object and scratch are buffers for the object and for one read.
-	object, scratch []byte
+	// object holds the object that is being built or uploaded, and scratch one read from the log.
+	object  *object.Buffer
+	scratch []byte
 }
 
 // copyNext copies the partition's next segment if one is due.
@@ -267,19 +267,22 @@ func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bo
 		u.discard(ctx)
 		return false, err
 	}
-	// From here on the objects may become part of the list, whatever Do returns. Only the sweeper may delete them.
+	// From here on the objects may become part of the remote log, even if the operation returns an error. Only the sweeper
+	// may delete them.
 	err = m.do(ctx, metadata.AppendRemoteSegments{RemoteLogChange: changeOf(p, v.LeaderEpoch), StoreID: u.storeID,
 		Segments: u.sent})
 	return err == nil, err
 }
 
-// send uploads the segment's objects. The last one has the state at its end.
+// send uploads the segment as one or more objects. The last object includes the producer state and the leader epochs.
 func (u *upload) send(ctx context.Context) error {
-	// Otherwise a power failure could leave the log shorter than the remote log, and the start would need the store.
+	// Without the sync, a power failure could leave the local log shorter than the remote log, and the partition could
+	// then not be started without the store.
 	if err := u.leader.Log.SyncClosed(); err != nil {
 		return err
 	}
-	u.object = make([]byte, 0, min(u.segment.Bytes, maxLastObjectBytes)+min(u.segment.Bytes/16, readBytes)+1024)
+	u.object = object.NewBuffer(min(u.segment.Bytes, maxLastObjectBytes) + min(u.segment.Bytes/16, readBytes) + 1024)
+	defer u.object.Free()
 	for base, left := u.segment.Base, u.segment.Bytes; base < u.segment.End; {
 		limit := int64(objectBytes)
 		if left <= maxLastObjectBytes {
@@ -295,17 +298,19 @@ func (u *upload) send(ctx context.Context) error {
 		}
 		base, left = s.End, left-s.Bytes
 	}
-	// A directory whose file system was unmounted, or a bucket that was emptied, accepts uploads too.
+	// Uploads also succeed to an unmounted directory or an emptied bucket, so check that this is still the cluster's
+	// store.
 	return u.m.checkMarker(ctx, u.storeID)
 }
 
-// build reads about limit bytes from base on into an object. left is the size of the rest of the segment.
+// build reads about limit bytes, starting at offset base, into an object. left is the segment's size from base on.
 func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata.RemoteSegment, data []byte,
 	err error) {
-	l, w := u.leader.Log, object.NewWriter(u.object)
+	l, w := u.leader.Log, object.NewWriter(u.object.Bytes)
 	s = metadata.RemoteSegment{Base: base, End: base, LeaderEpoch: u.leader.LeaderEpoch, Version: u.leader.Remote.Version,
 		Nonce: rand.Uint64(), CopiedMillis: u.m.cfg.Clock.NowMillis()}
-	// With all expected bytes read, the loop goes on to the segment's end: only the log can tell that the rest is a gap.
+	// After the last expected byte, the loop continues to the segment's end offset: compaction may have left a gap there,
+	// which only an empty read shows.
 	for s.End < u.segment.End && (s.Bytes < limit || s.Bytes >= left) {
 		if err := u.awaitQuota(ctx); err != nil {
 			return s, nil, err
@@ -325,7 +330,7 @@ func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata
 		u.m.quota.Take(u.m.nowMillis(), int64(len(batches)))
 	}
 	if s.Bytes == 0 {
-		return s, nil, errSuperseded // a compaction from before the topic was tiered has replaced the segment
+		return s, nil, errSuperseded // a compaction that started before the topic was tiered has replaced the segment
 	}
 	var state []byte
 	if s.End == u.segment.End {
@@ -375,7 +380,8 @@ func (m *Manager) nowMillis() int64 {
 	return m.started.UnixMilli() + time.Since(m.started).Milliseconds()
 }
 
-// awaitQuota waits until remote.log.manager.copy.max.bytes.per.second allows more. The rate may change meanwhile.
+// awaitQuota waits until remote.log.manager.copy.max.bytes.per.second allows the next read. It rechecks periodically,
+// because the quota may change.
 func (u *upload) awaitQuota(ctx context.Context) error {
 	for ctx.Err() == nil {
 		now := u.m.nowMillis()
@@ -392,7 +398,7 @@ func (u *upload) key(s metadata.RemoteSegment) string {
 	return s.Key(u.storeID, u.p.TopicID(), u.p.Name().Partition)
 }
 
-// put uploads an object. All attempts send the same bytes, so it doesn't matter which of them arrive.
+// put uploads an object. All attempts send the same bytes, so a failed attempt that arrives late does no harm.
 func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte) (err error) {
 	for attempt := 1; ; attempt++ {
 		u.m.counts.copyRequests.Add(1)
@@ -411,7 +417,8 @@ func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte)
 	}
 }
 
-// discard deletes the objects of an attempt that the controller never heard of. The sweeper finds what is left.
+// discard deletes the objects of an attempt that was never sent to the controller. If that fails, the sweeper deletes
+// them.
 func (u *upload) discard(ctx context.Context) {
 	for _, s := range u.sent {
 		if u.m.deleteObject(ctx, u.key(s)) != nil {

@@ -1,23 +1,26 @@
-// Package tier moves the closed segments of tiered topics to an object store, and deletes them there (KIP-405). Package
-// object has the objects' format and reads them.
+// Package tier copies the closed segments of tiered topics to an object store, and deletes them there when they expire
+// (KIP-405). Package object defines the format of the objects and reads them.
 //
-//	Manager   the shell, one per broker: the periodic round, the upload workers and the sweeper
-//	plan.go   the core: what to copy, where the log starts, which objects can be deleted
+// Each broker has one Manager. It runs the uploads, and a round once per remote.log.manager.task.interval.ms that
+// applies retention and starts uploads. On one broker of the cluster, the sweeper, it also deletes objects. plan.go
+// decides what to copy, where the log starts and which objects can be deleted, without I/O.
 //
 // # Invariants
 //
-//   - metadata.RemoteLog is the only record of what has been copied. A leader uploads first and then asks the
-//     controller to append, which rejects a former leader, and any upload that began before the list last changed.
-//   - Only decided, committed records are copied. So the remote log wins against any replica that contradicts it.
-//   - An object's name is never used twice, and no conditional write is needed.
-//   - A replica deletes a local segment only if the list covers it or the log start offset has passed it, and only
-//     after it has found the cluster's marker in its own store.
-//   - The log start offset moves in the metadata before any object is deleted.
-//   - One broker sweeps, but any number could. An object is deleted only if the metadata don't list it and never can.
+//   - metadata.RemoteLog, the list of a partition's objects, is the only record of what has been copied. A leader
+//     uploads objects first and then requests the controller to append them. The controller rejects the request if it
+//     comes from a former leader, or if the upload started before the remote log last changed.
+//   - Only records below the last stable offset are copied. The remote log therefore takes precedence over any replica
+//     whose log conflicts with it.
+//   - An object's name is never used twice, so no conditional write is needed.
+//   - A replica deletes a local segment only if the remote log covers it or the log start offset has passed it, and
+//     only after the broker has found the cluster's marker in its own store.
+//   - The log start offset advances in the metadata before any object is deleted.
+//   - An object is deleted only if no remote log lists it and none ever can. Several sweepers at once would be safe.
 //
 // # Objects
 //
-//	STORE/marker                                                   shows that a broker has the cluster's store
+//	STORE/marker                                                   proves that a broker uses the cluster's store
 //	STORE/claims/TOKEN                                             detects a copy of the cluster; see claims.go
 //	STORE/TOPIC-ID/PARTITION/BASE-END-EPOCH-VERSION-NONCE.segment  one metadata.RemoteSegment
 //
@@ -25,6 +28,6 @@
 //
 // # Clocks
 //
-// Rounds and the delay before a deletion use the clock that tests can move, and an advance waits for the uploads that
-// it causes. Deadlines, retries, the copy quota and listings use the system clock.
+// Rounds and the delay before a deletion use the clock that tests can advance. Advancing it waits for the uploads that
+// become due. Timeouts, retries, the copy quota and listings use the system clock.
 package tier

@@ -19,14 +19,14 @@ import (
 const (
 	// maxUploads limits remote.log.manager.copier.thread.pool.size, because each upload holds its object in memory.
 	maxUploads = 4
-	// requestTimeout is the deadline of a small request to the store, and controllerTimeout that of an operation.
+	// requestTimeout is the timeout of a small request to the store, and controllerTimeout that of a controller operation.
 	requestTimeout    = 30 * time.Second
 	controllerTimeout = 15 * time.Second
-	// retryInterval is the pause before work is repeated that others wait for.
+	// retryInterval is the backoff for work that can't wait for the next round.
 	retryInterval = time.Second
 )
 
-// Node is what a Manager needs of its broker. cluster.Node documents the methods.
+// Node is the part of the broker that a Manager uses. cluster.Node documents the methods.
 type Node interface {
 	NodeID() int32
 	Image() *metadata.Image
@@ -35,25 +35,25 @@ type Node interface {
 	Partitions(fn func(*replica.Partition) bool)
 }
 
-// Config is what a Manager needs.
+// Config holds the dependencies of a Manager.
 type Config struct {
 	Node   Node
 	Store  objectstore.Store
 	Static *config.Static
 	Clock  *clock.Clock
 	Log    *slog.Logger
-	// Standalone is set if the broker has no cluster. Its metadata may then not be synced yet.
+	// Standalone is set if the broker isn't part of a cluster. Such a broker doesn't sync every metadata change to disk.
 	Standalone bool
 }
 
-// Manager does a broker's work for tiered storage, except reading records. Its methods are safe for concurrent use.
+// Manager runs all of a broker's tiered storage tasks except reads. Its methods are safe for concurrent use.
 type Manager struct {
 	cfg      Config
 	node     Node
 	log      *slog.Logger
 	interval time.Duration // remote.log.manager.task.interval.ms
 	started  time.Time
-	// stopped ends when Run's context does. It is for work in the goroutines of callers.
+	// stopped is canceled when Run's context is. It is used by work that runs outside Run's goroutines.
 	stopped context.Context //nolint:containedctx // the Manager's lifetime
 	stop    context.CancelFunc
 
@@ -62,9 +62,9 @@ type Manager struct {
 	sweeper sweeper
 	quota   replica.ReplicationQuota
 	counts  counters
-	// uploads and stateLoads have a value for each one that is running.
+	// uploads and stateLoads are semaphores that limit concurrent uploads and downloads of producer state.
 	uploads, stateLoads chan struct{}
-	// urgentUntil is the time, as a duration since started, until which the disk is short of space.
+	// urgentUntil is the time until which remote.copy.lag.* is ignored, as a duration since started.
 	urgentUntil atomic.Int64
 	// elected signals that a partition may be waiting for LeadFromRemoteEnd.
 	elected chan struct{}
@@ -95,7 +95,8 @@ func New(cfg Config) *Manager {
 // SetCopyRate sets remote.log.manager.copy.max.bytes.per.second.
 func (m *Manager) SetCopyRate(bytesPerSecond int64) { m.quota.SetRate(bytesPerSecond) }
 
-// Run works until ctx ends, and returns when all its goroutines have. It calls begun once the clock knows its tasks.
+// Run runs the background tasks until ctx is done, and waits for them to exit. It calls begun once the periodic tasks
+// are registered with the clock.
 func (m *Manager) Run(ctx context.Context, begun func()) {
 	defer m.close()
 	defer context.AfterFunc(ctx, m.stop)()
@@ -104,10 +105,10 @@ func (m *Manager) Run(ctx context.Context, begun func()) {
 	deletions := m.cfg.Clock.Rounds(m.interval, m.interval, m.sweeper.due)
 	defer deletions.Stop()
 	begun()
-	m.running.Go(func() { m.keepVerified(ctx) })
-	m.running.Go(func() { m.takeOverLeaderships(ctx) })
-	m.running.Go(func() { m.keepClaim(ctx) })
-	m.running.Go(func() { m.keepSweeping(ctx) })
+	m.running.Go(func() { m.verifyLoop(ctx) })
+	m.running.Go(func() { m.takeoverLoop(ctx) })
+	m.running.Go(func() { m.claimLoop(ctx) })
+	m.running.Go(func() { m.sweepLoop(ctx) })
 	m.running.Go(func() { eachRound(ctx, deletions, m.deleteDue) })
 	eachRound(ctx, rounds, m.round)
 }
@@ -131,15 +132,15 @@ func (m *Manager) close() {
 	m.running.Wait()
 }
 
-// Changed takes each change of the metadata, after the node has applied it.
+// Changed must be called for each metadata change, after the node has applied it.
 func (m *Manager) Changed(d metadata.Delta, img *metadata.Image) {
 	if m.marker.needed(img) {
 		wake.Signal(m.marker.wanted)
 	}
-	m.noteRemovals(d, img)
+	m.queueRemovals(d, img)
 }
 
-// eachTiered calls fn for each hosted tiered partition whose log is open, until it returns false.
+// eachTiered calls fn for each hosted tiered partition whose log is open, until fn returns false.
 func (m *Manager) eachTiered(fn func(*replica.Partition) bool) {
 	if m.node.Image().NumTieredPartitions() == 0 {
 		return
@@ -149,7 +150,8 @@ func (m *Manager) eachTiered(fn func(*replica.Partition) bool) {
 	})
 }
 
-// leaderSnapshot returns false unless this broker leads the partition and can read its log.
+// leaderSnapshot returns a partition's current state. It returns false unless this broker is the leader and can read
+// the log.
 func leaderSnapshot(p *replica.Partition) (replica.LeaderView, *snapshot, bool) {
 	v, ok := p.TieredLeader()
 	if !ok {
@@ -161,7 +163,7 @@ func leaderSnapshot(p *replica.Partition) (replica.LeaderView, *snapshot, bool) 
 	return v, s, err == nil && s.config.Tiering.Enabled
 }
 
-// due reports whether a round would have work at that time.
+// due reports whether a round at the given time would have anything to do.
 func (m *Manager) due(now int64) (due bool) {
 	m.eachTiered(func(p *replica.Partition) bool {
 		due = p.RetentionDue(now)
@@ -176,20 +178,21 @@ func (m *Manager) due(now int64) (due bool) {
 }
 
 // round applies retention to all tiered partitions and starts their uploads. It doesn't wait for the store, so
-// retention goes on while the store hangs.
+// retention continues while the store is unresponsive.
 func (m *Manager) round(ctx context.Context) (worked bool) {
-	m.forgetIdleCopiers()
+	m.removeIdleCopiers()
 	controllerDown := false
 	m.eachTiered(func(p *replica.Partition) bool {
 		if !controllerDown {
 			moved, err := m.expire(ctx, p)
-			var refusal *metadata.APIError
-			controllerDown = err != nil && !errors.As(err, &refusal)
+			var rejected *metadata.APIError
+			controllerDown = err != nil && !errors.As(err, &rejected)
 			worked = worked || moved
 		}
 		worked = m.retainLocal(p) || worked
-		m.relieveFollowers(p)
-		// While uploads fail, an advance of the clock must not repeat them in every round that it passes.
+		m.rollForFullFollower(p)
+		// Failing uploads don't count as work. Otherwise an advance of the test clock would retry them in every round that it
+		// skips over.
 		worked = m.startCopier(p) && m.counts.copyFailure.get() == nil || worked
 		return ctx.Err() == nil
 	})
@@ -244,7 +247,7 @@ func (m *Manager) AdvanceLogStart(p *replica.Partition, leaderEpoch int32, offse
 	return err
 }
 
-// Settle does now what the next round would do for a partition, and waits for its uploads.
+// Settle immediately does the next round's work for a partition, and waits for the partition's uploads.
 func (m *Manager) Settle(p *replica.Partition) error {
 	if _, err := m.expire(m.stopped, p); err != nil && !superseded(err) {
 		return err

@@ -14,29 +14,31 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// A broker that was given another location than the others, such as a directory on its own disk, must neither upload
-// nor rely on their uploads. So a cluster writes one object when it first needs the store, and each broker reads it.
+// A broker that was started with a different location than the other brokers, such as a directory on its own disk, must
+// neither upload segments nor assume that it can read theirs. To detect this, a cluster writes a marker object when it
+// first needs the store, and each broker checks that it can read the marker.
 
 const (
 	markerName = "marker"
 	markerText = "This directory holds the tiered storage of a kbroker cluster. Do not change or expire its objects.\n"
-	// maxMarkerBytes leaves room for what later versions may write.
+	// maxMarkerBytes allows later versions to write a larger marker.
 	maxMarkerBytes = 64 << 10
 )
 
 // ErrWrongStore means that the store doesn't have the cluster's marker.
 var ErrWrongStore = errors.New("the object store is not the one that this cluster uses")
 
-// marker is what this broker knows of the cluster's marker.
+// marker is the state of this broker's check of the marker object.
 type marker struct {
 	// verified is the store ID whose marker was found, or nil.
 	verified atomic.Pointer[string]
 	wanted   chan struct{}
 
-	// busy has a value while a goroutine verifies. It guards the fields below.
+	// busy is a lock that is held during a check. It guards the fields below.
 	busy chan struct{}
-	// proposed is the ID that this process has written a marker for. There is only one, so that brokers with different
-	// stores don't replace each other's for ever.
+	// proposed is the store ID for which this process has written a marker, and settled is set once the controller has
+	// decided on it. A process proposes only one ID, so that brokers with different stores don't replace each other's IDs
+	// forever.
 	proposed string
 	settled  bool
 }
@@ -54,8 +56,8 @@ func (k *marker) is(storeID string) bool {
 // Verified implements replica.Tier.
 func (m *Manager) Verified() bool { return m.marker.is(m.node.Image().RemoteStoreID()) }
 
-// keepVerified looks for the marker whenever that is needed, until ctx ends.
-func (m *Manager) keepVerified(ctx context.Context) {
+// verifyLoop checks the marker whenever that is needed, until ctx is done.
+func (m *Manager) verifyLoop(ctx context.Context) {
 	for {
 		var retry <-chan time.Time
 		if m.marker.needed(m.node.Image()) {
@@ -72,8 +74,8 @@ func (m *Manager) keepVerified(ctx context.Context) {
 	}
 }
 
-// verify returns the cluster's store ID once its marker is known to be in this broker's store. It creates both if the
-// cluster has none.
+// verify checks that the cluster's marker is in this broker's store, and returns the cluster's store ID. It creates the
+// ID and the marker if the cluster has none yet.
 func (m *Manager) verify(ctx context.Context) (storeID string, err error) {
 	select {
 	case m.marker.busy <- struct{}{}:
@@ -89,7 +91,7 @@ func (m *Manager) verify(ctx context.Context) (storeID string, err error) {
 	if storeID != "" {
 		err = m.checkMarker(ctx, storeID)
 	}
-	// A cluster may move to another store while it has nothing in the old one.
+	// A cluster may switch to another store as long as it has no records in the old one.
 	unused := img.NumTieredPartitions() == 0 || m.cfg.Standalone && img.NumRemoteSegments() == 0
 	if storeID == "" || errors.Is(err, ErrWrongStore) && unused && !m.marker.settled {
 		storeID, err = m.createMarker(ctx, storeID)
@@ -111,7 +113,7 @@ func (m *Manager) verify(ctx context.Context) (storeID string, err error) {
 // NewStoreID returns a random value for metadata.Image.RemoteStoreID.
 func NewStoreID() string { return strings.ToLower(rand.Text()) }
 
-// WriteMarker marks a directory of a store as a cluster's. That must precede the use of its ID in the metadata.
+// WriteMarker writes the marker for a store ID. It must be called before the ID is stored in the metadata.
 func WriteMarker(ctx context.Context, store objectstore.Store, storeID string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -122,7 +124,7 @@ func WriteMarker(ctx context.Context, store objectstore.Store, storeID string) e
 	return nil
 }
 
-// createMarker proposes a new store ID in place of old, and returns the one that the cluster has afterwards.
+// createMarker proposes a new store ID to replace old, and returns the ID that the controller has chosen.
 func (m *Manager) createMarker(ctx context.Context, old string) (string, error) {
 	if m.marker.proposed == "" {
 		m.marker.proposed = NewStoreID()
@@ -135,13 +137,13 @@ func (m *Manager) createMarker(ctx context.Context, old string) (string, error) 
 	}
 	m.marker.settled = true
 	storeID := m.node.Image().RemoteStoreID()
-	if storeID != m.marker.proposed { // another broker was faster
+	if storeID != m.marker.proposed { // another broker's proposal was first
 		_ = m.deleteObject(ctx, m.marker.proposed+"/"+markerName) // a marker that is left over is harmless
 	}
 	return storeID, m.checkMarker(ctx, storeID)
 }
 
-// checkMarker reads the marker. If it is gone, the store has to be verified again.
+// checkMarker reads the marker. If the marker is missing, the store no longer counts as verified.
 func (m *Manager) checkMarker(ctx context.Context, storeID string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -151,8 +153,8 @@ func (m *Manager) checkMarker(ctx context.Context, storeID string) error {
 		if m.marker.verified.Swap(nil) != nil {
 			wake.Signal(m.marker.wanted)
 		}
-		return fmt.Errorf("%w: it has no object %s. Give all brokers the same --tiered-storage, the one that the cluster "+
-			"has used so far", ErrWrongStore, key)
+		return fmt.Errorf("%w: the marker object %s is missing. Start all brokers with the --tiered-storage location "+
+			"that the cluster has used so far", ErrWrongStore, key)
 	}
 	if err != nil {
 		return fmt.Errorf("reading %s: %w", key, err)

@@ -5,18 +5,18 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file is the core. Its functions are pure.
+// This file makes the decisions of tiered storage. Its functions are pure.
 
-// snapshot is a tiered partition at one moment, as its leader sees it.
+// snapshot is the state of a tiered partition on its leader at one point in time.
 type snapshot struct {
 	config storage.LogConfig
 	remote *metadata.RemoteLog
-	// local are the records after the remote log, so no offset is in both.
+	// local describes the local segments after the end of the remote log, so no offset is in both local and remote.
 	local                     []storage.SegmentInfo
 	highWatermark, lastStable int64
 }
 
-// uncopiedFrom returns the first offset that the remote log could still get.
+// uncopiedFrom returns the first offset that may still have to be copied.
 func uncopiedFrom(remote *metadata.RemoteLog) int64 { return max(remote.Start, remote.End) }
 
 // retainedStart returns the log start offset after retention.ms and retention.bytes are applied to both tiers, and how
@@ -66,11 +66,11 @@ func (s *snapshot) nextCopy(now int64, urgent bool) (storage.SegmentInfo, bool) 
 	for _, l := range s.local[1:] {
 		following += l.Bytes
 	}
-	return s.local[0], urgent || s.lagOver(now, s.local[0], following)
+	return s.local[0], urgent || s.lagElapsed(now, s.local[0], following)
 }
 
-// lagOver reports whether a segment has waited long enough, by either limit (KIP-1241).
-func (s *snapshot) lagOver(now int64, segment storage.SegmentInfo, followingBytes int64) bool {
+// lagElapsed reports whether a segment has reached remote.copy.lag.ms or remote.copy.lag.bytes (KIP-1241).
+func (s *snapshot) lagElapsed(now int64, segment storage.SegmentInfo, followingBytes int64) bool {
 	millis, bytes := s.config.Tiering.CopyLagMillis, s.config.Tiering.CopyLagBytes
 	if millis == 0 || millis < 0 && bytes < 0 {
 		return true
@@ -78,8 +78,8 @@ func (s *snapshot) lagOver(now int64, segment storage.SegmentInfo, followingByte
 	return millis > 0 && now-segment.NewestMillis >= millis || bytes >= 0 && followingBytes >= bytes
 }
 
-// copyLag returns the closed segments that should have been copied. It follows from offsets alone, so it is right while
-// the store is down, and it includes what an open transaction holds up.
+// copyLag returns the number and size of the closed segments that should have been copied by now. It is computed from
+// offsets alone, so it is correct while the store is down, and includes segments that an open transaction blocks.
 func (s *snapshot) copyLag(now int64) (segments int, bytes int64) {
 	if s.config.Tiering.CopyDisabled {
 		return 0, 0
@@ -90,7 +90,7 @@ func (s *snapshot) copyLag(now int64) (segments int, bytes int64) {
 	}
 	for _, l := range s.local {
 		following -= l.Bytes
-		if l.Active || !s.lagOver(now, l, following) {
+		if l.Active || !s.lagElapsed(now, l, following) {
 			break
 		}
 		segments, bytes = segments+1, bytes+l.Bytes
@@ -98,23 +98,23 @@ func (s *snapshot) copyLag(now int64) (segments int, bytes int64) {
 	return segments, bytes
 }
 
-// objectState is what the metadata say about an object.
+// objectState is the state of an object according to the metadata.
 type objectState int8
 
 const (
 	// objectListed is part of a remote log.
 	objectListed objectState = iota
-	// objectPending may still be appended to one.
+	// objectPending may still be appended to a remote log.
 	objectPending
 	// objectGarbage isn't listed and never will be.
 	objectGarbage
-	// objectForeign was written with metadata that this cluster has never had: by a copy of the cluster, or before the
-	// metadata were rolled back.
+	// objectForeign has a version or leader epoch that this cluster has not reached. It was written by a copy of the
+	// cluster, or before the metadata was rolled back.
 	objectForeign
 )
 
-// classify decides about an object. img must have everything that was committed when the object was seen; otherwise the
-// objects of a new topic would look like those of a deleted one.
+// classify returns the state of an object. img must include every change that was committed when the object was listed;
+// otherwise the objects of a new topic would look like those of a deleted topic.
 func classify(img *metadata.Image, k metadata.RemoteKey) objectState {
 	t := img.TopicByID(k.Topic)
 	if t == nil {
@@ -140,7 +140,8 @@ func sameObject(a, b metadata.RemoteSegment) bool {
 		a.Nonce == b.Nonce
 }
 
-// removedSegments returns the segments of before that after no longer lists. Lists only lose their first segments.
+// removedSegments returns the segments that are in before but not in after. Segments are only ever removed from the
+// start of a remote log.
 func removedSegments(before, after *metadata.RemoteLog) []metadata.RemoteSegment {
 	if before.Empty() {
 		return nil
@@ -155,7 +156,8 @@ func removedSegments(before, after *metadata.RemoteLog) []metadata.RemoteSegment
 	return before.Segments
 }
 
-// sweeperOf returns the broker that deletes objects: the unfenced one with a store and the lowest ID, or -1.
+// sweeperOf returns the broker that deletes objects, which is the lowest-numbered unfenced broker that has a store. It
+// returns -1 if there is none.
 func sweeperOf(img *metadata.Image) int32 {
 	for _, b := range img.Brokers() {
 		standalone := b.Incarnation == metadata.TopicID{}

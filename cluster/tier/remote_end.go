@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// maxStateLoads is how many replicas load their state at the same time.
+	// maxStateLoads is how many replicas may download their producer state at the same time.
 	maxStateLoads = 16
-	// stateAttempts is how often a corrupt state is downloaded before it counts as lost.
+	// stateAttempts is how many times a missing or corrupt state is requested before it counts as lost.
 	stateAttempts = 3
 )
 
@@ -48,8 +48,8 @@ func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLea
 	return &replica.RemoteEnd{Offset: remote.End, State: state}, nil
 }
 
-// loadState downloads the state at the end of a segment. If it is lost for good, the replica starts without it, since
-// it could otherwise never start.
+// loadState downloads the producer state and leader epochs at the end of a segment. If they are permanently lost, it
+// returns an empty producer state, because the replica could otherwise never start.
 func (m *Manager) loadState(ctx context.Context, p *replica.Partition,
 	last metadata.RemoteSegment) (state storage.ResumeState, err error) {
 	storeID, err := m.verify(ctx)
@@ -75,7 +75,7 @@ func (m *Manager) loadState(ctx context.Context, p *replica.Partition,
 		if err := m.checkMarker(ctx, storeID); err != nil {
 			return state, err
 		}
-		m.log.Error("the last remote segment is missing or corrupt; this replica won't recognize retries of its batches",
+		m.log.Error("the last remote segment is missing or corrupt; starting the replica without its producer state",
 			"partition", p.Name().String(), "object", key, "error", err)
 	}
 	if len(state.Epochs) == 0 && last.LastEpoch >= 0 {
@@ -89,15 +89,16 @@ func lost(err error) bool {
 		errors.Is(err, object.ErrCorrupt) || errors.Is(err, storage.ErrBadResumeState)
 }
 
-// RoleChanged is told when this broker may have been elected leader of a partition.
+// RoleChanged must be called when this broker may have been elected leader of a partition.
 func (m *Manager) RoleChanged(p *replica.Partition) {
 	if p.BehindTier() {
 		wake.Signal(m.elected)
 	}
 }
 
-// takeOverLeaderships lets the leaders whose logs contradict their remote logs continue at those, until ctx ends.
-func (m *Manager) takeOverLeaderships(ctx context.Context) {
+// takeoverLoop handles newly elected leaders whose local log conflicts with the remote log: it restarts their logs at
+// the end of the remote log. It runs until ctx is done.
+func (m *Manager) takeoverLoop(ctx context.Context) {
 	for {
 		var retry <-chan time.Time
 		var g errgroup.Group
@@ -112,7 +113,7 @@ func (m *Manager) takeOverLeaderships(ctx context.Context) {
 		if err := g.Wait(); err == nil {
 			m.counts.takeoverFailure.clear()
 		} else if ctx.Err() == nil && m.counts.takeoverFailure.set(err) {
-			m.log.Error("a partition has no leader until tiered storage can be read", "error", err)
+			m.log.Error("cannot start a new leader at the end of the remote log; the partition is offline", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -129,8 +130,8 @@ func (m *Manager) takeOver(ctx context.Context, p *replica.Partition) error {
 		return fmt.Errorf("partition %v: %w", p.Name(), err)
 	}
 	if v, ok := p.TieredLeader(); ok {
-		m.log.Warn("the new leader's log did not match tiered storage; it continues after the tiered records", "partition",
-			p.Name().String(), "old_end", before, "new_end", v.Log.LogStartOffset())
+		m.log.Warn("the new leader's log conflicted with tiered storage; restarted it at the end of the remote log",
+			"partition", p.Name().String(), "old_end", before, "new_end", v.Log.LogStartOffset())
 	}
 	return nil
 }

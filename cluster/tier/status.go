@@ -9,18 +9,19 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Status is the state of tiered storage on one broker. Reads have their own figures, in object.Stats.
+// Status is the state of tiered storage on one broker. The statistics of reads are in object.Stats.
 type Status struct {
-	// Err is a current failure of the store or of the work on it, or nil. It wraps ErrWrongStore if the broker has another
-	// store than the cluster, and ErrSharedStore if a copy of the cluster is using it.
+	// Err is the current error of a tiered storage task, or nil. It wraps ErrWrongStore if the broker's store is not the
+	// cluster's, and ErrSharedStore if a copy of the cluster is using the same objects.
 	Err error
-	// These count since the start. CopyErrors counts segments whose copy failed, the others count requests. State is what
-	// a replica loads to start at the end of the remote log.
+	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
+	// counters count requests. State requests download the producer state that a replica needs to start at the end of the
+	// remote log.
 	CopyBytes, CopyRequests, CopyErrors int64
 	DeleteRequests, DeleteErrors        int64
 	StateRequests, StateErrors          int64
-	// DeleteLagBytes and DeleteLagSegments wait for their deletion. MissingSegments are those of all partitions that the
-	// last listing didn't find. Only the broker that sweeps has these three.
+	// DeleteLagBytes and DeleteLagSegments describe the objects that are queued for deletion. MissingSegments counts the
+	// segments, of all partitions, that the last listing of the store didn't find. Only the sweeper sets these fields.
 	DeleteLagBytes, DeleteLagSegments int64
 	MissingSegments                   int
 	// Missing splits MissingSegments by partition, including partitions that this broker doesn't host.
@@ -38,22 +39,23 @@ type PartitionStatus struct {
 	// LocalBytes and RemoteBytes both include the records that are in both tiers.
 	LocalBytes, RemoteBytes int64
 	RemoteSegments          int
-	// CopyLagBytes and CopyLagSegments are closed segments that are due and not copied yet. Only the leader has them.
+	// CopyLagBytes and CopyLagSegments describe the closed segments that are due but not copied yet. Only the leader sets
+	// them.
 	CopyLagBytes    int64
 	CopyLagSegments int
 	// MissingSegments is this partition's share of Status.MissingSegments.
 	MissingSegments int
-	// Err is why the last copy failed, or nil.
+	// Err is the error of the last attempt to copy a segment, or nil.
 	Err error
 }
 
-// failure is the latest error of one activity, until that succeeds again.
+// failure holds the latest error of one task, until the task succeeds again.
 type failure struct{ err atomic.Pointer[error] }
 
-// set reports whether the activity worked until now.
+// set stores an error, and reports whether there was none before.
 func (f *failure) set(err error) bool { return f.err.Swap(&err) == nil }
 
-// clear reports whether the activity failed until now.
+// clear removes the error, and reports whether there was one.
 func (f *failure) clear() bool { return f.err.Swap(nil) != nil }
 
 func (f *failure) get() error {

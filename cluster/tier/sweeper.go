@@ -24,16 +24,18 @@ const (
 	listingRounds = 120
 	// listTimeout is the deadline of a listing, which can take thousands of requests.
 	listTimeout = 30 * time.Minute
-	// maxGarbage is how many objects may wait for their deletion. A later listing finds the rest.
+	// maxGarbage limits the deletion queue. Objects that don't fit are found again by a later listing.
 	maxGarbage = 250_000
 	// parallelDeletions is how many deletions are sent at the same time.
 	parallelDeletions = 8
-	// unfinishedAge is the age at which a file that a killed broker was writing to a directory store is deleted.
+	// unfinishedAge is the age at which a temporary file in a directory store is deleted. A killed broker leaves such
+	// files behind.
 	unfinishedAge = 24 * time.Hour
 )
 
-// sweeper has the objects that are to be deleted. It learns of most from changes of the metadata. Listings find the
-// rest: uploads that were never appended, and deletions that an earlier sweeper didn't get to.
+// sweeper holds the queue of objects to delete. Most objects are queued when a metadata change removes them. Listings
+// of the store find the rest: uploads that were never appended to a remote log, and objects that a previous sweeper
+// didn't delete.
 type sweeper struct {
 	// active is set while this broker is the cluster's sweeper.
 	active atomic.Bool
@@ -42,7 +44,7 @@ type sweeper struct {
 
 	mu      sync.Mutex
 	garbage map[string]garbage
-	// missing are the listed segments that the last listing didn't find, or found with another size.
+	// missing are the segments in the metadata that the last listing didn't find, or found with the wrong size.
 	missing []metadata.RemoteKey
 }
 
@@ -69,7 +71,7 @@ func (s *sweeper) remove(key string) {
 	}
 }
 
-func (s *sweeper) forgetGarbage() {
+func (s *sweeper) clearGarbage() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.garbage = nil
@@ -86,7 +88,17 @@ func (s *sweeper) dueKeys(now int64) (keys []string) {
 	return keys
 }
 
-func (s *sweeper) due(now int64) bool { return len(s.dueKeys(now)) > 0 }
+// due reports whether any object can be deleted at the given time.
+func (s *sweeper) due(now int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, g := range s.garbage {
+		if now >= g.dueMillis {
+			return true
+		}
+	}
+	return false
+}
 
 func (s *sweeper) setMissing(missing []metadata.RemoteKey) (before int) {
 	s.mu.Lock()
@@ -95,7 +107,8 @@ func (s *sweeper) setMissing(missing []metadata.RemoteKey) (before int) {
 	return before
 }
 
-// deletionTime returns when a topic's garbage is deleted. The delay lets reads finish that began with older metadata.
+// deletionTime returns when an object of a topic that is queued now may be deleted. The delay lets reads finish that
+// started with older metadata.
 func (m *Manager) deletionTime(img *metadata.Image, topic metadata.TopicID) int64 {
 	name := ""
 	if t := img.TopicByID(topic); t != nil {
@@ -106,8 +119,8 @@ func (m *Manager) deletionTime(img *metadata.Image, topic metadata.TopicID) int6
 	return max(now+delay, delay) // the sum may overflow
 }
 
-// noteRemovals queues the objects that a change has removed from the lists, if this broker is the sweeper.
-func (m *Manager) noteRemovals(d metadata.Delta, img *metadata.Image) {
+// queueRemovals queues the objects that a metadata change has removed from remote logs, if this broker is the sweeper.
+func (m *Manager) queueRemovals(d metadata.Delta, img *metadata.Image) {
 	if len(d.Brokers)+len(d.Configs) > 0 {
 		active := sweeperOf(img) == m.node.NodeID()
 		if m.sweeper.active.Swap(active) != active {
@@ -139,17 +152,18 @@ func (m *Manager) noteRemovals(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// deleteDue deletes the garbage whose delay is over, and reports whether it deleted all of it. What fails stays queued.
+// deleteDue deletes the queued objects whose delay has elapsed, and reports whether there were any and all were
+// deleted. Objects that could not be deleted stay queued.
 func (m *Manager) deleteDue(ctx context.Context) bool {
 	if !m.sweeper.active.Load() {
-		m.sweeper.forgetGarbage() // the new sweeper's listing finds it; two sweepers would keep renewing their claims
+		m.sweeper.clearGarbage() // the new sweeper lists the store; two sweepers would keep replacing each other's claim
 	}
 	keys := m.sweeper.dueKeys(m.cfg.Clock.NowMillis())
 	if len(keys) == 0 {
 		m.counts.deleteFailure.clear()
 		return false
 	}
-	if ok, _ := m.mayDelete(ctx); !ok { // it reports its failures
+	if ok, _ := m.mayDelete(ctx); !ok { // mayDelete logs its own errors
 		return false
 	}
 	err := m.syncMetadata(ctx)
@@ -170,7 +184,8 @@ func (m *Manager) deleteDue(ctx context.Context) bool {
 	return err == nil
 }
 
-// syncMetadata makes the metadata durable: a power failure must not bring back a topic whose objects are gone.
+// syncMetadata makes the metadata durable, so that a power failure can't bring back a topic whose objects were deleted.
+// It does so with an operation that changes nothing but is always synced.
 func (m *Manager) syncMetadata(ctx context.Context) error {
 	if !m.cfg.Standalone { // a cluster syncs every change
 		return nil
@@ -203,8 +218,8 @@ func (m *Manager) deleteObject(ctx context.Context, key string) error {
 	return nil
 }
 
-// keepSweeping lists the store from time to time while this broker is the sweeper, until ctx ends.
-func (m *Manager) keepSweeping(ctx context.Context) {
+// sweepLoop lists the store periodically while this broker is the sweeper, until ctx is done.
+func (m *Manager) sweepLoop(ctx context.Context) {
 	for {
 		var next <-chan time.Time
 		if m.sweeper.active.Load() && m.Verified() {
@@ -234,14 +249,14 @@ func (m *Manager) keepSweeping(ctx context.Context) {
 func (m *Manager) sweep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	_, _ = m.mayDelete(ctx) // a new sweeper claims the store at once
+	_, _ = m.mayDelete(ctx) // a new sweeper claims the store immediately
 	before := m.node.Image()
 	storeID := before.RemoteStoreID()
 	objects, err := m.cfg.Store.List(ctx, storeID)
 	if err != nil {
 		return fmt.Errorf("listing %s: %w", storeID, err)
 	}
-	// The order matters: the image must be newer than every object.
+	// The image must be loaded after the listing, so that it is newer than every listed object.
 	if err := m.node.CatchUp(ctx); err != nil {
 		return err
 	}
@@ -263,19 +278,20 @@ func (m *Manager) sweep(ctx context.Context) error {
 	return nil
 }
 
-// differences are the results of a listing.
+// differences is the result of comparing a listing with the metadata.
 type differences struct {
-	// garbage has the full names.
+	// garbage lists the objects to delete. Their names include the store ID.
 	garbage []objectstore.Object
 	foreign []string
 	missing []metadata.RemoteKey
 }
 
-// compare is the core of sweep. before and after are the metadata before and after the listing.
+// compare finds the differences between a listing and the metadata. before and after are the images from before and
+// after the listing.
 func compare(storeID string, objects []objectstore.Object, before, after *metadata.Image, now time.Time) differences {
 	var d differences
 	sizes := make(map[string]int64, len(objects))
-	shared := map[string]bool{} // directories with foreign objects, whose garbage may be another cluster's records
+	shared := map[string]bool{} // directories with foreign objects; unlisted objects there may be another cluster's
 	var unlisted []objectstore.Object
 	for _, o := range objects {
 		sizes[o.Name] = o.Bytes
@@ -328,8 +344,8 @@ func (s *sweeper) missingByPartition(img *metadata.Image) (counts map[storage.To
 	return counts, total
 }
 
-// RemoveAll deletes all objects of a cluster that no longer exists. storeID is its metadata.Image.RemoteStoreID; if it
-// is empty, the cluster had none.
+// RemoveAll deletes all objects of a cluster that no longer exists. storeID is that cluster's
+// metadata.Image.RemoteStoreID; if it is empty, there is nothing to delete.
 func RemoveAll(ctx context.Context, store objectstore.Store, storeID string) error {
 	if storeID == "" {
 		return nil

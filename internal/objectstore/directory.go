@@ -112,22 +112,22 @@ func (d Directory) Get(ctx context.Context, name string, maxBytes int64) ([]byte
 	return data, err
 }
 
-// GetRange implements Store.
-func (d Directory) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+// ReadAt implements Store.
+func (d Directory) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
+	length := int64(len(buf))
 	if err := CheckRange(name, offset, length); err != nil {
-		return nil, err
+		return err
 	}
 	file, size, err := d.open(ctx, name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer file.Close()
 	if offset+length > size {
-		return nil, RangeError(name, offset, length)
+		return RangeError(name, offset, length)
 	}
-	data := make([]byte, length)
-	_, err = file.ReadAt(data, offset)
-	return data, err
+	_, err = file.ReadAt(buf, offset)
+	return err
 }
 
 // List implements Store.

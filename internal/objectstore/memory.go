@@ -94,19 +94,21 @@ func (m *Memory) Get(ctx context.Context, name string, maxBytes int64) ([]byte, 
 	return slices.Clone(data), err
 }
 
-// GetRange implements Store.
-func (m *Memory) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+// ReadAt implements Store.
+func (m *Memory) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
+	length := int64(len(buf))
 	if err := CheckRange(name, offset, length); err != nil {
-		return nil, err
+		return err
 	}
 	data, err := m.contents(ctx, name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if offset+length > int64(len(data)) {
-		return nil, RangeError(name, offset, length)
+		return RangeError(name, offset, length)
 	}
-	return slices.Clone(data[offset : offset+length]), nil
+	copy(buf, data[offset:])
+	return nil
 }
 
 // List implements Store.

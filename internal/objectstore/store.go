@@ -18,7 +18,8 @@ import (
 )
 
 // Store is a set of named objects. Names are slash-separated paths, as fs.ValidPath defines them. A Store is safe for
-// concurrent use, also by several processes. It doesn't retain or modify the slices that it is given.
+// concurrent use, also by several processes. It doesn't access a slice argument after the call has returned, and only
+// ReadAt modifies one.
 type Store interface {
 	// Put stores an object, and replaces an existing one.
 	Put(ctx context.Context, name string, data []byte) error
@@ -27,8 +28,9 @@ type Store interface {
 	Create(ctx context.Context, name string, data []byte) error
 	// Get returns an object. It returns ErrTooLarge if the object has more than maxBytes.
 	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
-	// GetRange returns exactly length bytes from offset on, or ErrRange. length must be positive.
-	GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error)
+	// ReadAt fills buf, which must not be empty, with the object's bytes starting at offset. It returns ErrRange if the
+	// object is too short. After an error, the contents of buf are undefined.
+	ReadAt(ctx context.Context, name string, buf []byte, offset int64) error
 	// List returns the objects below a directory, at any depth, sorted by name. A missing directory is empty. An
 	// object that exists during the whole call is always listed.
 	List(ctx context.Context, dir string) ([]Object, error)
@@ -70,7 +72,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckRange validates the arguments of GetRange.
+// CheckRange validates the arguments of ReadAt.
 func CheckRange(name string, offset, length int64) error {
 	if offset < 0 || length <= 0 || offset+length < 0 {
 		return RangeError(name, offset, length)

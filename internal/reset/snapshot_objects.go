@@ -53,8 +53,8 @@ func downloadObjects(store objectstore.Store, img *metadata.Image, maxBytes int6
 	defer cancel()
 	var files []dirs.StoredFile
 	for _, o := range objects {
-		data, err := store.GetRange(ctx, img.RemoteStoreID()+"/"+o.name, 0, o.bytes)
-		if err != nil {
+		data := make([]byte, o.bytes)
+		if err := store.ReadAt(ctx, img.RemoteStoreID()+"/"+o.name, data, 0); err != nil {
 			return nil, fmt.Errorf("reading from tiered storage: %w", err)
 		}
 		files = append(files, dirs.StoredFile{Name: o.name, Bytes: data})

@@ -10,8 +10,10 @@ import (
 
 // block is a downloaded and verified block. It is immutable.
 type block struct {
-	data []byte
-	// bounds has the position of each batch, and then the length of data.
+	// data points into buffer, and may be accessed only while a reference to buffer is held.
+	data   []byte
+	buffer *sharedBuffer
+	// bounds holds the position of each batch in data, followed by the length of data.
 	bounds []uint32
 }
 
@@ -41,12 +43,13 @@ func (b *block) header(i int) *batch.Header {
 	return &h
 }
 
-// find returns the batch that contains offset, or else the first one after it; batchCount if there is neither.
+// find returns the index of the batch that contains offset, or else of the first batch after it. It returns batchCount
+// if there is neither.
 func (b *block) find(offset int64) int {
 	return sort.Search(b.batchCount(), func(i int) bool { return b.header(i).NextOffset() > offset })
 }
 
-// fitting returns the end of the batches from first on that have at most maxBytes.
+// fitting returns the exclusive end of the longest run of batches that starts at index first and has at most maxBytes.
 func (b *block) fitting(first int, maxBytes int64) int {
 	return first + sort.Search(b.batchCount()-first, func(n int) bool {
 		return int64(len(b.batches(first, first+n+1))) > maxBytes
@@ -59,7 +62,8 @@ var (
 	errFound = errors.New("found")
 )
 
-// firstAtOrAfter returns the first record from an offset on whose timestamp is timestampMillis or later, or noRecord.
+// firstAtOrAfter returns the first record at or after offset from whose timestamp is at least timestampMillis, or
+// noRecord.
 func (b *block) firstAtOrAfter(timestampMillis, from int64) (storage.TimestampOffset, error) {
 	found := noRecord
 	for i := b.find(from); i < b.batchCount() && found.Offset < 0; i++ {

@@ -9,14 +9,16 @@ import (
 )
 
 const (
-	// demandGrace is how long a download is safe from being evicted for one that a reader waits for. Without it, readers
-	// of more partitions than the cache has blocks would evict each other's downloads and never get a record.
+	// demandGrace is how long a newly downloaded entry can't be evicted, even for an entry that a reader is waiting for.
+	// Without it, readers of more partitions than the cache has blocks would evict each other's downloads and never get a
+	// record.
 	demandGrace = time.Second
 	// aheadIdle is how long an entry must have been unused before read-ahead may evict it.
 	aheadIdle = 5 * time.Second
-	// maxIdle is after how long an unused entry is dropped, so that an idle broker gives the memory back.
+	// maxIdle is how long an unused entry is kept, so that an idle broker frees the memory.
 	maxIdle = time.Minute
-	// minEntryBytes is charged for smaller entries. It covers their bookkeeping and limits their number.
+	// minEntryBytes is the minimum size that an entry is charged for. It covers the entry's overhead and limits the number
+	// of entries.
 	minEntryBytes = 4 << 10
 )
 
@@ -45,12 +47,12 @@ const (
 	failed
 )
 
-// entry is a block or an index from the time it is first needed.
+// entry is a cached block or index. It exists from the time its download is queued.
 type entry struct {
 	key    entryKey
 	source source
 	name   storage.TopicPartition
-	info   blockInfo // for a block
+	info   blockInfo // only set for a block
 
 	state entryState
 	bytes int64 // charged to the cache from the start of the download
@@ -58,13 +60,14 @@ type entry struct {
 	block *block
 	err   error
 
-	// demanded is set once a reader needs the entry; until then it is read-ahead.
+	// demanded is set once a reader needs the entry. Until then, the entry is only being read ahead.
 	demanded bool
 	waiters  []Waiter
-	// window is how many blocks are read ahead of this one. It quadruples if a reader had to wait.
+	// window is how many blocks are read ahead of this one. It quadruples if stalled is set, which means that a reader had
+	// to wait for the entry.
 	window  int
 	stalled bool
-	// consumed is set if the last reader has read the entry to its end.
+	// consumed is set if the most recent reader has read the entry to its end.
 	consumed bool
 
 	finishedAt, usedAt time.Duration
@@ -77,12 +80,12 @@ type cache struct {
 	entries         map[entryKey]*entry
 	// downloads is how many of the entries are being downloaded.
 	downloads int
-	// recent has the finished entries: first the consumed ones, then the others from the least recently used on.
+	// recent holds the finished entries in eviction order: the consumed ones, then the others, least recently used first.
 	recent list.List
 }
 
-// reserve charges an entry before its download starts, and evicts others to make room. It returns false if too few may
-// be evicted yet. An entry that is larger than the cache needs the whole cache.
+// reserve charges an entry to the cache before its download starts, and evicts other entries to make space. It returns
+// false if not enough entries can be evicted yet. An entry that is larger than the cache requires an empty cache.
 func (c *cache) reserve(e *entry, now time.Duration) bool {
 	var victims []*entry
 	excess := c.bytes + min(e.bytes, c.maxBytes) - c.maxBytes
@@ -118,7 +121,8 @@ func (c *cache) touch(e *entry, now time.Duration) {
 	}
 }
 
-// consume makes a finished entry evictable immediately, after those that were consumed earlier.
+// consume makes a finished entry evictable immediately. Consumed entries are evicted in the order in which they were
+// consumed.
 func (c *cache) consume(e *entry) {
 	if e.consumed || c.entries[e.key] != e {
 		return
@@ -132,11 +136,21 @@ func (c *cache) consume(e *entry) {
 	e.consumed = true
 }
 
-// remove drops a finished entry. Responses that are being sent may still refer to its memory.
+// remove drops a finished entry. Its buffer is reused only after all reads of the block have been released.
 func (c *cache) remove(e *entry) {
+	if e.block != nil {
+		e.block.buffer.release()
+	}
 	c.recent.Remove(e.element)
 	c.bytes -= e.bytes
 	delete(c.entries, e.key)
+}
+
+// removeAll drops all finished entries.
+func (c *cache) removeAll() {
+	for c.recent.Len() > 0 {
+		c.remove(c.recent.Front().Value.(*entry))
+	}
 }
 
 func (c *cache) removeIdle(now time.Duration) {

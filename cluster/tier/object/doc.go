@@ -6,7 +6,7 @@
 // All numbers are big-endian, and all checksums are CRC-32C.
 //
 //	batches   RemoteSegment.Bytes bytes, divided into blocks of whole batches
-//	state     opaque: what a new follower needs to continue after this segment; often empty
+//	state     opaque: the producer state and leader epochs after this segment; often empty
 //	index     block count            uint32
 //	          for each block:        bytes uint32, checksum uint32, next offset int64, largest timestamp int64
 //	          for each aborted transaction that overlaps the segment, up to the end of the index:
@@ -24,4 +24,7 @@
 // caller later. The download continues whether or not the caller still waits, so consumers make progress even if the
 // store is slower than their fetches. Objects are immutable and their names are never reused, so nothing in the cache
 // can become stale.
+//
+// Blocks are reference-counted, and their buffers are reused. The records of a read are valid only until the read is
+// released.
 package object

@@ -9,13 +9,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// tailBytes is how much of an object's end is requested to get its index. That is enough for 2,000 aborted
+// tailBytes is how many bytes at the end of an object are requested to get its index. That is enough for 2,000 aborted
 // transactions; a larger index takes a second request.
 const tailBytes = 64 << 10
 
 // Store is the part of objectstore.Store that reads need.
 type Store interface {
-	GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error)
+	ReadAt(ctx context.Context, name string, buf []byte, offset int64) error
 }
 
 // source is a segment's object in a store. Its methods block.
@@ -25,19 +25,12 @@ type source struct {
 	seg   metadata.RemoteSegment
 }
 
-func (s source) get(ctx context.Context, position, bytes int64) ([]byte, error) {
-	b, err := s.store.GetRange(ctx, s.key, position, bytes)
-	if err == nil && int64(len(b)) != bytes {
-		return nil, fmt.Errorf("reading %s: got %d bytes instead of %d", s.key, len(b), bytes)
-	}
-	return b, err
-}
-
 func (s source) tail(ctx context.Context, bytes int64) ([]byte, error) {
-	return s.get(ctx, s.seg.ObjectBytes-bytes, bytes)
+	tail := make([]byte, bytes)
+	return tail, s.store.ReadAt(ctx, s.key, tail, s.seg.ObjectBytes-bytes)
 }
 
-// named adds the object's name to errors of the format. A store's errors have it already.
+// named adds the object's name to ErrCorrupt. Errors of the store already include the name.
 func (s source) named(err error) error {
 	if errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("%s: %w", s.key, err)
@@ -62,12 +55,25 @@ func (s source) index(ctx context.Context) (*index, error) {
 	return parseIndex(tail, t, s.seg)
 }
 
-func (s source) block(ctx context.Context, info blockInfo) (*block, error) {
-	data, err := s.get(ctx, info.position, info.bytes)
-	if err != nil {
+// block downloads a block into buf, which must have at least its size.
+func (s source) block(ctx context.Context, info blockInfo, buf []byte) (*block, error) {
+	data := buf[:info.bytes]
+	if err := s.store.ReadAt(ctx, s.key, data, info.position); err != nil {
 		return nil, err
 	}
 	return parseBlock(data, info)
+}
+
+// pooledBlock downloads a block into a buffer of pool. The caller must release the block's buffer.
+func (s source) pooledBlock(ctx context.Context, info blockInfo, pool bufferPool) (*block, error) {
+	buffer := pool.get(info.bytes)
+	b, err := s.block(ctx, info, buffer.Bytes)
+	if err != nil {
+		buffer.release()
+		return nil, err
+	}
+	b.buffer = buffer
+	return b, nil
 }
 
 func (s source) state(ctx context.Context) ([]byte, error) {
@@ -102,7 +108,7 @@ func Scan(ctx context.Context, store Store, key string, seg metadata.RemoteSegme
 		return s.named(err)
 	}
 	for _, info := range x.blocks {
-		b, err := s.block(ctx, info)
+		b, err := s.block(ctx, info, make([]byte, info.bytes))
 		if err != nil {
 			return s.named(err)
 		}

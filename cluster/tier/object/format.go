@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// ErrCorrupt means that an object isn't what was written.
+// ErrCorrupt means that an object differs from what was written.
 var ErrCorrupt = errors.New("corrupt remote segment")
 
 const (
@@ -91,7 +91,7 @@ func parseTrailer(tail []byte, seg metadata.RemoteSegment) (trailer, error) {
 	b, be := tail[int64(len(tail))-trailerBytes:], binary.BigEndian
 	t := trailer{be.Uint32(b), be.Uint32(b[4:]), be.Uint32(b[8:]), be.Uint32(b[12:])}
 	if size := seg.Bytes + int64(t.stateBytes) + int64(t.indexBytes) + trailerBytes; size != seg.ObjectBytes {
-		return trailer{}, corrupt("its parts add up to %d bytes instead of %d", size, seg.ObjectBytes)
+		return trailer{}, corrupt("its sections add up to %d bytes instead of %d", size, seg.ObjectBytes)
 	}
 	return t, nil
 }
@@ -131,7 +131,7 @@ func parseIndex(tail []byte, t trailer, seg metadata.RemoteSegment) (*index, err
 	return x, nil
 }
 
-// firstBatch returns the header of the batch at the start of b, if b has all of that batch.
+// firstBatch returns the header of the batch at the start of b. It returns an error if the batch is incomplete.
 func firstBatch(b []byte) (batch.Header, error) {
 	h, err := batch.ParseHeader(b)
 	if err == nil {

@@ -32,7 +32,7 @@ type slowStore struct {
 	gets, running, parallel int
 }
 
-func (s *slowStore) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+func (s *slowStore) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
 	s.mu.Lock()
 	s.gets++
 	s.running++
@@ -45,9 +45,9 @@ func (s *slowStore) GetRange(ctx context.Context, name string, offset, length in
 	}
 	s.set(func() { s.running-- })
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return s.Memory.GetRange(ctx, name, offset, length)
+	return s.Memory.ReadAt(ctx, name, buf, offset)
 }
 
 func (s *slowStore) set(change func()) {
@@ -164,6 +164,7 @@ func (k *kit) drain(l *Log) int64 {
 			return offset
 		}
 		offset = r.Records.Next
+		r.Records.Release()
 	}
 }
 

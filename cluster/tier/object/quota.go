@@ -2,8 +2,8 @@ package object
 
 import "time"
 
-// quota limits the bytes that all fetches together read from the tier (KIP-956). As in Kafka, a read is allowed while
-// the usage is within the quota and is charged afterwards, and usage older than the window is forgotten.
+// quota limits the total rate at which fetches read from tiered storage (KIP-956). As in Kafka, a read is allowed while
+// the usage is within the quota, and is charged afterwards. Usage older than the window doesn't count.
 type quota struct {
 	// usage has the bytes of each sample; sample n is at index n % len(usage).
 	usage  []int64

@@ -9,19 +9,20 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Request asks for whole batches, as in storage.Log.Read.
+// Request describes a read of whole batches, as in storage.Log.Read.
 type Request struct {
 	Offset, UpTo, MaxBytes int64
 	AtLeastOne             bool
-	// Enough, if positive, is the last offset that the reader needs. The read ends with its batch.
+	// Enough, if positive, is the last offset that the reader needs. The read stops after the batch with that offset.
 	Enough int64
-	// Aborted asks for the aborted transactions that overlap the batches.
+	// Aborted requests the aborted transactions that overlap the batches.
 	Aborted bool
 	// Unmetered exempts the read from the fetch quota.
 	Unmetered bool
 }
 
-// Result is what a read found. The records refer to the cache's memory and stay valid, also after their Release.
+// Result is the result of a read. The records point into the cache's memory, and must not be accessed after they have
+// been released.
 type Result struct {
 	Records storage.Records
 	Aborted []storage.AbortedTxn
@@ -34,13 +35,14 @@ func (l *Log) from(offset int64) []metadata.RemoteSegment {
 	return (&metadata.RemoteLog{Segments: l.Segments}).From(offset)
 }
 
-// blockOf returns the block that contains offset, or else the first one after it; len(x.blocks) if there is neither.
+// blockOf returns the number of the block that contains offset, or else of the first block after it. It returns
+// len(x.blocks) if there is neither.
 func (x *index) blockOf(offset int64) int {
 	return sort.Search(len(x.blocks), func(i int) bool { return x.blocks[i].nextOffset > offset })
 }
 
-// Read returns batches of one segment, from the one that contains the offset, or else the first after it. The errors
-// are ErrPending, ErrUnavailable and storage.ErrClosed.
+// Read returns batches of one segment, starting with the batch that contains the offset, or else the first batch after
+// it. The errors are ErrPending, ErrUnavailable and storage.ErrClosed.
 func (r *Reader) Read(l *Log, q Request) (Result, error) {
 	result := Result{Records: storage.Records{Next: q.Offset, Release: func() {}}}
 	if q.Offset >= q.UpTo || q.MaxBytes <= 0 && !q.AtLeastOne {
@@ -81,28 +83,30 @@ func (r *Reader) read(l *Log, q Request, records *storage.Records) (*index, erro
 			r.quota.charge(records.Bytes, r.cfg.Now(), &r.settings)
 			r.stats.FetchedBytes += records.Bytes
 		}
-		r.startQueued() // a consumed block has made room
+		r.startQueued() // a consumed block can now be evicted
 		return x, nil
 	}
 	return nil, nil
 }
 
-// takeBlocks appends batches from e, and from the following blocks of segments[0] as far as they are in the cache. Then
-// it reads ahead.
+// takeBlocks appends batches from e, and from the following blocks of segments[0] that are in the cache. Then it starts
+// the read-ahead.
 func (r *Reader) takeBlocks(l *Log, segments []metadata.RemoteSegment, x *index, e *entry, q Request,
 	records *storage.Records) {
 	if e.stalled {
 		e.window, e.stalled = max(1, 4*e.window), false
 	}
 	window := min(e.window, r.maxWindow())
-	consumed := take(e.block, q, records)
+	held := new(references)
+	records.Release = held.release
+	consumed := take(e.block, q, records, held)
 	for consumed && e.key.part+1 < len(x.blocks) && (q.Enough <= 0 || records.Next <= q.Enough) {
 		next := r.blocks.entries[entryKey{e.key.segmentKey, e.key.part + 1}]
 		if next == nil || next.state != ready {
 			break
 		}
 		r.blocks.consume(e)
-		e, consumed = next, take(next.block, q, records)
+		e, consumed = next, take(next.block, q, records, held)
 	}
 	r.blocks.touch(e, r.cfg.Now())
 	if consumed {
@@ -111,8 +115,9 @@ func (r *Reader) takeBlocks(l *Log, segments []metadata.RemoteSegment, x *index,
 	r.readAhead(l, segments, e.key.part+1, max(window, min(1, r.maxWindow())))
 }
 
-// take appends the batches of a block that the request has room for. It reports whether they reach the block's end.
-func take(b *block, q Request, records *storage.Records) bool {
+// take appends as many batches of a block as the request's limits allow, and adds the block's buffer to held. It
+// reports whether the batches reach the end of the block.
+func take(b *block, q Request, records *storage.Records, held *references) bool {
 	first := b.find(records.Next)
 	end := b.fitting(first, q.MaxBytes-records.Bytes)
 	if q.AtLeastOne && records.Bytes == 0 {
@@ -125,6 +130,7 @@ func take(b *block, q Request, records *storage.Records) bool {
 	if end <= first {
 		return false
 	}
+	held.add(b.buffer)
 	data := b.batches(first, end)
 	records.Chunks = append(records.Chunks, vfs.Chunk{Bytes: data})
 	records.Bytes += int64(len(data))
@@ -132,8 +138,8 @@ func take(b *block, q Request, records *storage.Records) bool {
 	return end == b.batchCount()
 }
 
-// readAhead starts the downloads of window blocks, from block n of segments[0] on. A block's download needs its
-// segment's index, so indexes are requested twice as far ahead.
+// readAhead starts downloading the next window blocks, starting at block n of segments[0]. A block can be downloaded
+// only after its segment's index, so indexes are requested twice as far ahead.
 func (r *Reader) readAhead(l *Log, segments []metadata.RemoteSegment, n, window int) {
 	for ahead := 0; len(segments) > 0 && ahead < 2*window; segments, n = segments[1:], 0 {
 		e := r.prefetch(part{log: l, seg: segments[0], number: indexPart})
@@ -155,15 +161,16 @@ func (r *Reader) readAhead(l *Log, segments []metadata.RemoteSegment, n, window 
 	}
 }
 
-// OffsetForTimestamp returns the first record from an offset on whose timestamp is timestampMillis or later. Its Offset
-// is -1 if there is none. The errors are those of Read.
+// OffsetForTimestamp returns the first record at or after offset from whose timestamp is at least timestampMillis. The
+// result's Offset is -1 if there is none. The errors are those of Read.
 func (r *Reader) OffsetForTimestamp(l *Log, timestampMillis, from int64) (storage.TimestampOffset, error) {
 	for {
 		e, err := r.blockForTimestamp(l, timestampMillis, from)
 		if e == nil {
 			return noRecord, err
 		}
-		found, err := e.block.firstAtOrAfter(timestampMillis, from) // without the lock, because it decompresses
+		found, err := e.block.firstAtOrAfter(timestampMillis, from) // may decompress, so r.mu isn't held
+		e.block.buffer.release()
 		if err != nil {
 			return noRecord, fmt.Errorf("%w: %s: %s", ErrUnavailable, e.source.key, err.Error())
 		}
@@ -178,7 +185,8 @@ func (r *Reader) OffsetForTimestamp(l *Log, timestampMillis, from int64) (storag
 	}
 }
 
-// blockForTimestamp returns the first block from an offset on that has a timestamp of timestampMillis or later, or nil.
+// blockForTimestamp returns the first block at or after offset from that has a timestamp of at least timestampMillis,
+// or nil. The caller must release the block's buffer.
 func (r *Reader) blockForTimestamp(l *Log, timestampMillis, from int64) (*entry, error) {
 	for _, seg := range l.from(from) {
 		if seg.MaxTimestamp < timestampMillis {
@@ -200,7 +208,11 @@ func (r *Reader) blockOfSegment(l *Log, seg metadata.RemoteSegment, timestampMil
 	}
 	for n := e.index.blockOf(from); n < len(e.index.blocks); n++ {
 		if info := e.index.blocks[n]; info.maxTimestamp >= timestampMillis {
-			return r.demand(part{l, seg, n, info})
+			found, err := r.demand(part{l, seg, n, info})
+			if err == nil {
+				found.block.buffer.retain()
+			}
+			return found, err
 		}
 	}
 	return nil, nil

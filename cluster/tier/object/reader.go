@@ -17,21 +17,21 @@ import (
 var (
 	// ErrPending means that the read has to be repeated after the log's Waiter has been notified.
 	ErrPending = errors.New("waiting for tiered storage")
-	// ErrThrottled is ErrPending because of the fetch quota.
+	// ErrThrottled wraps ErrPending, and means that the fetch quota is exceeded.
 	ErrThrottled = fmt.Errorf("%w: remote.log.manager.fetch.max.bytes.per.second is exceeded", ErrPending)
-	// ErrUnavailable wraps every failure of a download, including ErrCorrupt and a missing object. The records are still
-	// part of the log, and the local disk is fine.
+	// ErrUnavailable is returned for every failed download, including corrupt and missing objects. The records are still
+	// part of the log, and the local disk has not failed.
 	ErrUnavailable = errors.New("reading from tiered storage failed")
 )
 
 const (
-	// downloadTimeout ends a download that neither finishes nor fails.
+	// downloadTimeout is the timeout of one download.
 	downloadTimeout = time.Minute
-	// failureBackoff is how long a failed download's error is returned before it is tried again.
+	// failureBackoff is how long reads get the error of a failed download before the download is retried.
 	failureBackoff = time.Second
-	// retryInterval is how often reads are retried that wait for the quota, the queue or room in the cache.
+	// retryInterval is the backoff for reads that are waiting for the quota, or for space in the queue or the cache.
 	retryInterval = 50 * time.Millisecond
-	// indexShare is the inverse of the fraction of Config.CacheBytes that is for indexes.
+	// indexShare divides Config.CacheBytes to give the size of the index cache.
 	indexShare = 8
 )
 
@@ -41,7 +41,7 @@ type Waiter interface {
 	RemoteReady()
 }
 
-// Log is the part of a partition that a read may use.
+// Log identifies a partition and lists the remote segments that a read may use.
 type Log struct {
 	Name    storage.TopicPartition
 	TopicID metadata.TopicID
@@ -50,7 +50,7 @@ type Log struct {
 	Waiter   Waiter
 }
 
-// Config is what a Reader needs from its node.
+// Config holds the dependencies of a Reader.
 type Config struct {
 	Store Store
 	// StoreID returns metadata.Image.RemoteStoreID.
@@ -81,13 +81,14 @@ type Reader struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	buffers bufferPool
 
 	mu              sync.Mutex
 	settings        Settings
 	blocks, indexes cache
 	quota           quota
-	queue           []*entry // what readers wait for, in the order of arrival
-	// postponed wait for the quota or for room in the queue. There is at most one for each partition.
+	queue           []*entry // entries that readers are waiting for, oldest first
+	// postponed are the waiters that are blocked by the quota or by a full queue, at most one for each partition.
 	postponed    []Waiter
 	isPostponed  map[Waiter]bool
 	stopRetry    func() bool // nil if the timer isn't set
@@ -98,7 +99,7 @@ type Reader struct {
 
 // NewReader returns a Reader. It starts nothing until the first read.
 func NewReader(cfg Config, s Settings) *Reader {
-	r := &Reader{cfg: cfg, settings: s, isPostponed: map[Waiter]bool{}}
+	r := &Reader{cfg: cfg, settings: s, buffers: make(bufferPool, maxSpareBuffers), isPostponed: map[Waiter]bool{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.indexes = cache{maxBytes: cfg.CacheBytes / indexShare, entries: map[entryKey]*entry{}}
 	r.blocks = cache{maxBytes: cfg.CacheBytes - r.indexes.maxBytes, entries: map[entryKey]*entry{}}
@@ -113,7 +114,8 @@ func (r *Reader) Configure(s Settings) {
 	r.startQueued()
 }
 
-// Close cancels all downloads and waits for them. Later reads that need one return storage.ErrClosed.
+// Close cancels all downloads, waits for them, and frees the cache. Later reads return storage.ErrClosed. The results
+// of earlier reads stay valid until they are released.
 func (r *Reader) Close() {
 	r.mu.Lock()
 	r.cancel()
@@ -130,6 +132,11 @@ func (r *Reader) Close() {
 	r.mu.Unlock()
 	notify(waiters)
 	r.running.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.blocks.removeAll()
+	r.indexes.removeAll()
+	r.buffers.drain()
 }
 
 func notify(waiters []Waiter) {
@@ -145,7 +152,7 @@ func (r *Reader) cacheOf(k entryKey) *cache {
 	return &r.blocks
 }
 
-// part names a segment's index or one of its blocks.
+// part identifies a segment's index or one of its blocks.
 type part struct {
 	log    *Log
 	seg    metadata.RemoteSegment
@@ -159,7 +166,8 @@ func (p part) key() entryKey {
 
 func (r *Reader) newEntry(p part) *entry {
 	key := p.seg.Key(r.cfg.StoreID(), p.log.TopicID, p.log.Name.Partition)
-	e := &entry{key: p.key(), source: source{r.cfg.Store, key, p.seg}, name: p.log.Name, info: p.info, bytes: p.info.bytes}
+	e := &entry{key: p.key(), source: source{r.cfg.Store, key, p.seg}, name: p.log.Name, info: p.info,
+		bytes: bufferBytes(p.info.bytes)}
 	if p.number == indexPart {
 		e.bytes = min(p.seg.ObjectBytes-p.seg.Bytes, tailBytes)
 	}
@@ -167,8 +175,8 @@ func (r *Reader) newEntry(p part) *entry {
 	return e
 }
 
-// demand returns a ready entry. Otherwise it makes sure that the entry will be downloaded, and returns ErrPending, or
-// the error of its recent download. r.mu must be held.
+// demand returns the entry for p if it is ready. If the entry's download has failed recently, demand returns that
+// error. Otherwise it queues the download if necessary, and returns ErrPending. r.mu must be held.
 func (r *Reader) demand(p part) (*entry, error) {
 	c, now := r.cacheOf(p.key()), r.cfg.Now()
 	e := c.entries[p.key()]
@@ -200,8 +208,8 @@ func (r *Reader) demand(p part) (*entry, error) {
 	return nil, ErrPending
 }
 
-// prefetch returns an entry in any state, and starts its download if that delays no reader. It returns nil if there is
-// no such entry. r.mu must be held.
+// prefetch returns the entry for p, in any state. If there is none, it starts the download, unless that would delay a
+// reader; in that case it returns nil. r.mu must be held.
 func (r *Reader) prefetch(p part) *entry {
 	c, now := r.cacheOf(p.key()), r.cfg.Now()
 	if e := c.entries[p.key()]; e != nil {
@@ -220,7 +228,7 @@ func (r *Reader) prefetch(p part) *entry {
 	return e
 }
 
-// maxWindow is how many blocks may be read ahead. One download stays free for a reader that waits.
+// maxWindow returns how many blocks may be read ahead. One download slot is reserved for a reader that is waiting.
 func (r *Reader) maxWindow() int { return r.settings.Downloads - 1 }
 
 func (r *Reader) startQueued() {
@@ -257,7 +265,7 @@ func (r *Reader) download(e *entry) {
 	if e.key.part == indexPart {
 		x, err = e.source.index(ctx)
 	} else {
-		b, err = e.source.block(ctx, e.info)
+		b, err = e.source.pooledBlock(ctx, e.info, r.buffers)
 	}
 	switch {
 	case err != nil:
@@ -265,13 +273,13 @@ func (r *Reader) download(e *entry) {
 	case x != nil:
 		bytes = int64(len(x.blocks))*2*blockEntryBytes + int64(len(x.aborted))*txnEntryBytes
 	default:
-		bytes = int64(len(b.data) + 4*cap(b.bounds))
+		bytes = int64(len(b.buffer.Bytes) + 4*cap(b.bounds))
 	}
 
 	r.mu.Lock()
 	e.state, e.index, e.block = ready, x, b
 	if err != nil {
-		// The cause is text, so that no caller mistakes it for a timeout of its own or a failure of the local disk.
+		// The cause isn't wrapped, so that callers don't mistake it for their own timeout or for a failure of the local disk.
 		e.state, e.err = failed, fmt.Errorf("%w: %s", ErrUnavailable, err.Error())
 	}
 	r.cacheOf(e.key).finish(e, bytes, r.cfg.Now())
@@ -319,6 +327,7 @@ func (r *Reader) cleanUpLater() {
 		r.stopCleanup = nil
 		r.blocks.removeIdle(r.cfg.Now())
 		r.indexes.removeIdle(r.cfg.Now())
+		r.buffers.drain()
 		r.cleanUpLater()
 	})
 }

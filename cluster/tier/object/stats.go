@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// maxUnreadable limits how many unreadable segments are remembered. The oldest are forgotten first.
+// maxUnreadable limits how many unreadable segments are tracked. The oldest entries are dropped first.
 const maxUnreadable = 1000
 
 // Stats describes a Reader.
@@ -18,7 +18,7 @@ type Stats struct {
 	Downloads, Errors int64
 	// DownloadedBytes counts the batches that came from the store, and FetchedBytes those that were returned to fetches.
 	DownloadedBytes, FetchedBytes int64
-	// Queued is how many downloads wait for their turn.
+	// Queued is the number of downloads that haven't started yet.
 	Queued     int
 	CacheBytes int64
 	// Unreadable lists the segments that were missing or corrupt when they were last read.
@@ -37,7 +37,7 @@ type Unreadable struct {
 	key entryKey
 }
 
-// Stats returns the current figures. It forgets unreadable segments that img no longer lists.
+// Stats returns the current statistics. It stops tracking unreadable segments that img no longer lists.
 func (r *Reader) Stats(img *metadata.Image) Stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()

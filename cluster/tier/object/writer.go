@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// maxBlockBytes limits a block, unless it is a single batch. A download of this size takes about as long as the round
-// trip to a cloud's store.
+// maxBlockBytes is the maximum size of a block that has more than one batch. Transferring this much from a cloud store
+// takes about as long as the request's latency.
 const maxBlockBytes = 4 << 20
 
 // Writer builds one object in memory.
@@ -32,8 +32,8 @@ func NewWriter(buf []byte) *Writer { return &Writer{data: buf[:0], blockBytes: m
 // Bytes returns the size of the batches so far.
 func (w *Writer) Bytes() int64 { return int64(len(w.data)) }
 
-// Append copies whole batches, whose offsets must rise. It returns storage.ErrCorruptMessage for an invalid batch, so
-// that a corrupt local segment never replaces the intact copies of other replicas.
+// Append copies whole batches, whose offsets must be increasing. It returns storage.ErrCorruptMessage for an invalid
+// batch, so that a corrupt local segment never replaces the intact copies on other replicas.
 func (w *Writer) Append(batches []byte) error {
 	for len(batches) > 0 {
 		h, err := firstBatch(batches)
@@ -65,8 +65,9 @@ func (w *Writer) nextOffset() int64 {
 	return w.blocks[len(w.blocks)-1].nextOffset
 }
 
-// Finish returns the object. aborted must have every aborted transaction that overlaps the batches, even if its marker
-// comes later, in the order of the markers. state is what ReadState returns. The Writer can't be used afterwards.
+// Finish returns the object. aborted must list every aborted transaction that overlaps the batches, in the order of the
+// abort markers, even if the marker is in a later segment. ReadState returns state. The Writer can't be used
+// afterwards.
 func (w *Writer) Finish(aborted []storage.AbortedTxn, state []byte) ([]byte, Summary) {
 	s := Summary{Bytes: w.Bytes(), MaxTimestamp: batch.NoTimestamp}
 	for i := range w.blocks {

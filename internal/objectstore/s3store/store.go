@@ -81,40 +81,80 @@ func (s *Store) Get(ctx context.Context, name string, maxBytes int64) ([]byte, e
 	if err := objectstore.CheckName(name); err != nil {
 		return nil, err
 	}
-	return s.download(ctx, name, nil, maxBytes)
-}
-
-// GetRange implements objectstore.Store.
-func (s *Store) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
-	if err := objectstore.CheckRange(name, offset, length); err != nil {
+	var body bytes.Buffer
+	err := s.download(ctx, name, nil, func(out *s3.GetObjectOutput) error {
+		body.Reset()
+		body.Grow(int(min(max(aws.ToInt64(out.ContentLength), 0), maxBytes)) + bytes.MinRead)
+		_, err := body.ReadFrom(io.LimitReader(out.Body, max(maxBytes, maxBytes+1)))
+		return err
+	})
+	switch {
+	case int64(body.Len()) > maxBytes:
+		return nil, objectstore.TooLarge(name, maxBytes)
+	case err != nil:
 		return nil, err
 	}
-	data, err := s.download(ctx, name, new(fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)), length)
-	if err == nil && int64(len(data)) < length {
-		return nil, objectstore.RangeError(name, offset, length)
-	}
-	return data, err
+	return body.Bytes(), nil
 }
 
-func (s *Store) download(ctx context.Context, name string, byteRange *string, maxBytes int64) ([]byte, error) {
+// ReadAt implements objectstore.Store.
+func (s *Store) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
+	length := int64(len(buf))
+	if err := objectstore.CheckRange(name, offset, length); err != nil {
+		return err
+	}
+	var received int64
+	byteRange := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
+	err := s.download(ctx, name, &byteRange, func(out *s3.GetObjectOutput) (err error) {
+		received, err = readBody(out.Body, buf)
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case received < length:
+		return objectstore.RangeError(name, offset, length)
+	case received > length:
+		return objectstore.TooLarge(name, length)
+	}
+	return nil
+}
+
+// readBody reads a response body into buf and returns its size, or len(buf)+1 if it is larger than buf. Unlike
+// io.ReadFull, it distinguishes a short body from a broken connection.
+func readBody(body io.Reader, buf []byte) (int64, error) {
+	for size := 0; ; {
+		rest := buf[size:]
+		if len(rest) == 0 {
+			rest = make([]byte, 1) // the connection is reused only if the body was read up to io.EOF
+		}
+		n, err := body.Read(rest)
+		size += n
+		if size > len(buf) || errors.Is(err, io.EOF) {
+			return int64(size), nil
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+}
+
+// download sends a GET request and calls read with the response. It repeats the request if read fails.
+func (s *Store) download(ctx context.Context, name string, byteRange *string,
+	read func(*s3.GetObjectOutput) error) error {
 	for attempt := 1; ; attempt++ {
 		out, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: new(s.key(name)), Range: byteRange})
 		if err != nil {
-			return nil, s.explain("reading", name, err)
+			return s.explain("reading", name, err)
 		}
-		var body bytes.Buffer
-		body.Grow(int(min(max(aws.ToInt64(out.ContentLength), 0), maxBytes)) + bytes.MinRead)
-		_, err = body.ReadFrom(io.LimitReader(out.Body, max(maxBytes, maxBytes+1)))
+		if byteRange != nil && out.ContentRange == nil {
+			_ = out.Body.Close()
+			return s.explain("reading", name, errors.New("the server doesn't support range requests"))
+		}
+		err = read(out)
 		_ = out.Body.Close()
-		switch {
-		case byteRange != nil && out.ContentRange == nil:
-			return nil, s.explain("reading", name, errors.New("the server doesn't support range requests"))
-		case int64(body.Len()) > maxBytes:
-			return nil, objectstore.TooLarge(name, maxBytes)
-		case err == nil:
-			return body.Bytes(), nil
-		case attempt == downloadAttempts:
-			return nil, s.explain("reading", name, err)
+		if err == nil || attempt == downloadAttempts {
+			return s.explain("reading", name, err)
 		}
 	}
 }

@@ -194,8 +194,22 @@ func TestS3Failures(t *testing.T) {
 	wantError(t, s.Put(ctx, "a/b", nil), "AWS_REGION=eu-north-1")
 
 	m.then(respond("da"))
-	_, err = s.GetRange(ctx, "a/b", 2, 2)
-	wantError(t, err, "range requests")
+	buf := make([]byte, 4)
+	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "range requests")
+	ranged := func(h http.HandlerFunc) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Range", "bytes 2-5/6")
+			h(w, r)
+		}
+	}
+	m.then(ranged(breakOff), ranged(respond("data")))
+	if err := s.ReadAt(ctx, "a/b", buf, 2); err != nil || string(buf) != "data" {
+		t.Errorf("a range whose first download breaks off: %q, %v", buf, err)
+	}
+	m.then(ranged(breakOff), ranged(breakOff), ranged(breakOff))
+	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "unexpected EOF")
+	m.then(ranged(respond("too long")))
+	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "more than 4 bytes")
 	m.then(respond("<html><body>Welcome</body></html>"))
 	_, err = s.List(ctx, "a")
 	wantError(t, err, "not an S3 listing")

@@ -75,11 +75,18 @@ func CheckContract(t *testing.T, s objectstore.Store) {
 	returns("", nil)(s.Get(ctx, "a/b/größe +1", 0))
 	returns("", objectstore.ErrTooLarge)(s.Get(ctx, "a/one", 9))
 	returns("", objectstore.ErrNotFound)(s.Get(ctx, "a/none", 9))
-	returns("0", nil)(s.GetRange(ctx, "a/one", 0, 1))
-	returns("789", nil)(s.GetRange(ctx, "a/one", 7, 3))
-	returns("", objectstore.ErrNotFound)(s.GetRange(ctx, "a/none", 0, 1))
-	for _, r := range [][2]int64{{7, 4}, {10, 1}, {-1, 2}, {0, 0}, {1 << 62, 1 << 62}} {
-		returns("", objectstore.ErrRange)(s.GetRange(ctx, "a/one", r[0], r[1]))
+	readAt := func(name string, offset, length int64) ([]byte, error) {
+		buf := make([]byte, length)
+		if err := s.ReadAt(ctx, name, buf, offset); err != nil {
+			return nil, err
+		}
+		return buf, nil
+	}
+	returns("0", nil)(readAt("a/one", 0, 1))
+	returns("789", nil)(readAt("a/one", 7, 3))
+	returns("", objectstore.ErrNotFound)(readAt("a/none", 0, 1))
+	for _, r := range [][2]int64{{7, 4}, {10, 1}, {-1, 2}, {0, 0}, {1<<63 - 1, 2}} {
+		returns("", objectstore.ErrRange)(readAt("a/one", r[0], r[1]))
 	}
 
 	expect("delete", s.Delete(ctx, "a/one"), nil)

@@ -72,9 +72,10 @@ func (s Faulty) Create(ctx context.Context, name string, data []byte) error {
 	return s.run("create", name, func(flip bool) error { return s.Store.Create(ctx, name, flipIf(flip, data)) })
 }
 
-func (s Faulty) read(name string, get func() ([]byte, error)) (data []byte, err error) {
+// Get implements objectstore.Store.
+func (s Faulty) Get(ctx context.Context, name string, maxBytes int64) (data []byte, err error) {
 	err = s.run("get", name, func(flip bool) (err error) {
-		data, err = get()
+		data, err = s.Store.Get(ctx, name, maxBytes)
 		data = flipIf(flip, data)
 		return err
 	})
@@ -84,14 +85,13 @@ func (s Faulty) read(name string, get func() ([]byte, error)) (data []byte, err 
 	return data, nil
 }
 
-// Get implements objectstore.Store.
-func (s Faulty) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
-	return s.read(name, func() ([]byte, error) { return s.Store.Get(ctx, name, maxBytes) })
-}
-
-// GetRange implements objectstore.Store.
-func (s Faulty) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
-	return s.read(name, func() ([]byte, error) { return s.Store.GetRange(ctx, name, offset, length) })
+// ReadAt implements objectstore.Store.
+func (s Faulty) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
+	return s.run("get", name, func(flip bool) error {
+		err := s.Store.ReadAt(ctx, name, buf, offset)
+		copy(buf, flipIf(flip, buf))
+		return err
+	})
 }
 
 // List implements objectstore.Store.

@@ -30,8 +30,8 @@ import (
 
 const (
 	topic = "t"
-	// patience is in virtual time.
-	patience = 3 * time.Minute
+	// waitTimeout is in virtual time.
+	waitTimeout = 3 * time.Minute
 )
 
 // store is an object store in memory that fails at random while faulty is set, and always while down is.
@@ -106,15 +106,17 @@ func (s *store) Get(ctx context.Context, name string, maxBytes int64) ([]byte, e
 	return result(ctx, s, func(ctx context.Context) ([]byte, error) { return s.Memory.Get(ctx, name, maxBytes) })
 }
 
-func (s *store) GetRange(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+func (s *store) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
+	size := len(buf)
 	b, err := result(ctx, s, func(ctx context.Context) ([]byte, error) {
-		return s.Memory.GetRange(ctx, name, offset, length)
+		b := make([]byte, size) // a delayed request runs after ReadAt has returned, so it must not write to buf
+		return b, s.Memory.ReadAt(ctx, name, b, offset)
 	})
+	copy(buf, b)
 	if err == nil && s.faulty.Load() && rand.N(50) == 0 {
-		b = slices.Clone(b)
-		b[rand.N(len(b))] ^= 1
+		buf[rand.N(size)] ^= 1
 	}
-	return b, err
+	return err
 }
 
 // world is a cluster of three brokers with the tiered topic.
@@ -172,7 +174,7 @@ func (w *world) client(opts ...kgo.Opt) *kgo.Client {
 	return testkit.Client(w.t, append([]kgo.Opt{kgo.SeedBrokers(w.Addrs()...), kgo.Dialer(w.dial),
 		kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(100 * time.Millisecond),
-		kgo.AlwaysRetryEOF()}, opts...)...)
+		kgo.AlwaysRetryEOF(), kgo.UnknownTopicRetries(-1)}, opts...)...)
 }
 
 // node returns nil for a broker that isn't running.
@@ -204,6 +206,19 @@ func (w *world) replica(id, partition int32) *replica.Partition {
 	return testkit.Must(w.node(id).Partition(topic, partition))
 }
 
+// leader returns a partition's leader, or an error while it has none that serves requests.
+func (w *world) leader(partition int32) (*replica.Partition, error) {
+	id := w.info(partition).Leader
+	if id < 0 || w.node(id) == nil {
+		return nil, fmt.Errorf("the leader of partition %d, broker %d, is not running", partition, id)
+	}
+	p, err := w.node(id).Partition(topic, partition)
+	if err != nil {
+		return nil, err
+	}
+	return p, p.Serving()
+}
+
 func (w *world) reassign(partition int32, replicas ...int32) error {
 	return w.reassignTopic(topic, partition, replicas...)
 }
@@ -218,7 +233,7 @@ func (w *world) reassignTopic(name string, partition int32, replicas ...int32) e
 // awaitInSync waits until a partition has exactly these replicas, all in sync, and one of them leads.
 func (w *world) awaitInSync(partition int32, replicas ...int32) {
 	w.t.Helper()
-	testkit.Eventually(w.t, patience, func() error {
+	testkit.Eventually(w.t, waitTimeout, func() error {
 		if p := w.info(partition); !slices.Equal(p.Replicas, replicas) || len(p.ISR) != len(replicas) || p.Leader < 0 {
 			return fmt.Errorf("partition %d: %+v", partition, p)
 		}
@@ -258,7 +273,7 @@ func (w *world) awaitClean() {
 	w.t.Helper()
 	w.store.late.Wait()
 	var err error
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Second) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(time.Second) {
 		err = nil
 		if missing, unlisted := w.compare(); len(missing)+len(unlisted) > 0 {
 			err = fmt.Errorf("missing objects: %v; objects that the metadata don't list: %v", missing, unlisted)
@@ -282,7 +297,7 @@ func (w *world) readAll(partition int32, end int64, level kgo.IsolationLevel) []
 	cl := w.client(kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().AtStart()}}))
 	defer cl.Close()
-	records, _ := testkit.ReadUpTo(w.t, patience, cl, map[int32]int64{partition: end})
+	records, _ := testkit.ReadUpTo(w.t, waitTimeout, cl, map[int32]int64{partition: end})
 	return slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
 }
 
