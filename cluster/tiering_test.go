@@ -214,7 +214,12 @@ func TestTiering_an_upload_that_was_overtaken_is_never_listed(t *testing.T) {
 					return storetest.None
 				}))
 				n.write(2)
-				overtaken := <-first
+				var overtaken string
+				select {
+				case overtaken = <-first:
+				case <-time.After(10 * tierRound):
+					n.t.Fatal("no segment was uploaded")
+				}
 				n.store.fault.Store(nil)
 				overtake(n)
 				close(release)

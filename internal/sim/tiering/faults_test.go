@@ -77,7 +77,13 @@ func (r *run) run() {
 	for _, v := range history.Check(&r.history) {
 		r.t.Error(v)
 	}
-	testkit.Must(r.admin.DeleteTopics(r.t.Context(), topic))
+	testkit.Eventually(r.t, waitTimeout, func() error {
+		_, err := r.admin.DeleteTopic(r.t.Context(), topic)
+		if errors.Is(err, kerr.UnknownTopicOrPartition) { // an earlier attempt has succeeded
+			return nil
+		}
+		return err
+	})
 	r.awaitClean()
 }
 
@@ -113,7 +119,9 @@ func (r *run) write(cl *kgo.Client, producer string, seq int, txn *history.Trans
 	record := &kgo.Record{Partition: int32(seq % 2), Value: fmt.Appendf(nil, "%s-%060d", producer, seq)}
 	w := &history.Write{Partition: fmt.Sprint(record.Partition), Value: string(record.Value), Producer: producer, Seq: seq,
 		Transaction: txn, Begin: r.now(), End: history.Never, Offset: -1}
-	err := cl.ProduceSync(r.t.Context(), record).FirstErr()
+	ctx, cancel := context.WithTimeout(r.t.Context(), waitTimeout)
+	defer cancel()
+	err := cl.ProduceSync(ctx, record).FirstErr()
 	if err == nil {
 		w.Acked(r.now(), record.Offset)
 	}
@@ -164,7 +172,7 @@ func (r *run) transaction(cl *kgo.Client, producer string, n int) error {
 	if n%3 > 0 {
 		end, outcome, txn.CommitRequestedAt = kgo.TryCommit, history.Done, r.now()
 	}
-	err := cl.EndTransaction(r.t.Context(), end)
+	err := cl.EndTransaction(testkit.Within(r.t, waitTimeout), end)
 	if err == nil {
 		txn.End, txn.Outcome = r.now(), outcome
 	}
@@ -207,13 +215,13 @@ func (r *run) read(consumer string, record *kgo.Record, committed bool) history.
 // finish waits until the cluster has healed and all closed segments are remote, and then reads everything.
 func (r *run) finish() {
 	cl := r.client(kgo.TransactionalID("id"))
-	testkit.Eventually(r.t, patience, func() error { // aborts the last producer's open transaction
-		_, _, err := cl.ProducerID(r.t.Context())
+	testkit.Eventually(r.t, waitTimeout, func() error { // aborts the last producer's open transaction
+		_, _, err := cl.ProducerID(testkit.Within(r.t, waitTimeout))
 		return err
 	})
 	last := r.client()
 	for partition := range int32(2) {
-		testkit.Eventually(r.t, patience, func() error {
+		testkit.Eventually(r.t, waitTimeout, func() error {
 			if p := r.info(partition); len(p.Replicas) != 2 || len(p.ISR) != 2 {
 				return fmt.Errorf("%+v", p)
 			}
@@ -224,9 +232,11 @@ func (r *run) finish() {
 	r.awaitClean()
 	for partition := range int32(2) {
 		f := history.Final{Partition: fmt.Sprint(partition)}
-		testkit.Eventually(r.t, patience, func() error {
-			info := r.info(partition)
-			p := r.replica(info.Leader, partition)
+		testkit.Eventually(r.t, waitTimeout, func() error {
+			p, err := r.leader(partition)
+			if err != nil {
+				return err
+			}
 			f.LogStart, f.End, f.LastStable = p.Offsets()
 			if f.LastStable < f.End || p.Size() > 2048 {
 				return fmt.Errorf("%+v with %d local bytes", f, p.Size())

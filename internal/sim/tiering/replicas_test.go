@@ -18,8 +18,23 @@ func (w *world) fill(cl *kgo.Client, prefix string, n int) (values []string) {
 		values = append(values, fmt.Sprintf("%s-%0100d", prefix, i))
 		testkit.Produce(w.t, cl, kgo.StringRecord(values[i]))
 	}
-	time.Sleep(2 * time.Second)
+	time.Sleep(2 * time.Second) // followers apply local retention
+	if !w.store.down.Load() {
+		testkit.Eventually(w.t, waitTimeout, w.checkCopied)
+	}
 	return values
+}
+
+// checkCopied returns an error unless all closed segments of partition 0 are in its remote log.
+func (w *world) checkCopied() error {
+	p, err := w.leader(0)
+	if err != nil {
+		return err
+	}
+	if local, err := p.OpenedLog().SegmentsFrom(p.RemoteLog().End); err != nil || len(local) > 1 {
+		return fmt.Errorf("the segments %+v are only local (error: %w)", local, err)
+	}
+	return nil
 }
 
 func (w *world) wantRecords(want []string) {
@@ -35,7 +50,7 @@ func (w *world) wantRecords(want []string) {
 
 func (w *world) move(replicas ...int32) {
 	w.t.Helper()
-	testkit.Check(w.t, w.reassign(0, replicas...))
+	testkit.Eventually(w.t, waitTimeout, func() error { return w.reassign(0, replicas...) })
 	w.awaitInSync(0, replicas...)
 }
 
@@ -76,6 +91,29 @@ func TestNewReplica_fetches_from_its_leader_while_the_store_is_down(t *testing.T
 		w.store.down.Store(true)
 		w.move(2)
 		w.wantRecords(values)
+	})
+}
+
+// KAFKA-15168, KAFKA-16890: replicas roll at different offsets, so the uploads of two leaders overlapped.
+func TestNewLeader_copies_only_the_rest_of_a_segment_that_is_partly_remote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1, "local.retention.bytes=1")
+		w.move(1)
+		w.move(1, 2)
+		values := w.fill(w.client(), "a", 2)
+		testkit.Must(w.replica(1, 0).OpenedLog().RollActive(time.Now().UnixMilli(), 0))
+		values = append(values, w.fill(w.client(), "b", 1)...)
+		if end, start := w.info(0).Remote.End, w.replica(2, 0).LocalLogStartOffset(); end != 2 || start != 0 {
+			t.Fatalf("the remote log ends at %d, and the follower's local log starts at %d", end, start)
+		}
+		w.move(2)
+		values = append(values, w.fill(w.client(), "c", 20)...)
+		segments := w.info(0).Remote.Segments
+		if next := segments[1]; next.Base != 2 || next.Bytes*2 != segments[0].Bytes*(next.End-next.Base) {
+			t.Errorf("the first remote segments are %+v", segments[:2])
+		}
+		w.wantRecords(values)
+		w.awaitClean()
 	})
 }
 

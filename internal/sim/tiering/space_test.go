@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -15,7 +14,7 @@ import (
 func (w *world) writeLarge(cl *kgo.Client, n int) (values []string) {
 	for i := range n {
 		values = append(values, fmt.Sprintf("%0100000d", i))
-		testkit.Check(w.t, cl.ProduceSync(testkit.Within(w.t, patience), kgo.StringRecord(values[i])).FirstErr())
+		testkit.Check(w.t, cl.ProduceSync(testkit.Within(w.t, waitTimeout), kgo.StringRecord(values[i])).FirstErr())
 	}
 	return values
 }
@@ -40,10 +39,13 @@ func TestDiskBudget_a_full_follower_gets_back_in_sync(t *testing.T) {
 		w.move(1, 2)
 		testkit.CreateTopic(t, w.client(), "ballast", 1, 1, "retention.ms=-1")
 		testkit.Check(t, w.reassignTopic("ballast", 0, 2))
-		time.Sleep(2 * time.Second)
+		testkit.Await(t, waitTimeout, "the move of ballast to broker 2", func() bool {
+			p := w.image().Partition("ballast", 0)
+			return len(p.Replicas) == 1 && p.Leader == 2
+		})
 		w.writeLarge(w.client(kgo.DefaultProduceTopic("ballast")), 100)
 		values := w.writeLarge(w.client(), 85)
-		testkit.Eventually(t, patience, func() error {
+		testkit.Eventually(t, waitTimeout, func() error {
 			if end := w.replica(2, 0).LogEndOffset(); end != 85 {
 				return fmt.Errorf("the follower is at %d", end)
 			}
