@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Measures tiered storage against an S3 server that adds 100 ms to each request, and prints one line of JSON: the rate
 # of a consumer of old records beside four parallel GETs, its first record, producers' p99 with and without it, PUTs per
-# GiB, and the broker's memory with 1 GiB and with 10 GiB in the tier. It needs that much free disk space.
+# GiB, and the broker's memory with 1 GiB and with 10 GiB in the tier. It needs that much free disk space, and chrt.
+# While the producers' latency is measured, the store and the consumer run at idle priority, because in production they
+# are on other machines; bench/kperf/tiered_producers.go has the method.
 #
 #   KPERF_TIERED_MIB=256,1024 bench/tiered.sh      other sizes
 set -euo pipefail

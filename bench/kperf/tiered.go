@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http/httptest"
@@ -15,7 +14,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -42,6 +40,7 @@ func tiered(args []string) (any, error) {
 	dir := fs.String("dir", "", "empty directory for the broker's data and the objects")
 	sizes := fs.String("mib", "1024,10240", "sizes of the topic in MiB, ascending")
 	delay := fs.Duration("delay", 100*time.Millisecond, "added to each request to the store")
+	rounds := fs.Int("rounds", 3, "how often the producers' latency is measured under each load; 0 skips it")
 	fs.Parse(args)
 	if fs.NArg() != 1 || *dir == "" {
 		return nil, errors.New("pass -dir and the path of kbroker")
@@ -86,11 +85,18 @@ func tiered(args []string) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		// The worst case is an upload while the cache is full, as it is after the read.
+		stopSampling := r.sampleRSS()
+		err = r.fill(ctx, r.writtenMiB+tieredSegmentMiB)
+		read["broker_rss_peak_uploading_mb"] = stopSampling()
+		if err != nil {
+			return nil, err
+		}
 		reads = append(reads, read)
 	}
 	result := map[string]any{"cmd": "tiered", "delay_ms": delay.Milliseconds(), "reads": reads,
 		"puts_per_gib": float64(r.store.puts.Load()) / (float64(r.writtenMiB) / 1024)}
-	return result, r.measureProducers(result)
+	return result, r.measureProducers(result, *rounds)
 }
 
 func (r *tieredRun) createTopic(ctx context.Context) error {
@@ -130,22 +136,46 @@ func (r *tieredRun) fill(ctx context.Context, mib int) error {
 		if err := produceOn(r.topic, r.topic.partitions[0], batch, requests, 5, -1); err != nil {
 			return err
 		}
-		for local := int64(1 << 62); local > int64(len(batch)); time.Sleep(20 * time.Millisecond) {
-			var err error
-			if local, err = logBytes(ctx, r.admin, tieredTopic); err != nil {
-				return err
-			}
+		// One closed segment may wait, so that uploads continue while the next one is written.
+		if err := r.awaitLocalBytes(ctx, tieredSegmentMiB<<20+len(batch)); err != nil {
+			return err
 		}
 	}
-	return nil
+	return r.awaitLocalBytes(ctx, len(batch))
+}
+
+// awaitLocalBytes waits until the topic has at most limit bytes on the broker's disk.
+func (r *tieredRun) awaitLocalBytes(ctx context.Context, limit int) error {
+	for {
+		if local, err := logBytes(ctx, r.admin, tieredTopic); err != nil || local <= int64(limit) {
+			return err
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
 }
 
 // read fetches the topic from its start: to its end, or with this many requests.
 func (r *tieredRun) read(requests int) (mib float64, took time.Duration, err error) {
 	var bytes, records atomic.Int64
 	began := time.Now()
-	err = fetchAll(r.topic, r.topic.partitions[0], 1<<20, requests, false, &bytes, &records)
+	err = fetchAll(r.topic, r.topic.partitions[0], fetchOptions{maxBytes: 1 << 20, requests: requests}, &bytes, &records)
 	return float64(bytes.Load()) / (1 << 20), time.Since(began), err
+}
+
+// sampleRSS samples the broker's resident memory until stop is called, which returns the maximum.
+func (r *tieredRun) sampleRSS() (stop func() (peakMB float64)) {
+	peak := make(chan float64)
+	go func() {
+		for most := 0.0; ; {
+			most = max(most, r.broker.usage().rssMB)
+			select {
+			case peak <- most:
+				return
+			case <-time.After(20 * time.Millisecond):
+			}
+		}
+	}()
+	return func() float64 { return <-peak }
 }
 
 // measureRead needs a topic that is larger than the broker's cache, so that its start isn't cached.
@@ -155,22 +185,10 @@ func (r *tieredRun) measureRead() (map[string]any, error) {
 		return nil, err
 	}
 	gets, before := r.store.gets.Load(), r.broker.usage()
-	peak, done := make(chan float64), make(chan struct{})
-	go func() {
-		for most := 0.0; ; {
-			select {
-			case <-done:
-				peak <- most
-				return
-			case <-time.After(20 * time.Millisecond):
-				most = max(most, r.broker.usage().rssMB)
-			}
-		}
-	}()
+	stopSampling := r.sampleRSS()
 	firstMiB, first, firstErr := r.read(1)
 	mib, took, err := r.read(0)
-	close(done)
-	peakMB := <-peak
+	peakMB := stopSampling()
 	if firstMiB == 0 {
 		err = errors.Join(err, errors.New("the first fetch had no records"))
 	}
@@ -180,37 +198,4 @@ func (r *tieredRun) measureRead() (map[string]any, error) {
 		"gets_per_gib":        float64(r.store.gets.Load()-gets) / (mib / 1024),
 		"broker_cpu_s_per_gb": (r.broker.usage().cpuSeconds - before.cpuSeconds) / (mib / 1024),
 	}, errors.Join(firstErr, err)
-}
-
-// measureProducers adds the p99 of another topic's acknowledgements: alone, beside a consumer of the tier, and beside
-// the four GETs. These move as many bytes without the broker, so they show what sharing the machine's cores costs.
-func (r *tieredRun) measureProducers(result map[string]any) error {
-	for _, load := range []struct {
-		name string
-		run  func() error
-	}{
-		{"ack_p99_ms", func() error { time.Sleep(time.Second); return nil }},
-		{"ack_p99_with_cold_reader_ms", func() error { _, _, err := r.read(0); return err }},
-		{"ack_p99_with_four_gets_ms", func() error { _, err := r.store.parallelGets(r.endpoint); return err }},
-	} {
-		var done atomic.Bool
-		var background errgroup.Group
-		background.Go(func() (err error) {
-			for err == nil && !done.Load() {
-				err = load.run()
-			}
-			return err
-		})
-		// A process of its own, so that the load's goroutines and garbage don't count as latency.
-		out, err := exec.CommandContext(context.Background(), os.Args[0], "latency", "-brokers", r.address).Output()
-		done.Store(true)
-		var figures struct {
-			P99 float64 `json:"ack_p99_ms"`
-		}
-		if err := errors.Join(err, background.Wait(), json.Unmarshal(out, &figures)); err != nil {
-			return err
-		}
-		result[load.name] = figures.P99
-	}
-	return nil
 }
