@@ -33,8 +33,8 @@ var errorCodes = []struct {
 	{storage.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber},
 	{storage.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},
 	{storage.ErrInvalidTxnState, kerr.InvalidTxnState},
-	// The same as when the transaction coordinator isn't ready (TXN-17): the client retries, and the transaction is
-	// verified again.
+	// Use the same error as when the transaction coordinator isn't ready (TXN-17), so that the client retries and the
+	// transaction is verified again.
 	{storage.ErrStaleVerification, kerr.NotEnoughReplicas},
 	{storage.ErrCoordinatorFenced, kerr.TransactionCoordinatorFenced},
 	{storage.ErrTooManyProducers, kerr.PolicyViolation},
@@ -82,7 +82,7 @@ func ErrorCode(err error) (code int16, known bool) {
 	return kerr.UnknownServerError.Code, false
 }
 
-// code returns the code from ErrorCode. It logs errors that Kafka has no code for.
+// code returns ErrorCode(err), and logs the error if it has no matching Kafka error code.
 func (h *Handlers) code(err error) int16 {
 	code, known := ErrorCode(err)
 	if !known {

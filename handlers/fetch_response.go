@@ -61,11 +61,11 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 		for j := i; j < i+n; j++ {
 			var leader *metadata.PartitionInfo
 			if v >= 16 { // FETCH-25
-				if ask := rows[j].request; f.replicaID >= 0 && rows[j].code == kerr.NotLeaderForPartition.Code {
-					// As in Kafka, a client that fetches with a replica ID always gets the leader.
-					leader = partitionOf(img, ask.topic, ask.id, ask.partition)
+				if fp := rows[j].request; f.replicaID >= 0 && rows[j].code == kerr.NotLeaderForPartition.Code {
+					// As in Kafka, the current leader is always included if the request has a replica ID.
+					leader = partitionOf(img, fp.topic, fp.id, fp.partition)
 				} else {
-					leader = f.h.leaderHint(img, rows[j].code, ask.topic, ask.id, ask.partition)
+					leader = f.h.leaderHint(img, rows[j].code, fp.topic, fp.id, fp.partition)
 				}
 			}
 			if leader != nil && f.replicaID < 0 && !slices.Contains(leaders, leader.Leader) {
@@ -91,14 +91,14 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 
 func sameTopic(a, b *fetchPartition) bool { return a.topic == b.topic && a.id == b.id }
 
-// fetchEncoder is an encoder whose output is split where records belong.
+// fetchEncoder encodes a response as a list of chunks, so that records can be inserted without copying them.
 type fetchEncoder struct {
 	encoder
 	chunks []vfs.Chunk
-	start  int // the start of the bytes that aren't in chunks yet
+	start  int // index in buf of the first byte that isn't in chunks yet
 }
 
-// appendRecords turns the bytes so far into a chunk, and appends n bytes of records after it.
+// appendRecords adds the bytes encoded so far as a chunk, followed by the chunks of n bytes of records.
 func (e *fetchEncoder) appendRecords(records []vfs.Chunk, n int64) {
 	if e.start < len(e.buf) {
 		e.chunks = append(e.chunks, vfs.Chunk{Bytes: e.buf[e.start:len(e.buf):len(e.buf)], N: n})
@@ -218,8 +218,8 @@ func (f *fetchCall) nodeEndpoints(out *fetchEncoder, img *metadata.Image, leader
 	out.buf = append(out.buf, list.buf...)
 }
 
-// finish returns the body, which releases the entries' records. It retains nothing else of the entries, because the
-// response may be queued for a long time.
+// finish returns the response body, whose Release function releases the records in rows. The body holds no other
+// reference to rows, because the response may be queued for a long time.
 func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
 	e.appendRecords(nil, 0)
 	var held []func()

@@ -14,12 +14,12 @@ import (
 
 const (
 	// A batch copies at most maxBatchPartitions partitions, and at most maxBatchBytes unless a single partition is larger.
-	// The copied replicas use twice their disk space until the batch completes. Moves that only reorder replicas have a
-	// larger limit.
+	// Until the batch completes, each moved replica takes up disk space on both its old and its new broker. Moves that
+	// only reorder replicas copy nothing, and count only towards maxBatchMoves.
 	maxBatchPartitions = 100
 	maxBatchBytes      = 10 << 30
 	maxBatchMoves      = 2000
-	// maxPlans is the maximum number of plans per run, in case the cluster keeps changing concurrently.
+	// maxPlans limits how many times a run computes a new plan because the cluster has changed in the meantime.
 	maxPlans = 5
 
 	pollInterval = 500 * time.Millisecond
@@ -31,7 +31,7 @@ const (
 	electionTimeout = 30 * time.Second
 )
 
-// planner returns the moves for a cluster state, which must include partition sizes.
+// planner returns the moves for a cluster state. The state must include partition sizes.
 type planner func(*state) ([]balance.Move, error)
 
 // snapshot returns the state of the cluster including partition sizes and cordoned brokers.
@@ -121,7 +121,7 @@ func (r *run) executePlan(ctx context.Context, moves []balance.Move) (made int, 
 			if err := rejected[idOf(m.Partition)]; err != nil {
 				return made, fmt.Errorf("cannot reassign %s: %w", idOf(m.Partition), err)
 			}
-			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) { // false if it was cancelled
+			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) { // false if it was canceled
 				made++
 				if d.leader != m.To[0] {
 					elect = append(elect, idOf(m.Partition))
@@ -241,7 +241,7 @@ func (r *run) bytesMissing(ctx context.Context, st *state, moves []balance.Move)
 	sizes := map[int32]map[partitionID]int64{}
 	for broker, partitions := range byTarget(moves) {
 		if st.registered(broker) && !slices.Contains(st.fenced, broker) {
-			sizes[broker], _, _ = r.logSizes(ctx, broker, partitions) // without sizes, nothing counts as copied
+			sizes[broker], _, _ = r.logSizes(ctx, broker, partitions) // on error, count nothing as copied
 		}
 	}
 	for _, m := range moves {
@@ -279,7 +279,8 @@ func (st *state) notLedByPreferred() (ids []partitionID) {
 	return ids
 }
 
-// electLeaders makes the preferred replicas the leaders, except on unavailable brokers.
+// electLeaders runs preferred leader elections until every partition is led by its preferred replica. It skips
+// partitions whose preferred replica is on an unavailable broker.
 func (r *run) electLeaders(ctx context.Context) error {
 	st, err := r.snapshot(ctx)
 	if err != nil {

@@ -35,7 +35,7 @@ type Move struct {
 	To []int32
 }
 
-// Added returns the brokers that get a new replica.
+// Added returns the brokers that receive a new replica.
 func (m Move) Added() []int32 {
 	return slices.DeleteFunc(slices.Clone(m.To), func(id int32) bool { return slices.Contains(m.Replicas, id) })
 }
@@ -79,7 +79,7 @@ type node struct {
 	hosted  []*plannedPartition // in no particular order
 	bytes   int64
 	byTopic map[string]int
-	cursor  int // where the next search in hosted starts
+	cursor  int // index in hosted at which the next search starts
 }
 
 // plannedPartition is the planner's working state for a partition.
@@ -131,7 +131,7 @@ func (n *node) remove(p *plannedPartition) {
 	n.byTopic[p.Topic]--
 }
 
-// move replaces a replica of p. The new one takes its position in the list.
+// move moves the replica of p on broker from to another broker, which takes the same position in the replica list.
 func (l *layout) move(p *plannedPartition, from int32, to *node) {
 	p.now[slices.Index(p.now, from)] = to.ID
 	if n := l.nodes[from]; n != nil {
