@@ -208,11 +208,11 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 		}
 		if spent := d.exhausted.Load(); !quiet && !spent {
 			d.exhausted.Store(true)
-			n.log.Warn("there is no room on the disk: a produce gets KAFKA_STORAGE_ERROR until records or topics are deleted",
+			n.log.Warn("out of disk space; produce requests fail with KAFKA_STORAGE_ERROR until records or topics are deleted",
 				"disk_full", noRoom, "used_bytes", used, "budget_bytes", d.hard)
 		} else if quiet && spent && !full && (d.hard <= 0 || used < d.limitFor(storage.OriginClient)) {
 			d.exhausted.Store(false)
-			n.log.Info("there is room on the disk again", "used_bytes", used, "budget_bytes", d.hard)
+			n.log.Info("disk space is available again", "used_bytes", used, "budget_bytes", d.hard)
 		}
 		pause.Reset(wait)
 		select {
@@ -341,8 +341,8 @@ func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64
 	n.disk.early.Add(dropped)
 	for _, name := range slices.SortedFunc(maps.Keys(topics), cmp.Compare[string]) {
 		n.log.Warn(
-			"records were dropped before their time to stay within the budget; retention.ms or retention.bytes of the topic "+
-				"would keep them",
+			"deleted records before their retention expired, to stay within the disk budget; set retention.ms or "+
+				"retention.bytes on the topic to prevent this",
 			"topic", name, "bytes", topics[name].bytes, "segments", topics[name].segments)
 	}
 	return dropped

@@ -324,7 +324,7 @@ func TestDiskBudget_hard_line(t *testing.T) {
 		if s := n.DiskStats(); s.RefusedWrites != 3 || s.EarlyDroppedBytes != 0 || s.UsedBytes > 32*mib {
 			t.Fatalf("%+v", s)
 		}
-		if !strings.Contains(logs.String(), "there is no room on the disk") {
+		if !strings.Contains(logs.String(), "out of disk space") {
 			t.Fatal(logs.String())
 		}
 		if _, err := p.DeleteRecords(end - 2); err != nil {
@@ -340,7 +340,7 @@ func TestDiskBudget_hard_line(t *testing.T) {
 			t.Fatalf("after records were deleted: %v", err)
 		}
 		time.Sleep(5 * time.Second)
-		if !strings.Contains(logs.String(), "there is room on the disk again") {
+		if !strings.Contains(logs.String(), "disk space is available again") {
 			t.Fatal(logs.String())
 		}
 		n.stop()

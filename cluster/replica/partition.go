@@ -116,7 +116,7 @@ func (p *Partition) String() string {
 	if !p.leads {
 		return p.tp.String()
 	}
-	return fmt.Sprintf("%v, led in epoch %d from %d on, partition epoch %d, end %d, high watermark %d, time %d, "+
+	return fmt.Sprintf("%v, leader epoch %d from offset %d, partition epoch %d, end %d, high watermark %d, time %d, "+
 		"queued %v, change %+v, members %+v", p.tp, p.leader.epoch, p.leader.epochStart, p.leader.partitionEpoch,
 		p.leader.end, p.leader.highWatermark, p.leader.nowMillis, p.isrQueued, p.leader.change, p.leader.members)
 }

@@ -73,7 +73,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	}
 	if b := p.host.Broker; b != nil && r.ReplicaEpoch >= 0 {
 		if known := b(r.ReplicaID); known != nil && r.ReplicaEpoch < known.Epoch {
-			return ReadResult{}, fmt.Errorf("%w: broker %d fetches with epoch %d, and has %d", ErrStaleBrokerEpoch, r.ReplicaID,
+			return ReadResult{}, fmt.Errorf("%w: broker %d fetched with epoch %d, but its current epoch is %d", ErrStaleBrokerEpoch, r.ReplicaID,
 				r.ReplicaEpoch, known.Epoch)
 		}
 	}

@@ -41,7 +41,7 @@ func TestFullDisk_PROD_34_LOG_02_is_survived_without_a_restart(t *testing.T) {
 					t.Fatalf("after %d records of up to %d bytes error %d", acked, size, code)
 				}
 			}
-			p.log.await(t, "there is no room on the disk")
+			p.log.await(t, "out of disk space")
 			readAll := func(p *process, topic string, from int64) int {
 				cl := client(t, p.addrs[0],
 					kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(from)}}))
@@ -83,7 +83,7 @@ func TestFullDisk_PROD_34_LOG_02_is_survived_without_a_restart(t *testing.T) {
 			if code := produce("big", 100); code != 0 {
 				t.Fatalf("error %d", code)
 			}
-			p.log.await(t, "there is room on the disk again")
+			p.log.await(t, "disk space is available again")
 			p.end(t, syscall.SIGKILL)
 
 			p = start(t, args...)
