@@ -25,18 +25,18 @@ const (
 	diskInterval = time.Second
 	// minFreeSpaceInterval is the minimum interval between two attempts to free space.
 	minFreeSpaceInterval = 50 * time.Millisecond
-	// diskReserveShare and maxDiskReserve determine how much of the budget is reserved for coordinator writes: the budget
-	// divided by diskReserveShare, but at most maxDiskReserve bytes.
-	diskReserveShare = 16
-	maxDiskReserve   = 256 << 20
-	// earlyRollShare and minEarlyRoll determine when an active segment is rolled so that it can be deleted early: when it
-	// is larger than the soft limit divided by earlyRollShare and larger than minEarlyRoll bytes.
-	earlyRollShare = 64
-	minEarlyRoll   = 1 << 20
-	// freeShare and maxFree determine when a data directory's file system counts as nearly full: when less than its size
-	// divided by freeShare is free, and less than maxFree bytes.
-	freeShare = 32
-	maxFree   = 64 << 20
+	// diskReserveDivisor and maxDiskReserve determine how much of the budget is reserved for coordinator writes: the
+	// budget divided by diskReserveDivisor, but at most maxDiskReserve bytes.
+	diskReserveDivisor = 16
+	maxDiskReserve     = 256 << 20
+	// earlyRollDivisor and minEarlyRoll determine when an active segment is rolled so that it can be deleted early: when
+	// it is larger than the soft limit divided by earlyRollDivisor and larger than minEarlyRoll bytes.
+	earlyRollDivisor = 64
+	minEarlyRoll     = 1 << 20
+	// freeDivisor and maxFree determine when a data directory's file system counts as nearly full: when less than its size
+	// divided by freeDivisor is free, and less than maxFree bytes.
+	freeDivisor = 32
+	maxFree     = 64 << 20
 )
 
 // diskBudget decides whether records may be appended, and counts rejected writes. Its methods may be called from any
@@ -66,7 +66,7 @@ func newDiskBudget(cfg Config) *diskBudget {
 	if cfg.TieredStore != nil {
 		d.evict = min(d.soft, d.hard/100*evictionPercent)
 	}
-	d.reserve = min(d.hard/diskReserveShare, maxDiskReserve)
+	d.reserve = min(d.hard/diskReserveDivisor, maxDiskReserve)
 	if cfg.Manager != nil {
 		d.usage = cfg.Manager.Usage()
 	}
@@ -167,7 +167,7 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 	defer again.Stop()
 	pause := time.NewTimer(0)
 	defer pause.Stop()
-	refused := int64(0)
+	rejections := int64(0)
 	// full is set while leadership should move to other brokers where possible.
 	full := false
 	for {
@@ -180,20 +180,20 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 		case <-again.C:
 		case <-d.checkRequested:
 		}
-		noRoom := d.full.Swap(false)
+		diskFull := d.full.Swap(false)
 		used := n.cfg.Manager.DiskBytes()
-		before := refused
-		refused = d.rejected.Load()
-		quiet := refused == before
+		before := rejections
+		rejections = d.rejected.Load()
+		quiet := rejections == before
 		over := d.hard > 0 && used > d.soft || !quiet
 		wait, freed := minFreeSpaceInterval, false
 		var evicted, soon int64
-		if noRoom {
+		if diskFull {
 			evicted = n.EvictTiered(ctx)
 		} else if d.hard > 0 && used > d.evict {
 			evicted, soon = n.evictTiered(ctx, used-d.evict, d.evict)
 		}
-		if over || noRoom || full {
+		if over || diskFull || full {
 			freed = n.freeDiskSpace(ctx, used, soon) || evicted > 0
 			if !freed && soon == 0 {
 				wait = diskInterval
@@ -206,11 +206,11 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 				n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, full) })
 			}
 		}
-		if spent := d.exhausted.Load(); !quiet && !spent {
+		if exhausted := d.exhausted.Load(); !quiet && !exhausted {
 			d.exhausted.Store(true)
 			n.log.Warn("out of disk space; produce requests fail with KAFKA_STORAGE_ERROR until records or topics are deleted",
-				"disk_full", noRoom, "used_bytes", used, "budget_bytes", d.hard)
-		} else if quiet && spent && !full && (d.hard <= 0 || used < d.limitFor(storage.OriginClient)) {
+				"disk_full", diskFull, "used_bytes", used, "budget_bytes", d.hard)
+		} else if quiet && exhausted && !full && (d.hard <= 0 || used < d.limitFor(storage.OriginClient)) {
 			d.exhausted.Store(false)
 			n.log.Info("disk space is available again", "used_bytes", used, "budget_bytes", d.hard)
 		}
@@ -227,7 +227,7 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 // which only show up as rejected writes.
 func (n *Node) lowOnDiskSpace() bool {
 	for _, dir := range n.cfg.Manager.Dirs() {
-		if total, free := n.cfg.FS.Usage(dir.Path); dir.Err == nil && free >= 0 && free < min(total/freeShare, maxFree) {
+		if total, free := n.cfg.FS.Usage(dir.Path); dir.Err == nil && free >= 0 && free < min(total/freeDivisor, maxFree) {
 			return true
 		}
 	}
@@ -287,14 +287,14 @@ type earlyCandidate struct {
 // next advances to the segment after the selected ones. A log's segments are deleted in the order of their offsets, so
 // a segment can't be deleted before an earlier segment that has a later timestamp.
 func (c *earlyCandidate) next(n *Node) bool {
-	newest, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
+	maxTimestamp, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
 	if err != nil {
 		n.log.Warn("cannot read the age of a segment; keeping it", "partition", c.p.Name().String(), "error", err)
 	}
 	if err != nil || !ok {
 		return false
 	}
-	c.maxTimestamp, c.bytes = max(c.maxTimestamp, newest), bytes
+	c.maxTimestamp, c.bytes = max(c.maxTimestamp, maxTimestamp), bytes
 	return true
 }
 
@@ -313,7 +313,7 @@ func (h *earlyHeap) Pop() any {
 }
 
 // earlyRollBytes returns the size from which an active segment is rolled early if all logs may have limit bytes.
-func earlyRollBytes(limit int64) int64 { return max(limit/earlyRollShare, minEarlyRoll) }
+func earlyRollBytes(limit int64) int64 { return max(limit/earlyRollDivisor, minEarlyRoll) }
 
 // earlyDrops counts what was deleted early from one topic.
 type earlyDrops struct {

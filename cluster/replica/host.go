@@ -128,7 +128,7 @@ func (h *Host) full(id int32) bool {
 	return b != nil && b.Full
 }
 
-func (h *Host) note(p *Partition) {
+func (h *Host) notifyRoleChange(p *Partition) {
 	if h.OnRoleChange != nil {
 		h.OnRoleChange(p)
 	}

@@ -98,7 +98,7 @@ func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info 
 	p.state.Store(p.nextState(nil, info, minInSyncReplicas))
 	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis}
 	p.SetFlush(storage.DefaultLogConfig())
-	p.host.note(p)
+	p.host.notifyRoleChange(p)
 	return p
 }
 

@@ -52,7 +52,7 @@ func (p *Partition) Log() (*storage.Log, error) {
 	l, err := p.open(&w)
 	p.wake(&w)
 	if p.BehindTier() {
-		p.host.note(p)
+		p.host.notifyRoleChange(p)
 	}
 	if p.recovers() {
 		p.host.recovery.opened.Broadcast()

@@ -32,7 +32,7 @@ func (p *Partition) Update(info *metadata.PartitionInfo, minInSyncReplicas int) 
 	var w wakeups
 	p.take(info, minInSyncReplicas, &w)
 	p.wake(&w)
-	p.host.note(p)
+	p.host.notifyRoleChange(p)
 }
 
 func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w *wakeups) {
@@ -123,6 +123,6 @@ func (p *Partition) Stop(err error) {
 	p.leadership.Unlock()
 	p.openMu.Lock()   // wait until a concurrent open has returned
 	p.openMu.Unlock() //nolint:staticcheck // waiting is all that is wanted
-	p.host.note(p)
+	p.host.notifyRoleChange(p)
 	p.failWaiters(err)
 }

@@ -226,7 +226,7 @@ func (p *Partition) LeadFromRemoteEnd(ctx context.Context) error {
 	var w wakeups
 	err = p.leadFrom(l, before, end, &w)
 	p.wake(&w)
-	p.host.note(p)
+	p.host.notifyRoleChange(p)
 	return p.Reason(l, err)
 }
 
