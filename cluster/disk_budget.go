@@ -42,10 +42,10 @@ const (
 // diskBudget decides whether records may be appended, and counts rejected writes. Its methods may be called from any
 // goroutine, and on nil.
 type diskBudget struct {
-	// hard is the budget, soft is where early deletion begins, and reserve is the part of hard that only coordinators may
-	// use. All are in bytes. hard is 0 if there is no budget.
+	// hard is the budget, or 0 if there is none. Above soft, records are deleted before their retention expires. reserve
+	// is the part of hard that only coordinators may use. All are in bytes.
 	hard, soft, reserve int64
-	// evict is where the local deletion of tiered segments begins. Without an object store it equals soft.
+	// evict is the usage above which local copies of tiered segments are deleted. Without an object store it equals soft.
 	evict          int64
 	usage          *dirs.Usage
 	checkRequested chan struct{} // wakes monitorDiskUsage; capacity 1
@@ -53,7 +53,7 @@ type diskBudget struct {
 	exhausted      atomic.Bool   // produce requests are rejected for lack of space; set by monitorDiskUsage
 	// rejected counts rejected writes.
 	rejected atomic.Int64
-	// early counts the bytes that were deleted early.
+	// early counts the bytes that were deleted before their retention expired.
 	early atomic.Int64
 }
 
@@ -99,8 +99,8 @@ func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetExhausted, d.hard)
 }
 
-// nearLimit reports whether clients' appends may soon be rejected, although there is still space. If old records can be
-// deleted early, this is true only above the soft limit.
+// nearLimit reports whether usage is so close to the budget that produce requests may soon be rejected. If early
+// deletion is enabled, usage must also be above the soft limit.
 func (d *diskBudget) nearLimit(used int64) bool {
 	if d.hard <= 0 {
 		return false
@@ -134,11 +134,11 @@ func (d *diskBudget) requestCheck() {
 
 // DiskStats is the disk usage of this node's logs.
 type DiskStats struct {
-	// UsedBytes is the size of all batches, indexes and deleted files that still exist. BudgetBytes is 0 if there
-	// is no budget.
+	// UsedBytes is the size of all segments and indexes, including files that are waiting to be deleted. BudgetBytes is 0
+	// if there is no budget.
 	UsedBytes, BudgetBytes int64
 	// EarlyDroppedBytes counts the bytes that were deleted before their retention time to stay within the budget.
-	// RefusedWrites counts the writes that were rejected for lack of space. Both count since startup.
+	// RefusedWrites counts the writes that were rejected for lack of space. Both are totals since startup.
 	EarlyDroppedBytes, RefusedWrites int64
 	// OfflineDirs is how many data directories have failed.
 	OfflineDirs int
@@ -168,7 +168,7 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	rejections := int64(0)
-	// full is set while leadership should move to other brokers where possible.
+	// full is set while this broker asks the controller to move its partition leadership to other brokers.
 	full := false
 	for {
 		if d.hard > 0 || d.exhausted.Load() || full {
@@ -234,10 +234,12 @@ func (n *Node) lowOnDiskSpace() bool {
 	return false
 }
 
-// freeDiskSpace frees space. It applies retention and removes all deleted files immediately. If there is a budget, it
-// then deletes records of topics without a retention override, down to the soft limit. It reports whether anything was
-// deleted: the size of all logs does not show that, since more may have been written meanwhile. soon is how many bytes
-// tiered storage is about to free; no records are given up for those.
+// freeDiskSpace applies retention and removes all deleted files immediately. If there is a budget, it then deletes
+// records of topics without a retention override, down to the soft limit. soon is the number of bytes that tiered
+// storage is about to free, which are treated as free already.
+//
+// freeDiskSpace reports whether anything was deleted. The caller can't tell from the total size, since more may have
+// been written meanwhile.
 func (n *Node) freeDiskSpace(ctx context.Context, used, soon int64) (freed bool) {
 	early := n.disk.early.Load()
 	freed = n.applyRetention(ctx) > 0
@@ -274,7 +276,7 @@ func usesDefaultRetention(img *metadata.Image, topic string) bool {
 type earlyCandidate struct {
 	p *replica.Partition
 	l *storage.Log
-	// below is the offset at or below which the segments must end.
+	// below is the upper bound for the end offsets of the segments that may be deleted.
 	below int64
 	// maxTimestamp is the largest timestamp up to and including the next segment.
 	maxTimestamp int64
@@ -284,8 +286,8 @@ type earlyCandidate struct {
 	taken int
 }
 
-// next advances to the segment after the selected ones. A log's segments are deleted in the order of their offsets, so
-// a segment can't be deleted before an earlier segment that has a later timestamp.
+// next advances to the first segment that isn't selected yet. Segments are deleted in offset order, so a segment is
+// ranked by the largest timestamp of itself and all earlier segments.
 func (c *earlyCandidate) next(n *Node) bool {
 	maxTimestamp, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
 	if err != nil {
@@ -312,7 +314,7 @@ func (h *earlyHeap) Pop() any {
 	return x
 }
 
-// earlyRollBytes returns the size from which an active segment is rolled early if all logs may have limit bytes.
+// earlyRollBytes returns the size at which an active segment is rolled early. limit is the allowed size of all logs.
 func earlyRollBytes(limit int64) int64 { return max(limit/earlyRollDivisor, minEarlyRoll) }
 
 // earlyDrops counts what was deleted early from one topic.
@@ -348,9 +350,9 @@ func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64
 	return dropped
 }
 
-// dropOldest deletes about so many bytes of closed segments and their files, across all logs beginning with the segment
-// whose largest timestamp is the oldest. eligible returns whether a log takes part, and up to which offset. The result
-// has what was deleted of each topic.
+// dropOldest deletes approximately the given number of bytes of closed segments, and removes their files. Across all
+// logs, it starts with the segment whose largest timestamp is the oldest. eligible reports whether segments may be
+// deleted from a log, and up to which offset. dropOldest returns the amount deleted per topic.
 func (n *Node) dropOldest(ctx context.Context, bytes int64,
 	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) map[string]*earlyDrops {
 	now := n.cfg.Clock.NowMillis()

@@ -8,13 +8,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// evictionPercent is the share of the disk budget above which tiered segments are deleted locally, unless the soft
-// limit is lower. The rest is room for what arrives while segments are being uploaded.
+// evictionPercent is the percentage of the disk budget above which local copies of tiered segments are deleted, unless
+// the soft limit is lower. The rest of the budget holds the records that arrive while segments are being uploaded.
 const evictionPercent = 60
 
-// evictTiered deletes about so many bytes of local segments that the object store has, oldest first, whatever their
-// local retention. If that isn't enough, it has more copied, and returns how many bytes that will free soon. limit is
-// how many bytes all logs may have.
+// evictTiered deletes approximately the given number of bytes of local segments that are already in the object store,
+// oldest first and regardless of local retention. If that isn't enough, it triggers more uploads, and returns in soon
+// how many bytes they will free. limit is the allowed total size of all logs.
 func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, soon int64) {
 	if n.tier == nil || n.Image().NumTieredPartitions() == 0 {
 		return 0, 0
@@ -43,11 +43,11 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 	return evicted, soon
 }
 
-// maxEvictionRoll is the size from which the active segment of a tiered partition is always closed when space is short.
+// maxEvictionRoll is the size at which the active segment of a tiered partition is always rolled if disk space is low.
 const maxEvictionRoll = 32 << 20
 
-// EvictTiered deletes all local segments that the object store has, and has the others copied. It is for when the file
-// system is full.
+// EvictTiered deletes all local segments that are already in the object store, and triggers the upload of the others.
+// It is called when the file system is full.
 func (n *Node) EvictTiered(ctx context.Context) (bytes int64) {
 	bytes, _ = n.evictTiered(ctx, math.MaxInt64, 0)
 	return bytes

@@ -38,13 +38,14 @@ type Partition struct {
 
 	openMu           sync.Mutex
 	openErr          error // why the log can't be opened; permanent
-	retriableOpenErr error // the last attempt to open the log lacked memory, disk space or the directory; retriable
+	retriableOpenErr error // the last open failed for lack of memory or disk space, or a missing directory
 	activateMu       sync.Mutex
 	opened           atomic.Pointer[storage.Log]
 	pendingSettings  *LogSettings // settings that arrived while the log was being opened
-	// offline is the failure of the data directory: nothing can be read or written until the next restart.
+	// offline holds the error with which the data directory failed. The partition can't be read or written until the next
+	// restart.
 	offline atomic.Pointer[error]
-	// IsNew is set if the partition was created while this process runs, so no data directory has a log of it.
+	// IsNew is set if the partition was created after this process started, so no data directory has a log for it.
 	IsNew bool
 
 	// highWatermark is the leader's high watermark, or the last one that this follower received. It is written with mu
@@ -62,7 +63,7 @@ type Partition struct {
 	watchers *watcherSet
 	// endWatchers are follower fetches that are waiting for the log to grow.
 	endWatchers *watcherSet
-	// startWatchers wait until the log start of another replica moves.
+	// startWatchers wait until the log start offset of a follower changes.
 	startWatchers *watcherSet
 	syncing       bool
 	// isrQueued is set from the call of OnISRChange until ISRChange is called. It only prevents duplicate calls.
@@ -124,7 +125,8 @@ func (p *Partition) String() string {
 // LeaderEpoch returns the current leader epoch.
 func (p *Partition) LeaderEpoch() int32 { return p.state.Load().info.LeaderEpoch }
 
-// usable returns the state, or an error if this node doesn't lead the partition or the partition was stopped.
+// usable returns the partition's state, or an error if this node doesn't lead the partition or the partition was
+// stopped.
 func (p *Partition) usable() (*partitionState, error) { return p.leading(p.host.mayLead()) }
 
 // leading is like usable, for a caller that already knows whether the node has a lease.
@@ -218,8 +220,8 @@ func (p *Partition) afterCommit() error {
 	return nil
 }
 
-// Reason returns the error to respond with after a call failed with err. If the log was closed, that is the reason why
-// it was closed. Otherwise Reason calls HandleLogError.
+// Reason returns the error to report after an operation on the log l failed with err. If the log was closed, it returns
+// the error that caused the log to be closed. Otherwise it calls HandleLogError and returns err.
 func (p *Partition) Reason(l *storage.Log, err error) error {
 	if errors.Is(err, storage.ErrClosed) {
 		if s := p.state.Load(); s.err != nil {
@@ -273,12 +275,12 @@ func (p *Partition) failWaiters(err error) {
 // Committed reports whether a record is committed, and enough replicas are in sync now. leaderEpoch is the epoch in
 // which the record was appended (see AppendInfo) or found in the log.
 func (p *Partition) Committed(offset int64, leaderEpoch int32) bool {
-	// The order matters: if this node has led without interruption, it also led when the high watermark was loaded.
+	// Load the high watermark first: if this node has led without interruption, it was also the leader during that load.
 	return p.highWatermark.Load() > offset && p.state.Load().ledSince(leaderEpoch) && p.afterCommit() == nil
 }
 
-// ledSince reports whether this node has led without interruption since leaderEpoch. If not, what it appended then may
-// have been replaced by other records.
+// ledSince reports whether this node has been the leader without interruption since leaderEpoch. If not, the records
+// that it appended in that epoch may have been replaced.
 func (s *partitionState) ledSince(leaderEpoch int32) bool {
 	return s.since >= 0 && s.since <= leaderEpoch && leaderEpoch <= s.info.LeaderEpoch
 }
@@ -304,7 +306,7 @@ func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(er
 	} else if err == nil && (!s.ledSince(leaderEpoch) || !p.host.mayLead()) {
 		err = ErrNotLeader
 	} else if err == nil {
-		err = p.afterCommit() // the high watermark does not advance then
+		err = p.afterCommit() // the high watermark does not advance while the ISR is too small
 	}
 	if err == nil && p.highWatermark.Load() <= offset {
 		p.waiters.add(w)
@@ -347,5 +349,5 @@ func (p *Partition) WakeAll() {
 	p.wake(&w)
 }
 
-// maxFlushMillis means never, as Kafka's default of flush.ms does.
+// maxFlushMillis is Kafka's default for flush.ms, which means never.
 const maxFlushMillis = math.MaxInt64

@@ -18,7 +18,8 @@ type ReplicaRead struct {
 	// ReplicaID is the fetching broker, ReplicaEpoch its broker epoch or -1 (KIP-903).
 	ReplicaID    int32
 	ReplicaEpoch int64
-	// Offset is the replica's log end (the synced one with fsync durability), LogStart its log start.
+	// Offset is the replica's log end offset, or its synced end offset with fsync durability. LogStart is its log start
+	// offset.
 	Offset, LogStart int64
 	MaxBytes         int64
 	// AtLeastOne returns the first batch even if it is larger than MaxBytes.
@@ -58,12 +59,12 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	return result, nil
 }
 
-// replicaFetched is ReadAsReplica without reading the records; EndSegment is the log's end.
+// replicaFetched is like ReadAsReplica, but doesn't read the records. It returns the log end offset in EndSegment.
 func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (ReadResult, error) {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
-	// Followers need no lease: nothing is committed unless the whole ISR still follows this leader. Rejecting them would
-	// only leave them behind when the lease is renewed.
+	// Follower fetches don't require a lease: nothing is committed unless the whole ISR still follows this leader.
+	// Rejecting them would only make the followers lag when the lease is renewed.
 	s, err := p.leading(true)
 	if err != nil {
 		return ReadResult{}, err
@@ -116,9 +117,9 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	return result, nil
 }
 
-// divergence checks a fetch's offset. If lastFetchedEpoch isn't negative, it also checks that this log has the record
-// before offset in that epoch (KIP-595); if not, it returns the largest epoch that this log has up to that one, and its
-// end.
+// divergence validates a fetch offset. If lastFetchedEpoch isn't negative, it also checks that the record before offset
+// has that epoch in this log (KIP-595). If not, it returns the diverging epoch: the largest epoch in this log that
+// isn't above lastFetchedEpoch, and its end offset.
 func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*storage.EpochEnd, error) {
 	if lastFetchedEpoch >= 0 {
 		end := l.EndOffsetForEpoch(lastFetchedEpoch)
@@ -135,8 +136,8 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 	return nil, nil //nolint:nilnil // all is well
 }
 
-// WatchEnd wakes w, until UnwatchEnd, when another replica's fetch may get a new response: the log has grown, the high
-// watermark has moved, or something else has changed. It is idempotent.
+// WatchEnd registers w to be woken when a follower's fetch may have a new result, for example because the log has grown
+// or the high watermark has moved, until UnwatchEnd is called. It is idempotent.
 func (p *Partition) WatchEnd(w Watcher) {
 	p.mu.Lock()
 	p.endWatchers = p.endWatchers.with(w)
@@ -239,9 +240,9 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 	return err
 }
 
-// startBefore restarts an empty log at the base offset of the first batch in records, if the log was going to start in
-// the middle of that batch, as the leader's log can after DeleteRecords. The leader's log start offset is adopted once
-// the batch is appended.
+// startBefore handles an empty log whose start offset is in the middle of the first batch in records, which can happen
+// after DeleteRecords on the leader. It resets the log to the base offset of that batch. The leader's log start offset
+// is applied after the batch is appended.
 func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) error {
 	h, err := batch.ParseHeader(records)
 	if end := l.LogEndOffset(); err != nil || h.BaseOffset >= end || h.BaseOffset < 0 || l.LogStartOffset() < end {
@@ -295,10 +296,9 @@ func (p *Partition) setFollowerHighWatermark(l *storage.Log, highWatermark int64
 	p.collectWatchers(w)
 }
 
-// Diverged truncates the log to what it shares with the leader's. end is from the fetch response: the largest epoch
-// that the leader knows and that is not above the last one in this log, with its end offset (KIP-595). If the leader's
-// log ends below this log's start, this log continues at the leader's end, as in Kafka (UnifiedLog.truncateTo). Errors
-// are those of Replicated.
+// Diverged truncates the log to the prefix that it shares with the leader's log. end is the diverging epoch from the
+// fetch response, with its end offset (KIP-595). If the leader's log ends below this log's start offset, this log
+// restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). It returns the same errors as Replicated.
 func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
