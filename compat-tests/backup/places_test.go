@@ -91,12 +91,12 @@ func TestLaterBackupsShareAndPrune(t *testing.T) {
 	damaged, dir := testkit.Must(os.ReadFile(pieces[0])), t.TempDir()
 	damaged[100]++
 	testkit.Check(t, os.WriteFile(pieces[0], damaged, 0o600))
-	refused(t, "damaged", "restore", store, "--data-dir", dir)
+	refused(t, "is corrupt, or was pruned", "restore", store, "--data-dir", dir)
 	take(back, "--full")
 	run(t, "restore", store, "--data-dir", dir)
 	run(t, "log", "verify", dir)
-	refused(t, "has a broker's data", "restore", store, "--data-dir", dir)
-	refused(t, "has a broker's data", "restore", store, "--data-dir", back.Dir)
+	refused(t, "contains broker data", "restore", store, "--data-dir", dir)
+	refused(t, "contains broker data", "restore", store, "--data-dir", back.Dir)
 	holds(t, back, values[2:])
 }
 

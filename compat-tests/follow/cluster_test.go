@@ -109,7 +109,7 @@ func TestCluster_is_cut_back_after_an_unclean_election(t *testing.T) {
 	awaitSame(from, here, "shorter", "equal", "longer")
 	b.awaitStatus("prod", "truncated from offset 10 to 5")
 	source.Nodes[1].Kill()
-	if out := b.follow("promote", "prod", "--force"); !strings.Contains(out, "unknown what the source has after") {
+	if out := b.follow("promote", "prod", "--force"); !strings.Contains(out, "whether the source has records after") {
 		t.Error(out)
 	}
 	want := map[string][]byte{}

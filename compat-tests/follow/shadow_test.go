@@ -164,7 +164,7 @@ func shadowForks(t *testing.T, s source) {
 	from.write("fork.written", 0, 5)
 	from.write("fork.read", 0, 5)
 	awaitSame(from, here, "fork.read")
-	b.awaitStatus("shadow", "fork.written promoted 1 - - it was written to here")
+	b.awaitStatus("shadow", "fork.written promoted 1 - - a client produced to")
 	if err := same(here.ends("fork.written")[0], 6); err != nil {
 		t.Error(err)
 	}

@@ -108,7 +108,7 @@ func (c *Client) postWithRetries(ctx context.Context, route string, request any)
 		}
 		if !time.Now().Before(deadline) || c.waited.Load() && backoff == maxBackoff {
 			c.waited.Store(true)
-			return resp, fmt.Errorf("%w (after --wait %v)", err, c.Wait)
+			return resp, fmt.Errorf("%w (gave up after --wait %v)", err, c.Wait)
 		}
 		if !wake.Sleep(ctx, backoff) {
 			return resp, ctx.Err()
@@ -133,7 +133,7 @@ func (c *Client) post(ctx context.Context, route string, request any) (resp serv
 		return resp, permanentError{fmt.Errorf("%w. Set SSL_CERT_FILE to the CA of the broker's certificate", err)}
 	}
 	if err != nil {
-		return resp, fmt.Errorf("the broker doesn't respond (--http must be its HTTP port, not its Kafka port): %w", err)
+		return resp, fmt.Errorf("the broker is not responding (--http must be its HTTP port, not its Kafka port): %w", err)
 	}
 	defer httpResponse.Body.Close()
 	c.reached.Store(true)
@@ -157,7 +157,7 @@ func (c *Client) decode(status int, body []byte) (service.Response, error) {
 	case status == http.StatusUnauthorized:
 		err = errors.New("authentication failed. Pass one of the broker's users with --user NAME:PASSWORD or --user-file")
 	case status == http.StatusNotFound:
-		err = fmt.Errorf("%s is not a kbroker, or its version is too old", c.URL)
+		err = fmt.Errorf("%s is not a kbroker HTTP endpoint, or its version is too old for backups", c.URL)
 	case resp.Error != "":
 		err = errors.New(resp.Error)
 	case status == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS server")):

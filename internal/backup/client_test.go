@@ -45,8 +45,8 @@ func TestClientRetriesOnlyWhatMaySucceed(t *testing.T) {
 		body, want           string
 		retried, unavailable bool
 	}{
-		{200, "", "doesn't respond", false, false},
-		{503, `{"error":"no leader"}`, "no leader (after --wait 1m0s)", true, true},
+		{200, "", "is not responding", false, false},
+		{503, `{"error":"no leader"}`, "no leader (gave up after --wait 1m0s)", true, true},
 		{503, "a proxy's page", "status 503", true, false},
 		{500, "a proxy's page", "status 500", true, false},
 		{200, `{"error":"too old"}`, "too old", false, false},

@@ -106,8 +106,8 @@ func (pl *planner) findExpiring(run scanner) {
 			retention[topic], text.Some(ranges[topic], 4)))
 	}
 	for _, topic := range pl.oversizedTopics() {
-		pl.expiring = append(pl.expiring, fmt.Sprintf("%s: with the records of the earlier backup, it is larger than "+
-			"retention.bytes=%d", topic, pl.logConfig(topic).RetentionBytes))
+		pl.expiring = append(pl.expiring, fmt.Sprintf("%s: including the records from the earlier backup, the topic is "+
+			"larger than retention.bytes=%d", topic, pl.logConfig(topic).RetentionBytes))
 	}
 }
 
@@ -145,7 +145,8 @@ func (pl *planner) disableRetention() (records []metadata.Record) {
 			previous = append(previous, topic)
 		}
 		if len(topics) > 0 {
-			pl.note("Set %s=-1 on %s. These topics grow until you change that.", setting, text.Some(previous, len(previous)))
+			pl.note("The restore set %s=-1 on %s. These topics will keep growing until you set a "+
+				"limit again.", setting, text.Some(previous, len(previous)))
 		}
 	}
 	disable("retention.ms", slices.Compact(topics))
@@ -161,7 +162,7 @@ func (pl *planner) noteExpiringOffsets() {
 		return p.Topic == metadata.ConsumerOffsetsTopic && len(p.Chunks) > 0
 	})
 	if hasOffsets && pl.now.Sub(time.UnixMilli(pl.plan.millis)) >= time.Duration(minutes)*time.Minute {
-		pl.note("The committed offsets are older than %s=%d. To keep those of inactive groups, start the broker with a "+
-			"larger value.", setting, minutes)
+		pl.note("The committed offsets are older than %s=%d. To keep the offsets of inactive groups, start the broker with "+
+			"a larger value.", setting, minutes)
 	}
 }

@@ -114,8 +114,8 @@ func (h *history) recoverRemoved(run scanner) bool {
 				r.lostFrom = min(r.lostFrom, first)
 			}
 		}
-		h.losses = append(h.losses, fmt.Sprintf("%v: %s may have existed at that time, but a %s before the backup "+
-			"removed records there", r.partition, offsets(r.lostFrom, r.lostEnd), r.cause))
+		h.losses = append(h.losses, fmt.Sprintf("%v: %s may have existed at the requested time, but %s removed records in "+
+			"that range before the backup was taken", r.partition, offsets(r.lostFrom, r.lostEnd), r.cause))
 	}
 	return true
 }

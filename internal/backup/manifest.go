@@ -141,7 +141,7 @@ func decodeManifest(path string, b []byte) (*Manifest, error) {
 	}
 	switch {
 	case m.Version > latestVersion:
-		return nil, fmt.Errorf("%s has format version %d. Use a newer kbroker", path, m.Version)
+		return nil, fmt.Errorf("%s has unsupported format version %d. Use a newer kbroker", path, m.Version)
 	case err != nil:
 		return nil, fmt.Errorf("%s is %w: %w", path, errCorrupt, err)
 	case m.Version < baseVersion || len(m.Brokers) == 0 || slices.Contains(m.Partitions, nil):
@@ -149,7 +149,7 @@ func decodeManifest(path string, b []byte) (*Manifest, error) {
 	}
 	for c := range m.chunks() {
 		if !isChunkName(c.name()) || c.Bytes <= 0 {
-			return nil, fmt.Errorf("%s is %w: it has the invalid chunk %q", path, errCorrupt, c.name())
+			return nil, fmt.Errorf("%s is %w: it lists an invalid chunk %q", path, errCorrupt, c.name())
 		}
 	}
 	return m, nil

@@ -72,7 +72,7 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 	defect := cmp.Or(scan.Defect, r.Corrupt)
 	if scan.Bytes == 0 {
 		if defect == "" && r.Reach() == 0 {
-			defect = fmt.Sprintf("the log has no records from offset %d on", c.next)
+			defect = fmt.Sprintf("the log has no records at or after offset %d", c.next)
 		}
 		if defect != "" {
 			return outcome{verdict: corrupt, defect: defect}

@@ -95,7 +95,7 @@ type scanner func([]*scan) bool
 func newPlanner(r RestoreRequest, backup, earlier *Manifest, now time.Time) (*planner, error) {
 	source, err := metadata.DecodeSnapshot(backup.Metadata)
 	if err != nil {
-		return nil, fmt.Errorf("its metadata is %w: %w", errCorrupt, err)
+		return nil, fmt.Errorf("the backup's metadata is %w: %w", errCorrupt, err)
 	}
 	pl := &planner{RestoreRequest: r, now: now, backup: backup, earlier: earlier, source: source,
 		plan: newPlan(backup, r.wantsTopic), splits: splitPoints{}}
@@ -121,8 +121,8 @@ func (pl *planner) chooseBrokers() error {
 	case slices.Contains(all, pl.NodeID):
 		pl.brokers = all
 	default:
-		return fmt.Errorf("the backup is of a cluster with the brokers %v. Restore each of them with its --node-id, or "+
-			"pass --alone for one broker with all partitions", all)
+		return fmt.Errorf("the backup was taken from a cluster with brokers %v. Restore each broker with its --node-id, or "+
+			"pass --alone to restore all partitions to a single broker", all)
 	}
 	return nil
 }
@@ -177,8 +177,8 @@ func (pl *planner) rewind(run scanner) bool {
 		if img, err := metadata.DecodeSnapshot(pl.earlier.Metadata); err == nil && img.Formation() == pl.source.Formation() {
 			h.earlier = pl.earlier.byPartition()
 		} else {
-			pl.losses = append(pl.losses, fmt.Sprintf("the cluster was restored after backup %s. If that was after the "+
-				"time, the records are those of the restored cluster", pl.earlier.Name))
+			pl.losses = append(pl.losses, fmt.Sprintf("the cluster was restored after backup %s. If that happened after the "+
+				"requested time, the records come from the restored cluster, not the original one", pl.earlier.Name))
 		}
 	}
 	if !h.rewind(run) {
@@ -191,7 +191,8 @@ func (pl *planner) rewind(run scanner) bool {
 		}
 	}
 	if len(joined) > 0 {
-		pl.note("Records that were deleted or compacted later come from backup %s: %s.", pl.earlier.Name,
+		pl.note("Records that were deleted or compacted after the requested time were taken from "+
+			"backup %s: %s.", pl.earlier.Name,
 			text.Some(slices.Compact(joined), 10))
 	}
 	pl.losses = append(pl.losses, h.losses...)
@@ -203,8 +204,8 @@ func (pl *planner) deletedTopics() (losses []string) {
 	remaining := pl.backup.byPartition()
 	for _, p := range pl.earlier.Partitions {
 		if p.Partition == 0 && remaining[p.PartitionID] == nil && pl.wantsTopic(p.Topic) {
-			losses = append(losses, fmt.Sprintf("%[1]s: the topic was deleted before the backup, and may have existed at "+
-				"that time; --backup %[2]s --only-topic %[1]s restores it", p.Topic, pl.earlier.Name))
+			losses = append(losses, fmt.Sprintf("%[1]s: the topic was deleted before the backup, and may have existed at the "+
+				"requested time; --backup %[2]s --only-topic %[1]s restores it", p.Topic, pl.earlier.Name))
 		}
 	}
 	return losses
@@ -220,7 +221,8 @@ func (pl *planner) finish() (*metadata.Image, error) {
 	if len(pl.expiring) > 0 && pl.Expired == RejectExpired {
 		rejected = slices.Concat(rejected, pl.expiring)
 		remedies = append(remedies, "retention would delete restored records as soon as the broker starts. Pass "+
-			"--keep-expired to disable retention for the restored topics, or --drop-expired to let it delete them")
+			"--keep-expired to disable retention for the restored topics, or --drop-expired to let the broker delete "+
+			"those records")
 	}
 	if len(rejected) > 0 {
 		return nil, &LossError{Differences: rejected, Summary: "nothing was restored: " + strings.Join(remedies, ". Also, ")}

@@ -85,7 +85,7 @@ func (p pruner) run(ctx context.Context) (pruned []string, err error) {
 	for len(unused) > 0 {
 		n, err := p.deleteChunks(ctx, unused[:min(len(unused), maxMarks)])
 		if errors.Is(err, errCorrupt) {
-			p.warn("Unused files are kept while a manifest can't be read: %v", err)
+			p.warn("Unused files were not deleted, because a manifest can't be read: %v", err)
 			break
 		}
 		if err != nil {
@@ -220,7 +220,7 @@ func (p pruner) deleteChunks(ctx context.Context, names []string) (int, error) {
 				return nil
 			}
 			if p.env.now().Sub(started) > lockValidity {
-				return fmt.Errorf("pruning took more than %v. The next backup continues it", lockValidity)
+				return fmt.Errorf("pruning took more than %v. The next backup will continue pruning", lockValidity)
 			}
 			err := p.store.Delete(ctx, chunkDir+"/"+name)
 			if err != nil {

@@ -69,8 +69,8 @@ func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
 func (r *restorer) restore(ctx context.Context) (Restored, error) {
 	err := r.run(ctx)
 	if isDamage(err) && r.result.Backup != nil {
-		err = fmt.Errorf("backup %s is damaged, or was pruned during the restore: %w. kbroker backup verify shows which "+
-			"backups are intact", r.result.Backup.Name, err)
+		err = fmt.Errorf("backup %s is corrupt, or was pruned during the restore: %w. Run kbroker backup verify to see "+
+			"which backups are intact", r.result.Backup.Name, err)
 	}
 	return r.result, err
 }

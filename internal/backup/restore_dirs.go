@@ -57,8 +57,8 @@ func (t targetDirs) check() error {
 			return err
 		}
 		if len(names) > 0 && !marked || slices.Contains(names, restored.MetadataLog) {
-			return fmt.Errorf("%s has a broker's data, which a restore never overwrites. Use an empty directory, or "+
-				"stop the broker and move this one away", dir)
+			return fmt.Errorf("%s already contains broker data, which a restore never overwrites. Use an empty directory, or "+
+				"stop the broker and move this directory elsewhere", dir)
 		}
 	}
 	return nil

@@ -50,7 +50,7 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 		img, _, err = (&metadata.Image{}).Apply(index, append(records, metadata.FormationRecord(pl.restoreID(img))))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("its metadata is %w: %w", errCorrupt, err)
+		return nil, fmt.Errorf("the backup's metadata is %w: %w", errCorrupt, err)
 	}
 	return img, nil
 }

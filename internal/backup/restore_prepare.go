@@ -101,7 +101,7 @@ func (r *restorer) lastBackupWith(ctx context.Context, topic string, older []str
 	for _, name := range slices.Backward(older[max(len(older)-maxSearchedBackups, 0):]) {
 		m, err := Load(ctx, r.From, name)
 		if err == nil && slices.ContainsFunc(m.Partitions, func(p *partition) bool { return p.Topic == topic }) {
-			return ". The latest that has it is --backup " + name
+			return ". To use the latest backup that contains it, pass --backup " + name
 		}
 	}
 	return ""

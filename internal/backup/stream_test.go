@@ -74,7 +74,7 @@ func TestRestoreStreamIntoDirectories(t *testing.T) {
 		return err == nil
 	}
 	testkit.Check(t, os.MkdirAll(data+"/old-0", 0o700))
-	wantError(t, restore(archive), "has a broker's data")
+	wantError(t, restore(archive), "contains broker data")
 	testkit.Check(t, os.Remove(data+"/old-0"))
 
 	wantError(t, restore(archive[:2048]), "no manifest")
@@ -98,7 +98,7 @@ func TestRestoreStreamIntoDirectories(t *testing.T) {
 	}
 	testkit.WriteFile(t, meta+"/"+restored.InProgressFile, "") // as if the restore was killed at its very end
 	testkit.WriteFile(t, data+"/"+restored.InProgressFile, "")
-	wantError(t, restore(archive), "has a broker's data")
+	wantError(t, restore(archive), "contains broker data")
 }
 
 func TestDecodeManifestRejects(t *testing.T) {
@@ -155,12 +155,12 @@ func (s alteredSource) Read(ctx context.Context, r service.ReadRequest) (service
 
 func TestTakeDistrustsItsSource(t *testing.T) {
 	for want, alter := range map[string]func(*service.Response){
-		"response has 0 partitions": func(r *service.Response) { r.Extents = nil },
-		"metadata":                  func(r *service.Response) { r.Metadata = nil },
-		"no records from offset 0":  func(r *service.Response) { r.Batches = nil },
-		"wrong checksum":            func(r *service.Response) { r.Batches = bytes.ToUpper(r.Batches) },
-		"gave up after 12 attempts": func(r *service.Response) { r.Start = 1 },
-		"on broker 3 is corrupt":    func(r *service.Response) { r.CorruptReplicas = []int32{3} },
+		"response has 0 partitions":       func(r *service.Response) { r.Extents = nil },
+		"metadata":                        func(r *service.Response) { r.Metadata = nil },
+		"no records at or after offset 0": func(r *service.Response) { r.Batches = nil },
+		"invalid checksum":                func(r *service.Response) { r.Batches = bytes.ToUpper(r.Batches) },
+		"gave up after 12 attempts":       func(r *service.Response) { r.Start = 1 },
+		"on broker 3 is corrupt":          func(r *service.Response) { r.CorruptReplicas = []int32{3} },
 	} {
 		w := newWorld(t)
 		w.createTopic(metadata.ShareGroupStateTopic, nil)

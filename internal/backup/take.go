@@ -168,7 +168,8 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 			return m, err
 		}
 		if reclaimed { // what this run has written goes too, so that it doesn't leave the store full
-			return nil, errors.Join(fmt.Errorf("%w. The location needs space for a new backup in addition to the retained ones",
+			return nil, errors.Join(fmt.Errorf("%w. The backup location needs space for a new backup in addition to the "+
+				"retained ones",
 				err), t.prune(ctx, pruner{reclaim: true}, result))
 		}
 		if pruneErr := t.prune(ctx, pruner{reclaim: true, inUse: m}, result); pruneErr != nil {
@@ -212,7 +213,7 @@ func (t *taker) copyAndCommit(ctx context.Context, previous *Manifest,
 			}
 		}
 		if round == maxRounds {
-			return m, fmt.Errorf("gave up after %d attempts; in the last one, %w", maxRounds, t.retry)
+			return m, fmt.Errorf("gave up after %d attempts; last error: %w", maxRounds, t.retry)
 		}
 		previous = m
 	}
@@ -227,8 +228,8 @@ func (t *taker) copyRound(ctx context.Context, previous *Manifest, round int) (*
 		return nil, err
 	}
 	if previous.Cluster != "" && previous.Cluster != m.Cluster {
-		return nil, fmt.Errorf("the location has backups of cluster %s, but this is cluster %s. Use a separate location "+
-			"for each cluster", previous.Cluster, m.Cluster)
+		return nil, fmt.Errorf("the backup location contains backups of cluster %s, but this is cluster %s. Use a separate "+
+			"location for each cluster", previous.Cluster, m.Cluster)
 	}
 	var volatile, others []*partition
 	remaining, earlier := int64(0), previous.byPartition()
@@ -255,7 +256,7 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 	resp, err := t.From.Point(ctx, service.PointRequest{})
 	if _, unavailable := errors.AsType[*UnavailableError](err); unavailable {
 		if !t.AcceptLoss {
-			return nil, fmt.Errorf("%w. If a partition stays offline, --accept-loss backs up the others", err)
+			return nil, fmt.Errorf("%w. If a partition stays offline, pass --accept-loss to back up the other partitions", err)
 		}
 		resp, err = t.From.Point(ctx, service.PointRequest{SkipUnavailable: true})
 	}

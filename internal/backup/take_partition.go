@@ -20,7 +20,7 @@ func (t *taker) copyPartition(ctx context.Context, p *partition, round int) erro
 	if p.Unavailable != "" {
 		err := t.checkChunks(ctx, p)
 		p.End = p.nextOffset()
-		p.Missing = fmt.Sprintf("everything from offset %d on is missing: %s", p.End, p.Unavailable)
+		p.Missing = fmt.Sprintf("all records at or after offset %d are missing: %s", p.End, p.Unavailable)
 		return err
 	}
 	err := t.dropDivergedChunks(ctx, p)
@@ -199,7 +199,8 @@ func (t *taker) readPaced(ctx context.Context, request service.ReadRequest) (ser
 		return r, err
 	}
 	for _, broker := range r.CorruptReplicas {
-		t.warn("The replica of %v on broker %d is corrupt, so another one was read. Run kbroker log verify there.",
+		t.warn("The replica of %v on broker %d is corrupt, so another replica was read. Run kbroker log verify on "+
+			"that broker.",
 			request.PartitionID, broker)
 	}
 	t.Meter.Add(int64(len(r.Batches)))

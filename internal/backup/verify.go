@@ -115,7 +115,7 @@ func (v *verifier) verify(ctx context.Context, name string) (Verified, error) {
 	for _, p := range m.Partitions {
 		for _, c := range p.Chunks {
 			if problem := v.chunks[c.name()]; problem != "" {
-				result.Problems = append(result.Problems, fmt.Sprintf("%v: %s, with %s, %s", p, c.path(),
+				result.Problems = append(result.Problems, fmt.Sprintf("%v: %s (%s) %s", p, c.path(),
 					offsets(c.First, c.End), problem))
 			}
 		}
@@ -163,7 +163,7 @@ func indexOf(names []string, name string) (int, error) {
 	case len(names) == 0:
 		return 0, ErrNoBackups
 	case i < 0:
-		return 0, fmt.Errorf("there is no backup %q. kbroker restore --list shows the names; the latest is %s", name,
+		return 0, fmt.Errorf("there is no backup %q. Run kbroker restore --list to see all backups; the latest is %s", name,
 			names[len(names)-1])
 	}
 	return i, nil

@@ -21,9 +21,9 @@ const maxUsersListed = 50
 
 var (
 	// errUnsupported reports that the source does not have an API.
-	errUnsupported = errors.New("the source does not support listing them")
+	errUnsupported = errors.New("the source cluster does not support the request that lists them")
 	// errRejected reports that this cluster does not accept an ACL or quota of the source.
-	errRejected = errors.New("was rejected here")
+	errRejected = errors.New("was rejected by this cluster")
 )
 
 // isPermanent reports whether retrying would not help to copy ACLs or quotas.

@@ -39,7 +39,7 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 		}) {
 		return nil
 	}
-	return errors.New("it has none of the link's topics, so it seems to be another cluster. Start a new link for it")
+	return errors.New("it has none of the link's topics, so it appears to be a different cluster. Start a new link for it")
 }
 
 func unusableSource(err error) error { return invalid("the source cannot be used: %s", describe(err)) }
@@ -73,7 +73,7 @@ func (s *Service) Start(ctx context.Context, name string, a Start) error {
 		if reflect.DeepEqual(old, l) {
 			return nil
 		}
-		return invalid("link %s already exists with other settings. Change it with 'kbroker follow update'", name)
+		return invalid("link %s already exists with different settings. Change it with 'kbroker follow update'", name)
 	}
 	if err := s.checkSource(ctx, l); err != nil {
 		return unusableSource(err)
@@ -160,7 +160,7 @@ func (s *Service) modify(ctx context.Context, name string,
 // Update changes a link, which keeps its mirrors. New addresses and credentials are tested first.
 func (s *Service) Update(ctx context.Context, name string, u Update) error {
 	if u == (Update{}) {
-		return invalid("the update changes nothing. Name at least one setting")
+		return invalid("the update changes nothing. Specify at least one setting")
 	}
 	l, err := s.modify(ctx, name, func(old metadata.Link) (metadata.Link, error) {
 		l, err := u.apply(old, time.Now())
@@ -262,16 +262,16 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 	}
 	late := s.unrecovered(ctx, l)
 	if len(late) > 0 && !a.AcceptLoss && !l.Ending {
-		return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation, "link %s was not removed: %s. Copy them with 'kbroker "+
-			"follow recover', or pass --accept-loss", name, summary(late, "; "))
+		return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation, "link %s was not removed: %s. Copy these records with "+
+			"'kbroker follow recover', or pass --accept-loss", name, summary(late, "; "))
 	}
 	if active := topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting); l.Forward && !l.Ending &&
 		len(active) > 0 {
 		err := s.promote(ctx, name, Promote{Topics: active, Quiet: "0s", Wait: requestTimeout.String(), AcceptLoss: true})
 		if err != nil {
 			return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation,
-				"link %s forwards writes, and those may be only at the source (%s). Promote it first, with --force if the source "+
-					"is gone", name,
+				"link %s forwards writes, and some of them may not be mirrored yet (%s). Promote its topics first, with --force "+
+					"if the source is gone", name,
 				strings.TrimPrefix(reasonOf(err), errNotPromoted.Error()+": "))
 		}
 	}
@@ -366,8 +366,8 @@ func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotio
 	if l.Node.AwaitImage(ctx, func(*metadata.Image) bool {
 		return len(l.requestedTopics(a, metadata.Promoting, metadata.Sealed)) == 0
 	}) != nil {
-		return errors.New("the promotion has not finished and is still in progress. Check that all partitions have a " +
-			"leader and that the controller is available")
+		return errors.New("timed out waiting for the promotion, which is still in progress. Check that all partitions have " +
+			"a leader and that the controller is available")
 	}
 	img := l.Node.Image()
 	for _, topic := range topics {
@@ -376,8 +376,8 @@ func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotio
 		}
 	}
 	if added := l.requestedTopics(a, metadata.Following); len(added) > 0 {
-		return metadata.NewAPIError(kerr.PolicyViolation, "topic %s appeared at the source while the others were promoted. "+
-			"Promote again to include it", added[0])
+		return metadata.NewAPIError(kerr.PolicyViolation, "topic %s appeared at the source while the other topics were "+
+			"being promoted. Promote again to include it", added[0])
 	}
 	return nil
 }
@@ -400,7 +400,8 @@ func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promoti
 	if len(stopped) == 0 {
 		return nil
 	}
-	if err := l.detach(ctx, stopped, "it was stopped, and was promoted as it was"); err != nil {
+	if err := l.detach(ctx, stopped, "mirroring had stopped, so the topic was promoted without comparing it "+
+		"with the source"); err != nil {
 		return err
 	}
 	p.DeadlineMillis = time.Now().UnixMilli()

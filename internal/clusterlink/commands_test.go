@@ -38,7 +38,7 @@ func TestUpdate_rejects_the_address_of_another_cluster(t *testing.T) {
 		w.settle()
 		orders := w.source.topics["orders"]
 		w.source.change(func() { w.source.brokers = []string{"s9:9092"}; w.source.createLocked("orders", 2) })
-		w.wantError(w.update(Update{From: &[]string{"s9"}}), "seems to be another cluster")
+		w.wantError(w.update(Update{From: &[]string{"s9"}}), "appears to be a different cluster")
 		w.source.change(func() { w.source.topics["orders"] = orders })
 		testkit.Check(t, w.update(Update{From: &[]string{"s9"}}))
 		w.want(w.status().From, "[s9:9092]")

@@ -18,7 +18,7 @@ import (
 
 const (
 	// reasonForked is why a topic of a writable link is promoted.
-	reasonForked = "it was written to here, and is no longer mirrored"
+	reasonForked = "a client produced to the topic in this cluster, so it is no longer mirrored"
 	// maxHold is how long a promotion holds the writes of a forwarding link. After that they are rejected, well before a
 	// producer with the usual request timeout gives up and resends them.
 	maxHold = 5 * time.Second
@@ -59,7 +59,7 @@ func (s *Service) rejectShadowingTopic(topic string) error {
 // fork promotes a topic because it is written to.
 func (l *link) fork(ctx context.Context, topic string, state metadata.MirrorState) {
 	if !state.InPromotion() && l.detach(ctx, []string{topic}, reasonForked) == nil {
-		l.log.Warn("topic was written to and is no longer mirrored", "topic", topic)
+		l.log.Warn("client produced to a mirror topic, so it is no longer mirrored", "topic", topic)
 	}
 	l.awaitWritable(ctx, topic)
 }

@@ -201,7 +201,7 @@ func TestStop_of_a_forwarding_link_keeps_acknowledged_writes(t *testing.T) {
 		w.source.change(func() { w.source.fetchesStall = true })
 		w.want(<-w.produce(1, "orders", 0, record("a")), "{0 <nil>}")
 		_, err := w.service().Stop(t.Context(), "prod", Stop{})
-		w.wantError(err, "may be only at the source", "ends at offset 0 here and at 1")
+		w.wantError(err, "may not be mirrored yet", "ends at offset 0 here and at 1")
 		w.source.change(func() { w.source.fetchesStall = false })
 		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] []}")
 		w.want(w.values("orders", 0), "[a]")
@@ -215,7 +215,7 @@ func TestWritable_link_forks_a_topic_at_the_first_write(t *testing.T) {
 		w.want(<-w.produce(1, "orders", 0, record("b")), "{1 <nil>}")
 		w.source.write("orders", 0, "c", "d")
 		w.settle()
-		w.wantStatus(true, "orders promoted null it was written to here")
+		w.wantStatus(true, "orders promoted null a client produced to")
 		w.want(finished(w.Image(), "prod"), "false")
 	})
 }

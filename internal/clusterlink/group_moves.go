@@ -100,7 +100,7 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 			break
 		}
 		if l.note(waiting) != reason && l.writeNotes(ctx, map[string]string{waiting: reason}) == nil {
-			l.log.Info("group waits to join", "group", group, "reason", reason)
+			l.log.Info("delaying group join", "group", group, "reason", reason)
 		}
 		if !sleep(ctx, moveInterval, nil) {
 			return

@@ -119,12 +119,12 @@ func (v groupView) status() GroupStatus {
 		}
 		offset := v.source[tp].offset
 		if next := max(offset, r.sourceStart); next < r.start {
-			return GroupStatus{State: groupUnread, Detail: fmt.Sprintf("it has not read offsets %d to %d of %v, which are "+
-				"older than --since and were not mirrored", next, r.start-1, tp)}
+			return GroupStatus{State: groupUnread, Detail: fmt.Sprintf("the group has not read offsets %d to %d of %v, which "+
+				"are older than --since and were not mirrored", next, r.start-1, tp)}
 		}
 		if local := v.local[tp].offset; local > offset && ahead.State == "" {
-			ahead = GroupStatus{State: groupAhead, Detail: fmt.Sprintf("its offset in %v is %d here and %d at the source. "+
-				"Reset it here if it was rewound there", tp, local, offset)}
+			ahead = GroupStatus{State: groupAhead, Detail: fmt.Sprintf("the committed offset for %v is %d here and %d at the "+
+				"source. If the group was rewound at the source, reset its offsets in this cluster too", tp, local, offset)}
 		}
 		if r.sealed { // late records are reported with their topic
 			offset = min(offset, r.end)
@@ -151,8 +151,8 @@ func (b baseline) compare(sums baseline) GroupStatus {
 	if b == nil || repeated == 0 {
 		return GroupStatus{State: groupMoved}
 	}
-	return GroupStatus{State: groupConflict, Detail: fmt.Sprintf("it is used here, but has also consumed %d offsets at "+
-		"the source, so records may be processed twice", repeated)}
+	return GroupStatus{State: groupConflict, Detail: fmt.Sprintf("the group has moved to this cluster, but has since "+
+		"consumed %d offsets at the source, so records may be processed twice", repeated)}
 }
 
 // moveView is what is known when a consumer wants to start reading here.
@@ -170,11 +170,11 @@ type moveView struct {
 func (v moveView) waitsFor() string {
 	switch {
 	case v.err != nil && v.known && !v.finished:
-		return "its offsets cannot be copied: " + describe(v.err)
+		return "the group's offsets cannot be copied: " + describe(v.err)
 	case v.err != nil:
 		return ""
 	case v.active:
-		return "it still has members at the source"
+		return "the group still has members at the source"
 	case v.behind:
 		return "the mirror has not caught up to the group's committed offsets yet"
 	}

@@ -65,7 +65,7 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 		if !strings.EqualFold(g.GroupType, "share") {
 			groups = append(groups, g.Group)
 		} else if l.shareGroupReads(ctx, g.Group, topics) {
-			result.states[g.Group] = GroupStatus{State: groupNotCopied, Detail: "the progress of share groups is not copied"}
+			result.states[g.Group] = GroupStatus{State: groupNotCopied, Detail: "share group offsets are not copied"}
 		}
 	}
 	slices.Sort(groups)

@@ -145,7 +145,7 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 		return err
 	}
 	if len(topicsIn(s.Node.Image(), name, metadata.Promoted)) == 0 {
-		return invalid("link %s has no promoted topic, so there are no late records to recover", name)
+		return invalid("link %s has no promoted topics, so there are no late records to recover", name)
 	}
 	r := recovery{link: s.newLink(ctx, spec)}
 	defer r.stop()
@@ -174,8 +174,8 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	}
 	for _, name := range sortedKeys(topics) {
 		if late := topics[name].late; late != "" {
-			return r.withLosses(metadata.NewAPIError(kerr.PolicyViolation, "topic %s: %s. A producer is still writing there, "+
-				"or its transaction is open. Stop it and recover again", name, late))
+			return r.withLosses(metadata.NewAPIError(kerr.PolicyViolation, "topic %s: %s. A producer is still writing to the "+
+				"source, or has an open transaction there. Stop the producer and recover again", name, late))
 		}
 	}
 	return r.withLosses(nil)
@@ -216,9 +216,9 @@ func (r *recovery) checkpoint(ctx context.Context, notes map[string]string) erro
 func (r *recovery) recoverTopic(ctx context.Context, name string, t *lateTopic) error {
 	now := time.Now().UTC().Format(time.RFC3339)
 	if seen := r.note(lateNote + name); t.gone != "" && seen != "" {
-		r.lost = append(r.lost, fmt.Sprintf("topic %s was %s when %s", name, t.gone, seen))
+		r.lost = append(r.lost, fmt.Sprintf("topic %s was %s while %s", name, t.gone, seen))
 		return r.checkpoint(ctx, map[string]string{lateNote + name: "", recoveredNote + name: asJSON(r.recoveredOf(name, 0)),
-			eventNote + name: now + " late records were lost with the source's topic"})
+			eventNote + name: now + " late records were lost because the topic was deleted at the source"})
 	}
 	local := r.Node.Image().Topic(name)
 	if t.late == "" || local == nil {
@@ -339,7 +339,7 @@ func (l *link) readSource(ctx context.Context, tp partition, address string, off
 			continue
 		}
 		if fetched.Err != nil || next <= offset {
-			return cmp.Or(fetched.Err, fmt.Errorf("the source returns no records at offset %d of %v", offset, tp))
+			return cmp.Or(fetched.Err, fmt.Errorf("the source returned no records at offset %d of %v", offset, tp))
 		}
 		if err := handle(fetched.Records, next); err != nil {
 			return err

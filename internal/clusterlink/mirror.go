@@ -209,7 +209,7 @@ func (m *mirror) handleOutOfRange(start, end int64) error {
 
 func (m *mirror) stopDiverged() {
 	m.updateReport(func(r *report) {
-		r.stopReason = fmt.Sprintf("partition %d has a different log at the source: it was re-created or restored there",
+		r.stopReason = fmt.Sprintf("partition %d has diverged from the source, where it was re-created or restored",
 			m.tp.Partition)
 	})
 }
@@ -288,8 +288,8 @@ func (m *mirror) handleFetched(now time.Time, row *kmsg.FetchResponseTopicPartit
 	case m.initialCopy: // starting over would take as long again
 		m.updateReport(func(r *report) { r.tombstones = tombstonesMissed })
 	default:
-		m.recordEvent("copied again, because the source compacted it while the mirror lagged by more than " +
-			"delete.retention.ms")
+		m.recordEvent("the partition is being copied again, because the source compacted it while the mirror lagged by " +
+			"more than delete.retention.ms")
 		return m.reset(max(row.LogStartOffset, 0))
 	}
 	if err := m.append(now, row.RecordBatches); err != nil {
@@ -331,7 +331,8 @@ func (m *mirror) append(now time.Time, records []byte) error {
 	for h := range batch.EachHeader(records) {
 		switch wanted := m.at.End; {
 		case h.Magic != batch.Magic:
-			return &storage.AppendError{Err: storage.ErrCorruptMessage, Message: "its format is older than Kafka 0.11"}
+			return &storage.AppendError{Err: storage.ErrCorruptMessage, Message: "it uses a message format from " +
+				"before Kafka 0.11"}
 		case h.LastOffset() < wanted:
 			records = records[h.Size():]
 			continue

@@ -145,7 +145,7 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 	for tp, m := range c.active {
 		m.updateReport(func(r *report) {
 			if r.event != "" {
-				c.log.Warn("mirror changed", "topic", tp.Topic, "change", r.event)
+				c.log.Warn("mirror partition was truncated or reset", "topic", tp.Topic, "change", r.event)
 				notes[eventNote+tp.Topic] = time.Now().UTC().Format(time.RFC3339) + " " + r.event
 			}
 			if r.problem != "" {

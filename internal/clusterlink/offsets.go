@@ -81,7 +81,7 @@ func (l listOffsets) send(ctx context.Context, to kmsg.Requestor) map[partition]
 	return found
 }
 
-var errOmitted = errors.New("the response omits it")
+var errOmitted = errors.New("the response contains no result for it")
 
 // requestSharded returns one result per broker for a request to a whole source, so that a failing broker or topic does
 // not hide the others.

@@ -111,7 +111,8 @@ func (u Update) apply(l metadata.Link, now time.Time) (_ metadata.Link, err erro
 	l.Properties = u.properties(l.Properties)
 	switch {
 	case l.Writable && l.Forward:
-		return l, invalid("forward and writable are mutually exclusive: a write either goes to the source or ends mirroring")
+		return l, invalid("forward and writable are mutually exclusive: a write is either forwarded to the source or stops " +
+			"mirroring of its topic")
 	case len(l.Topics)+len(l.Exclude) > maxPatterns:
 		return l, invalid("a link can have at most %d topic patterns", maxPatterns)
 	}
@@ -202,7 +203,7 @@ func (a Promote) promotion(l metadata.Link, now time.Time) (p metadata.Promotion
 	case !a.Force && wait <= quiet:
 		return p, invalid("wait (%v) must be longer than quiet (%v)", wait, quiet)
 	case !a.Force && l.Paused:
-		return p, invalid("the link is paused, so its mirrors cannot catch up: resume it first")
+		return p, invalid("the link is paused, so its mirror topics cannot catch up. Resume it first")
 	}
 	return p, nil
 }

@@ -322,7 +322,7 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 	}
 	others, err := l.compare(limited, topics, a.All, false)
 	if err != nil {
-		others = append(others, "topics, settings and groups were not fully compared with the source: "+describe(err))
+		others = append(others, "topics, topic configs and groups were not fully compared with the source: "+describe(err))
 	}
 	_ = l.recordTransactions(limited, partitions) // best effort: the source may be gone
 	return moved, append(differences, others...), nil
@@ -353,7 +353,7 @@ func (l *link) open(ctx context.Context, img *metadata.Image, topics []string) e
 		}
 	}
 	if recent && len(img.LinkNotes(l.Name, transactionNote)) > 0 {
-		return errors.New("transactional IDs are still being adopted")
+		return errors.New("transactional IDs are still being imported")
 	}
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""),
 		From: []metadata.MirrorState{metadata.Sealed}, To: metadata.Promoted})

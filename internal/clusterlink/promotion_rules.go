@@ -57,7 +57,7 @@ func (a *attempt) checkQuiet(now time.Time, stable, ends map[partition]listed) e
 		}
 	}
 	if !quiet {
-		return fmt.Errorf("the source has not been quiet for %v yet", millis(a.QuietMillis))
+		return fmt.Errorf("the quiet period (%v without writes to the source) has not elapsed yet", millis(a.QuietMillis))
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func forcedDifference(t metadata.MovedTopic, source map[partition]listed) string
 	for n, end := range t.Ends {
 		s := source[partition{Topic: t.Name, Partition: int32(n)}]
 		if s.err != nil {
-			parts = append(parts, fmt.Sprintf("it is unknown what the source has after offsets %v: %s",
+			parts = append(parts, fmt.Sprintf("could not check whether the source has records after offsets %v: %s",
 				t.Ends[:min(len(t.Ends), maxListed)], describe(s.err)))
 			break
 		}

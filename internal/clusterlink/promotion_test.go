@@ -55,10 +55,10 @@ func TestPromote_names_differences_and_needs_accept_loss(t *testing.T) {
 			s.denyCluster, s.denyOtherGroups = true, true
 		},
 		"ACLs are not copied": func(_ *world, s *fakeSource) { s.denyCluster = true },
-		"quotas are not copied (--no-rights skips them): the source does not support": func(_ *world, s *fakeSource) {
+		"quotas are not copied (--no-rights skips them): the source cluster does not support": func(_ *world, s *fakeSource) {
 			s.missing = []kmsg.Key{kmsg.DescribeClientQuotas}
 		},
-		"was rejected here": func(_ *world, s *fakeSource) { s.quotas = map[string]float64{"unheard_of": 1} },
+		"was rejected by this cluster": func(_ *world, s *fakeSource) { s.quotas = map[string]float64{"unheard_of": 1} },
 		"settings of orders: the link's user is not authorized": func(_ *world, s *fakeSource) {
 			s.denyConfigs = true
 		},
@@ -71,10 +71,10 @@ func TestPromote_names_differences_and_needs_accept_loss(t *testing.T) {
 		"topic audit is stopped: the topic was deleted and re-created": func(_ *world, s *fakeSource) {
 			s.createLocked("audit", 1)
 		},
-		"its offset in orders-0 is 2 here and 1 at the source": func(_ *world, s *fakeSource) {
+		"the committed offset for orders-0 is 2 here and 1 at the source": func(_ *world, s *fakeSource) {
 			s.groups["billing"].offsets[partition{Topic: "orders"}] = 1
 		},
-		"group queue: the progress of share groups": func(_ *world, s *fakeSource) {
+		"group queue: share group offsets": func(_ *world, s *fakeSource) {
 			s.groups["queue"] = &fakeGroup{share: true, offsets: s.groups["billing"].offsets}
 		},
 	} {
@@ -164,7 +164,7 @@ func TestPromote_sees_a_write_during_the_final_comparison(t *testing.T) {
 func TestPromote_without_topics_fails(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.start(Start{Topics: []string{"ordrs"}})
-		w.wantStatus(false, `topics no topic that the link's user can see matches "ordrs"`)
+		w.wantStatus(false, `topics no topic that the link's user is authorized to describe matches "ordrs"`)
 		w.wantError(w.promote(Promote{}), `matches "ordrs"`)
 		testkit.Check(t, w.update(Update{Topics: &[]string{}, Exclude: &[]string{".*"}}))
 		w.wantError(w.promote(Promote{}), "has no topics")
@@ -181,8 +181,8 @@ func TestPromote_names_unread_records_before_since(t *testing.T) {
 		w.source.topics["orders"].partitions[0].start = 1
 		w.start(Start{Since: "1h"})
 		w.want(w.values("orders", 0), "[d]")
-		w.wantStatus(false, "billing unread: it has not read offsets 1 to 2 of orders-0", "current synced")
-		w.wantError(w.promote(Promote{}), "group billing: it has not read offsets 1 to 2")
+		w.wantStatus(false, "billing unread: the group has not read offsets 1 to 2 of orders-0", "current synced")
+		w.wantError(w.promote(Promote{}), "group billing: the group has not read offsets 1 to 2")
 		w.source.commit("billing", "orders", 0, 3)
 		testkit.Check(t, w.promote(Promote{}))
 	})
@@ -239,7 +239,7 @@ func TestForce_names_what_is_missing(t *testing.T) {
 		w.settle()
 		w.source.write("orders", 0, "b", "c")
 		w.source.create("fresh", 1)
-		w.wantError(w.promote(Promote{}), "resume it first")
+		w.wantError(w.promote(Promote{}), "Resume it first")
 		w.wantError(w.promote(Promote{Force: true}), "topic fresh appeared at the source")
 		w.wantStatus(false, "accepted topic orders: 2 offsets are only at the source (partition 0: 1 to 2)",
 			"accepted the open transaction of producer 7 in orders-1, from offset 0, was aborted", "orders promoted")
@@ -263,8 +263,8 @@ func TestForce_does_not_silently_split_a_transaction(t *testing.T) {
 			w.want(w.state("orders"), "following")
 			testkit.Check(t, w.promote(Promote{Force: true, AcceptLoss: true}))
 			w.settle()
-			w.wantStatus(true, want, "orders promoted null forced; it is unknown what the source has after offsets [2",
-				"accepted topics, settings and groups were not fully compared")
+			w.wantStatus(true, want, "orders promoted null forced; could not check whether the source has records after offsets [2",
+				"accepted topics, topic configs and groups were not fully compared")
 		})
 	}
 }
@@ -315,7 +315,7 @@ func TestRecover_appends_late_records_once(t *testing.T) {
 		first := background(recoverLate)
 		time.Sleep(3 * time.Millisecond)
 		w.wantError(recoverLate(), "another recovery")
-		w.wantError(first(), "1 offsets are only at the source", "transaction is open")
+		w.wantError(first(), "1 offsets are only at the source", "has an open transaction")
 		w.source.change(func() { topic.partitions[1].endTransaction(8, batch.ControlCommit) })
 		big := string(make([]byte, recoveredBatchBytes/2))
 		w.source.write("orders", 1, big, big, big)
@@ -342,9 +342,9 @@ func TestLate_records_of_a_recreated_topic_do_not_count(t *testing.T) {
 
 func TestRecover_fails_once_if_the_source_has_deleted_late_records(t *testing.T) {
 	for want, lose := range map[string]func(s *fakeSource){
-		"orders-0, offsets 0 to 0":             func(s *fakeSource) { s.topics["orders"].partitions[0].start = 1 },
-		"orders was deleted when 2 offsets":    func(s *fakeSource) { delete(s.topics, "orders") },
-		"orders was re-created when 2 offsets": func(s *fakeSource) { s.createLocked("orders", 2) },
+		"orders-0, offsets 0 to 0":              func(s *fakeSource) { s.topics["orders"].partitions[0].start = 1 },
+		"orders was deleted while 2 offsets":    func(s *fakeSource) { delete(s.topics, "orders") },
+		"orders was re-created while 2 offsets": func(s *fakeSource) { s.createLocked("orders", 2) },
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.start(Start{})
@@ -367,7 +367,7 @@ func TestRecover_waits_for_a_source_that_reads_from_tiered_storage(t *testing.T)
 		testkit.Check(t, w.promote(Promote{}))
 		w.source.write("orders", 0, "late")
 		w.source.change(func() { w.source.fetchesStall = true })
-		w.wantError(w.service().Recover(t.Context(), "prod"), "returns no records at offset 0")
+		w.wantError(w.service().Recover(t.Context(), "prod"), "returned no records at offset 0")
 		recovered := background(func() error { return w.service().Recover(t.Context(), "prod") })
 		time.Sleep(maxEmptyFetchTime / 2)
 		w.source.change(func() { w.source.fetchesStall = false })

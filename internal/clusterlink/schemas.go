@@ -24,7 +24,8 @@ const (
 	// firstLocalSchemaID is the lowest ID of a schema that is registered here while a source may still assign IDs.
 	firstLocalSchemaID = 1_000_000_000
 	// reasonLocalSchemas is why the schemas topic is promoted early.
-	reasonLocalSchemas = "it also holds local schemas; the source's new schemas are imported"
+	reasonLocalSchemas = "the topic also holds schemas that were registered locally, so the source's new schemas are " +
+		"imported instead of mirrored"
 )
 
 // Registry is what links need from the schema registry.
@@ -181,12 +182,13 @@ func planImport(c *catalog.Catalog, records []catalog.Record, link string) ([]ca
 				planned = append(planned, r)
 			}
 		case unused == nil && holder.Text != value.Schema && sameContext(holder.Subject, key.Subject):
-			conflicts[name] = fmt.Sprintf("version %d of %s has ID %d at the source, which is another schema's ID here",
+			conflicts[name] = fmt.Sprintf("version %d of %s has ID %d at the source, but a different schema has that ID in "+
+				"this cluster",
 				key.Version, key.Subject, value.ID)
 		case exists && local.ID != value.ID:
 			moved := key.Subject + ".from-" + link // so that consumers can still look the ID up
-			conflicts[name] = fmt.Sprintf("version %d of %s was registered both here and at the source; the source's is "+
-				"stored under %s", key.Version, key.Subject, moved)
+			conflicts[name] = fmt.Sprintf("version %d of %s was registered both here and at the source; the source's version "+
+				"is stored under subject %s", key.Version, key.Subject, moved)
 			planned = append(planned, catalog.Record{Key: withSubject(r.Key, moved), Value: withSubject(r.Value, moved)})
 		default:
 			planned = append(planned, r)

@@ -272,7 +272,8 @@ func topicOf(t kmsg.MetadataResponseTopic, addresses map[int32]string) sourceTop
 		err: kerr.ErrorForCode(t.ErrorCode)}
 	for _, p := range t.Partitions {
 		if p.Partition < 0 || int(p.Partition) >= n {
-			return sourceTopic{err: fmt.Errorf("the source lists partition %d among %d partitions", p.Partition, n)}
+			return sourceTopic{err: fmt.Errorf("invalid metadata from the source: partition %d is out of range for a topic "+
+				"with %d partitions", p.Partition, n)}
 		}
 		found.leaders[p.Partition], found.epochs[p.Partition] = addresses[p.Leader], p.LeaderEpoch
 	}

@@ -178,8 +178,8 @@ func missedTombstones(img *metadata.Image, link string) map[string]string {
 	topics := map[string]string{}
 	for name := range img.LinkNotes(link, tombstonesNote) {
 		topic, _, _ := strings.Cut(name, "/")
-		topics[topic] = "deleted keys may remain, because the copy took longer than delete.retention.ms. Raise that " +
-			"setting at the source or the link's --rate, then resume the link to copy the topic again"
+		topics[topic] = "deleted keys may remain, because the copy took longer than delete.retention.ms. Increase that " +
+			"config at the source or increase the link's --rate, then resume the link to copy the topic again"
 	}
 	return topics
 }
@@ -208,9 +208,10 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 		case metadata.Promoted:
 			switch found := late[name]; {
 			case found.late != "" && found.gone != "":
-				t.Trouble = found.late + ", where the topic was " + found.gone + ". 'kbroker follow recover' clears this"
+				t.Trouble = found.late + ", where the topic was " + found.gone + ". Run 'kbroker follow recover' to clear " +
+					"this problem"
 			case found.late != "":
-				t.Trouble = found.late + ". 'kbroker follow recover' copies them"
+				t.Trouble = found.late + ". Run 'kbroker follow recover' to copy them"
 			case found.gone == "re-created":
 				t.Note = "the topic was re-created at the source, and its new records are not copied"
 			case l.note(recoveredNote+name) != "":

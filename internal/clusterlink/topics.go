@@ -48,7 +48,8 @@ func (s topicSync) settingsOf(topics []string) (differences []string) {
 
 func (s topicSync) unmatchedPatterns() (differences []string) {
 	for _, pattern := range s.unmatched {
-		differences = append(differences, fmt.Sprintf("no topic that the link's user can see matches %q", pattern))
+		differences = append(differences, fmt.Sprintf("no topic that the link's user is authorized to "+
+			"describe matches %q", pattern))
 	}
 	return differences
 }

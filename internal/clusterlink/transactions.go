@@ -150,7 +150,7 @@ func (l *link) adoptTransactions(ctx context.Context) {
 	}
 }
 
-var errElsewhere = errors.New("another broker coordinates it")
+var errElsewhere = errors.New("another broker is the coordinator of the transactional ID")
 
 // adopt skips an ID that is already known here: its producer has moved earlier.
 func (l *link) adopt(ctx context.Context, id, text string) error {

@@ -283,7 +283,7 @@ func (b *builder) nodeID(c *Config) error {
 	c.NodeID = int32(n)
 	if c.Cluster != nil && v.origin.Kind == FromDefault {
 		c.Cluster.AssignNodeID, c.NodeID = true, -1
-		v.values = []string{"allotted"}
+		v.values = []string{"assigned by the cluster"}
 	}
 	b.own[ownNodeID] = v
 	for _, name := range []string{"node.id", "broker.id"} {

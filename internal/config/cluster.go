@@ -35,7 +35,8 @@ var clusterSettings = []ownSetting{
 		doc: "Gossip addresses of brokers in the cluster. A DNS name may resolve to several brokers, and does not " +
 			"have to resolve at startup. Repeatable."},
 	{name: ownGossip, argument: "HOST:PORT",
-		doc: "Address for discovery between brokers, TCP and UDP. The default in a cluster is " + defaultGossip + "."},
+		doc: "Address of the gossip listener (TCP and UDP), which brokers use to discover each other. The default in " +
+			"a cluster is " + defaultGossip + "."},
 	{name: ownInternal, argument: "HOST:PORT",
 		doc: "Address of the inter-broker and controller listener. The default in a cluster is " + defaultInternal + "."},
 	{name: ownClusterAdvertise, argument: "auto|HOST", fallback: "auto",
@@ -299,7 +300,8 @@ func (v ownValue) joinNames() ([]string, error) {
 		}
 		host, port, _ := net.SplitHostPort(address)
 		if err := checkAddress(address); err != nil || host == "" || port == "0" {
-			return nil, v.problem(ownJoin, "%q is not HOST:PORT of a broker's --%s", address, ownGossip)
+			return nil, v.problem(ownJoin, "%q is invalid: it must be the --%s address of a broker, "+
+				"as HOST:PORT", address, ownGossip)
 		}
 		names = append(names, address)
 	}
@@ -353,7 +355,7 @@ func readKeyFile(path string) (key, note string, err error) {
 		return "", "", err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxKeyFile {
-		return "", "", fmt.Errorf("%s is not a file of at most %d KiB", path, maxKeyFile>>10)
+		return "", "", fmt.Errorf("%s must be a regular file of at most %d KiB", path, maxKeyFile>>10)
 	}
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -361,8 +363,8 @@ func readKeyFile(path string) (key, note string, err error) {
 	}
 	key = strings.TrimSpace(string(content))
 	if plain, err := text.Decode(content); err == nil && strings.TrimSpace(plain) != key {
-		note = path + " is saved as UTF-16 or with a byte-order mark, which counts as a part of the key: " +
-			"brokers whose file has the same text in plain UTF-8 have another key"
+		note = path + " is saved as UTF-16 or with a byte-order mark, which becomes part of the key: brokers whose file " +
+			"has the same text in plain UTF-8 get a different key"
 	}
 	return key, note, nil
 }
@@ -391,9 +393,9 @@ func (c *Config) sizeDefault(name string) (text string, ok bool) {
 	}
 	switch name {
 	case "default.replication.factor":
-		return "as many as there are brokers, 3 at most", true
+		return "the number of brokers, up to 3", true
 	case "min.insync.replicas":
-		return "2 with three brokers or more, else 1", true
+		return "2 with three or more brokers, otherwise 1", true
 	}
 	return "", false
 }

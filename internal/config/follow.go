@@ -25,9 +25,10 @@ var followSettings = []ownSetting{
 	{name: ownFollowSince, argument: "TIME",
 		doc: "Skip records older than this, such as 1h or 7d, when --follow creates a mirror topic. Compacted topics are " +
 			"always mirrored in full."},
-	{name: ownFollowConfig, argument: "FILE", doc: "Java client properties with the TLS and SASL settings for --follow."},
+	{name: ownFollowConfig, argument: "FILE", doc: "Java client properties file with the TLS and SASL settings " +
+		"for --follow."},
 	{name: ownFollowWritable, argument: "BOOL", boolean: true,
-		doc: "Allow writes to mirror topics. The first write to a topic stops mirroring it."},
+		doc: "Allow writes to mirror topics. Mirroring of a topic stops when a client first produces to it."},
 	{name: ownFollowControl, argument: "on|off",
 		doc: "Allow 'kbroker follow' to manage cluster links over HTTP. On by default if --control is on or --user is set."},
 }

@@ -15,7 +15,7 @@ const ownKafkaVersion = "kafka-version"
 var kafkaVersionSettings = []ownSetting{
 	{name: ownKafkaVersion, argument: "MAJOR.MINOR", fallback: LatestKafka.String(),
 		doc: "Kafka release to emulate for clients, from " + OldestKafka.String() + " to " + LatestKafka.String() +
-			": its request versions, feature levels and defaults. The on-disk format is not affected."},
+			". This sets the API versions, feature levels and config defaults. The on-disk format is not affected."},
 }
 
 // KafkaVersion is a release of Apache Kafka, as 100 times the major version plus the minor version.

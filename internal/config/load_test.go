@@ -483,7 +483,7 @@ func TestEffective_describes_defaults_that_depend_on_the_cluster_size(t *testing
 	c, err := New(Given{Own: map[string][]string{"join": {"127.0.0.1:7946"}, "gossip": {"127.0.0.1:7946"},
 		"internal": {"127.0.0.1:9093"}}})
 	testkit.Check(t, err)
-	if got := effective(c, "default.replication.factor"); got != "as many as there are brokers, 3 at most" {
+	if got := effective(c, "default.replication.factor"); got != "the number of brokers, up to 3" {
 		t.Errorf("default.replication.factor is %s", got)
 	}
 }

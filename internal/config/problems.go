@@ -11,7 +11,7 @@ import (
 func unknownProperty(s Setting) error {
 	hint := ". Run 'kbroker config --all' to list the properties"
 	if k, ok := Lookup(Topic, s.Name); ok && len(k.Synonyms) > 0 {
-		hint = fmt.Sprintf(". It is a topic config; the broker's default for it is %q", k.Synonyms[0])
+		hint = fmt.Sprintf(". It is a topic config; the broker property that sets its default is %q", k.Synonyms[0])
 	} else if near := suggestProperty(s.Name); near != s.Name && near != "" {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}

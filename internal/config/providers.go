@@ -161,7 +161,7 @@ func (p *providers) fromEnvironment(provider, path, name string) (string, error)
 			return "", fmt.Errorf("%s: %w", setting, err)
 		}
 		if !allowed.MatchString(name) {
-			return "", fmt.Errorf("%s doesn't allow the variable", setting)
+			return "", fmt.Errorf("%s doesn't allow this variable", setting)
 		}
 	}
 	value, set := p.variable(name)
@@ -181,7 +181,7 @@ func (p *providers) checkPath(provider, path string) error {
 	}) {
 		return nil
 	}
-	return fmt.Errorf("%s doesn't allow the path", setting)
+	return fmt.Errorf("%s doesn't allow this path", setting)
 }
 
 // fromFile returns a property of a file.

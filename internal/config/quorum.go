@@ -91,8 +91,8 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 		return nil, propertyProblem(role)("this node is a dedicated controller, but no controllers are configured. Set "+
 			"%s, %s or --%s, or use the roles broker,controller", quorumVoters, bootstrapServers, ownBootstrapExpect)
 	case !given && f.NoInitialControllers:
-		return nil, fmt.Errorf("%s: --no-initial-controllers makes this node join a cluster, but no controllers are configured. "+
-			"Set %s", f.origin.place(), bootstrapServers)
+		return nil, fmt.Errorf("%s: --no-initial-controllers makes this node join an existing cluster, but no controllers "+
+			"are configured. Set %s", f.origin.place(), bootstrapServers)
 	case !given:
 		return nil, nil
 	case !roles.controller || f.NoInitialControllers:

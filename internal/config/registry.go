@@ -17,8 +17,8 @@ const (
 
 var registrySettings = []ownSetting{
 	{name: ownRegistry, argument: "HOST:PORT|on|off",
-		doc: "Schema registry. With on, it is served under /registry on the --http port. With an address such as " +
-			"localhost:8081, it is also served on that port. On by default in the dev profile, unless authentication is " +
+		doc: "Enable the schema registry. With on, it is served under /registry on the --http port. With an address such " +
+			"as localhost:8081, it is also served on that port. On by default in the dev profile, unless authentication is " +
 			"configured with Kafka properties instead of --user. Off by default in production."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
 		doc: "Additional schema registry address. Ignored if the registry is off or --registry specifies an address. " +

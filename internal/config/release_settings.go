@@ -72,7 +72,7 @@ func (v KafkaVersion) removedTopicKeys() []*Key {
 	}
 	return []*Key{
 		{Name: DownConversionEnable, Type: TypeBoolean, Default: "true", HasDefault: true, Effect: true,
-			Doc: "Whether records are converted for consumers that use an old message format."},
+			Doc: "Whether records are down-converted for consumers that use an old message format."},
 		{Name: messageFormatVersion, Type: TypeString, Default: v.messageFormatVersion(), HasDefault: true,
 			Doc: "Has no effect: records are always stored in message format 2."},
 		{Name: timestampDifferenceMax, Type: TypeLong, Default: noLimitMillis, HasDefault: true, Valid: "[0,...]",
@@ -102,7 +102,7 @@ func (v KafkaVersion) RemovedBrokerKeys() []*Key {
 	}
 	return []*Key{
 		{Scope: Broker, Name: "inter.broker.protocol.version", Type: TypeString, Default: interBrokerProtocols[v],
-			HasDefault: true, Doc: "The protocol version of the release that --kafka-version names."},
+			HasDefault: true, Doc: "The protocol version of the release that --kafka-version selects."},
 		{Scope: Broker, Name: "log.message.format.version", Type: TypeString, Default: v.messageFormatVersion(),
 			HasDefault: true, Doc: "Has no effect: records are always stored in message format 2."},
 	}

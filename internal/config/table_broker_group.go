@@ -13,7 +13,7 @@ var brokerGroupKeys = []Key{
 		Doc: "Minimum time between two assignments of a consumer group."},
 	{Scope: Broker, Name: "group.consumer.assignors", Type: TypeList, Default: "uniform,range", HasDefault: true,
 		Effect: true,
-		Doc:    "Server-side assignors of consumer groups, the default one first."},
+		Doc:    "Server-side assignors of consumer groups. The first one is the default."},
 	{Scope: Broker, Name: "group.consumer.heartbeat.interval.ms", Type: TypeInt, Default: "5000", HasDefault: true,
 		Valid: "[1,...]", Effect: true,
 		Doc: "Heartbeat interval of a consumer group's members."},

@@ -15,7 +15,7 @@ var brokerLogKeys = []Key{
 		Valid: "[-131072,...,22]", UpdateMode: ClusterWide, Effect: true,
 		Doc: "Compression level for zstd."},
 	{Scope: Broker, Name: "cordoned.log.dirs", Type: TypeList, HasDefault: true, UpdateMode: PerBroker, Effect: true,
-		Doc: "Data directories in which no new or moved partitions are placed; * means all."},
+		Doc: "Data directories that receive no new or reassigned partitions; * means all."},
 	{Scope: Broker, Name: "log.cleaner.backoff.ms", Type: TypeLong, Default: "15000", HasDefault: true, Valid: "[0,...]",
 		UpdateMode: ClusterWide, Effect: true,
 		Doc: "How long the log cleaner sleeps when there is nothing to compact."},
@@ -129,8 +129,8 @@ var brokerLogKeys = []Key{
 		Doc: "Maximum size of a record batch (default for topics)."},
 	{Scope: Broker, Name: "num.recovery.threads.per.data.dir", Type: TypeInt, Default: "2", HasDefault: true,
 		Valid: "[1,...]", UpdateMode: ClusterWide, Effect: true, AtStart: true,
-		Doc: "Number of logs that are opened, recovered and closed concurrently; at least 4 are opened and 16 closed " +
-			"at a time."},
+		Doc: "Number of logs that are opened, recovered and closed concurrently; kbroker uses at least 4 for opening and " +
+			"16 for closing."},
 	{Scope: Broker, Name: "producer.id.expiration.ms", Type: TypeInt, Default: "86400000", HasDefault: true,
 		Valid: "[1,...]", UpdateMode: ClusterWide, Effect: true,
 		Doc: "How long a producer's state is kept after its last batch."},

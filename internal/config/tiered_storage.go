@@ -37,8 +37,8 @@ const (
 
 var tieredStorageSettings = []ownSetting{
 	{name: ownTieredStorage, argument: "s3://BUCKET/PATH|DIR|memory:",
-		doc: "Object store for the older records of topics with remote.storage.enable=true. All brokers of a cluster " +
-			"need the same one. S3 credentials, region and endpoint are resolved as in the AWS CLI."},
+		doc: "Object store for the older records of topics with remote.storage.enable=true. All brokers of a cluster must " +
+			"use the same store. S3 credentials, region and endpoint are resolved as in the AWS CLI."},
 }
 
 // TieredStorage is the object store of tiered topics.
@@ -74,7 +74,7 @@ func (b *builder) tieredStorage(c *Config) (err error) {
 	}
 	if trim(v.joined()) == "" {
 		if s, _ := b.get(TieredByDefault); normalizeBool(s.Value) == "true" {
-			return propertyProblem(s)("there is no tiered storage. Set --%s", ownTieredStorage)
+			return propertyProblem(s)("tiered storage is not configured. Set --%s", ownTieredStorage)
 		}
 		return nil
 	}

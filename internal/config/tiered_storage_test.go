@@ -85,20 +85,20 @@ func TestAivensS3SettingsAreUsedAndTheirSecretsAreNeverShown(t *testing.T) {
 func TestInvalidTieredStorageIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	for want, g := range map[string]given{
-		"gs:// is not supported":    arguments("--tiered-storage=gs://bucket"),
-		"invalid S3 location":       arguments("--tiered-storage=s3://key:xyzzy@bucket/path"),
-		"AWS_REGION":                arguments("--tiered-storage=s3://bucket/path?secret=xyzzy"),
-		`invalid location "s3:/b"`:  arguments("--tiered-storage=s3:/b"),
-		`invalid location "true"`:   variables("KBROKER_TIERED_STORAGE=true"),
-		`invalid location "memory"`: arguments("--tiered-storage=memory"),
-		"a restart would lose":      arguments("--tiered-storage=memory:"),
-		"is in the data directory":  arguments("--tiered-storage", filepath.Join(dir, "a", "b"), "--data-dir", dir),
-		"must be a URL":             propertiesFile(aiven, "rsm.config.storage.s3.endpoint.url=minio:9000"),
-		"must be true or false":     propertiesFile(aiven, "rsm.config.storage.s3.path.style.access.enabled=path"),
-		"access.key.id is missing":  propertiesFile(aiven, "rsm.config.storage.aws.access.key.id="),
-		"secret.access.key is miss": propertiesFile(aiven, "rsm.config.storage.aws.secret.access.key="),
-		"log.retention.ms (3600000": propertiesFile(aiven, "log.retention.hours=1", "log.local.retention.ms=3600001"),
-		"there is no tiered storag": arguments("--set", TieredByDefault+"=true"),
+		"gs:// is not supported":         arguments("--tiered-storage=gs://bucket"),
+		"invalid S3 location":            arguments("--tiered-storage=s3://key:xyzzy@bucket/path"),
+		"AWS_REGION":                     arguments("--tiered-storage=s3://bucket/path?secret=xyzzy"),
+		`invalid location "s3:/b"`:       arguments("--tiered-storage=s3:/b"),
+		`invalid location "true"`:        variables("KBROKER_TIERED_STORAGE=true"),
+		`invalid location "memory"`:      arguments("--tiered-storage=memory"),
+		"a restart would lose":           arguments("--tiered-storage=memory:"),
+		"is in the data directory":       arguments("--tiered-storage", filepath.Join(dir, "a", "b"), "--data-dir", dir),
+		"must be a URL":                  propertiesFile(aiven, "rsm.config.storage.s3.endpoint.url=minio:9000"),
+		"must be true or false":          propertiesFile(aiven, "rsm.config.storage.s3.path.style.access.enabled=path"),
+		"access.key.id is missing":       propertiesFile(aiven, "rsm.config.storage.aws.access.key.id="),
+		"secret.access.key is miss":      propertiesFile(aiven, "rsm.config.storage.aws.secret.access.key="),
+		"log.retention.ms (3600000":      propertiesFile(aiven, "log.retention.hours=1", "log.local.retention.ms=3600001"),
+		"tiered storage is not configur": arguments("--set", TieredByDefault+"=true"),
 	} {
 		t.Run(want, func(t *testing.T) {
 			if _, err := load(t, g); err == nil || !strings.Contains(err.Error(), want) ||

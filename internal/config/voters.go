@@ -65,8 +65,8 @@ func (b *builder) clusterOfVoters() (bool, error) {
 	case len(q.controllers):
 		err = b.joinOnOneMachine(s, q.controllers)
 	default:
-		err = fmt.Errorf("localhost is mixed with other hosts, but refers to a different machine on each node. Use names that "+
-			"all nodes can reach, localhost for all of them, or --%s", ownJoin)
+		err = fmt.Errorf("localhost is mixed with other hosts, but it refers to a different machine on each node. Use "+
+			"names that all nodes can reach, use localhost for all controllers, or use --%s", ownJoin)
 	}
 	if err != nil {
 		return false, propertyProblem(s)("%v", err)
@@ -111,7 +111,8 @@ func (b *builder) joinMachines(s Setting, voters []voter) error {
 	join := ownValue{origin: s.Origin}
 	for i, v := range voters {
 		if slices.ContainsFunc(voters[:i], func(o voter) bool { return o.host == v.host }) {
-			return fmt.Errorf("%s is listed twice. Use one machine for each controller, localhost for all of them, or --%s",
+			return fmt.Errorf("%s is listed twice. Run each controller on its own machine, use localhost for all "+
+				"controllers, or use --%s",
 				v.host, ownJoin)
 		}
 		join.values = append(join.values, net.JoinHostPort(v.host, gossipPort))

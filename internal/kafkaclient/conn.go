@@ -147,7 +147,7 @@ func (c *Conn) Receive(r kmsg.Request) (kmsg.Response, error) {
 	c.received++
 	size := int(int32(binary.BigEndian.Uint32(head[:]))) - 4
 	if size < 0 || size > c.maxBytes || int32(binary.BigEndian.Uint32(head[4:])) != c.received {
-		return nil, fmt.Errorf("the response from %s is not in the Kafka protocol, or is larger than %d bytes",
+		return nil, fmt.Errorf("the response from %s is not a valid Kafka response, or is larger than %d bytes",
 			c.nc.RemoteAddr(), c.maxBytes)
 	}
 	c.in = slices.Grow(c.in[:0], size)[:size]

@@ -81,7 +81,8 @@ func (r *Registry) committedRecords(ctx context.Context, b Broker) (all []catalo
 				return nil, err
 			}
 			if size > maxKeptBytes {
-				return nil, catalog.Errorf(catalog.TooLarge, "A reset cannot keep more than %d MiB of schemas", maxKeptBytes>>20)
+				return nil, catalog.Errorf(catalog.TooLarge, "A broker reset cannot keep more than %d "+
+					"MiB of schemas", maxKeptBytes>>20)
 			}
 			at.Next, at.Epoch, rest = h.NextOffset(), h.LeaderEpoch, rest[h.Size():]
 		}

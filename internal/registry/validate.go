@@ -255,8 +255,8 @@ func (p *partValidator) parse(c *catalog.Catalog, found catalog.Version) (err er
 
 func (v *validator) checkRecordName(p *partValidator, name string) error {
 	if name == "" {
-		return reject(unregisteredSchema, "The %s has no record name in the schema with %s, and the topic's subject "+
-			"name strategy needs one.", p.part, p.ref)
+		return reject(unregisteredSchema, "The %s uses the schema with %s, which has no record name. The topic's subject "+
+			"name strategy requires one.", p.part, p.ref)
 	}
 	if p.rule.Strategy == ingest.TopicRecordName {
 		name = v.topic + "-" + name

@@ -84,7 +84,7 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	}
 	switch {
 	case u.Name == "":
-		return User{}, errors.New("the user property name is required")
+		return User{}, errors.New("the user has no name; add name=NAME")
 	case (password == "") == (salted == ""):
 		return User{}, fmt.Errorf("user %s: specify exactly one of password and saltedpassword", u.Name)
 	case salted != "" && len(u.Salt) == 0:

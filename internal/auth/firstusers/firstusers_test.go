@@ -31,7 +31,7 @@ func TestParse_rejects_invalid_users_without_revealing_passwords(t *testing.T) {
 	for text, want := range map[string]string{
 		"PLAIN=[name=a,password=hush]":                            "use SCRAM-SHA-256",
 		"SCRAM-SHA-256=name=a,password=hush":                      "as in SCRAM-SHA-256=[name",
-		"SCRAM-SHA-256=[password=hush]":                           "name is required",
+		"SCRAM-SHA-256=[password=hush]":                           "has no name",
 		"SCRAM-SHA-256=[name=a]":                                  "exactly one of password",
 		"SCRAM-SHA-256=[name=a,password=hush,iterations=1]":       "from 4096 to 16384",
 		"SCRAM-SHA-256=[name=a,saltedpassword=aHVzaA==]":          "requires salt",

@@ -230,7 +230,7 @@ func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 	}
 	if !found {
 		k.onUnknownKey(id, now)
-		return fmt.Errorf("the provider's key set has no key %q", id)
+		return fmt.Errorf("the identity provider's key set has no key with ID %q", id)
 	}
 	return err
 }

@@ -150,7 +150,8 @@ func parseReplacement(s string, pattern *regexp.Regexp) (pieces []replacementPar
 				}
 			}
 			if !known && (end == i+1 && !isDigit(s, end) || pattern.NumSubexp() == 0) {
-				return nil, errors.New("a $ doesn't refer to a group of the pattern; write $1 and so on, or \\$ for a dollar sign")
+				return nil, errors.New("$ must be followed by the number of a capture group in the pattern; write $1 for the " +
+					"first group, or \\$ for a dollar sign")
 			}
 			if !known {
 				text.WriteByte('$')

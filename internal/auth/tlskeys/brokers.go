@@ -47,8 +47,8 @@ func (b Brokers) CheckOwn(own *x509.Certificate) error {
 		return b.Check(own, own)
 	}
 	if len(b.Hosts) > 0 && !slices.ContainsFunc(b.Hosts, func(host string) bool { return isFor(own, host) }) {
-		return errors.New("clients have certificates from the same CA, and this broker's certificate matches no host in " +
-			"--join, so brokers can't be distinguished from clients; set --internal-names")
+		return errors.New("broker certificates can't be distinguished from client certificates: the same CA issues both, " +
+			"and this broker's certificate matches no host in --join; set --internal-names")
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func readPKCS12(content []byte, password string) (c contents, err error) {
 		}
 	}
 	if len(parts) > maxStoreParts || len(c.keys) > maxStoreParts {
-		return c, fmt.Errorf("the store has more than %d keys or parts", maxStoreParts)
+		return c, fmt.Errorf("the store has more than %d keys or encrypted sections", maxStoreParts)
 	}
 	return c, nil
 }
@@ -141,8 +141,8 @@ func openPart(part tagged, password string) ([]byte, error) {
 	return encryptedKey{encrypted.Info.Algorithm, encrypted.Info.Data}.decrypt(password)
 }
 
-var errOldEncryption = errors.New("the store combines several entry types with legacy encryption; convert it with keytool " +
-	"-importkeystore from Java 17 or later")
+var errOldEncryption = errors.New("the store has several types of entries and uses legacy encryption, which is not " +
+	"supported; convert it with keytool -importkeystore from Java 17 or later")
 
 // pbes2 decrypts data that is encrypted with AES under a PBKDF2-derived key (RFC 8018).
 func (e encryptedKey) pbes2(password string) ([]byte, error) {

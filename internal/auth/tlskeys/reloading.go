@@ -124,7 +124,8 @@ func (k *Reloader) next(s Settings) (*tls.Config, error) {
 		for _, name := range altNames(before) {
 			if !slices.Contains(names, name) {
 				return nil, settingErrorf(firstSet(s, KeystoreLocation, KeystoreChain, CertificateFile),
-					"the new certificate doesn't cover %s; include all names of the current one, or set %s=true", name,
+					"the new certificate doesn't cover %s; include all subject alternative names of the current certificate, "+
+						"or set %s=true", name,
 					allowAltNameChanges)
 			}
 		}

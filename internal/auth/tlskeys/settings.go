@@ -275,8 +275,8 @@ func protocols(cfg *tls.Config, s Settings) error {
 
 // errSuites13 is returned for a subset of the TLS 1.3 cipher suites, because Go always enables all three.
 var errSuites13 = errors.New(
-	"a subset of the TLS 1.3 cipher suites is not supported; list all three or none, or add TLS 1.2 suites, which are then the " +
-		"only ones used")
+	"a subset of the TLS 1.3 cipher suites is not supported; list all three or none, or add TLS 1.2 suites, in which " +
+		"case only TLS 1.2 is used")
 
 func suites(cfg *tls.Config, setting string) error {
 	names := list(setting)

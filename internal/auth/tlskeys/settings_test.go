@@ -110,7 +110,7 @@ func TestServer_errors_name_the_invalid_setting(t *testing.T) {
 			"wrong password"},
 		"key's password": {[]string{KeystoreLocation, "testdata/keytool.jks", KeystorePassword, "store-secret"},
 			KeyPassword, "wrong password"},
-		"a trust store": {[]string{KeystoreLocation, "testdata/trust.jks", KeystorePassword, "store-secret"},
+		"a truststore": {[]string{KeystoreLocation, "testdata/trust.jks", KeystorePassword, "store-secret"},
 			KeystoreLocation, "no private key"},
 		"type":           {append(p12, KeystoreType, "BKS"), KeystoreType, "PKCS12"},
 		"PEM's password": {append(pem, KeystorePassword, "x"), KeystorePassword, KeyPassword},

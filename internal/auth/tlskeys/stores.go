@@ -86,7 +86,7 @@ func storePairs(content []byte, path, password, keyPassword string) (pairs []tls
 		pairs = append(pairs, pair)
 	}
 	if len(pairs) == 0 {
-		return nil, settingErrorf(KeystoreLocation, "%s has no private key; is it a trust store?", path)
+		return nil, settingErrorf(KeystoreLocation, "%s has no private key; is it a truststore?", path)
 	}
 	return pairs, nil
 }
@@ -120,7 +120,7 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 		pairs = append(pairs, pair)
 	}
 	if len(pairs) == 0 {
-		return nil, settingErrorf(KeystoreLocation, "%s has no private key; is it a trust store?", path)
+		return nil, settingErrorf(KeystoreLocation, "%s has no private key; is it a truststore?", path)
 	}
 	return pairs, nil
 }

@@ -60,7 +60,7 @@ func (id Identity) Compare(ids map[int32]string) (a Agreement) {
 		case other == id.ID:
 			same++
 		case strings.HasPrefix(other, IDPrefix):
-			differences = append(differences, fmt.Sprintf("broker %d has %s", broker, other))
+			differences = append(differences, fmt.Sprintf("broker %d was restored from %s", broker, other))
 		default:
 			differences = append(differences, fmt.Sprintf("broker %d was not restored", broker))
 		}

@@ -17,13 +17,13 @@ func TestCompare(t *testing.T) {
 	}{
 		{[]int32{1, 2, 3}, map[int32]string{1: own}, "{false false  [2 3]}"},
 		{[]int32{1, 2, 3}, map[int32]string{1: own, 3: own}, "{true false  [2]}"},
-		{[]int32{1, 2, 3}, map[int32]string{1: own, 2: other}, "{false false broker 2 has backup b [3]}"},
-		{[]int32{1, 2, 3}, map[int32]string{1: own, 2: other, 3: own}, "{true false broker 2 has backup b []}"},
+		{[]int32{1, 2, 3}, map[int32]string{1: own, 2: other}, "{false false broker 2 was restored from backup b [3]}"},
+		{[]int32{1, 2, 3}, map[int32]string{1: own, 2: other, 3: own}, "{true false broker 2 was restored from backup b []}"},
 		{[]int32{1, 2, 3}, map[int32]string{1: own, 2: other, 3: ""},
-			"{false true broker 2 has backup b, broker 3 was not restored []}"},
+			"{false true broker 2 was restored from backup b, broker 3 was not restored []}"},
 		{[]int32{1, 2, 3}, map[int32]string{1: own, 4: own}, "{false false  [2 3]}"},
 		{[]int32{1, 2, 3, 4}, map[int32]string{1: own, 2: own}, "{false false  [3 4]}"},
-		{[]int32{1, 2}, map[int32]string{1: own, 2: other}, "{false true broker 2 has backup b []}"},
+		{[]int32{1, 2}, map[int32]string{1: own, 2: other}, "{false true broker 2 was restored from backup b []}"},
 	} {
 		if got := fmt.Sprint(Identity{ID: own, Brokers: c.brokers}.Compare(c.ids)); got != c.want {
 			t.Errorf("%v with %v: got %s, want %s", c.brokers, c.ids, got, c.want)

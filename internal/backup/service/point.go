@@ -12,7 +12,8 @@ import (
 // maxHold is how long EndTxn is delayed at most, for one search.
 const maxHold = time.Second
 
-var errBusy = errors.New("transactions ended during every attempt to find a consistent point")
+var errBusy = errors.New("could not find a consistent point for the backup: the transaction state changed during " +
+	"every attempt")
 
 // step is what a pointSearch needs next.
 type step int

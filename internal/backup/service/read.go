@@ -102,7 +102,7 @@ func ScanBatches(batches []byte, offset, end int64) Scan {
 		s.Bytes, s.Next = s.Bytes+h.Size(), h.NextOffset()
 	}
 	if s.Bytes < len(batches) {
-		s.Defect = fmt.Sprintf("the batch at offset %d has a wrong checksum, size or offset", s.Next)
+		s.Defect = fmt.Sprintf("the batch at offset %d has an invalid checksum, size or offset", s.Next)
 	}
 	return s
 }

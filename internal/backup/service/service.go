@@ -88,7 +88,7 @@ func (s *Service) send(ctx context.Context, broker int32, c call) (Response, err
 	request, _ := json.Marshal(c) // it has only numbers and strings
 	raw, err := s.Call(ctx, broker, append([]byte{callKind}, request...))
 	if err == nil && bytes.IndexByte(raw, '\n') < 0 {
-		err = errors.New("it is starting, or too old for backups")
+		err = errors.New("the broker is still starting, or its version does not support backups")
 	}
 	var resp Response
 	if err == nil {
@@ -198,7 +198,8 @@ func (s *Service) readLocal(c call) (Response, error) {
 		return Response{}, fmt.Errorf("%v: %w", r.PartitionID, err)
 	}
 	if _, end, _ := p.OffsetsNoSync(); r.End > end {
-		return Response{}, fmt.Errorf("the high watermark of %v is %d, but was %d", r.PartitionID, end, r.End)
+		return Response{}, fmt.Errorf("the high watermark of %v is %d, below the backup's "+
+			"end offset %d", r.PartitionID, end, r.End)
 	}
 	var resp Response
 	tiered := p.RemoteLog() != nil

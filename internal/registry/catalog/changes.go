@@ -105,8 +105,8 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 
 func (c *Catalog) checkCapacity() error {
 	if c.versions+len(c.settings)+len(c.modes) >= maxItems || c.storedBytes >= maxStoredBytes {
-		return Errorf(NotPermitted, "The registry has reached its limit of %d versions and settings or %d MiB of "+
-			"schemas. Permanently delete unused subjects or versions", maxItems, maxStoredBytes>>20)
+		return Errorf(NotPermitted, "The registry has reached its limit of %d entries (schema versions, configs and modes) "+
+			"or %d MiB of schemas. Permanently delete unused subjects or versions", maxItems, maxStoredBytes>>20)
 	}
 	return nil
 }

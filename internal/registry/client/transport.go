@@ -98,7 +98,7 @@ func errorOf(base string, r *sr.ResponseError) *Error {
 	}
 	switch status := fmt.Sprintf("%d %s", e.Status, http.StatusText(e.Status)); {
 	case e.Status == http.StatusUnauthorized:
-		e.Message = fmt.Sprintf("the registry at %s requires credentials, or rejected the given ones (%s)", base,
+		e.Message = fmt.Sprintf("the registry at %s requires credentials, or rejected the ones that were sent (%s)", base,
 			cmp.Or(e.Message, status))
 	case e.Status == http.StatusNotFound && e.Code < CodeSubjectNotFound:
 		e.Message = fmt.Sprintf("%s returned %s; check that a schema registry is at this port and path", base, status)

@@ -232,8 +232,8 @@ func TestAvro_ReportsWhereARecordDoesNotMatch(t *testing.T) {
 		{"'string'", "feffffffffffffffff01", "is truncated"},
 		{"'string'", "02ff", "is not valid UTF-8"},
 		{"'boolean'", "02", "not a boolean"},
-		{"['null']", "02", "no index 1"},
-		{"{'type':'array','items':'null'}", "feffffffffffffffff01", "the limit for a record of its size"},
+		{"['null']", "02", "branch with index 1"},
+		{"{'type':'array','items':'null'}", "feffffffffffffffff01", "the limit for an input of this size"},
 		{record("{'name':'a','type':'R'}"), "", "nested deeper"},
 	} {
 		data, _ := hex.DecodeString(c.data)

@@ -130,11 +130,11 @@ func TestBounds_HostileJSONIsRejected(t *testing.T) {
 		typ                schema.Type
 		schema, json, part string
 	}{
-		{"branches that look alike", schema.Avro, twins, nested(60, "{'a':", "1", "}"), "too many steps"},
-		{"defaults that unfold", schema.Avro, defaults, "{'R15':{}}", "the limit for a record of its size"},
-		{"exponential unions", schema.JSON, doubling("anyOf", "false"), "1", "cannot be checked"},
-		{"a loop that consumes nothing", schema.JSON, "{'allOf':[{'$ref':'#'}]}", "1", "cannot be checked"},
-		{"a limit inside not", schema.JSON, "{'not':{'allOf':[{'$ref':'#'}]}}", "1", "cannot be checked"},
+		{"branches that look alike", schema.Avro, twins, nested(60, "{'a':", "1", "}"), "too complex to encode"},
+		{"defaults that unfold", schema.Avro, defaults, "{'R15':{}}", "the limit for an input of this size"},
+		{"exponential unions", schema.JSON, doubling("anyOf", "false"), "1", "too complex to validate"},
+		{"a loop that consumes nothing", schema.JSON, "{'allOf':[{'$ref':'#'}]}", "1", "too complex to validate"},
+		{"a limit inside not", schema.JSON, "{'not':{'allOf':[{'$ref':'#'}]}}", "1", "too complex to validate"},
 		{"deep messages", schema.Protobuf, eventProto, nested(200, "{'parts':[", "{}", "]}"), "recursion"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -161,7 +161,7 @@ func TestBounds_HostileProtobufRecordsAreRejected(t *testing.T) {
 	wide := parse(t, schema.Protobuf, proto3+"message L { repeated M m = 1; } message M {"+repeat(1000,
 		"int32 f%d = %d;", "")+"}")
 	_, err = wide.ToJSON(bytes.Repeat(field(1, nil), 1000), nil, schema.Readable)
-	wantError(t, err, "the limit for a record of its size")
+	wantError(t, err, "the limit for an input of this size")
 
 	impostor := parse(t, schema.Protobuf, "syntax = 'proto3'; package google.protobuf; message Timestamp { string s = 1; }")
 	_, err = impostor.ToJSON(nil, nil, schema.Readable)

@@ -321,7 +321,7 @@ func TestProtobuf_FindsMessagesByNameAndByIndexes(t *testing.T) {
 	wantText(t, s.Name([]int{1, 0}), "shop.Second.Inner")
 	wantText(t, s.Name([]int{1, 1}), "shop.Second.Inner") // as protoc counts, after the map's entry
 	_, err = s.ToJSON(nil, []int{2}, schema.Readable)
-	wantError(t, err, "no message at the indexes [2]")
+	wantError(t, err, "no message with the message indexes [2]")
 	_, err = parse(t, schema.Protobuf, proto3).ToJSON(nil, nil, schema.Readable)
 	wantError(t, err, "has no message")
 }

@@ -144,7 +144,7 @@ func TestParse_DiamondsOfReferencesCostNoMoreThanTheirSchemas(t *testing.T) {
 		t.Error(reasons)
 	}
 	_, err = top.ToJSON(nil, nil, schema.Readable) // no bytes, and 2^60 values
-	wantError(t, err, "the limit for a record of its size")
+	wantError(t, err, "the limit for an input of this size")
 }
 
 func TestIncompatibilities_AnotherLanguageIsIncompatible(t *testing.T) {

@@ -129,7 +129,7 @@ func TestDecode_GivesAReason(t *testing.T) {
 		"0000000001 0206":   "it does not match schema 1: at /name: the data is truncated",
 		"0000000002":        "it does not match schema 2: the Protobuf message indexes are missing or malformed",
 		"0000000002 feff07": "it does not match schema 2: the Protobuf message indexes are missing or malformed",
-		"0000000002 020a":   "it does not match schema 2: the schema has no message at the indexes [5]",
+		"0000000002 020a":   "it does not match schema 2: the schema has no message with the message indexes [5]",
 		"0000000003 7b7d":   "it does not match schema 3: an object is not of type integer",
 	} {
 		d, err := codec.Decode(t.Context(), "t", Value, unhex(data), nil)

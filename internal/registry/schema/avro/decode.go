@@ -36,7 +36,7 @@ var (
 const undecodable = `"<undecodable>"`
 
 // errOutputLimit is wrapped by the error for a record whose JSON would be too long.
-var errOutputLimit = errors.New("the limit for a record of its size")
+var errOutputLimit = errors.New("the limit for an input of this size")
 
 // ToJSON converts a record in Avro's binary encoding. As with Confluent's serializers, a record of the schema "bytes"
 // has no length prefix. If only a part can be decoded, it returns that part and an error.
@@ -219,7 +219,7 @@ func (d *decoder) string() (string, error) {
 func (d *decoder) choice(n *node, count int) (int, error) {
 	i, err := d.long()
 	if err == nil && (i < 0 || i >= int64(count)) {
-		err = fmt.Errorf("the %s %s has no index %d", n.kind, n.describe(), i)
+		err = fmt.Errorf("the %s %s has no symbol or branch with index %d", n.kind, n.describe(), i)
 	}
 	return int(i), err
 }

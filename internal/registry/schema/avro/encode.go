@@ -84,10 +84,11 @@ func (e *encoder) spend(steps, depth int) error {
 	switch e.steps -= int64(steps); {
 	case e.fatal != nil:
 	case e.steps < 0:
-		e.fatal = errors.New(`encoding takes too many steps for a record of its size; name union branches, as in ` +
+		e.fatal = errors.New(`the record is too complex to encode for an input of this size; specify union branches, as in ` +
 			`{"string": "a"}, and set the fields that have large defaults`)
 	case len(e.out) > e.limit:
-		e.fatal = fmt.Errorf("with defaults applied, the record is longer than %d bytes, the limit for a record of its size", e.limit)
+		e.fatal = fmt.Errorf("after default values are filled in, the encoded record exceeds %d bytes, the limit for an "+
+			"input of this size", e.limit)
 	case depth > jsontree.MaxDepth:
 		e.fatal = jsontree.ErrTooDeep
 	}

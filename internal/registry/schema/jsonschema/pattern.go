@@ -95,8 +95,8 @@ func compileBacktracking(text string) (engine *regexp2.Regexp, err error) {
 	return engine, err
 }
 
-var errPatternTooLarge = fmt.Errorf("it is longer than %d bytes, or than %d bytes and ignores the case of non-ASCII "+
-	"letters", maxPatternBytes, maxFoldingPatternBytes)
+var errPatternTooLarge = fmt.Errorf("it is longer than %d bytes (%d bytes for a pattern that ignores the case of "+
+	"non-ASCII letters)", maxPatternBytes, maxFoldingPatternBytes)
 
 // hasEscape reports whether a pattern has a backslash before one of the letters.
 func hasEscape(text, letters string) bool {

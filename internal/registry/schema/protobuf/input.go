@@ -122,7 +122,7 @@ func (in *input) timestamp(v *jsontree.Value, at *verdict.Path) error {
 	normal := jsontree.NormalizeTime(v.Text)
 	_, err := time.Parse(time.RFC3339Nano, normal)
 	if err != nil || v.Kind != jsontree.String || jsontree.ExceedsNanoseconds(normal) {
-		return fmt.Errorf(`at %s: %s is not a timestamp with a time zone and at most nanoseconds, such as "2026-03-04T10:11:12Z"`,
+		return fmt.Errorf(`at %s: %s is not a timestamp with a time zone and at most nanosecond precision, such as "2026-03-04T10:11:12Z"`,
 			at, jsontree.Describe(v))
 	}
 	in.changed = in.changed || normal != v.Text

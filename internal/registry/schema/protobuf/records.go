@@ -44,7 +44,7 @@ func (s *Schema) message(indexes []int) (protoreflect.MessageDescriptor, error) 
 			}
 		}
 		if i < 0 || i >= all.Len() {
-			return nil, fmt.Errorf("the schema has no message at the indexes %v", indexes)
+			return nil, fmt.Errorf("the schema has no message with the message indexes %v", indexes)
 		}
 		found = all.Get(i)
 		all = found.Messages()
@@ -174,7 +174,7 @@ func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byt
 func (in *inspection) add(bytes int) error {
 	in.bytes += bytes
 	if in.bytes > in.limit {
-		return fmt.Errorf("the JSON output is longer than %d bytes, the limit for a record of its size", in.limit)
+		return fmt.Errorf("the JSON output is longer than %d bytes, the limit for an input of this size", in.limit)
 	}
 	return nil
 }

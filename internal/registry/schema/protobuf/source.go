@@ -131,7 +131,7 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 		}
 		rescanned += int64(columnLookups(n)) * int64(longestLine)
 		if rescanned > maxRescannedBytes {
-			return errors.New("it has too many reserved names, imports or map entries on very long lines; break the lines")
+			return errors.New("it has too many reserved names, imports or map entries on very long lines; split these lines")
 		}
 		if composite, ok := n.(ast.CompositeNode); ok {
 			for _, child := range composite.Children() {
