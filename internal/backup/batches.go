@@ -6,10 +6,10 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// maxRecordBytes limits the decompressed records of a coordinator's batch.
+// maxRecordBytes limits the decompressed size of a batch in a coordinator's internal topic.
 const maxRecordBytes = 256 << 20
 
-// eachBatch ranges over batches with their headers.
+// eachBatch iterates over the batches in a buffer, with their headers.
 func eachBatch(batches []byte) iter.Seq2[batch.Header, []byte] {
 	return func(yield func(batch.Header, []byte) bool) {
 		at := 0

@@ -14,23 +14,24 @@ import (
 
 const (
 	chunkDir = "records"
-	// maxChunkBytes limits a chunk, which has at least one whole batch.
+	// maxChunkBytes is the maximum size of a chunk. It is large because a chunk holds at least one complete batch.
 	maxChunkBytes = 1<<31 - 1
 )
 
 // errCorrupt marks a file that was read, but doesn't have the expected contents.
 var errCorrupt = errors.New("corrupt")
 
-// chunk is a file of consecutive batches.
+// chunk is a file that holds consecutive record batches of one partition.
 type chunk struct {
 	SHA256 string `json:"sha256"`
-	// Suffix extends the file name if a pruner had marked the plain one for deletion.
+	// Suffix is appended to the file name if a pruner had marked the name without a suffix for deletion.
 	Suffix string `json:"suffix,omitempty"`
 	Bytes  int64  `json:"bytes"`
 	// First is the offset of its first batch, and End the offset after its last.
 	First int64 `json:"first"`
 	End   int64 `json:"end"`
-	// LastCRC and LastEpoch are those of its last batch. They show whether the log has diverged since.
+	// LastCRC and LastEpoch are the checksum and leader epoch of the last batch. A later backup uses them to detect
+	// whether the log has diverged.
 	LastCRC   uint32 `json:"last_crc"`
 	LastEpoch int32  `json:"last_epoch"`
 	// MinMillis and MaxMillis are the smallest and largest of the batches' timestamps. Older versions don't set
@@ -39,7 +40,7 @@ type chunk struct {
 	MaxMillis    int64 `json:"max_millis"`
 	MarkerMillis int64 `json:"marker_millis,omitempty"`
 
-	// from makes load omit the batches below an offset. A restore sets it where it joins two backups.
+	// from, if set, makes load skip the batches below this offset. A restore sets it when it combines two backups.
 	from int64
 }
 
@@ -78,7 +79,7 @@ func isChunkName(name string) bool {
 	return len(sum) == 2*sha256.Size && strings.Trim(sum+suffix, "0123456789abcdef") == ""
 }
 
-// load returns the chunk's batches, after comparing their checksum.
+// load reads the chunk's batches and verifies their checksum.
 func (c chunk) load(ctx context.Context, s objectstore.Store) ([]byte, error) {
 	batches, err := s.Get(ctx, c.path(), c.Bytes)
 	if errors.Is(err, objectstore.ErrTooLarge) || err == nil && checksum(batches) != c.SHA256 {
@@ -96,12 +97,12 @@ func (c chunk) load(ctx context.Context, s objectstore.Store) ([]byte, error) {
 	return batches, nil
 }
 
-// isDamage reports whether an error is about the contents of the store, and not about reaching it.
+// isDamage reports whether an error means that a file is corrupt or missing, rather than that the store is unreachable.
 func isDamage(err error) bool {
 	return errors.Is(err, errCorrupt) || errors.Is(err, objectstore.ErrNotFound)
 }
 
-// chunkFiles has the files in chunkDir, by name.
+// chunkFiles holds the files in chunkDir, by name.
 type chunkFiles map[string]objectstore.Object
 
 func listChunks(ctx context.Context, s objectstore.Store) (chunkFiles, error) {
@@ -116,7 +117,7 @@ func listChunks(ctx context.Context, s objectstore.Store) (chunkFiles, error) {
 // has reports whether a chunk's file exists with the right size.
 func (f chunkFiles) has(c chunk) bool { return f[c.name()].Bytes == c.Bytes }
 
-// checkAll returns an error for the first chunk that has no file of the right size.
+// checkAll returns an error for the first chunk whose file is missing or has the wrong size.
 func (f chunkFiles) checkAll(partitions []*partition) error {
 	for _, p := range partitions {
 		for _, c := range p.Chunks {
@@ -128,7 +129,7 @@ func (f chunkFiles) checkAll(partitions []*partition) error {
 	return nil
 }
 
-// offsets describes the range from first up to end, for a message.
+// offsets formats the offset range from first up to, but not including, end for a message.
 func offsets(first, end int64) string {
 	if end == first+1 {
 		return fmt.Sprintf("offset %d", first)

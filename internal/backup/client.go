@@ -22,9 +22,10 @@ const (
 	// minBackoff and maxBackoff limit the time between two attempts.
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = 2 * time.Second
-	// renewInterval is how often the pause of compaction is renewed. It is short because a restarted broker has lost it.
+	// renewInterval is how often the client renews the compaction pause. It is short because a broker loses the pause when
+	// it restarts.
 	renewInterval = service.PauseLease / 6
-	// maxResponseBytes limits a response, which may have all metadata.
+	// maxResponseBytes limits the size of a response, which may contain the entire cluster metadata.
 	maxResponseBytes = 1 << 30
 )
 
@@ -37,9 +38,10 @@ type Client struct {
 	// Wait is how long a request is retried, for example while a broker restarts.
 	Wait time.Duration
 
-	// reached is set once a broker has responded. Until then, the address may be wrong, and nothing is retried.
+	// reached is set once a broker has responded. Until then requests are not retried, because the address may be wrong.
 	reached atomic.Bool
-	// waited is set once Wait has expired. Later requests wait only briefly, or each offline partition would add to it.
+	// waited is set once Wait has expired. Later requests are retried only briefly; otherwise each offline partition would
+	// delay the backup by another Wait.
 	waited atomic.Bool
 }
 
@@ -48,7 +50,7 @@ type UnavailableError struct{ Reason string }
 
 func (e *UnavailableError) Error() string { return e.Reason }
 
-// permanentError is an error that a retry would run into again.
+// permanentError is an error that must not be retried.
 type permanentError struct{ error }
 
 func (e permanentError) Unwrap() error { return e.error }
@@ -70,7 +72,7 @@ func (c *Client) Read(ctx context.Context, r service.ReadRequest) (service.Respo
 	return resp, err
 }
 
-// PauseCompaction implements Source. It ignores errors, because the copy is checked anyway.
+// PauseCompaction implements Source. It ignores errors, because the backup detects concurrent compaction anyway.
 func (c *Client) PauseCompaction(ctx context.Context, holder string) (resume func()) {
 	_, _ = c.post(ctx, "pause", service.PauseRequest{Holder: holder})
 	renewing, stop := context.WithCancel(ctx)

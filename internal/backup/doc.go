@@ -1,8 +1,9 @@
-// Package backup copies a running broker or cluster to an object store, and creates data directories from the copy.
-// docs/running/backup.md is the manual. Package service is the broker's side, and explains the consistent point.
+// Package backup backs up a running broker or cluster to an object store, and restores data directories from a backup.
+// docs/running/backup.md is the manual. Package service implements the broker side, and explains how a consistent point
+// (the end offsets of a backup) is found.
 //
-// Every operation compares its result with what was requested. It succeeds only if they are equal, or if the caller
-// has accepted the differences, which it lists.
+// Every operation compares its result with what was requested. It succeeds only if they are equal, or if the caller has
+// accepted the differences, which the operation then lists.
 //
 // # Format
 //
@@ -16,23 +17,26 @@
 //
 // # Compaction during a backup
 //
-// Compaction can remove a record in favor of one beyond the consistent point, and it can remove a tombstone or an abort
-// marker after the records that it applies to were copied. Take pauses the cleaner and copies compacted partitions
-// first, so both are rare. partitionCopy detects both, whether or not the pause held.
+// Compaction can make a backup inconsistent in two ways. It can remove a record because a newer one with the same key
+// exists beyond the consistent point. It can also remove a tombstone or an abort marker after the backup has copied the
+// records that the tombstone or marker applies to. Take pauses the log cleaner and copies compacted partitions first,
+// so both cases are rare. partitionCopy detects both, even if the pause was lost.
 //
 // # Concurrent commands
 //
-// Nothing waits for a lock, and nothing depends on conditional writes.
+// No command waits for a lock or depends on conditional writes.
 //
-// A backup is deleted only by a pruner that has seen enough intact backups with later names, so the latest always stay.
+// A backup is deleted only by a pruner that has seen enough intact backups with later names, so the latest backups are
+// always kept.
 //
-// Chunks are protected by announcing first and looking second. A committing backup writes its manifest to locks/, then
-// lists the deletion marks, then checks that its chunks exist. A pruner writes its marks, then reads the manifests in
-// locks/, then those in backups/, and deletes only chunks that none of them uses. At least one of the two sees the
-// other. A backup that finds a chunk marked or missing copies it again, under a suffix while the mark exists.
+// To protect chunks, backups and pruners first record their intent and then check for each other. A committing backup
+// writes its manifest to locks/, then lists the deletion marks, then checks that its chunks exist. A pruner writes its
+// marks, then reads the manifests in locks/, then those in backups/, and deletes only chunks that none of them uses. At
+// least one of the two sees the other. A backup that finds a chunk marked or missing copies it again, and adds a suffix
+// to the name if the mark still exists.
 //
-// The files in locks/ of a killed process are removed after lockExpiry. A slow process stops relying on its own after
-// lockValidity, which is much shorter.
+// The lock files of a killed process are removed after lockExpiry. A slow process stops relying on its own lock files
+// after lockValidity, which is much shorter.
 //
 // # Restoring
 //
@@ -44,6 +48,6 @@
 // # Cores
 //
 // The decisions are made by partitionCopy, reusableChunks, retention, planner and strayOffsets, which have no clock or
-// I/O. The code around them gets the source, the store, the file system and the clock as arguments, so that the
-// scenarios and the simulation in this package's tests run all of it.
+// I/O. The surrounding code receives the source, the store, the file system and the clock as arguments, so that the
+// scenarios and the simulation in this package's tests cover that code too.
 package backup

@@ -13,7 +13,7 @@ import (
 // Workers is how many partitions are copied or restored concurrently. Each worker has one chunk in memory.
 const Workers = 4
 
-// environment is what the simulation replaces. The zero value is the real one.
+// environment holds the dependencies that the simulation test replaces. The zero value uses the real ones.
 type environment struct {
 	clock func() time.Time
 	newID func() string
@@ -21,7 +21,7 @@ type environment struct {
 	sequential bool
 }
 
-// now returns the wall clock without the monotonic one, which stops while a machine is suspended.
+// now returns the wall clock time. It strips the monotonic reading, which stops while a machine is suspended.
 func (e environment) now() time.Time {
 	if e.clock != nil {
 		return e.clock()
@@ -29,7 +29,7 @@ func (e environment) now() time.Time {
 	return time.Now().Round(0)
 }
 
-// uniqueID returns hexadecimal digits that no other call returns, in any process.
+// uniqueID returns a hexadecimal ID that is unique across calls and processes.
 func (e environment) uniqueID() string {
 	if e.newID != nil {
 		return e.newID()

@@ -21,18 +21,19 @@ const (
 	RejectExpired ExpiredPolicy = iota
 	// KeepExpired disables retention for the restored topics.
 	KeepExpired
-	// DropExpired leaves the records to retention.
+	// DropExpired restores the records and lets retention delete them.
 	DropExpired
 )
 
-// logConfig returns a topic's settings, with the static ones that the restore was given. It ignores the dynamic
-// settings of single brokers, so that all brokers get the same plan.
+// logConfig returns a topic's log config, based on the static configs that were passed to the restore. It ignores
+// per-broker dynamic configs, so that all brokers compute the same plan.
 func (pl *planner) logConfig(topic string) storage.LogConfig {
 	return metadata.LogConfig(pl.source.Layers(pl.Static, -1, topic))
 }
 
-// retentionMillis returns the retention.ms that a partition will have, or -1. The restored broker may be started with
-// the former one's configuration or without it, so the shorter one counts, unless the restore was given the setting.
+// retentionMillis returns the retention.ms that a partition will have after the restore, or -1. The restored broker may
+// or may not be started with the original broker's configuration, so the shorter of the two values is used, unless a
+// retention config was passed to the restore.
 func (pl *planner) retentionMillis(p *partition) int64 {
 	millis := int64(-1)
 	if cfg := pl.logConfig(p.Topic); cfg.Delete {
@@ -46,12 +47,12 @@ func (pl *planner) retentionMillis(p *partition) int64 {
 	return millis
 }
 
-// expiryScan finds the offset up to which retention may delete a partition at the time now.
+// expiryScan finds the offset up to which retention may delete a partition's records at the time given by now.
 type expiryScan struct {
 	partition            *partition
 	retentionMillis, now int64
 	end                  int64
-	// found means that a chunk has a batch that hasn't expired.
+	// found is set once a chunk with an unexpired batch has been seen.
 	found bool
 }
 
@@ -59,7 +60,8 @@ func (s *expiryScan) expired(timestamp int64) bool {
 	return isExpired(timestamp, s.retentionMillis, s.now)
 }
 
-// skip reads only the first chunk that hasn't expired completely, and only if a part of it may have.
+// skip reports whether a chunk can be skipped. The only chunk that has to be read is the first one that hasn't expired
+// completely, and only if part of it may have expired.
 func (s *expiryScan) skip(c chunk) bool {
 	if s.found {
 		return true
@@ -125,8 +127,8 @@ func (pl *planner) oversizedTopics() (topics []string) {
 	return slices.Compact(topics)
 }
 
-// disableRetention returns the settings of KeepExpired. They apply to all topics with records, and not only to those
-// that have expired, because the brokers of a cluster are restored at different times and need the same metadata.
+// disableRetention returns the config records for KeepExpired. They apply to all non-empty topics, not only to topics
+// with expired records, because the brokers of a cluster are restored at different times and need identical metadata.
 func (pl *planner) disableRetention() (records []metadata.Record) {
 	var topics []string
 	for _, p := range pl.plan.partitions {
@@ -154,7 +156,7 @@ func (pl *planner) disableRetention() (records []metadata.Record) {
 	return records
 }
 
-// noteExpiringOffsets warns if the coordinators will expire the restored offsets of groups.
+// noteExpiringOffsets adds a note if the group coordinator will expire the restored committed offsets.
 func (pl *planner) noteExpiringOffsets() {
 	const setting = "offsets.retention.minutes"
 	minutes := pl.source.Layers(pl.Static, -1, "").Long(config.Broker, setting)

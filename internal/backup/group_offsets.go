@@ -11,15 +11,15 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// strayOffsets finds, in a partition of __consumer_offsets, the committed offsets that are beyond the end of their
-// partition, or that belong to a topic that isn't restored. A consumer would find such an offset out of range, or
-// would skip new records.
+// strayOffsets scans a partition of __consumer_offsets for committed offsets that are beyond the end of their
+// partition, or that belong to a topic that isn't restored. With such an offset, a consumer would get an out-of-range
+// error or skip new records.
 type strayOffsets struct {
 	ends map[storage.TopicPartition]int64
 	// omitted are the topics that aren't restored.
 	omitted map[string]bool
-	// committed has the corrected values by key; an empty one deletes the offset. pending has those of open transactions
-	// by producer ID, with nil where an offset needs no correction.
+	// committed holds the corrected values by record key; an empty value deletes the offset. pending holds the values
+	// written by open transactions, by producer ID; nil means that the offset needs no correction.
 	committed map[string][]byte
 	pending   map[int64]map[string][]byte
 }
@@ -42,7 +42,7 @@ func (s *strayOffsets) replay(h batch.Header, b []byte) error {
 	return batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
 		k, ok, _ := schema.ReadOffsetCommitKey(r.Key)
 		if !ok {
-			return nil // any other record is restored unchanged, also a malformed one
+			return nil // other records, including malformed ones, are restored unchanged
 		}
 		key, value := string(r.Key), s.corrected(k, r.Value)
 		if h.IsTransactional() {
@@ -68,7 +68,7 @@ func (s *strayOffsets) commit(key string, corrected []byte) {
 	}
 }
 
-// corrected returns the value with the partition's end as its offset, or nil if it needs no correction.
+// corrected returns the value with its offset lowered to the partition's end offset, or nil if it needs no correction.
 func (s *strayOffsets) corrected(k kmsg.OffsetCommitKey, value []byte) []byte {
 	if s.omitted[k.Topic] && value != nil {
 		return []byte{}

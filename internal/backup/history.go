@@ -12,9 +12,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// history turns the plan of a backup into that of an earlier time. Records that existed at that time may have been
-// deleted or compacted before the backup was made. history takes them from the last backup before the time, and lists
-// those that neither backup has.
+// history rewinds a restore plan to an earlier point in time, the target time (until). Records that existed at the
+// target time may have been deleted or compacted before the backup was taken. history takes these records from the last
+// backup before the target time, and lists those that neither backup contains.
 type history struct {
 	*plan
 	// rewound are the plan's partitions except those of __transaction_state.
@@ -22,7 +22,7 @@ type history struct {
 	until, backupMillis int64
 	decidedAtBackup     map[int64]kmsg.TxnMetadataValue
 	splitPoints         splitPoints
-	// earlier has the partitions of the last backup before until, if there is one.
+	// earlier holds the partitions of the last backup before the target time, if there is one.
 	earlier map[service.PartitionID]*partition
 	// retentionMillis returns a partition's retention.ms, or -1.
 	retentionMillis func(*partition) int64
@@ -30,17 +30,17 @@ type history struct {
 	losses []string
 }
 
-// join describes a partition that starts with the chunks of an earlier backup.
+// join describes a partition that is restored from two backups: its first chunks come from the earlier one.
 type join struct {
 	// end is the offset up to which the earlier backup is used, and chunks is how many chunks it contributes.
 	end    int64
 	chunks int
-	// undecided has, by producer ID, the first offsets of the transactions that are open at end and whose marker may be
-	// lost. Their batches below end are omitted, or the producer's next marker would decide them.
+	// undecided holds, by producer ID, the first offsets of the transactions that are open at end and whose marker may be
+	// lost. Their batches below end are omitted; otherwise the producer's next marker would commit or abort them.
 	undecided map[int64]int64
 }
 
-// omits reports whether a batch is not restored. j may be nil.
+// omits reports whether a batch is omitted from the restore. j may be nil.
 func (j *join) omits(h batch.Header) bool {
 	if j == nil || !h.IsTransactional() || h.BaseOffset >= j.end {
 		return false
@@ -49,7 +49,7 @@ func (j *join) omits(h batch.Header) bool {
 	return ok && h.BaseOffset >= first
 }
 
-// rewind changes the plan, and sets losses.
+// rewind changes the plan to restore the target time, and sets h.losses.
 func (h *history) rewind(run scanner) bool {
 	h.backupMillis, h.decidedAtBackup = h.millis, h.decided
 	h.millis, h.decided = h.until, nil
@@ -59,25 +59,26 @@ func (h *history) rewind(run scanner) bool {
 	if !h.truncate(run) || !h.recoverRemoved(run) {
 		return false
 	}
-	return len(h.joins) == 0 || h.truncate(run) // the added chunks may have markers near the time
+	return len(h.joins) == 0 || h.truncate(run) // the added chunks may have markers near the target time
 }
 
-// removal describes what was deleted or compacted in a partition between the time and the backup.
+// removal describes what was deleted or compacted in a partition between the target time and the backup.
 type removal struct {
 	partition *partition
-	// earlier is its copy in the earlier backup, from earlierStart up to earlierEnd. It may be nil.
+	// earlier is the same partition in the earlier backup, or nil. It covers the offsets from earlierStart to earlierEnd.
 	earlier                  *partition
 	earlierStart, earlierEnd int64
-	// deleted means that records from earlierStart on may have been deleted after the time.
+	// deleted is set if records at or after earlierStart may have been deleted after the target time.
 	deleted    bool
 	compaction compactionScan
-	// lostFrom and lostEnd enclose the records that neither backup has.
+	// lostFrom and lostEnd delimit the offsets that neither backup contains.
 	lostFrom, lostEnd int64
 	cause             string
 	join              *join
 }
 
-// recoverRemoved adds to the partitions what was deleted or compacted after the time, and lists what it can't.
+// recoverRemoved adds back the records that were deleted or compacted after the target time, and lists those that it
+// can't recover.
 func (h *history) recoverRemoved(run scanner) bool {
 	var removals []*removal
 	var scans []*scan
@@ -124,7 +125,7 @@ func (h *history) recoverRemoved(run scanner) bool {
 func (h *history) removalScans(r *removal) (scans []*scan) {
 	p := r.partition
 	if p.Start != r.earlierStart {
-		// Nothing was deleted after the time if even the first remaining batch had expired by then.
+		// If even the first remaining batch had expired by the target time, no record that matters was deleted later.
 		retention := h.retentionMillis(p)
 		r.deleted = true
 		scans = append(scans, &scan{chunks: p.Chunks, visit: func(b batch.Header, _ []byte) bool {
@@ -144,8 +145,8 @@ func (h *history) removalScans(r *removal) (scans []*scan) {
 	return scans
 }
 
-// joinRemoved takes the removed records of a partition from the earlier backup, and sets the range that is lost: what
-// the earlier backup doesn't cover, and the later one has incompletely.
+// joinRemoved takes a partition's removed records from the earlier backup. It also sets the lost range: the offsets
+// that the earlier backup doesn't cover and that are incomplete in the later backup.
 func (h *history) joinRemoved(r *removal) {
 	p, c := r.partition, &r.compaction
 	compacted := c.removed && p.Cleaned > c.lastStable()
@@ -167,25 +168,26 @@ func (h *history) joinRemoved(r *removal) {
 	}
 }
 
-// compactionScan finds the records that are missing in the restored part of a compacted partition.
+// compactionScan finds the records that compaction has removed from the restored range of a partition.
 type compactionScan struct {
 	partition storage.TopicPartition
 	revoked   map[position]bool
-	// end is the planned end, covered the end of the earlier backup, and next the offset after the last batch.
+	// end is the planned end offset, covered is the end offset of the earlier backup, and next is the offset after the
+	// last batch that was scanned.
 	end, covered, next int64
-	// open has the first offsets of the open transactions, by producer ID. firstRevoked is the first offset of a
-	// transaction whose commit is revoked, or end.
+	// open holds the first offsets of the open transactions, by producer ID. firstRevoked is the first offset of any
+	// transaction whose commit is revoked (see plan.revoked), or end if there is none.
 	open         map[int64]int64
 	firstRevoked int64
 
-	// removed means that records are missing.
+	// removed is set if any records are missing.
 	removed bool
-	// gapFrom and gapEnd enclose the missing records that the earlier backup doesn't cover. gapEnd is 0 if there are none.
+	// gapFrom and gapEnd delimit the missing records that the earlier backup doesn't cover. gapEnd is 0 if there are none.
 	gapFrom, gapEnd int64
 }
 
 func (s *compactionScan) visit(h batch.Header, _ []byte) bool {
-	if h.BaseOffset > s.next { // the timestamps of what is missing just after the end are unknown
+	if h.BaseOffset > s.next { // even just after the end: the missing records' timestamps are unknown
 		s.addGap(s.next, h.BaseOffset)
 	}
 	s.next = max(s.next, h.NextOffset())
@@ -231,8 +233,9 @@ func trackTransaction(open map[int64]int64, h batch.Header) {
 	}
 }
 
-// joinEarlier replaces the start of a partition with its earlier copy. With extend, that includes the records below its
-// log start offset that had not expired at the time. It returns nil if the earlier copy has nothing to add.
+// joinEarlier replaces the first part of a partition with the chunks from the earlier backup. If extend is set, it also
+// adds the records below the partition's log start offset that had not expired at the target time. It returns nil if
+// the earlier backup has nothing to add.
 func (h *history) joinEarlier(p, earlier *partition, extend bool) *join {
 	retention := h.retentionMillis(p)
 	first := slices.IndexFunc(earlier.Chunks, func(c chunk) bool {
@@ -261,8 +264,8 @@ func (h *history) joinEarlier(p, earlier *partition, extend bool) *join {
 	return j
 }
 
-// isExpired reports whether retention may delete a batch at the time now. Batches without a timestamp expire by the age
-// of their segment, which a restore resets.
+// isExpired reports whether retention may delete a batch at the time given by now. Batches without a timestamp expire
+// by the age of their segment, which a restore resets.
 func isExpired(timestamp, retentionMillis, now int64) bool {
 	return retentionMillis >= 0 && timestamp > 0 && now-timestamp >= retentionMillis
 }

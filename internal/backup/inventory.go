@@ -15,12 +15,12 @@ type inventory struct {
 	mu     sync.Mutex
 	files  chunkFiles
 	marked map[string]bool
-	// sound are the chunks that this backup has written, or has read and found intact.
+	// sound holds the chunks that this backup has written, or has read and found intact.
 	sound map[string]bool
 }
 
-// refresh lists the store. A chunk whose mark is removed in between is then either missing or safe, so the marks come
-// first.
+// refresh lists the store's deletion marks and then its chunks. The order matters: if a mark is removed between the two
+// listings, its chunk is then either missing or safe to use.
 func (v *inventory) refresh(ctx context.Context) error {
 	locks, err := v.store.List(ctx, lockDir)
 	if err != nil {

@@ -17,8 +17,8 @@ const (
 	markSuffix    = ".delete"
 	probeSuffix   = ".probe"
 
-	// lockExpiry is when a file that no backup uses counts as abandoned. lockValidity is how long a process relies on its
-	// own lock files. The difference allows for clocks that disagree, and for a process that stalls.
+	// lockExpiry is the age at which a file that no backup uses is considered abandoned. lockValidity is how long a
+	// process relies on its own lock files. The difference allows for clock skew and for stalled processes.
 	lockExpiry   = 24 * time.Hour
 	lockValidity = time.Hour
 
@@ -47,8 +47,8 @@ func markedChunks(locks []objectstore.Object) map[string]bool {
 	return marked
 }
 
-// commit publishes a manifest under a name after previous, unless one of its chunks is missing or may be deleted. It
-// sets m.Name.
+// commit publishes a manifest under a name that sorts after previous, unless one of its chunks is missing or marked for
+// deletion. It sets m.Name.
 func (t *taker) commit(ctx context.Context, m *Manifest, previous string) error {
 	file, pending, started := m.encode(), lockDir+"/"+t.env.uniqueID()+pendingSuffix, t.env.now()
 	defer t.removeLock(ctx, pending)
@@ -79,7 +79,8 @@ func (t *taker) commit(ctx context.Context, m *Manifest, previous string) error 
 	return err
 }
 
-// removeLock deletes one of the backup's files in lockDir. Credentials may lack that permission, so it only warns.
+// removeLock deletes one of this backup's files in lockDir. A failure is only a warning, because the credentials may
+// not allow deletion.
 func (t *taker) removeLock(ctx context.Context, path string) {
 	if err := t.To.Delete(context.WithoutCancel(ctx), path); err != nil {
 		t.warn("A lock file could not be deleted: %v", err)

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// A manifest has baseVersion, which all releases read, unless it has chunks with a suffix or incomplete partitions.
+	// A manifest is written with baseVersion, which all releases can read, unless it has incomplete partitions or chunks
+	// with a suffix.
 	baseVersion, latestVersion = 1, 2
 
 	manifestDir    = "backups"
@@ -46,15 +47,15 @@ type Manifest struct {
 	// Metadata is an encoded metadata.Image.
 	Metadata   []byte       `json:"metadata"`
 	Partitions []*partition `json:"partitions"`
-	// CompactionChecked is false in the backups of versions that could miss tombstones and abort markers.
+	// CompactionChecked is false in backups taken by older versions, which could miss tombstones and abort markers.
 	CompactionChecked bool `json:"compaction_checked,omitempty"`
 }
 
-// partition is what a backup has of a partition. Its first chunk may start before Start.
+// partition is the backed-up data of one partition. Its first chunk may start before Start.
 type partition struct {
 	service.Extent
 	Chunks []chunk `json:"pieces,omitempty"`
-	// Missing describes the records from End on that could not be copied. It is empty if the partition is complete.
+	// Missing describes the records at or after End that could not be copied. It is empty if the partition is complete.
 	Missing string `json:"missing,omitempty"`
 }
 
@@ -66,7 +67,8 @@ func (p *partition) nextOffset() int64 {
 	return max(p.Start, p.Chunks[len(p.Chunks)-1].End)
 }
 
-// mayBeCompacted also works with older brokers, which don't report the cleanup policy.
+// mayBeCompacted reports whether the partition may be compacted. It also checks Cleaned, because older brokers don't
+// report the cleanup policy.
 func (p *partition) mayBeCompacted() bool { return p.Compact || p.Cleaned > 0 }
 
 func totalBytes(chunks []chunk) (n int64) {
@@ -94,7 +96,7 @@ func (m *Manifest) Missing() (lines []string) {
 	return lines
 }
 
-// chunks ranges over the chunks of all partitions.
+// chunks iterates over the chunks of all partitions.
 func (m *Manifest) chunks() iter.Seq[chunk] {
 	return func(yield func(chunk) bool) {
 		for _, p := range m.Partitions {
@@ -115,7 +117,7 @@ func (m *Manifest) byPartition() map[service.PartitionID]*partition {
 	return partitions
 }
 
-// encode sets Version and returns the manifest's file.
+// encode sets Version and returns the contents of the manifest file.
 func (m *Manifest) encode() []byte {
 	m.Version = baseVersion
 	for _, p := range m.Partitions {
@@ -125,7 +127,7 @@ func (m *Manifest) encode() []byte {
 	}
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
-	_ = json.NewEncoder(w).Encode(m) // it has only numbers and strings, and a buffer doesn't fail
+	_ = json.NewEncoder(w).Encode(m) // cannot fail: it encodes only numbers and strings, into a buffer
 	_ = w.Close()
 	return b.Bytes()
 }
@@ -192,7 +194,7 @@ func backupName(file string) (name string, ok bool) {
 	return name, ok && err == nil
 }
 
-// nameAfter returns the name for a backup of time t. It sorts after previous, even if a clock was set back.
+// nameAfter returns the name for a backup taken at t. The name sorts after previous, even if a clock was set back.
 func nameAfter(previous string, t time.Time) string {
 	if last, err := time.Parse(nameLayout, previous); err == nil && !t.After(last) {
 		t = last.Add(time.Millisecond)

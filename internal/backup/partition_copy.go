@@ -7,21 +7,22 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/service"
 )
 
-// partitionCopy is the core that decides whether the batches that are read from a partition, over time and from any of
-// its replicas, add up to its state at the consistent point.
+// partitionCopy checks that the batches read from a partition add up to the partition's state at the consistent point,
+// although they are read over time and possibly from different replicas. It does no I/O.
 type partitionCopy struct {
 	service.Extent
-	// next is the offset of the next read. The batches from Start up to it are the prefix.
+	// next is the offset of the next read. The batches from Start up to next, which are already copied, are called the
+	// prefix.
 	next int64
-	// cleaner is the state in which the whole prefix was read, if uniform is set.
+	// cleaner is the log cleaner's state at the first read. uniform is set if that state was the same for all reads.
 	cleaner service.CleanerState
 	uniform bool
 	// settled is the offset below which the log was already compacted when the prefix was read. Tombstones and abort
-	// markers below it apply to nothing in the prefix.
+	// markers below this offset don't apply to any record in the prefix.
 	settled int64
 }
 
-// verdict is what a response means for the copy.
+// verdict is the effect of a read response on the copy.
 type verdict int
 
 const (
@@ -29,11 +30,12 @@ const (
 	appendBatches verdict = iota
 	// startMoved: the prefix and the records up to the new Start were deleted at the source.
 	startMoved
-	// restart: a tombstone or an abort marker for the prefix may be gone, so the prefix has to be read again.
+	// restart: a tombstone or an abort marker for the prefix may have been removed, so the prefix has to be read again.
 	restart
-	// overtaken: records may have been removed in favor of others beyond the point, so a new point is needed.
+	// overtaken: compaction may have removed records in favor of newer ones beyond the consistent point, so a new
+	// consistent point is needed.
 	overtaken
-	// topicDeleted needs a new point, too.
+	// topicDeleted: the topic was deleted, so a new consistent point is needed.
 	topicDeleted
 	// corrupt: the batches continue the prefix, but nothing after them can be read.
 	corrupt
@@ -43,11 +45,11 @@ const (
 type outcome struct {
 	verdict verdict
 	batches []byte
-	// defect explains the verdict corrupt.
+	// defect describes the corruption if the verdict is corrupt.
 	defect string
 }
 
-// newPartitionCopy continues a partition after the chunks that it already has.
+// newPartitionCopy returns a partitionCopy that resumes after the chunks that the partition already has.
 func newPartitionCopy(p *partition) *partitionCopy {
 	return &partitionCopy{Extent: p.Extent, next: p.nextOffset()}
 }
@@ -58,7 +60,7 @@ func (c *partitionCopy) request() service.ReadRequest {
 	return service.ReadRequest{PartitionID: c.PartitionID, Offset: c.next, End: c.End}
 }
 
-// apply processes the response to request.
+// apply processes the response to c.request().
 func (c *partitionCopy) apply(r service.Response) outcome {
 	switch {
 	case r.Gone:
@@ -84,11 +86,11 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 	}
 	c.uniform, c.settled = c.uniform && r.CleanerState == c.cleaner, min(c.settled, r.Cleaned)
 	if scan.Gap || scan.Thinned {
-		// A transaction that was open at the point is aborted by a restore, even if the cleaner has seen it commit.
+		// A restore aborts transactions that were open at the consistent point, even if the cleaner has seen them commit.
 		if r.Reach() > c.LastStable() {
 			return outcome{verdict: overtaken}
 		}
-		// It takes two compactions to remove a tombstone or a marker, and the first removes what it applies to.
+		// Removing a tombstone or a marker takes two compactions; the first removes the records that it applies to.
 		if !c.uniform && scan.Next > c.settled {
 			c.next = c.Start
 			return outcome{verdict: restart}
@@ -102,8 +104,9 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 	return outcome{verdict: appendBatches, batches: r.Batches}
 }
 
-// reusableChunks returns the chunks of a partition's previous copy with which its log may still start. A last chunk
-// below smallBytes is copied again with what follows it, or each backup would add a file for each partition.
+// reusableChunks returns the chunks from a partition's previous backup that may still match the start of its log. If
+// the last chunk is smaller than smallBytes, it is copied again together with the new records; otherwise each backup
+// would add a file for each partition.
 func reusableChunks(previous *partition, now service.Extent, smallBytes int64) (chunks []chunk) {
 	if previous.Start > now.Start { // the cluster was restored, and has older records again
 		return nil

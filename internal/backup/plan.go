@@ -12,33 +12,35 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// plan describes what a restore writes: where the partitions end, and what becomes of transactions. It is the same for
-// all brokers.
+// plan describes what a restore writes: the end offset of each partition, and the outcome of each transaction. It is
+// the same for all brokers.
 type plan struct {
-	// partitions are those that are restored. They are copies, which may have chunks of an earlier backup.
+	// partitions are the partitions to restore. They are copies of the manifest's, and may include chunks of an earlier
+	// backup.
 	partitions []*partition
 	// omitted are the backup's topics that aren't restored.
 	omitted map[string]bool
-	// millis is the time that is restored.
+	// millis is the point in time that is restored.
 	millis int64
 	// ends are the offsets below which batches are restored.
 	ends map[storage.TopicPartition]int64
-	// decided has, by producer ID, the transactions that are committed but may be missing markers.
+	// decided holds, by producer ID, the transactions in state PrepareCommit, whose markers may be missing.
 	decided map[int64]kmsg.TxnMetadataValue
-	// revoked are the commit markers of transactions that aren't restored completely.
+	// revoked holds the commit markers of transactions that aren't restored completely. They are restored as abort
+	// markers.
 	revoked map[position]bool
-	// joins has the partitions that start with chunks of an earlier backup.
+	// joins holds the partitions that start with chunks of an earlier backup.
 	joins map[storage.TopicPartition]*join
 }
 
-// position locates a batch.
+// position identifies a batch by its partition and offset.
 type position struct {
 	storage.TopicPartition
 	offset int64
 }
 
-// newPlan returns the plan that restores the wanted topics as they were at a backup's consistent point. It has no
-// transaction decisions yet.
+// newPlan returns the plan that restores the wanted topics as they were at a backup's consistent point. The caller
+// fills in the transaction decisions.
 func newPlan(m *Manifest, wanted func(topic string) bool) *plan {
 	pl := &plan{millis: m.Time.UnixMilli(), omitted: map[string]bool{}, ends: map[storage.TopicPartition]int64{},
 		decided: map[int64]kmsg.TxnMetadataValue{}, joins: map[storage.TopicPartition]*join{}}
@@ -53,10 +55,11 @@ func newPlan(m *Manifest, wanted func(topic string) bool) *plan {
 	return pl
 }
 
-// commits reports whether a transaction that is open at the end of a partition was decided to be committed.
+// commits reports whether the coordinator had decided to commit a transaction that is open at the end of a partition.
 func (pl *plan) commits(tp storage.TopicPartition, producerID int64, epoch int16) bool {
 	d, ok := pl.decided[producerID]
-	// With transaction version 2, a decision bumps the epoch, and the next transaction may begin without a record.
+	// With transaction version 2, the decision bumps the epoch, and the next transaction may begin without a new record in
+	// __transaction_state.
 	if !ok || d.ClientTransactionVersion >= 2 && epoch >= d.ProducerEpoch {
 		return false
 	}
@@ -76,13 +79,13 @@ func (pl *plan) chunks(p *partition) []chunk {
 	return p.Chunks
 }
 
-// decisionScan collects the decisions to commit in a partition of __transaction_state.
+// decisionScan collects the PrepareCommit records in a partition of __transaction_state.
 type decisionScan struct {
 	partition *partition
 	until     int64
-	// pending has the transactions whose last record is the decision, by transactional ID.
+	// pending holds the transactions whose latest record is PrepareCommit, by transactional ID.
 	pending map[string]kmsg.TxnMetadataValue
-	// splits come from all decisions, including those of completed transactions.
+	// splits are derived from all PrepareCommit records, including those of completed transactions.
 	splits splitPoints
 	// loss describes the first batch that can't be decoded.
 	loss string

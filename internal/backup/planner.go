@@ -16,19 +16,19 @@ import (
 
 // RestoreRequest describes what to restore.
 type RestoreRequest struct {
-	// Name is the backup. Empty means the first one after Until, or the latest.
+	// Name is the backup to restore. If it is empty, the first backup after Until is used, or else the latest one.
 	Name string
-	// Until omits what was written later. The zero value omits nothing.
+	// Until is the target time of a point-in-time restore: later records are omitted. The zero value omits nothing.
 	Until time.Time
 	// Topics are the topics to restore; empty means all. Internal topics and SchemasTopic are always restored.
 	Topics       []string
 	SchemasTopic string
-	// AcceptLoss proceeds although records that were requested are in no backup.
+	// AcceptLoss lets the restore proceed even if some of the requested records are in no backup.
 	AcceptLoss bool
 	Expired    ExpiredPolicy
-	// NodeID is the broker; -1 means the only one.
+	// NodeID is the broker to restore, or -1 if the backup has only one broker.
 	NodeID int32
-	// Alone puts all partitions of a cluster on one broker.
+	// Alone restores all partitions of a cluster to a single broker.
 	Alone bool
 	// Static is the configuration of the broker that will be started.
 	Static *config.Static
@@ -51,8 +51,8 @@ func (r RestoreRequest) firstCandidate(names []string) (int, error) {
 	return min(len(names)-1, after), nil
 }
 
-// prefersLater reports whether a later backup than a candidate should be used. A name can be later than its backup,
-// after a clock was set back.
+// prefersLater reports whether a candidate is too old, so that a later backup should be used. A backup's name can be
+// later than its actual time if a clock was set back.
 func (r RestoreRequest) prefersLater(m *Manifest) bool {
 	return r.Name == "" && m.Time.Before(r.Until.Truncate(time.Millisecond))
 }
@@ -69,8 +69,8 @@ func (e *missingTopicError) Error() string {
 	return fmt.Sprintf("backup %s has no topic %q", e.backup, e.topic)
 }
 
-// planner is the core of a restore. It decides what is written, and compares that with the request. Its inputs are
-// manifests, the time, and the batches of the scans that it returns.
+// planner decides what a restore writes, and compares that with the request. It does no I/O: its inputs are the
+// manifests, the current time, and the batches that the caller passes to its scans.
 type planner struct {
 	RestoreRequest
 	now    time.Time
@@ -83,12 +83,12 @@ type planner struct {
 	brokers []int32
 	plan    *plan
 	splits  splitPoints
-	// losses describe what is in no backup, and expiring what retention would delete.
+	// losses describes the requested records that are in no backup. expiring describes those that retention would delete.
 	losses, expiring []string
 	notes            []string
 }
 
-// scanner runs scans to their ends, and reports whether it could.
+// scanner runs scans to completion, and reports whether it succeeded.
 type scanner func([]*scan) bool
 
 // newPlanner checks a request against the chosen backup. earlier is needed only if the request rewinds that backup.
@@ -128,14 +128,14 @@ func (pl *planner) chooseBrokers() error {
 }
 
 // rounds is an iterator over the scans that planning needs. Each round depends on the results of the previous ones, so
-// the caller runs its scans to their ends before it continues. After the last round, the caller calls finish.
+// the caller must run a round's scans to completion before it continues. After the last round, the caller calls finish.
 func (pl *planner) rounds(yield func([]*scan) bool) {
 	if pl.findDecisions(yield) && pl.rewind(yield) && pl.Expired != KeepExpired {
 		pl.findExpiring(yield)
 	}
 }
 
-// findDecisions reads __transaction_state.
+// findDecisions reads the commit decisions from __transaction_state.
 func (pl *planner) findDecisions(run scanner) bool {
 	var scans []*scan
 	var results []*decisionScan
@@ -153,7 +153,7 @@ func (pl *planner) findDecisions(run scanner) bool {
 		for _, d := range s.pending {
 			pl.plan.decided[d.ProducerID] = d
 		}
-		maps.Copy(pl.splits, s.splits) // a producer has one coordinator
+		maps.Copy(pl.splits, s.splits) // no conflicts: each producer has one coordinator
 		if s.loss != "" {
 			pl.losses = append(pl.losses, s.loss)
 		}
@@ -161,7 +161,7 @@ func (pl *planner) findDecisions(run scanner) bool {
 	return true
 }
 
-// rewind changes the plan to restore the time Until, if there is one.
+// rewind changes the plan to restore the target time, if Until is set.
 func (pl *planner) rewind(run scanner) bool {
 	if until := pl.Until.Truncate(time.Millisecond); until.After(pl.backup.Time) {
 		pl.losses = append(pl.losses, fmt.Sprintf("backup %s ends at %s, so everything written from then until %s is "+
@@ -173,7 +173,7 @@ func (pl *planner) rewind(run scanner) bool {
 	h := &history{plan: pl.plan, until: pl.Until.UnixMilli(), splitPoints: pl.splits, retentionMillis: pl.retentionMillis}
 	if pl.earlier != nil {
 		pl.losses = append(pl.losses, pl.deletedTopics()...)
-		// After a restore in between, the same offsets can have other records.
+		// If the cluster was restored between the two backups, the same offsets can hold different records.
 		if img, err := metadata.DecodeSnapshot(pl.earlier.Metadata); err == nil && img.Formation() == pl.source.Formation() {
 			h.earlier = pl.earlier.byPartition()
 		} else {

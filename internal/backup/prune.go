@@ -24,21 +24,21 @@ type condition int
 
 const (
 	complete condition = iota
-	// incomplete: it was made with AcceptLoss, and is missing records.
+	// incomplete: the backup was taken with AcceptLoss, and is missing records.
 	incomplete
-	// damaged: its manifest is corrupt, or chunks are missing.
+	// damaged: the manifest is corrupt, or chunks are missing.
 	damaged
 )
 
-// retention is the core that decides which backups expire. It is shown the backups from the latest to the oldest.
+// retention decides which backups expire. The caller passes the backups to expires from the latest to the oldest.
 type retention struct {
 	keep int
-	// complete and restorable count the backups so far.
+	// complete and restorable count the backups that have been seen so far.
 	complete, restorable int
 }
 
-// expires reports whether the next older backup is to be deleted. Only complete backups replace one that may have
-// records that they would otherwise be missing.
+// expires reports whether the next older backup should be deleted. Only newer complete backups count against a complete
+// or corrupt backup, which may contain records that an incomplete backup is missing.
 func (r *retention) expires(c condition) bool {
 	later := r.complete
 	if c == incomplete {
@@ -61,7 +61,7 @@ type pruner struct {
 	keep  int
 	warn  func(format string, args ...any)
 	// reclaim deletes unused files regardless of their age, except the chunks of inUse, which may be nil. A concurrent
-	// backup has to copy its files again.
+	// backup then has to copy its files again.
 	reclaim bool
 	inUse   *Manifest
 }
@@ -98,8 +98,8 @@ func (p pruner) run(ctx context.Context) (pruned []string, err error) {
 
 func (p pruner) abandoned(o objectstore.Object) bool { return p.env.now().Sub(o.Modified) > lockExpiry }
 
-// deleteAbandonedFiles deletes the lock files and temporary files of killed processes. It returns the lock files as
-// they were before.
+// deleteAbandonedFiles deletes the lock files and temporary files of killed processes. It returns the listing of
+// lockDir from before the deletions.
 func (p pruner) deleteAbandonedFiles(ctx context.Context) (locks []objectstore.Object, err error) {
 	for _, dir := range []string{chunkDir, manifestDir, lockDir} {
 		objects, err := p.store.List(ctx, dir)
@@ -121,13 +121,13 @@ func (p pruner) deleteAbandonedFiles(ctx context.Context) (locks []objectstore.O
 	return locks, nil
 }
 
-// plan returns the expired backups, latest first, and the chunks that seem to be unused without them.
+// plan returns the expired backups, latest first, and the chunks that appear to be unused once these are deleted.
 func (p pruner) plan(ctx context.Context, marked map[string]bool) (expired, unused []string, err error) {
 	names, err := Names(ctx, p.store)
 	if err != nil {
 		return nil, nil, err
 	}
-	files, err := listChunks(ctx, p.store) // after the manifests, so that it has all their chunks
+	files, err := listChunks(ctx, p.store) // after the manifests, so that the listing includes all their chunks
 	if err != nil {
 		return nil, nil, err
 	}
@@ -171,7 +171,7 @@ func (p pruner) plan(ctx context.Context, marked map[string]bool) (expired, unus
 	return expired, slices.Sorted(maps.Keys(candidates)), nil
 }
 
-// inspect returns a backup's manifest, which is empty if it is corrupt or gone.
+// inspect returns a backup's manifest and its state. The manifest is empty if its file is corrupt or missing.
 func (p pruner) inspect(ctx context.Context, name string, files chunkFiles) (*Manifest, condition, error) {
 	m, err := Load(ctx, p.store, name)
 	switch {
@@ -187,11 +187,12 @@ func (p pruner) inspect(ctx context.Context, name string, files chunkFiles) (*Ma
 	return m, complete, nil
 }
 
-// deleteChunks marks chunks, and deletes those that no backup uses. It returns how many of the names it has dealt with,
-// which is less than all if the store has no space for all marks.
+// deleteChunks marks chunks, and deletes those that no backup uses. It returns how many of the names it has processed,
+// which is fewer than all if the store has no space for all the marks.
 func (p pruner) deleteChunks(ctx context.Context, names []string) (int, error) {
 	id, started := p.env.uniqueID(), p.env.now()
-	// attempted are the chunks whose deletion failed. It may still take effect, so their marks stay until they expire.
+	// attempted holds the chunks whose deletion returned an error. The deletion may still take effect, so their marks are
+	// kept until they expire.
 	var attempted sync.Map
 	removeMarks := func(names []string) error {
 		return forEach(context.WithoutCancel(ctx), p.env, deleteWorkers, names, func(ctx context.Context, name string) error {
@@ -232,8 +233,8 @@ func (p pruner) deleteChunks(ctx context.Context, names []string) (int, error) {
 	return len(names), errors.Join(err, removeMarks(names))
 }
 
-// usedChunks returns the chunks of all backups, including those that are being committed. These are read first,
-// because a backup writes its manifest before it deletes its lock file.
+// usedChunks returns the chunks of all backups, including those that are being committed. The manifests in lockDir are
+// read first, because a backup writes its manifest before it deletes its lock file.
 func (p pruner) usedChunks(ctx context.Context) (map[string]bool, error) {
 	used := map[string]bool{}
 	for _, dir := range []string{lockDir, manifestDir} {

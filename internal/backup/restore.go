@@ -23,12 +23,12 @@ const maxIdleFiles, maxOpenFiles = 32, 128
 // RestoreOptions are the arguments of Restore.
 type RestoreOptions struct {
 	RestoreRequest
-	// From has the backups. If it is nil, Stream has one.
+	// From is the store with the backups. If it is nil, the backup is read from Stream.
 	From   objectstore.Store
 	Stream io.Reader
 
-	// FS has DataDirs and MetadataDir, the broker's directories, which are absolute paths with slashes. To restore a
-	// Stream, it must be vfs.OS.
+	// FS is the file system of DataDirs and MetadataDir, the broker's directories. These are absolute paths with forward
+	// slashes. To restore from a Stream, FS must be vfs.OS.
 	FS          vfs.FS
 	DataDirs    []string
 	MetadataDir string
@@ -55,13 +55,13 @@ type Restored struct {
 type restorer struct {
 	RestoreOptions
 	result Restored
-	// image and plan are what is written.
+	// image and plan are the metadata and the records to write.
 	image *metadata.Image
 	plan  *plan
 }
 
-// Restore creates a broker's directories from a backup. They must be empty, or hold what an interrupted Restore has
-// left. The error is a *LossError if the result would differ from the request; nothing is restored then.
+// Restore creates a broker's directories from a backup. They must be empty, or contain only the files of an interrupted
+// Restore. The error is a *LossError if the result would differ from the request; nothing is restored then.
 func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
 	return (&restorer{RestoreOptions: o}).restore(ctx)
 }
@@ -80,7 +80,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if err := to.check(); err != nil {
 		return err
 	}
-	if r.From != nil { // before the directories are touched
+	if r.From != nil { // check the backup before touching the directories
 		if err := r.prepare(ctx); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Close() }() // exiting releases it anyway
+	defer func() { _ = lock.Close() }() // the lock is also released when the process exits
 	if r.From == nil {
 		if err := r.prepareFromStream(ctx, to.spool()); err != nil {
 			return errors.Join(err, to.fs.RemoveAll(to.spool()))

@@ -31,7 +31,8 @@ func (t targetDirs) all() []string {
 
 func (t targetDirs) spool() string { return t.data[0] + "/" + spoolDir }
 
-// contents lists what a broker or a restore has left in a directory, and reports whether a restore has marked it.
+// contents lists the files that a broker or a restore has created in a directory, and reports whether the directory has
+// the marker file of an unfinished restore.
 func (t targetDirs) contents(dir string) (names []string, marked bool, err error) {
 	entries, err := t.fs.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -48,8 +49,8 @@ func (t targetDirs) contents(dir string) (names []string, marked bool, err error
 	return names, marked, err
 }
 
-// check returns an error if a directory has data. What an interrupted restore has left doesn't count, unless a broker
-// has run on it since.
+// check returns an error if a directory contains data. The files of an interrupted restore are ignored, unless a broker
+// has been started on them since.
 func (t targetDirs) check() error {
 	for _, dir := range t.all() {
 		names, marked, err := t.contents(dir)
@@ -64,7 +65,7 @@ func (t targetDirs) check() error {
 	return nil
 }
 
-// claim marks the directories, and removes what an interrupted restore has left.
+// claim writes the marker file to each directory, and removes the files of an interrupted restore.
 func (t targetDirs) claim() (io.Closer, error) {
 	if err := vfs.MakeDurableDir(t.fs, t.metadata); err != nil {
 		return nil, err
@@ -88,7 +89,7 @@ func (t targetDirs) claim() (io.Closer, error) {
 	return lock, nil
 }
 
-// release removes the markers.
+// release removes the marker files.
 func (t targetDirs) release() (err error) {
 	for _, dir := range t.all() {
 		err = errors.Join(err, t.fs.Remove(dir+"/"+restored.InProgressFile), t.fs.SyncDir(dir))

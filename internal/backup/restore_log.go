@@ -15,14 +15,14 @@ import (
 // logWriter writes one partition of a restore.
 type logWriter struct {
 	log *storage.Log
-	// now is the machine's time. timestamp is that of the batches that the restore adds.
+	// now is the current time. timestamp is the timestamp for the batches that the restore adds.
 	now, timestamp int64
-	// start is the partition's first offset. started means that a batch was appended.
+	// start is the partition's first offset. started is set once a batch has been appended.
 	start   int64
 	started bool
-	// open has the epochs of the producers whose transaction is open.
+	// open holds the epochs of the producers that have an open transaction, by producer ID.
 	open map[int64]int16
-	// offsets is nil unless the partition has committed offsets.
+	// offsets is nil unless the partition belongs to __consumer_offsets.
 	offsets *strayOffsets
 }
 
@@ -92,7 +92,7 @@ func (w *logWriter) append(h batch.Header, b []byte) error {
 	return nil
 }
 
-// add appends a new batch.
+// add appends a batch that the restore has created, at the log end offset.
 func (w *logWriter) add(b []byte) error {
 	batch.SetBaseOffset(b, w.log.LogEndOffset())
 	batch.SetLeaderEpoch(b, max(w.log.LatestEpoch(), 0))

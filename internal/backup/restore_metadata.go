@@ -9,13 +9,13 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/restored"
 )
 
-// epochLeap is added to the leader epochs. Clients that outlive the restore know later epochs than the backup, and
-// ignore metadata with earlier ones.
+// epochLeap is added to the leader and partition epochs. Clients that keep running across the restore have seen later
+// epochs than the backup has, and would ignore metadata with earlier ones.
 const epochLeap = 1000
 
-// restoredImage returns the metadata with which the brokers start. It has no address, directory or remote segment of
-// the former cluster. All replicas are in sync, because each is restored. A cluster elects leaders when its brokers
-// register.
+// restoredImage returns the metadata with which the brokers start. It contains none of the original cluster's
+// addresses, directories or remote segments. All replicas are in the ISR, because each one is restored. In a cluster,
+// leaders are elected when the brokers register.
 func (pl *planner) restoredImage() (*metadata.Image, error) {
 	brokers, index := pl.brokers, max(pl.source.Index, 1)
 	var records []metadata.Record

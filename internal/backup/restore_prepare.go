@@ -10,7 +10,7 @@ import (
 // maxSearchedBackups limits how many backups are searched for a topic that the chosen one doesn't have.
 const maxSearchedBackups = 100
 
-// prepare is the shell of the planner: it reads the manifests and chunks that the planner needs.
+// prepare runs the planner, and reads the manifests and chunks that it needs.
 func (r *restorer) prepare(ctx context.Context) error {
 	names, err := Names(ctx, r.From)
 	if err != nil {
@@ -85,7 +85,7 @@ func (r *restorer) loadRequested(ctx context.Context, names []string) (*Manifest
 	}
 }
 
-// loadEarlier returns the latest readable backup up to the time Until, or nil.
+// loadEarlier returns the latest readable backup that was taken at or before Until, or nil.
 func (r *restorer) loadEarlier(ctx context.Context, older []string) (*Manifest, error) {
 	for _, name := range slices.Backward(older) {
 		m, err := Load(ctx, r.From, name)
@@ -96,7 +96,8 @@ func (r *restorer) loadEarlier(ctx context.Context, older []string) (*Manifest, 
 	return nil, nil
 }
 
-// lastBackupWith returns the end of an error message that names the latest of the older backups that has a topic.
+// lastBackupWith returns a suffix for an error message. It names the latest of the older backups that contains the
+// topic.
 func (r *restorer) lastBackupWith(ctx context.Context, topic string, older []string) string {
 	for _, name := range slices.Backward(older[max(len(older)-maxSearchedBackups, 0):]) {
 		m, err := Load(ctx, r.From, name)

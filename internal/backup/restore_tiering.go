@@ -6,9 +6,9 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// noteTiering explains what becomes of tiered topics. A backup has their records, and the restored metadata has neither
-// the lists of remote segments nor the store ID, so the restored cluster never reads or deletes the former one's
-// objects.
+// noteTiering adds notes that explain what happens to tiered topics. A backup contains all their records. The restored
+// metadata has neither the lists of remote segments nor the store ID, so the restored cluster never reads or deletes
+// the original cluster's objects.
 func (pl *planner) noteTiering() {
 	var topics []string
 	for _, p := range pl.plan.partitions {

@@ -4,11 +4,11 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// scan is one pass over chunks that the planner needs. The shell reads the chunks that next returns, and passes their
-// batches to add. Different scans share no state, so the shell may run them concurrently.
+// scan is one pass over chunks on behalf of the planner. The caller reads each chunk that next returns, and passes its
+// batches to add. Scans share no state, so they can run concurrently.
 type scan struct {
 	chunks []chunk
-	// skip is called once for each chunk, in order, and reports whether it need not be read. It may be nil.
+	// skip is called once for each chunk, in order, and reports whether the chunk can be skipped. It may be nil.
 	skip func(chunk) bool
 	// visit is called for each batch, and reports whether the scan continues.
 	visit func(h batch.Header, b []byte) bool

@@ -13,7 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// Stream writes one backup as a tar archive. Unpacked, that is a store in a directory. Only Take can use it.
+// Stream writes one backup as a tar archive. Unpacking the archive yields an ordinary backup directory. Only Take can
+// use a Stream.
 type Stream struct {
 	objectstore.Store // nil, because Take calls only Put
 	mu                sync.Mutex

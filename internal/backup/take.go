@@ -18,10 +18,12 @@ import (
 )
 
 const (
-	// defaultChunkBytes is the size at which a chunk is full. Below 1/smallChunkRatio of that, it counts as small.
+	// defaultChunkBytes is the size at which a chunk is full. A chunk below 1/smallChunkRatio of that size counts as
+	// small.
 	defaultChunkBytes = 16 << 20
 	smallChunkRatio   = 64
-	// maxRounds is how many consistent points a backup tries. Each round reuses what the previous one has copied.
+	// maxRounds is the maximum number of attempts of a backup, each with a new consistent point. Each round reuses the
+	// chunks that the previous one has copied.
 	maxRounds = 12
 )
 
@@ -31,7 +33,7 @@ type Source interface {
 	Point(ctx context.Context, r service.PointRequest) (service.Response, error)
 	// Read returns whole batches.
 	Read(ctx context.Context, r service.ReadRequest) (service.Response, error)
-	// PauseCompaction pauses the cleaners, as far as possible, until resume is called.
+	// PauseCompaction pauses the brokers' log cleaners, on a best-effort basis, until resume is called.
 	PauseCompaction(ctx context.Context, holder string) (resume func())
 	// RecordBackup stores the time of a complete backup in the cluster.
 	RecordBackup(ctx context.Context, point time.Time) error
@@ -42,9 +44,9 @@ type TakeOptions struct {
 	From Source
 	// To is a store or a *Stream.
 	To objectstore.Store
-	// Keep is how many backups remain afterwards; 0 keeps all.
+	// Keep is the number of backups to keep after pruning; 0 keeps all.
 	Keep int
-	// Full reads and writes all records, including those that earlier backups have.
+	// Full reads and writes all records, including those that earlier backups already contain.
 	Full bool
 	// SkipVerify reuses the chunks of earlier backups without reading them.
 	SkipVerify bool
@@ -58,13 +60,14 @@ type TakeOptions struct {
 	chunkBytes int
 }
 
-// Taken is the result of Take. It is valid after an error, too.
+// Taken is the result of Take. It is valid even if Take returns an error.
 type Taken struct {
 	// Backup is nil if no backup was stored.
 	Backup *Manifest
 	// WrittenBytes is the size of the chunks that were written.
 	WrittenBytes int64
-	// Pruned are the backups that were deleted. Backup is among them if concurrent commands have made later ones.
+	// Pruned are the backups that were deleted. This can include Backup itself, if concurrent commands have taken later
+	// backups.
 	Pruned []string
 	// Warnings are complete sentences.
 	Warnings []string
@@ -73,7 +76,7 @@ type Taken struct {
 // LossError lists the differences between what was requested and what is possible.
 type LossError struct {
 	Differences []string
-	// Summary names the flags with which the command proceeds.
+	// Summary is the error message. It names the flags that make the command proceed anyway.
 	Summary string
 }
 
@@ -88,11 +91,11 @@ type taker struct {
 
 	mu       sync.Mutex
 	warnings []string
-	// retry is why the current round can't be committed; it is nil if it can.
+	// retry is the reason why the current round can't be committed, or nil if it can be.
 	retry error
 }
 
-// Take makes a backup, and then prunes the store.
+// Take takes a backup, and then prunes the store.
 func Take(ctx context.Context, o TakeOptions) (result Taken, err error) {
 	o.chunkBytes = cmp.Or(o.chunkBytes, defaultChunkBytes)
 	t := &taker{TakeOptions: o, started: time.Now(),
@@ -150,7 +153,8 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 	if t.Full {
 		previous = &Manifest{Cluster: previous.Cluster}
 	}
-	// This fails early without write access, and creates the directory that reclaiming space needs.
+	// Write a probe file. This fails early if the store is read-only, and creates lockDir, which pruning needs if the
+	// store fills up.
 	probe := lockDir + "/" + t.env.uniqueID() + probeSuffix
 	if err := t.To.Put(ctx, probe, nil); err == nil {
 		t.removeLock(ctx, probe)
@@ -167,7 +171,7 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 		if !errors.Is(err, objectstore.ErrNoSpace) {
 			return m, err
 		}
-		if reclaimed { // what this run has written goes too, so that it doesn't leave the store full
+		if reclaimed { // also delete this run's chunks, so that the store isn't left full
 			return nil, errors.Join(fmt.Errorf("%w. The backup location needs space for a new backup in addition to the "+
 				"retained ones",
 				err), t.prune(ctx, pruner{reclaim: true}, result))
@@ -179,7 +183,7 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 	}
 }
 
-// latestReadable returns the latest backup with an intact manifest, or an empty one.
+// latestReadable returns the latest backup with an intact manifest, or an empty manifest if there is none.
 func (t *taker) latestReadable(ctx context.Context, names []string) (*Manifest, error) {
 	for _, name := range slices.Backward(names) {
 		m, err := Load(ctx, t.To, name)
@@ -251,7 +255,7 @@ func (t *taker) copyRound(ctx context.Context, previous *Manifest, round int) (*
 	return m, forEach(ctx, t.env, Workers, others, copyPartition)
 }
 
-// point returns a manifest without chunks.
+// point requests a consistent point, and returns it as a manifest without chunks.
 func (t *taker) point(ctx context.Context) (*Manifest, error) {
 	resp, err := t.From.Point(ctx, service.PointRequest{})
 	if _, unavailable := errors.AsType[*UnavailableError](err); unavailable {
@@ -285,7 +289,7 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 	return m, nil
 }
 
-// inherit gives a partition the chunks of its previous copy that it may be able to reuse. previous may be nil.
+// inherit gives a partition the chunks from its previous backup that may be reusable. previous may be nil.
 func (t *taker) inherit(p, previous *partition, compactionChecked bool) {
 	switch {
 	case previous == nil:
@@ -309,7 +313,7 @@ func (t *taker) expectedBytes(p *partition) (n int64) {
 	return n
 }
 
-// needNewPoint makes the current round be followed by another.
+// needNewPoint requests another round, with a new consistent point, after the current one.
 func (t *taker) needNewPoint(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

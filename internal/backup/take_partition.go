@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// maxRestarts is how often the copy of a partition starts over in one round.
+// maxRestarts is the maximum number of times that the copy of a partition is restarted within one round.
 const maxRestarts = 3
 
-// copyPartition gives a partition chunks up to its end, or sets Missing.
+// copyPartition copies a partition up to its end offset, or sets p.Missing.
 func (t *taker) copyPartition(ctx context.Context, p *partition, round int) error {
 	if p.Unavailable != "" {
 		err := t.checkChunks(ctx, p)
@@ -37,8 +37,8 @@ func (t *taker) copyPartition(ctx context.Context, p *partition, round int) erro
 	return t.copyPartition(ctx, p, round)
 }
 
-// dropDivergedChunks drops the chunks whose last batch the log no longer has, because it was restored, truncated or
-// compacted.
+// dropDivergedChunks drops the trailing chunks whose last batch is no longer in the log, because the log was restored,
+// truncated or compacted.
 func (t *taker) dropDivergedChunks(ctx context.Context, p *partition) error {
 	for len(p.Chunks) > 0 {
 		last := p.Chunks[len(p.Chunks)-1]
@@ -62,8 +62,8 @@ func (t *taker) dropDivergedChunks(ctx context.Context, p *partition) error {
 	return nil
 }
 
-// checkChunks makes sure that the inherited chunks are intact. It copies a bad one again if the source still has the
-// same batches, which also repairs the earlier backups. Otherwise it drops that chunk and all later ones.
+// checkChunks makes sure that the inherited chunks are intact. It copies a corrupt or missing chunk again if the source
+// still has the same batches, which also repairs the earlier backups. Otherwise it drops that chunk and all later ones.
 func (t *taker) checkChunks(ctx context.Context, p *partition) error {
 	for i, c := range p.Chunks {
 		ok, err := t.isIntact(ctx, c)
@@ -128,7 +128,7 @@ func (t *taker) reportDamage(p *partition, c chunk, repairable bool) {
 	}
 }
 
-// readChunk returns what the source has now in a chunk's range.
+// readChunk reads a chunk's offset range from the source again.
 func (t *taker) readChunk(ctx context.Context, p *partition, c chunk) (batches []byte, err error) {
 	for offset := c.First; offset < c.End && p.Unavailable == ""; {
 		r, err := t.readPaced(ctx, service.ReadRequest{PartitionID: p.PartitionID, Offset: offset, End: c.End})
@@ -141,7 +141,7 @@ func (t *taker) readChunk(ctx context.Context, p *partition, c chunk) (batches [
 	return batches, nil
 }
 
-// copyRecords is the shell of partitionCopy.
+// copyRecords reads a partition's new records as directed by a partitionCopy, and stores them as chunks.
 func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error {
 	var buffer []byte
 	c, restarts := newPartitionCopy(p), 0
@@ -156,8 +156,9 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 		case appendBatches:
 		case startMoved:
 			p.Chunks, buffer = nil, nil
-			// A later point is exact again. But with short retention every round would lose the race, so the records that
-			// the source has deleted are given up. Those of share groups have been replaced by others beyond the point.
+			// A new consistent point would make the backup exact again. With short retention, however, every round would lose
+			// this race, so later rounds accept the loss of the deleted records. Share group state always needs a new point,
+			// because its deleted records were replaced by newer ones beyond the current point.
 			if round == 1 || p.Topic == metadata.ShareGroupStateTopic {
 				t.needNewPoint("records of %v were deleted during the copy", p)
 			} else {

@@ -9,13 +9,14 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// A point-in-time restore truncates each partition before its first batch with a later timestamp. The markers of one
-// transaction have different timestamps, so some may be before that time and others after it. Each producer's commits
-// around the time are therefore split, between two transactions, into those that stay and those that are revoked.
+// A point-in-time restore truncates each partition before its first batch with a timestamp after the target time. The
+// markers of one transaction have different timestamps, so some may be before the target time and others after it. To
+// keep transactions atomic, each producer's commit markers near the target time are split at a transaction boundary:
+// the earlier ones are kept, and the later ones are revoked (restored as abort markers).
 const (
-	// nearMillis is how far from the time the markers of a transaction that straddles it are searched.
+	// nearMillis is how far before and after the target time to search for the markers of a transaction that spans it.
 	nearMillis = 120_000
-	// pauseMillis is how far back a pause between two transactions is searched, if nothing else separates them.
+	// pauseMillis is how far back to search for a time gap between two transactions, if nothing else marks the boundary.
 	pauseMillis = 1000
 )
 
@@ -24,16 +25,17 @@ type commitMarker struct {
 	position
 	millis int64
 	epoch  int16
-	// bumped means that the epoch is above that of the records, as with transaction version 2. All markers with that
-	// epoch then belong to one transaction.
+	// bumped is set if the marker's epoch is higher than that of the transaction's records, as with transaction version 2.
+	// All markers with that epoch then belong to one transaction.
 	bumped bool
 }
 
-// splitPoints has, by producer ID, times that aren't between two markers of one transaction.
+// splitPoints holds, by producer ID, times that are known not to fall between two markers of the same transaction.
 type splitPoints map[int64][]int64
 
-// add derives a time from a decision of transaction version 1: when its transaction began, the previous one had all its
-// markers, and its own follow the decision. Taking the middle allows for clock skew between brokers.
+// add derives a split point from a PrepareCommit record of transaction version 1. When the transaction began, all
+// markers of the previous one had been written, and its own markers are written after the PrepareCommit record. Using
+// the midpoint of these two times allows for clock skew between brokers.
 func (s splitPoints) add(d kmsg.TxnMetadataValue, until int64) {
 	began, decided := d.StartTimestamp, d.LastUpdateTimestamp
 	if d.ClientTransactionVersion < 2 && began < decided && began <= until+nearMillis && decided >= until-nearMillis {
@@ -41,8 +43,8 @@ func (s splitPoints) add(d kmsg.TxnMetadataValue, until int64) {
 	}
 }
 
-// truncate sets the plan's ends and revoked markers for the time h.until. It can be called again after partitions have
-// changed.
+// truncate sets the plan's end offsets and revoked markers for the target time. It can be called again after partitions
+// have changed.
 func (h *history) truncate(run scanner) bool {
 	var scans []*scan
 	var results []*endScan
@@ -54,7 +56,7 @@ func (h *history) truncate(run scanner) bool {
 		return false
 	}
 	commits := map[int64][]commitMarker{}  // by producer ID
-	for id, d := range h.decidedAtBackup { // their missing markers would come after the backup
+	for id, d := range h.decidedAtBackup { // their missing markers were written after the backup
 		commits[id] = []commitMarker{{millis: h.backupMillis, epoch: d.ProducerEpoch,
 			bumped: d.ClientTransactionVersion >= 2}}
 	}
@@ -80,22 +82,24 @@ func (h *history) truncate(run scanner) bool {
 	return true
 }
 
-// endScan finds where a partition ended at the time until, and the commit markers near that time.
+// endScan finds a partition's end offset at the target time, and the commit markers near that time.
 type endScan struct {
 	partition *partition
 	until     int64
-	// known is the end of the earlier backup. Everything below it was written before the time, whatever the timestamps
-	// of its producers are.
+	// known is the partition's end offset in the earlier backup. All records below it were written before the target time,
+	// regardless of the timestamps that producers gave them.
 	known int64
-	// found means that a batch is later than the time. previousEnd is the offset after the last batch.
+	// found is set once a batch later than the target time has been seen. previousEnd is the offset after the last batch
+	// that was scanned.
 	found            bool
 	end, previousEnd int64
-	// epochs are those of the open transactions, and near the markers, both by producer ID.
+	// epochs holds the epochs of the open transactions, and near holds the commit markers near the target time. Both are
+	// keyed by producer ID.
 	epochs map[int64]int16
 	near   map[int64][]commitMarker
 }
 
-// newEndScan returns the scan of a partition. earlier is its copy in the earlier backup, or nil.
+// newEndScan returns the scan of a partition. earlier is the same partition in the earlier backup, or nil.
 func newEndScan(p, earlier *partition, until int64) *endScan {
 	s := &endScan{partition: p, until: until, known: p.Start, end: p.End, previousEnd: p.Start,
 		epochs: map[int64]int16{}, near: map[int64][]commitMarker{}}
@@ -119,7 +123,7 @@ func (s *endScan) skip(c chunk) bool {
 
 func (s *endScan) visit(h batch.Header, b []byte) bool {
 	if !s.found && h.MaxTimestamp > s.until && h.NextOffset() > s.known {
-		s.found, s.end = true, s.previousEnd // which is below the batch's offset in a compacted log
+		s.found, s.end = true, s.previousEnd // in a compacted log, this can be below the batch's offset
 	}
 	s.previousEnd = h.NextOffset()
 	if !h.IsControl() {
@@ -132,7 +136,7 @@ func (s *endScan) visit(h batch.Header, b []byte) bool {
 	delete(s.epochs, h.ProducerID)
 	switch commits, _ := readMarker(h, b); {
 	case !commits || h.MaxTimestamp > s.until+nearMillis:
-	case h.MaxTimestamp < s.until-nearMillis: // a broker's timestamp proves that everything before it existed
+	case h.MaxTimestamp < s.until-nearMillis: // the broker's timestamp proves that all earlier records existed
 		s.end = max(s.end, h.NextOffset())
 	default:
 		s.near[h.ProducerID] = append(s.near[h.ProducerID], commitMarker{
@@ -142,8 +146,8 @@ func (s *endScan) visit(h batch.Header, b []byte) bool {
 	return true
 }
 
-// staying returns how many of a producer's commit markers stay. They are sorted by epoch and time. splits are times at
-// which they may be split.
+// staying returns how many of a producer's commit markers are kept. markers is sorted by epoch and time. splits holds
+// the times at which the list may be split.
 func staying(markers []commitMarker, until int64, splits []int64) int {
 	late := slices.IndexFunc(markers, func(c commitMarker) bool { return c.millis > until })
 	if late < 0 {
@@ -160,7 +164,8 @@ func staying(markers []commitMarker, until int64, splits []int64) int {
 		last := slices.Max(splits)
 		return first + slices.IndexFunc(markers[first:], func(c commitMarker) bool { return c.millis > last })
 	}
-	// The decisions were compacted away. The markers of one transaction follow each other closely.
+	// The PrepareCommit records were removed by compaction. The markers of one transaction are written in quick
+	// succession, so split at the longest gap.
 	best, longest := late, int64(-1)
 	for i := late; i == late || markers[i].millis >= until-pauseMillis; i-- {
 		if i == first {

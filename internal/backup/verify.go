@@ -17,7 +17,7 @@ import (
 
 // VerifyOptions are the arguments of Verify.
 type VerifyOptions struct {
-	// From has the backups. If it is nil, Stream has them.
+	// From is the store with the backups. If it is nil, they are read from Stream.
 	From   objectstore.Store
 	Stream io.Reader
 	// Name selects one backup; empty means all.
@@ -40,12 +40,12 @@ type Verified struct {
 type verifier struct {
 	VerifyOptions
 	mu sync.Mutex
-	// chunks has the problem of each chunk, or an empty string.
+	// chunks holds the problem that was found with each chunk, or an empty string if the chunk is intact.
 	chunks map[string]string
 }
 
-// Verify reads every file of the backups and compares its checksum. Damage is reported in the results, oldest backup
-// first. An error means that the check could not be completed.
+// Verify reads every file of the backups and verifies its checksum. Corrupt and missing files are reported in the
+// results, oldest backup first. An error means that the check could not be completed.
 func Verify(ctx context.Context, o VerifyOptions) (results []Verified, err error) {
 	v := &verifier{VerifyOptions: o, chunks: map[string]string{}}
 	if v.From == nil {
@@ -79,7 +79,7 @@ func Verify(ctx context.Context, o VerifyOptions) (results []Verified, err error
 	return results, nil
 }
 
-// consumeStream checks the chunks as they pass, and keeps only the manifests.
+// consumeStream verifies the chunks of a stream as it reads them, and keeps only the manifests.
 func (v *verifier) consumeStream(ctx context.Context) error {
 	v.From = &objectstore.Memory{}
 	return readStream(ctx, v.Stream, func(dir, name string, data []byte) error {
@@ -120,13 +120,14 @@ func (v *verifier) verify(ctx context.Context, name string) (Verified, error) {
 			}
 		}
 	}
-	if len(result.Problems) > 0 { // a backup that is being pruned isn't damaged
+	if len(result.Problems) > 0 { // don't report a backup that is being pruned
 		_, err = Load(ctx, v.From, name)
 	}
 	return result, err
 }
 
-// readChunks reads the chunks of a backup that have not been read yet. One that was pruned may have been written again.
+// readChunks reads the chunks of a backup that have not been read yet. It also retries missing chunks, because a pruned
+// chunk may have been written again.
 func (v *verifier) readChunks(ctx context.Context, m *Manifest) error {
 	unread := map[string]chunk{}
 	for c := range m.chunks() {

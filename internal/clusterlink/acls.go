@@ -26,13 +26,13 @@ var (
 	errRejected = errors.New("was rejected by this cluster")
 )
 
-// isPermanent reports whether retrying would not help to copy ACLs or quotas.
+// isPermanent reports whether an error in copying ACLs or quotas is not retriable.
 func isPermanent(err error) bool {
 	kafka, responded := errors.AsType[*kerr.Error](err)
 	return responded && !kafka.Retriable || errors.Is(err, errUnsupported) || errors.Is(err, errRejected)
 }
 
-// orUnsupported returns errUnsupported if that is why a request has failed.
+// orUnsupported returns errUnsupported if the source does not support the API of a failed request, and otherwise err.
 func (l *link) orUnsupported(ctx context.Context, key kmsg.Key, err error) error {
 	if supported, unknown := l.source.supports(ctx, key); !supported && unknown == nil {
 		return errUnsupported
@@ -47,7 +47,7 @@ func describeAllACLs() *kmsg.DescribeACLsRequest {
 	return r
 }
 
-// syncACLs creates the source's ACLs here, and deletes copied ones that the source no longer has.
+// syncACLs creates the source's ACLs in this cluster, and deletes copied ACLs that the source no longer has.
 func (l *link) syncACLs(ctx context.Context) error {
 	resp, err := describeAllACLs().RequestWith(ctx, l.source)
 	if err != nil {
@@ -93,13 +93,13 @@ func (l *link) syncACLs(ctx context.Context) error {
 	})
 }
 
-// quota is one value of an entity.
+// quota identifies one quota of an entity.
 type quota struct {
 	Entity []metadata.QuotaEntityPart
 	Key    string
 }
 
-// syncQuotas sets the source's quotas here, and removes copied ones that the source no longer has.
+// syncQuotas sets the source's quotas in this cluster, and removes copied quotas that the source no longer has.
 func (l *link) syncQuotas(ctx context.Context) error {
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, l.source)
 	if err != nil {
@@ -146,7 +146,8 @@ func (l *link) syncQuotas(ctx context.Context) error {
 	})
 }
 
-// doEach applies an operation whose result has an entry for each list of keys, and returns the errors by key.
+// doEach applies a batch operation, and returns its errors by key. Entry i of the operation's result belongs to the
+// keys in keys[i].
 func (l *link) doEach(ctx context.Context, op metadata.Operation, keys [][]string) (map[string]error, error) {
 	result, err := l.do(ctx, op)
 	if err != nil {
@@ -163,8 +164,8 @@ func (l *link) doEach(ctx context.Context, op metadata.Operation, keys [][]strin
 	return rejected, nil
 }
 
-// reconcile compares what the source has with the notes of what was copied, passes the changes to apply, and records
-// them. An empty value is a deletion.
+// reconcile compares the source's entries (wanted) with the notes that record what was copied. It passes the
+// differences to apply, and updates the notes. An empty value in the changes means a deletion.
 func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]string,
 	apply func(changes map[string]string) (rejected map[string]error, err error)) (first error) {
 	copied := l.Node.Image().LinkNotes(l.Name, prefix)
@@ -195,9 +196,10 @@ func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]s
 	return first
 }
 
-// syncUsers records which of the source's SCRAM users need a password here: Kafka returns names, never credentials.
+// syncUsers records which of the source's SCRAM users have no credentials in this cluster. They can't be copied,
+// because Kafka returns only user names.
 func (l *link) syncUsers(ctx context.Context) error {
-	own := l.newSource(l.Link) // without the permission, Kafka 4.4 stops responding on that connection
+	own := l.newSource(l.Link) // a separate connection: if access is denied, Kafka 4.4 stops responding on it
 	defer own.close()
 	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, own)
 	if err == nil {

@@ -15,10 +15,11 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// maxModifyAttempts limits how often a change is retried because of concurrent ones.
+// maxModifyAttempts limits how often a change is retried after a conflict with a concurrent change.
 const maxModifyAttempts = 5
 
-// checkSource returns nil if a link's source responds, is another cluster, and is the one that its mirrors came from.
+// checkSource returns nil if a link's source is reachable, is not this cluster, and is the cluster that the link's
+// existing mirror topics came from.
 func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 	source := s.newSource(l)
 	defer source.close()
@@ -44,7 +45,7 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 
 func unusableSource(err error) error { return invalid("the source cannot be used: %s", describe(err)) }
 
-// checkRegistry returns nil unless the link names a registry that cannot be read.
+// checkRegistry returns an error if the link has a schema registry URL and that registry cannot be read.
 func checkRegistry(ctx context.Context, l metadata.Link) error {
 	if l.Properties[registryURLProperty] == "" {
 		return nil
@@ -88,8 +89,8 @@ func (s *Service) Start(ctx context.Context, name string, a Start) error {
 	return nil
 }
 
-// Keep creates the link that the broker's own settings describe, or changes it to match them. An unreachable source
-// does not keep the broker from starting, but settings that cannot work do.
+// Keep creates or updates the link that the broker's --follow flags describe. An unreachable source does not prevent
+// the broker from starting, but invalid settings do.
 func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 	l, err := a.link(name, time.Now())
 	if err != nil {
@@ -107,7 +108,7 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 		return unusableSource(err)
 	}
 	if _, err := s.do(ctx, metadata.SetLink{Link: l, New: !exists}); err != nil {
-		if _, created := s.Node.Image().Link(name); !created || exists { // otherwise another broker was faster
+		if _, created := s.Node.Image().Link(name); !created || exists { // otherwise another broker created it first
 			return err
 		}
 	}
@@ -115,14 +116,14 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 	return nil
 }
 
-// errNoLink reports that no link has the name.
+// errNoLink means that there is no link with the requested name.
 var errNoLink = errors.New("there is no link")
 
-// linkNamed returns a link as the controller has it now.
+// linkNamed returns a link from the latest metadata.
 func (s *Service) linkNamed(ctx context.Context, name string) (metadata.Link, error) {
 	limited, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_ = s.Node.CatchUp(limited) // without a controller, this broker's metadata has to do
+	_ = s.Node.CatchUp(limited) // if there is no controller, use this broker's metadata
 	img := s.Node.Image()
 	l, exists := img.Link(name)
 	if exists {
@@ -157,7 +158,7 @@ func (s *Service) modify(ctx context.Context, name string,
 	}
 }
 
-// Update changes a link, which keeps its mirrors. New addresses and credentials are tested first.
+// Update changes a link without affecting its mirrored data. New addresses and credentials are tested first.
 func (s *Service) Update(ctx context.Context, name string, u Update) error {
 	if u == (Update{}) {
 		return invalid("the update changes nothing. Specify at least one setting")
@@ -180,7 +181,7 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 				return l, err
 			}
 		}
-		// The results of the latest sync say nothing about the new settings.
+		// Clear the results of the latest sync, which don't apply to the new settings.
 		_, err = s.do(ctx, metadata.SetLinkNotes{Link: name, Notes: replacing(s.Node.Image(), name, partNote, nil)})
 		return l, err
 	})
@@ -201,8 +202,8 @@ func (s *Service) setPaused(ctx context.Context, name string, paused bool) error
 	return err
 }
 
-// Resume continues a paused link, retries its stopped topics, and copies partitions again that may have missed
-// tombstones.
+// Resume resumes a paused link and retries its stopped topics. Partitions that may have missed tombstones are copied
+// again.
 func (s *Service) Resume(ctx context.Context, name string) error {
 	if err := s.setPaused(ctx, name, false); err != nil {
 		return err
@@ -225,7 +226,8 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 
 // Stop is the request to remove a link.
 type Stop struct {
-	// AcceptLoss removes the link although the source has late records.
+	// AcceptLoss removes the link even if the source has late records: records that were written there after the
+	// promotion.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
 }
 
@@ -237,7 +239,7 @@ type Stopped struct {
 	Late []string `json:"late,omitempty"`
 }
 
-// unrecovered describes a link's late records, by topic.
+// unrecovered describes a link's late records that have not been recovered, with one line per topic.
 func (s *Service) unrecovered(ctx context.Context, spec metadata.Link) (lines []string) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -252,9 +254,10 @@ func (s *Service) unrecovered(ctx context.Context, spec metadata.Link) (lines []
 	return lines
 }
 
-// Stop removes a link. Its topics keep their records and accept writes. It rejects a link with late records, which only
-// the link can recover. A link that forwards first catches up, because writes that were acknowledged here may not be
-// mirrored yet. Otherwise the source need not be reachable.
+// Stop removes a link. Its topics keep their records and become writable. Stop rejects a link with late records,
+// because they can be recovered only through the link. A forwarding link first catches up with the source, because
+// writes that this cluster has acknowledged may not be mirrored yet. For other links, the source does not have to be
+// reachable.
 func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error) {
 	l, err := s.linkNamed(ctx, name)
 	if err != nil {
@@ -291,8 +294,8 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 	})
 }
 
-// promote promotes topics, all or none, and returns when they accept writes. The promotion continues if ctx is
-// canceled; repeating the request waits for it.
+// promote promotes either all requested topics or none, and returns when they accept writes. The promotion continues if
+// ctx is canceled; repeating the request waits for it.
 func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 	spec, err := s.linkNamed(ctx, name)
 	if err != nil {
@@ -306,7 +309,8 @@ func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 	defer l.stop()
 	var differences []string
 	if !a.Force && !l.knownUnreachable() {
-		// Compare first, so that no producer is held for a promotion that must fail. The promotion retries after an error.
+		// Compare the clusters first, so that producers are not blocked for a promotion that is certain to fail. Errors are
+		// ignored here, because the promotion itself retries the comparison.
 		differences, _ = l.compare(ctx, l.requestedTopics(a, metadata.Following, metadata.Promoting), p.All, false)
 	}
 	for _, topic := range a.Topics {
@@ -320,7 +324,7 @@ func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 	if err := rejectDifferences(p, differences); err != nil {
 		return fmt.Errorf("%w: %w", errNotPromoted, err)
 	}
-	p, _ = a.promotion(spec, time.Now()) // the comparison does not count against the wait
+	p, _ = a.promotion(spec, time.Now()) // the comparison does not count toward the timeout
 	if err := l.startPromotion(ctx, a, p); err != nil {
 		return err
 	}
@@ -345,7 +349,7 @@ func (l *link) startPromotion(ctx context.Context, a Promote, p metadata.Promoti
 	if a.Force {
 		from = append(from, metadata.Stopped, metadata.Promoting)
 	}
-	for range maxModifyAttempts { // a concurrent command may have moved some of the topics
+	for range maxModifyAttempts { // a concurrent command may have changed some topics' state
 		topics := l.requestedTopics(a, from...)
 		p.Topics = len(topics)
 		_, err = l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""), From: from,
@@ -353,12 +357,12 @@ func (l *link) startPromotion(ctx context.Context, a Promote, p metadata.Promoti
 		if !errors.Is(err, kerr.InvalidRequest) {
 			break
 		}
-		_ = l.Node.CatchUp(ctx) // the next attempt fails if this did
+		_ = l.Node.CatchUp(ctx) // if this fails, so does the next attempt
 	}
 	return err
 }
 
-// awaitPromoted returns nil once none of the requested topics is being mirrored any more.
+// awaitPromoted returns nil once none of the requested topics is still being mirrored.
 func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotion) error {
 	topics := l.requestedTopics(a, metadata.Following, metadata.Promoting, metadata.Sealed)
 	ctx, cancel := context.WithDeadline(ctx, time.UnixMilli(p.DeadlineMillis).Add(2*requestTimeout))
@@ -382,7 +386,7 @@ func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotio
 	return nil
 }
 
-// promoteStopped promotes the requested topics that are stopped, which cannot be compared with the source.
+// promoteStopped promotes the requested topics whose mirroring has stopped. They cannot be compared with the source.
 func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promotion, differences []string) error {
 	stopped := l.requestedTopics(a, metadata.Stopped)
 	if len(stopped) > 0 && !a.AcceptLoss {

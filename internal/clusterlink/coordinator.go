@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// The parts of a link, each of which has its own line in the status.
+// A link syncs these parts separately. Each has its own line in the status.
 const (
 	partTopics   = "topics"
 	partSettings = "settings"
@@ -25,7 +25,7 @@ const (
 
 	// partOK is the result of a part that was compared with the source and found equal.
 	partOK = "ok"
-	// notChecked starts the result of a part that was not compared.
+	// notChecked is the prefix of the result of a part that was not compared.
 	notChecked = "not checked"
 )
 
@@ -86,7 +86,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		for _, part := range requiredParts(l.Link)[1:] {
 			notes[partNote+part] = notChecked + ": the topics could not be synced"
 		}
-		if !errors.Is(err, kerr.UnsupportedVersion) { // that is the controller, until all brokers have confirmed
+		if !errors.Is(err, kerr.UnsupportedVersion) { // the controller returns this until all brokers have confirmed
 			notes[unreachableNote] = "true"
 		}
 		_ = l.writeNotes(ctx, notes) // retried with the next sync
@@ -135,12 +135,13 @@ func (l *link) recordPart(ctx context.Context, part string, differences []string
 	_ = l.writeNotes(ctx, map[string]string{partNote + part: result}) // retried with the next sync
 }
 
-// knownUnreachable reports whether the latest sync failed to reach the source, so that clients need not wait for it.
+// knownUnreachable reports whether the latest sync failed to reach the source, in which case client requests don't wait
+// for the source.
 func (l *link) knownUnreachable() bool { return !l.Paused && l.note(unreachableNote) != "" }
 
 var errUnreachable = errors.New("the source is unreachable")
 
-// awaitFirstSync waits, for a limited time, until the parts have a result.
+// awaitFirstSync waits, for a limited time, until each of the parts has a sync result.
 func (s *Service) awaitFirstSync(ctx context.Context, link string, parts []string) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

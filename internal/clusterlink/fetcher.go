@@ -18,14 +18,14 @@ import (
 const (
 	// fetchMaxWait is how long the source holds a fetch while it has no new records.
 	fetchMaxWait = 500 * time.Millisecond
-	// fetchBytes and partitionBytes limit what a fetch requests.
+	// fetchBytes and partitionBytes are the size limits of a fetch request, in total and per partition.
 	fetchBytes, partitionBytes = 8 << 20, 1 << 20
 	// fetchTimeout limits a fetch, including throttling by the source.
 	fetchTimeout = time.Minute
 )
 
-// fetcher mirrors the partitions that one broker of the source leads, with one request at a time: a fetch session reads
-// each partition from the last requested offset, so a second fetch would return the same records.
+// fetcher mirrors the partitions that one source broker leads. It sends one request at a time, because a fetch session
+// reads each partition from the last requested offset, so a second concurrent fetch would return the same records.
 type fetcher struct {
 	broker  kmsg.Requestor
 	mirrors []*mirror
@@ -35,7 +35,8 @@ type fetcher struct {
 	maxBytes int32
 	now      func() time.Time
 
-	// session is the fetch session (KIP-227), and what it knows of each partition. With it, a fetch names only changes.
+	// sessionID and sessionEpoch identify the fetch session (KIP-227), and session holds each partition's position in it.
+	// An incremental fetch lists only the partitions whose position has changed.
 	sessionID, sessionEpoch int32
 	session                 map[*mirror]replica.MirrorPosition
 	byName                  map[partition]*mirror
@@ -78,24 +79,24 @@ func (f *fetcher) step(ctx context.Context) (bytes int, requested bool) {
 	return f.fetch(ctx, toFetch), true
 }
 
-// backOffOnError backs a mirror off if err is not nil.
+// backOffOnError makes a mirror back off if err is not nil.
 func (f *fetcher) backOffOnError(ctx context.Context, m *mirror, err error) {
 	if err != nil && ctx.Err() == nil {
 		m.fail(f.now(), err)
 	}
 }
 
-// locate looks up where new mirrors start, and where those continue whose offset is out of range.
+// locate looks up the offset at which to start fetching, for new mirrors and for those whose offset is out of range.
 func (f *fetcher) locate(ctx context.Context, mirrors []*mirror) {
 	all, recent := map[partition]int32{}, map[partition]int32{}
 	for _, m := range mirrors {
 		all[m.tp] = m.epoch
-		// An old record of a compacted topic may still be the latest of its key.
+		// Compacted topics are copied in full, because an old record may still be the latest one for its key.
 		if !m.initialized && f.sinceMillis > 0 && m.deleteRetention < 0 {
 			recent[m.tp] = m.epoch
 		}
 	}
-	// The end offsets are listed first: a record that is written in between must not be skipped.
+	// List the end offsets first, so that a record that is written between these requests is not skipped.
 	ends := listOffsets{partitions: all, timestamp: latest}.send(ctx, f.broker)
 	starts := listOffsets{partitions: all, timestamp: earliest}.send(ctx, f.broker)
 	wanted := listOffsets{partitions: recent, timestamp: f.sinceMillis}.send(ctx, f.broker)
@@ -113,7 +114,8 @@ func (f *fetcher) locate(ctx context.Context, mirrors []*mirror) {
 	}
 }
 
-// verify requests the end offset of each mirror's last epoch. Fetches check that too, but only since Kafka 2.7.
+// verify checks the mirrors for divergence by requesting the end offset of their last leader epoch. Fetch requests
+// include the same check, but only since Kafka 2.7.
 func (f *fetcher) verify(ctx context.Context, mirrors []*mirror) {
 	if len(mirrors) == 0 {
 		return
@@ -165,7 +167,7 @@ func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
 	}
 	if err != nil {
 		f.endSession()
-		if r.SessionEpoch == 0 { // otherwise only the session may be at fault
+		if r.SessionEpoch == 0 { // an incremental fetch may have failed only because of its session
 			for _, m := range mirrors {
 				f.backOffOnError(ctx, m, err)
 			}
@@ -190,17 +192,18 @@ func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
 	f.sessionID, f.sessionEpoch = resp.SessionID, max(f.sessionEpoch+1, 1)
 	if resp.SessionID == 0 {
 		f.endSession()
-		f.mirrors = append(f.mirrors[1:], f.mirrors[0]) // without a session the source does not rotate partitions
+		f.mirrors = append(f.mirrors[1:], f.mirrors[0]) // without a session, the source does not rotate partitions
 	}
 	return bytes
 }
 
 func (f *fetcher) endSession() {
-	f.sessionEpoch = 0 // with the old ID, this closes it at the source
+	f.sessionEpoch = 0 // with the old session ID, epoch 0 closes the session at the source
 	clear(f.session)
 }
 
-// request returns a fetch for the mirrors. It names only those whose position the session does not know.
+// request returns a fetch for the mirrors. It lists only the partitions whose position has changed in the fetch
+// session.
 func (f *fetcher) request(mirrors []*mirror) *kmsg.FetchRequest {
 	r := kmsg.NewPtrFetchRequest()
 	r.ReplicaID, r.MaxWaitMillis, r.MinBytes, r.MaxBytes = -1, int32(fetchMaxWait.Milliseconds()), 1, f.maxBytes

@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// reasonForked is why a topic of a writable link is promoted.
+	// reasonForked is the reason that is recorded when a write promotes a topic of a writable link.
 	reasonForked = "a client produced to the topic in this cluster, so it is no longer mirrored"
-	// maxHold is how long a promotion holds the writes of a forwarding link. After that they are rejected, well before a
-	// producer with the usual request timeout gives up and resends them.
+	// maxHold is how long a promotion may delay the writes of a forwarding link. After that, the writes are rejected, well
+	// before a producer with the default request timeout would give up and resend them.
 	maxHold = 5 * time.Second
 )
 
-// Route reports whether a write to a topic is forwarded to a source, or returns why it is rejected. A writable link
-// first promotes the topic. A forwarding link first waits for a promotion in progress.
+// Route reports whether a write to a topic must be forwarded to the source, or returns the error with which to reject
+// it. For a writable link, it first promotes the topic. For a forwarding link, it first waits for any promotion in
+// progress.
 func (s *Service) Route(ctx context.Context, topic string) (forward bool, err error) {
 	state, name := s.Node.Image().MirrorState(topic)
 	switch l := s.runningLinks()[name]; {
@@ -42,8 +43,8 @@ func (s *Service) Route(ctx context.Context, topic string) (forward bool, err er
 	return false, nil
 }
 
-// rejectShadowingTopic returns an error for a local topic that keeps a forwarding link from mirroring the source's
-// topic of that name: its producers expect their records to reach the source.
+// rejectShadowingTopic returns an error if a local topic prevents a forwarding link from mirroring the source's topic
+// of the same name. The topic's producers expect their records to reach the source.
 func (s *Service) rejectShadowingTopic(topic string) error {
 	for _, l := range s.runningLinks() {
 		if l.Link.Forward && l.note(rejectedNote+topic) != "" && !finished(s.Node.Image(), l.Name) {
@@ -56,7 +57,7 @@ func (s *Service) rejectShadowingTopic(topic string) error {
 	return nil
 }
 
-// fork promotes a topic because it is written to.
+// fork promotes a topic of a writable link because a client has produced to it.
 func (l *link) fork(ctx context.Context, topic string, state metadata.MirrorState) {
 	if !state.InPromotion() && l.detach(ctx, []string{topic}, reasonForked) == nil {
 		l.log.Warn("client produced to a mirror topic, so it is no longer mirrored", "topic", topic)
@@ -72,24 +73,25 @@ func (s *Service) awaitWritable(ctx context.Context, topic string) {
 	})
 }
 
-// awaitPromotion returns the topic's state once no promotion is in progress, or maxHold after it started. An error
-// would delay producers for longer: some wait five seconds before they retry.
+// awaitPromotion waits until the topic's promotion has finished, for at most maxHold after its start, and returns the
+// topic's state. Returning an error instead would delay producers for longer, because some wait five seconds before
+// they retry.
 func (l *link) awaitPromotion(ctx context.Context, topic string, state metadata.MirrorState) metadata.MirrorState {
 	if !state.InPromotion() {
 		return state
 	}
 	f, _ := l.Node.Image().MirrorTopic(topic)
-	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0) // by another broker's clock
+	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0) // set by another broker's clock
 	ctx, cancel := context.WithTimeout(ctx, maxHold-age)
 	defer cancel()
-	_ = l.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // the state shows how the wait ended
+	_ = l.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // on a timeout, state is still in promotion
 		state, _ = img.MirrorState(topic)
 		return !state.InPromotion()
 	})
 	return state
 }
 
-// forwardedBatch is a batch on its way to the source.
+// forwardedBatch is a batch that is being forwarded to the source.
 type forwardedBatch struct {
 	tp      partition
 	header  batch.Header
@@ -98,8 +100,8 @@ type forwardedBatch struct {
 	done    func(storage.AppendInfo, error)
 }
 
-// Forward sends one batch per partition to the source, in one request per leader there and in order with the client's
-// earlier batches. It blocks only while too many bytes are in flight. done is called once for each batch.
+// Forward sends one batch per partition to the source, with one request per source leader, and preserves the order of
+// the client's batches. It blocks only while too many bytes are in flight. done is called once for each batch.
 func (s *Service) Forward(ctx context.Context, client any, partitions []storage.TopicPartition, batches [][]byte,
 	done func(i int, info storage.AppendInfo, err error)) {
 	type destination struct {
@@ -156,7 +158,7 @@ func (l *link) reportDrained(ctx context.Context) {
 		wait, reports := l.interval(), map[string]string{}
 		for p, topics := range promotionsOf(img, l.Name) {
 			wait = promotionInterval
-			// No write to these topics starts any more: send checks the state after it has counted the batch.
+			// No new write to these topics can start: enqueue checks the topic's state and counts the batch under one lock.
 			if l.Link.Forward && !p.Force && l.forwarder.idle(topics) {
 				reports[strconv.FormatInt(p.BegunMillis, 10)] = asJSON(l.drainReportOf(topics))
 			}
@@ -171,15 +173,15 @@ func (l *link) reportDrained(ctx context.Context) {
 func (l *link) drainReportOf(topics []string) (r drainReport) {
 	for _, m := range l.mirrors.shared.Load().mirrors {
 		if _, found := slices.BinarySearch(topics, m.tp.Topic); found {
-			r.Offsets += m.local.LogEndOffset() // first, so that the time covers these offsets
+			r.Offsets += m.local.LogEndOffset() // read first, so that the time below covers these offsets
 			r.DirectWriteMillis = max(r.DirectWriteMillis, m.currentReport().directWriteAt.UnixMilli())
 		}
 	}
 	return r
 }
 
-// drainReports returns the brokers' reports for a promotion, or an error until all have reported. An older broker
-// writes none: it acknowledges a forwarded batch only once the mirror has it.
+// drainReports returns the brokers' reports for a promotion, or an error until all have reported. Older brokers write
+// no reports and need none, because such a broker acknowledges a forwarded batch only once the mirror has it.
 func (l *link) drainReports(p metadata.Promotion) (reports []drainReport, err error) {
 	for _, b := range l.Node.Image().Brokers() {
 		if !l.Link.Forward || b.Fenced || l.note(metadata.BrokerNote(b.ID)) != confirmedWithDrain {

@@ -17,25 +17,26 @@ import (
 )
 
 const (
-	// maxForwardedBytes limits the batches that a link has in flight on one broker. More wait for their turn.
+	// maxForwardedBytes limits the total size of the batches that a link has in flight on one broker. Further batches
+	// wait.
 	maxForwardedBytes = 64 << 20
-	// maxLanes limits the connections to one broker of the source. Beyond it, clients share connections.
+	// maxLanes limits the number of connections to one source broker. Above this limit, clients share connections.
 	maxLanes = 256
-	// maxPipelined limits the requests of a connection that await their responses.
+	// maxPipelined limits the number of in-flight requests per connection.
 	maxPipelined = 64
 	// forwardTimeout is how long the source may take to respond.
 	forwardTimeout = 30 * time.Second
-	// laneIdleTimeout closes an unused connection.
+	// laneIdleTimeout is the time after which an unused connection is closed.
 	laneIdleTimeout = 30 * time.Second
 	// closeTimeout is how long a link that is being replaced waits for its batches in flight.
 	closeTimeout = 5 * time.Second
-	// maxFingerprints limits the forwarded batches that are remembered until they are mirrored.
+	// maxFingerprints limits the number of forwarded batches that are tracked until they have been mirrored back.
 	maxFingerprints = 100_000
 )
 
-// forwarder sends produce requests to a source. Kafka handles the requests of one connection one at a time, so each
-// client gets a lane, a connection of its own, for as long as it has requests in flight. That keeps its batches in
-// order, and gives it the throughput of a direct connection.
+// forwarder sends produce requests to a source. Kafka handles the requests of a connection one at a time, so each
+// client gets a dedicated connection for as long as it has requests in flight. That keeps the client's batches in
+// order, and gives it the same throughput as a direct connection.
 type forwarder struct {
 	link *link
 	// released is signaled after each completed request.
@@ -45,10 +46,11 @@ type forwarder struct {
 	closed bool
 	lanes  map[string][]*lane
 	leases map[leaseKey]*lease
-	// inFlight counts batches by topic, bytes their size.
+	// inFlight counts the in-flight batches by topic. bytes is their total size.
 	inFlight map[string]int
 	bytes    int
-	// forwarded counts the batches that were sent and not mirrored yet. Dropping one only makes a promotion wait longer.
+	// forwarded counts the batches that were sent but not mirrored yet. Losing an entry is safe: it only makes a promotion
+	// wait longer.
 	forwarded map[fingerprint]int
 }
 
@@ -57,22 +59,22 @@ type leaseKey struct {
 	address string
 }
 
-// lease binds a client to a lane until its requests are complete.
+// lease binds a client to a connection until the client's requests are complete.
 type lease struct {
 	lane     *lane
 	requests int
 }
 
-// lane is a connection to a broker of the source. The forwarder's mutex guards its fields.
+// lane is a connection to a source broker, with its request queue. The forwarder's mutex guards its fields.
 type lane struct {
 	address string
 	queued  chan struct{}
-	// conn is nil until it is connected.
+	// conn is nil until the connection is established.
 	conn   brokerConn
 	unsent []*forwardRequest
 	// requests counts the unsent requests and those that await a response.
 	requests int
-	// broken lanes accept no more requests.
+	// broken is set once the connection accepts no more requests.
 	broken bool
 }
 
@@ -87,7 +89,7 @@ type forwardRequest struct {
 	produce  *kmsg.ProduceRequest
 }
 
-// fingerprint identifies a batch by the fields that a broker leaves as they are.
+// fingerprint identifies a batch by the fields that a broker does not modify.
 type fingerprint struct {
 	tp                        partition
 	producerID, baseTimestamp int64
@@ -133,7 +135,7 @@ func (r *forwardRequest) fail(err error) {
 	}
 }
 
-// enqueue returns false if the request has to wait for another one to complete.
+// enqueue queues a request. It returns false if the request has to wait for another one to complete.
 func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -168,7 +170,8 @@ func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 	return true, nil
 }
 
-// newLease picks an idle lane, a new one, or the least busy one. It returns nil if the link has stopped.
+// newLease picks an idle connection, or else opens a new one, or else picks the least busy one. It returns nil if the
+// link has stopped.
 func (f *forwarder) newLease(address string) *lease {
 	var best *lane
 	for _, l := range f.lanes[address] {
@@ -186,7 +189,7 @@ func (f *forwarder) newLease(address string) *lease {
 	return &lease{lane: best}
 }
 
-// release ends a request whose batches have their results.
+// release frees the capacity that a completed request has used.
 func (f *forwarder) release(r *forwardRequest) {
 	f.mu.Lock()
 	for _, b := range r.batches {
@@ -236,7 +239,7 @@ func (f *forwarder) runLane(ctx context.Context, l *lane) {
 			timeout := time.AfterFunc(forwardTimeout, cancel)
 			if conn.Send(r.produce) != nil {
 				cancel()
-				conn.Close() // now, so that the read of this response fails
+				conn.Close() // close it now, so that reading this response fails
 			}
 			timeout.Stop()
 			sent <- r
@@ -244,7 +247,8 @@ func (f *forwarder) runLane(ctx context.Context, l *lane) {
 	}
 }
 
-// next returns the lane's next request, or nil after waiting for one. An idle lane is marked as broken.
+// next returns the connection's next request. If there is none, it waits and returns nil. It marks a connection that
+// has been idle for too long as broken.
 func (f *forwarder) next(ctx context.Context, l *lane) (r *forwardRequest, idle bool) {
 	f.mu.Lock()
 	if len(l.unsent) > 0 {
@@ -263,7 +267,7 @@ func (f *forwarder) next(ctx context.Context, l *lane) (r *forwardRequest, idle 
 	return nil, idle
 }
 
-// retire removes a lane, and fails the requests that it has not sent.
+// retire removes a connection, and fails its unsent requests.
 func (f *forwarder) retire(l *lane) {
 	f.mu.Lock()
 	unsent := l.unsent
@@ -276,7 +280,8 @@ func (f *forwarder) retire(l *lane) {
 	}
 }
 
-// produceRequest always waits for all replicas: a promotion compares high watermarks.
+// produceRequest builds a request with acks=all, regardless of the client's acks, because a promotion compares high
+// watermarks.
 func produceRequest(batches []forwardedBatch) *kmsg.ProduceRequest {
 	r := kmsg.NewPtrProduceRequest()
 	r.Acks, r.TimeoutMillis = -1, int32((forwardTimeout - closeTimeout).Milliseconds())
@@ -312,7 +317,7 @@ func (f *forwarder) readResponses(l *lane, conn brokerConn, sent <-chan *forward
 	}
 }
 
-// deliver passes the source's results on.
+// deliver reports the source's result for each batch to its producer.
 func (f *forwarder) deliver(r *forwardRequest, resp *kmsg.ProduceResponse) {
 	rows := make(map[partition]*kmsg.ProduceResponseTopicPartition, len(r.batches))
 	for _, t := range resp.Topics {
@@ -348,7 +353,8 @@ func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPar
 		LogAppendTimeMillis: row.LogAppendTime, LogStartOffset: row.LogStartOffset}, nil
 }
 
-// isLedBy reports whether the metadata names a broker as the leader. A leader that cannot serve has lost its lease.
+// isLedBy reports whether a broker is the partition's leader according to the metadata. If such a leader cannot serve
+// the partition, it has lost its lease.
 func (b forwardedBatch) isLedBy(img *metadata.Image, broker int32) bool {
 	p := img.Partition(b.tp.Topic, b.tp.Partition)
 	return p != nil && p.Leader == broker
@@ -361,7 +367,7 @@ func (f *forwarder) idle(topics []string) bool {
 	return !slices.ContainsFunc(topics, func(topic string) bool { return f.inFlight[topic] > 0 })
 }
 
-// wasForwarded reports whether a mirrored batch is one that this broker has sent.
+// wasForwarded reports whether a mirrored batch is one that this broker has forwarded.
 func (f *forwarder) wasForwarded(tp partition, h batch.Header) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -14,22 +14,25 @@ import (
 )
 
 const (
-	// moveInterval is how often the source is checked for a group whose first member waits here.
+	// moveInterval is how often the source is polled while a group's first member is waiting to join in this cluster.
 	moveInterval = 250 * time.Millisecond
-	// abandonedAfter ends the wait of a group whose members have stopped trying to join.
+	// abandonedAfter is the time without a join attempt after which a group's move is abandoned.
 	abandonedAfter = 30 * time.Second
-	// maxMoves is how many groups a broker moves at a time; others wait their turn. maxLocalGroups limits its cache.
+	// maxMoves is the number of groups that a broker moves at a time; further groups wait. maxLocalGroups limits the size
+	// of groupMoves.local.
 	maxMoves, maxLocalGroups = 256, 100_000
 )
 
-// groupMoves tracks the groups that clients have started to use at this broker.
+// groupMoves tracks the groups that clients have started to use on this broker. A group moves when its consumers switch
+// from the source to this cluster.
 type groupMoves struct {
 	mu sync.Mutex
-	// joining has, for each group that is moving, when a member last tried to join.
+	// joining holds, for each moving group, the time of the latest join attempt.
 	joining map[string]time.Time
-	// committing has the groups whose first commit is being recorded.
+	// committing holds the groups whose first commit is being recorded.
 	committing map[string]bool
-	// local has the groups that the source does not have, which need no note. The value is set once members may join.
+	// local caches the groups that don't exist at the source, and therefore need no note. The value is true once members
+	// may join.
 	local map[string]bool
 }
 
@@ -51,8 +54,8 @@ func (m *groupMoves) setLocal(group string, mayJoin bool) {
 
 func (l *link) copiesGroups() bool { return l.Groups && !l.Ending }
 
-// HoldsJoin reports whether a new member has to wait. A group's first member here waits until the group has no members
-// at the source and its last offsets are copied, so that no record is processed on both sides.
+// HoldsJoin reports whether a new member has to wait. A group's first member in this cluster waits until the group has
+// no members at the source and its final offsets have been copied, so that no record is processed in both clusters.
 func (s *Service) HoldsJoin(group string) (holds bool) {
 	for _, spec := range s.Node.Image().Links() {
 		if spec.Groups && !spec.Ending {
@@ -77,7 +80,7 @@ func (l *link) holdsJoin(group string) bool {
 	if m.joining == nil {
 		m.joining = map[string]time.Time{}
 	}
-	group = strings.Clone(group) // it points into the request
+	group = strings.Clone(group) // the string points into the request's buffer
 	m.joining[group] = time.Now()
 	if !moving {
 		l.spawn(func(ctx context.Context) { l.moveGroup(ctx, group) })
@@ -88,7 +91,7 @@ func (l *link) holdsJoin(group string) bool {
 // isKnown reports whether a sync has seen the group at the source.
 func (l *link) isKnown(group string) bool { return l.note(groupStateNote+group) != "" }
 
-// moveGroup returns when the group may have members here, or when they have stopped trying to join.
+// moveGroup returns once members may join the group in this cluster, or once they have stopped trying.
 func (l *link) moveGroup(ctx context.Context, group string) {
 	m, waiting := &l.moves, l.ownNote(waitingNote)+group
 	for {
@@ -112,8 +115,8 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 	delete(m.joining, group)
 }
 
-// tryMove copies a group's offsets once more, and records the move or returns what it waits for. The members are
-// checked first: offsets that are read after the last member has left are final.
+// tryMove copies a group's offsets once more. It then either records the move, or returns the reason why the group has
+// to wait. It checks for members first, because offsets that are read after the last member has left are final.
 func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
 	g, active := &copiedGroup{err: errUnreachable}, false
 	if !l.knownUnreachable() {
@@ -145,7 +148,8 @@ func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
 }
 
 func (l *link) moveViewOf(group string, g *copiedGroup) moveView {
-	// A broker's error code, other than for a missing permission, is transient and reveals nothing about the group.
+	// An error code from a source broker, other than an authorization error, is transient. It doesn't show whether the
+	// group exists, so assume that it does.
 	_, responded := errors.AsType[*kerr.Error](g.err)
 	return moveView{err: g.err, known: l.isKnown(group) || len(g.source) > 0 || responded && !denied(g.err),
 		finished: g.err != nil && finished(l.Node.Image(), l.Name), behind: g.behind()}
@@ -170,7 +174,8 @@ func (l *link) activeAtSource(ctx context.Context, group string) (bool, error) {
 	}), err
 }
 
-// awaitsOffsets reports whether a group has not been used here, so that its offsets still come from the source.
+// awaitsOffsets reports whether a group has not been used in this cluster, so that its offsets still come from the
+// source.
 func (l *link) awaitsOffsets(group string) bool {
 	local, _ := l.moves.isLocal(group)
 	return l.copiesGroups() && l.note(joinedNote+group) == "" && l.note(committedNote+group) == "" &&
@@ -210,8 +215,8 @@ func (l *link) copyUnlessUnreachable(ctx context.Context, groups []string) map[s
 	return all
 }
 
-// OffsetsCommitted records in the background that a client commits offsets of a group here. From then on the group's
-// offsets are not copied, and progress at the source is reported as a conflict.
+// OffsetsCommitted records, in the background, that a client has committed offsets for a group in this cluster. From
+// then on, the group's offsets are not copied, and any progress at the source is reported as a conflict.
 func (s *Service) OffsetsCommitted(group string) {
 	for _, l := range s.runningLinks() {
 		if l.awaitsOffsets(group) {

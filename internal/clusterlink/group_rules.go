@@ -7,22 +7,22 @@ import (
 
 // The states of a consumer group.
 const (
-	// groupSynced has the source's offsets here.
+	// groupSynced: the group has the same offsets in both clusters.
 	groupSynced = "synced"
-	// groupBehind has offsets at the source that the mirror has not reached yet.
+	// groupBehind: the group has offsets at the source that the mirror has not reached yet.
 	groupBehind = "behind"
-	// groupWaiting has a member here that may not join yet.
+	// groupWaiting: a member is waiting to join the group in this cluster.
 	groupWaiting = "waiting"
-	// groupMoved has consumers here, so its offsets are no longer copied.
+	// groupMoved: the group has consumers in this cluster, so its offsets are no longer copied.
 	groupMoved = "moved"
 
-	// groupUnread has not read records that are older than the mirror's first one.
+	// groupUnread: the group has not yet consumed some records that are below the mirror's start offset.
 	groupUnread = "unread"
-	// groupAhead has higher offsets here than at the source, although it has not been used here.
+	// groupAhead: the group has higher offsets in this cluster than at the source, although it has not been used here.
 	groupAhead = "ahead"
-	// groupConflict has made progress at the source since it moved.
+	// groupConflict: the group has made progress at the source since it moved.
 	groupConflict = "conflict"
-	// groupNotCopied has offsets that cannot be copied.
+	// groupNotCopied: the group has offsets that cannot be copied.
 	groupNotCopied = "not copied"
 )
 
@@ -55,24 +55,25 @@ type groupOffsets map[partition]committed
 type mirroredRange struct {
 	// sourceStart is the source's log start offset; start and end are the mirror's.
 	sourceStart, start, end int64
-	// sealed is set once end no longer grows.
+	// sealed is set once a promotion has fixed the end offset.
 	sealed bool
 }
 
-// baseline is, by topic, the sum of a group's offsets when it moved. Progress at the source raises the sum.
+// baseline holds, for each topic, the sum of a group's offsets at the time when the group moved. A higher sum at the
+// source means that the group has consumed more records there.
 type baseline map[string]int64
 
 // groupView is a group's state in both clusters.
 type groupView struct {
 	source, local groupOffsets
-	// ranges omits the partitions of stopped topics, whose offsets at the source may be those of another topic.
+	// ranges omits the partitions of stopped topics, because the source's offsets may belong to a re-created topic.
 	ranges map[partition]mirroredRange
-	// moved is set once the group has been used here. baseline is nil if an older version recorded the move.
+	// moved is set once the group has been used in this cluster. baseline is nil if an older version recorded the move.
 	moved    bool
 	baseline baseline
 }
 
-// currentBaseline returns the offsets that the group can resume from here.
+// currentBaseline returns the baseline of the offsets from which the group can resume in this cluster.
 func (v groupView) currentBaseline() baseline {
 	sums := baseline{}
 	for tp, o := range v.source {
@@ -83,8 +84,8 @@ func (v groupView) currentBaseline() baseline {
 	return sums
 }
 
-// offsetsToCommit returns the source's offsets, capped at the mirror's end, where they are above the local ones. renew
-// includes unchanged offsets, which keeps them from expiring.
+// offsetsToCommit returns those of the source's offsets, capped at the mirror's end offset, that are higher than the
+// local ones. If renew is set, it includes unchanged offsets, to keep them from expiring.
 func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	next := groupOffsets{}
 	for tp, o := range v.source {
@@ -98,7 +99,7 @@ func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	return next
 }
 
-// behind reports whether the group has consumed records that are still to be mirrored.
+// behind reports whether the group has consumed records at the source that are not mirrored yet.
 func (v groupView) behind() bool {
 	for tp, o := range v.source {
 		if r, ok := v.ranges[tp]; ok && !r.sealed && o.offset > r.end {
@@ -155,7 +156,7 @@ func (b baseline) compare(sums baseline) GroupStatus {
 		"consumed %d offsets at the source, so records may be processed twice", repeated)}
 }
 
-// moveView is what is known when a consumer wants to start reading here.
+// moveView holds the inputs for deciding whether a consumer may start reading in this cluster.
 type moveView struct {
 	// err is why the source's offsets could not be copied.
 	err error
@@ -165,8 +166,8 @@ type moveView struct {
 	active, behind bool
 }
 
-// waitsFor returns why the consumer has to wait, or "" if it may start. There is no timeout: it would process records
-// twice.
+// waitsFor returns why the consumer has to wait, or "" if it may start. There is no timeout, because starting early
+// would process records twice.
 func (v moveView) waitsFor() string {
 	switch {
 	case v.err != nil && v.known && !v.finished:

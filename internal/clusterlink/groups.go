@@ -18,22 +18,24 @@ import (
 )
 
 const (
-	// offsetRenewalInterval is how often unchanged offsets are committed again: a group without members expires.
+	// offsetRenewalInterval is how often unchanged offsets are committed again, because the offsets of an empty group
+	// expire.
 	offsetRenewalInterval = 12 * time.Hour
-	// maxGroupsPerRequest limits one OffsetFetch.
+	// maxGroupsPerRequest limits the number of groups in one OffsetFetch request.
 	maxGroupsPerRequest = 200
-	// probeGroup is a group that only an ACL for all groups covers.
+	// probeGroup is a group name for testing permissions: only an ACL for all groups matches it.
 	probeGroup = "~kbroker-follow-probe"
 )
 
 type groupSyncOptions struct {
-	// renew also commits unchanged offsets. stable fails while a transaction at the source has pending offsets.
+	// renew also commits unchanged offsets. stable makes the sync fail while a transaction at the source has pending
+	// offsets.
 	renew, stable bool
 }
 
 // groupSync is the result of syncing all groups.
 type groupSync struct {
-	// states has the groups that have, or may have, offsets in the topics.
+	// states holds the groups that have, or may have, offsets in the topics.
 	states map[string]GroupStatus
 	// hidden is set if the source may have groups that the link's user cannot list.
 	hidden bool
@@ -86,7 +88,7 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 	return result, cmp.Or(first, err)
 }
 
-// recordGroupStates stores the states. Only a complete sync removes those of other groups.
+// recordGroupStates stores the group states. If the sync was complete, it also removes the states of all other groups.
 func (l *link) recordGroupStates(ctx context.Context, states map[string]GroupStatus, complete bool) error {
 	notes := map[string]string{}
 	if complete {
@@ -103,8 +105,9 @@ func (l *link) listSourceGroups(ctx context.Context) ([]kmsg.ListGroupsResponseG
 	return resp.Groups, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 }
 
-// groupsAreHidden reports whether ListGroups may omit groups. It silently lists only those that the user may describe,
-// unless the user may describe the cluster, which DescribeAcls requires too.
+// groupsAreHidden reports whether ListGroups may omit groups. Without Describe on the cluster, ListGroups silently
+// lists only the groups that the user may describe. DescribeAcls requires the same permission, so it serves as the
+// test.
 func (l *link) groupsAreHidden(ctx context.Context) (bool, error) {
 	r := describeAllACLs()
 	r.ResourceType, r.ResourceName = kmsg.ACLResourceTypeGroup, new(probeGroup)
@@ -132,7 +135,7 @@ func (l *link) shareGroupReads(ctx context.Context, group string, topics []strin
 // copiedGroup is the result of copying one group's offsets.
 type copiedGroup struct {
 	groupView
-	// readsOthers is set if the group has offsets in other topics than those that were requested.
+	// readsOthers is set if the group has offsets in topics other than the requested ones.
 	readsOthers bool
 	err         error
 }
@@ -175,7 +178,8 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 	if !errors.Is(err, kerr.UnknownMemberID) && !errors.Is(err, kerr.RebalanceInProgress) {
 		return err
 	}
-	// The group has members here. Unless it has just moved, they joined before the link saw it at the source.
+	// The group has members in this cluster. Either it has just moved, or they joined before the link saw the group at the
+	// source.
 	g.moved, g.baseline = true, groupView{source: local, ranges: g.ranges}.currentBaseline()
 	return l.swapNote(ctx, joinedNote+name, "", asJSON(g.baseline))
 }
@@ -241,7 +245,8 @@ func offsetsOf(g kmsg.OffsetFetchResponseGroup, wanted func(partition) bool) (_ 
 	return offsets, others, err
 }
 
-// mirroredRanges returns the range of each partition in which the groups have offsets, or why it is unknown.
+// mirroredRanges returns the mirrored offset range of each partition in which the groups have offsets, and the error
+// for each partition whose range is unknown.
 func (l *link) mirroredRanges(ctx context.Context, groups map[string]*copiedGroup) (
 	ranges map[partition]mirroredRange, failures map[partition]error) {
 	lowest := map[partition]int64{}
@@ -300,8 +305,8 @@ func (s *Service) localOffsets(ctx context.Context, group string) (localBroker, 
 	return coordinator, offsets, err
 }
 
-// commit commits as a client that is not a member, which a group with members rejects. It sends no leader epoch: the
-// Java consumer would wait for a leader that has reached it.
+// commit commits offsets as a non-member, which fails if the group has members. It sends no leader epoch, because the
+// Java consumer would wait for a leader with at least that epoch.
 func commit(ctx context.Context, coordinator localBroker, group string, offsets groupOffsets) error {
 	if len(offsets) == 0 {
 		return nil

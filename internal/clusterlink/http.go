@@ -16,10 +16,10 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// maxBodyBytes limits a request, which may have certificates among its properties.
+// maxBodyBytes limits the size of a request body, whose client properties may include certificates.
 const maxBodyBytes = 1 << 20
 
-// Handler serves /follow and the paths below it. service returns nil while the broker is not ready.
+// Handler serves /follow and the paths below it. The service callback returns nil while the broker is not ready.
 //
 //	GET    /follow                 the Status of each link
 //	GET    /follow/NAME            one Status, which is also the response to PUT, PATCH and POST
@@ -75,7 +75,8 @@ func withoutBody(do func(*Service, context.Context, string) error) command[struc
 	return func(s *Service, ctx context.Context, link string, _ struct{}) error { return do(s, ctx, link) }
 }
 
-// change runs a command with the body as its argument, and responds with the link's status.
+// change returns a handler that runs a command with the request body as its argument, and responds with the link's
+// status.
 func change[A any](do command[A]) func(*Service, *http.Request) (any, error) {
 	return func(s *Service, r *http.Request) (any, error) {
 		var argument A

@@ -20,13 +20,16 @@ import (
 )
 
 const (
-	// lateWatchTime is how long after a promotion the coordinator watches the source. A status always checks.
+	// lateWatchTime is how long after a promotion the coordinator keeps checking the source for late records, which are
+	// records that producers wrote to the source after the promotion. A status request always checks.
 	lateWatchTime = time.Hour
-	// recoveryLockTime is how long a recovery that makes no progress keeps others out.
+	// recoveryLockTime is how long a recovery that makes no progress blocks other recoveries.
 	recoveryLockTime = time.Minute
-	// maxEmptyFetchTime is how long a source may return no records below its end. It is well within recoveryLockTime.
+	// maxEmptyFetchTime is how long a source may return empty fetch responses below its end offset. It is well below
+	// recoveryLockTime.
 	maxEmptyFetchTime = 30 * time.Second
-	// recoveredBatchBytes is the size at which a batch of recovered records is written. It fits most topics' limits.
+	// recoveredBatchBytes is the size at which a batch of recovered records is written. It is below the max.message.bytes
+	// of most topics.
 	recoveredBatchBytes = 16 << 10
 )
 
@@ -48,7 +51,7 @@ func (l *link) recoveredOf(topic string, partitions int) recoveredOffsets {
 	return r
 }
 
-// lateTopic is a promoted topic as the source has it now.
+// lateTopic is the current state of a promoted topic at the source.
 type lateTopic struct {
 	sourceTopic
 	recovered recoveredOffsets
@@ -94,14 +97,14 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 	return found, cmp.Or(err, firstError(ends, "at the source"))
 }
 
-// watchLateRecords reports producers that have stayed at the source.
+// watchLateRecords detects and records late records, which show that producers are still writing to the source.
 func (l *link) watchLateRecords(ctx context.Context) {
 	topics, err := l.findLateRecords(ctx, l.Node.WallMillis()-lateWatchTime.Milliseconds())
 	_ = l.recordLateRecords(ctx, topics, err == nil) // retried with the next sync
 }
 
-// lateRecords returns what is only at the source of each promoted topic: as the source has it now or, if it doesn't
-// respond, as it was last seen.
+// lateRecords returns the late records of each promoted topic. It queries the source, and falls back to the last
+// recorded result if the source doesn't respond.
 func (l *link) lateRecords(ctx context.Context) map[string]lateTopic {
 	all := map[string]lateTopic{}
 	for name, late := range l.Node.Image().LinkNotes(l.Name, lateNote) {
@@ -121,8 +124,8 @@ func (l *link) lateRecords(ctx context.Context) map[string]lateTopic {
 	return all
 }
 
-// recordLateRecords stores what findLateRecords has found. Only a complete result clears a finding, and only Recover
-// that of a topic that is gone.
+// recordLateRecords stores the result of findLateRecords. An earlier finding is cleared only if the result is complete.
+// The finding for a topic that the source no longer has is cleared only by Recover.
 func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTopic, complete bool) error {
 	notes := map[string]string{}
 	for name, t := range topics {
@@ -137,8 +140,8 @@ func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTop
 }
 
 // Recover appends the committed records that the source has received since the promotion to the promoted topics, at new
-// offsets. If it is interrupted, the next call may repeat the last batch. If the source has deleted late records, it
-// copies the others and returns an error, once.
+// offsets. If it is interrupted, the next call may repeat the last batch. If the source has deleted late records,
+// Recover copies the remaining ones and reports the loss as an error; later calls don't report it again.
 func (s *Service) Recover(ctx context.Context, name string) error {
 	spec, err := s.linkNamed(ctx, name)
 	if err != nil {
@@ -158,7 +161,7 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	if err := r.checkpoint(ctx, map[string]string{}); err != nil {
 		return err
 	}
-	defer func() { _ = r.swapNote(context.WithoutCancel(ctx), recoveryLockNote, r.lock, "") }() // or it expires
+	defer func() { _ = r.swapNote(context.WithoutCancel(ctx), recoveryLockNote, r.lock, "") }() // the lock also expires
 	topics, err := r.findLateRecords(ctx, 0)
 	if err != nil {
 		return fmt.Errorf("the source could not be checked for late records: %s", describe(err))
@@ -190,7 +193,7 @@ type recovery struct {
 	lost []string
 }
 
-// withLosses adds the lost records to the result of the recovery, which may be nil.
+// withLosses combines the recovery's error, which may be nil, with a description of the lost records.
 func (r *recovery) withLosses(err error) error {
 	if len(r.lost) == 0 {
 		return err
@@ -294,7 +297,8 @@ func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.R
 }
 
 // readSource passes a partition's committed records to handle, from an offset up to the current last stable offset.
-// next is where to continue after them. It first calls deleted if the source's log starts after the offset.
+// next is the offset after those records. If the source's log start offset is above the given offset, it first calls
+// deleted.
 func (l *link) readSource(ctx context.Context, tp partition, address string, offset int64,
 	deleted func(first, end int64), handle func(records []*kgo.Record, next int64) error) error {
 	one := map[partition]int32{tp: -1}

@@ -18,15 +18,16 @@ import (
 const (
 	// unverified is the verifiedEpoch of a mirror that has to be compared with the source.
 	unverified = -2
-	// minInitialCopyTime is how long the first copy of a compacted partition may always take. The cleaner needs two
-	// passes to remove a tombstone, and without this minimum no topic with a tiny delete.retention.ms could be promoted.
+	// minInitialCopyTime is the time that the initial copy of a compacted partition is allowed to take, even if
+	// delete.retention.ms is shorter. The log cleaner needs two passes to remove a tombstone, and without this minimum no
+	// topic with a tiny delete.retention.ms could be promoted.
 	minInitialCopyTime = 5 * time.Second
 )
 
-// origin is where a partition is fetched from. Its fetcher is restarted when that changes.
+// origin describes where a partition is fetched from. The partition's fetcher is restarted when its origin changes.
 type origin struct {
 	topicID metadata.TopicID
-	// address and epoch are those of the leader at the source.
+	// address and epoch are the address and leader epoch of the partition's leader at the source.
 	address string
 	epoch   int32
 	// deleteRetention is the topic's delete.retention.ms if it is compacted, otherwise negative.
@@ -41,12 +42,12 @@ const (
 	// tombstonesMissed: the source may have removed tombstones before the initial copy reached them.
 	tombstonesMissed
 	recopyRequested
-	// recopyStarted: the log was emptied, so an earlier finding no longer applies.
+	// recopyStarted: the log was emptied, so any earlier tombstonesMissed no longer applies.
 	recopyStarted
 )
 
 // mirror applies the source's responses to a partition that this broker leads. Its only I/O is on that partition's log,
-// and it is given the time. One fetcher at a time owns it; only its report is shared.
+// and the caller passes in the current time. A mirror is owned by one fetcher at a time; only its report is shared.
 type mirror struct {
 	tp    partition
 	local *replica.Partition
@@ -57,14 +58,15 @@ type mirror struct {
 	at replica.MirrorPosition
 	// verifiedEpoch is the source's leader epoch in which the mirror was found to be a prefix of the source's log.
 	verifiedEpoch int32
-	// initialized is set once the log has its start offset. outOfRange is set if the source does not have its end offset.
+	// initialized is set once the log's start offset has been determined. outOfRange is set if the mirror's end offset is
+	// out of range at the source.
 	initialized, outOfRange bool
-	// floor is where the log is to start once the records before it are committed.
+	// floor is the target log start offset. It is applied once the records before it are committed.
 	floor int64
 
-	// syncedAt is a time after which every tombstone that the mirror still needs was written or first cleaned, so the
-	// source keeps them until syncedAt plus deleteRetention. It moves to checkpoint.at when the log reaches
-	// checkpoint.end, which was the source's end at that time.
+	// syncedAt is a lower bound for when the source wrote, or first cleaned, any tombstone that the mirror has not fetched
+	// yet. The source therefore keeps those tombstones until at least syncedAt plus deleteRetention. syncedAt advances to
+	// checkpoint.at when the log reaches checkpoint.end, which was the source's end offset at that time.
 	syncedAt   time.Time
 	checkpoint struct {
 		at  time.Time
@@ -82,15 +84,17 @@ type mirror struct {
 
 // report is the part of a mirror's state that other goroutines use.
 type report struct {
-	// lag is how many more offsets the source has. caughtUpAt is when that was last 0.
+	// lag is the number of offsets by which the mirror is behind the source. caughtUpAt is when the lag was last 0.
 	lag         int64
 	caughtUpAt  time.Time
 	truncations int64
 	// directWriteAt is when the latest batch arrived that this broker had not forwarded.
 	directWriteAt time.Time
-	// problem is why the mirror makes no progress at present, stopReason why it never will. event is for the operator.
+	// problem is the reason why the mirror currently makes no progress. stopReason is the reason why it has stopped
+	// permanently. event describes something that the operator should know about.
 	problem, stopReason, event string
-	// staleMetadata requests the source's metadata. neededEpoch is what the local leader epoch has to be raised to.
+	// staleMetadata is set if the source's metadata must be refreshed. neededEpoch is the value to which the local leader
+	// epoch must be raised.
 	staleMetadata bool
 	neededEpoch   int32
 	tombstones    tombstoneState
@@ -116,7 +120,7 @@ func (m *mirror) currentReport() (r report) {
 	return r
 }
 
-// ready reads the log's position and reports whether the partition may be requested from the source now.
+// ready reads the log's position and reports whether the partition may be fetched from the source now.
 func (m *mirror) ready(now time.Time) bool {
 	r := m.currentReport()
 	if now.Before(m.retryAt) || r.stopReason != "" {
@@ -130,7 +134,7 @@ func (m *mirror) ready(now time.Time) bool {
 		m.fail(now, err)
 		return false
 	}
-	if at.End != m.at.End { // another broker has led in the meantime
+	if at.End != m.at.End { // another broker has been the leader in the meantime
 		m.verifiedEpoch = unverified
 	}
 	m.at, m.initialized = at, m.initialized || at.End > 0
@@ -214,7 +218,8 @@ func (m *mirror) stopDiverged() {
 	})
 }
 
-// verify takes the source's end offset for the mirror's last epoch.
+// verify compares the mirror with the source's end offset for the mirror's last leader epoch, and truncates the mirror
+// if the logs have diverged.
 func (m *mirror) verify(end storage.EpochEnd) error {
 	switch {
 	case end.EndOffset < 0 && m.at.LastEpoch > m.epoch:
@@ -227,7 +232,7 @@ func (m *mirror) verify(end storage.EpochEnd) error {
 	return nil
 }
 
-// truncate removes what the source no longer has. The rest is verified again.
+// truncate removes the records that the source no longer has. The remaining log is then verified again.
 func (m *mirror) truncate(end storage.EpochEnd) error {
 	before := m.at.End
 	m.verifiedEpoch = unverified
@@ -243,7 +248,7 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 	}
 	m.floor = min(m.floor, m.at.Start)
 	m.recordEvent("the source lost records, so the mirror was truncated from offset %d to %d", before, m.at.End)
-	m.updateReport(func(r *report) { // consumers validate their position when the leader epoch increases
+	m.updateReport(func(r *report) { // bump the leader epoch, so that consumers validate their position
 		r.truncations, r.neededEpoch, r.staleMetadata = r.truncations+1, m.local.LeaderEpoch()+1, true
 	})
 	return nil
@@ -336,7 +341,7 @@ func (m *mirror) append(now time.Time, records []byte) error {
 		case h.LastOffset() < wanted:
 			records = records[h.Size():]
 			continue
-		case h.BaseOffset < wanted && m.at.Start == wanted: // the log is to start in the middle of this batch
+		case h.BaseOffset < wanted && m.at.Start == wanted: // the log start offset is in the middle of this batch
 			if err := m.reset(h.BaseOffset); err != nil {
 				return err
 			}
@@ -350,7 +355,7 @@ func (m *mirror) append(now time.Time, records []byte) error {
 	if len(records) == 0 {
 		return nil
 	}
-	if direct { // before the append, so that a reader that sees the records also sees this
+	if direct { // set before the append, so that a reader that sees the records also sees this time
 		m.updateReport(func(r *report) { r.directWriteAt = now })
 	}
 	err := m.local.AppendMirrored(m.at, records)

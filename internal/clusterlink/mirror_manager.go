@@ -20,23 +20,23 @@ import (
 const (
 	// reportInterval is how often the mirrorManager reads the mirrors' reports.
 	reportInterval = 100 * time.Millisecond
-	// deletionGrace is how long the source must report a topic as unknown before it counts as deleted: one of its brokers
-	// may have stale metadata.
+	// deletionGrace is how long the source must report a topic as unknown before it counts as deleted, because a source
+	// broker may have stale metadata.
 	deletionGrace = 5 * time.Second
 
 	// The texts of a tombstonesNote.
 	tombstonesMissedText, recopyText = "missed", "recopy"
 )
 
-// mirrorManager runs a fetcher for each broker of the source that leads a partition which this broker leads, too. Its
-// loop owns everything except shared.
+// mirrorManager mirrors the partitions that this broker leads, with one fetcher per source leader. All fields except
+// shared are owned by the goroutine that calls run.
 type mirrorManager struct {
 	*link
 	active   map[partition]*mirror
 	fetchers map[string]*runningFetcher
-	// problems are this broker's problemNotes and tombstones all tombstonesNotes, as stored in the metadata.
+	// problems holds this broker's problemNotes, and tombstones holds all tombstonesNotes, as stored in the metadata.
 	problems, tombstones map[string]string
-	// unknownSince has the topics that the source reports as unknown.
+	// unknownSince holds the topics that the source reports as unknown, and since when.
 	unknownSince map[string]time.Time
 	limiter      rateLimiter
 	// shared is replaced, never modified.
@@ -95,7 +95,7 @@ func (c *mirrorManager) run(ctx context.Context) {
 	}
 }
 
-// isMirrored reports whether records are fetched for a topic. A forced promotion takes the log as it is.
+// isMirrored reports whether records are fetched for a topic. A forced promotion stops fetching immediately.
 func isMirrored(img *metadata.Image, topic string) bool {
 	state, _ := img.MirrorState(topic)
 	if state == metadata.Promoting {
@@ -139,7 +139,7 @@ func (c *mirrorManager) findMirrors(img *metadata.Image) (added bool) {
 	return added
 }
 
-// readReports publishes what the mirrors report. It returns true if the source's metadata must be requested.
+// readReports stores the mirrors' reports as notes. It returns true if the source's metadata must be refreshed.
 func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 	notes, problems, stops := map[string]string{}, map[string]string{}, map[string]string{}
 	for tp, m := range c.active {
@@ -190,8 +190,8 @@ func reconcileTombstones(state tombstoneState, note string) (tombstoneState, str
 	return state, note
 }
 
-// refresh reads the source's metadata and raises the local leader epochs to the source's. It returns false if it has to
-// be repeated.
+// refresh reads the source's metadata and raises the local leader epochs to the source's. It returns false if the
+// refresh must be retried.
 func (c *mirrorManager) refresh(ctx context.Context, img *metadata.Image) bool {
 	names := sortedKeys(byTopic(c.active))
 	if len(names) == 0 {
@@ -272,7 +272,7 @@ func (c *mirrorManager) origins(img *metadata.Image) map[string]map[*mirror]orig
 	return all
 }
 
-// deleteRetention returns origin.deleteRetention.
+// deleteRetention returns the value of origin.deleteRetention for a topic with these configs.
 func deleteRetention(settings config.Layers) time.Duration {
 	if !slices.Contains(settings.List(config.Topic, "cleanup.policy"), "compact") {
 		return -1
@@ -280,7 +280,8 @@ func deleteRetention(settings config.Layers) time.Duration {
 	return millis(min(settings.Long(config.Topic, "delete.retention.ms"), 1<<40))
 }
 
-// assign stops the fetchers whose partitions have changed before it starts new ones: a mirror has one owner.
+// assign starts and stops fetchers to match wanted. It stops the fetchers whose partitions have changed before it
+// starts new ones, so that a mirror never has two owners.
 func (c *mirrorManager) assign(ctx context.Context, wanted map[string]map[*mirror]origin) {
 	for address, f := range c.fetchers {
 		if !maps.Equal(f.origins, wanted[address]) {
@@ -327,7 +328,7 @@ type rateLimiter struct {
 	mu sync.Mutex
 	// perSecond is 0 without a limit.
 	perSecond int64
-	// paidUntil is when the bytes fetched so far are within the limit.
+	// paidUntil is the time at which the bytes fetched so far will be within the limit.
 	paidUntil time.Time
 }
 

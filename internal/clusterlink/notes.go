@@ -12,13 +12,14 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// The notes of a link. Their names are stored, so they must not change. A broker ignores notes that it does not know.
+// The notes of a link: key-value pairs in the cluster metadata, through which brokers share the link's state. Their
+// names are stored, so they must not change. A broker ignores notes that it does not know.
 const (
 	// partNote + PART is the result of the latest sync of a part: partOK, or what is wrong.
 	partNote = "part/"
 	// unreachableNote is set while the source's metadata cannot be read.
 	unreachableNote = "unreachable"
-	// brokersNote is a knownBrokers.
+	// brokersNote holds a knownBrokers value as JSON.
 	brokersNote = "brokers"
 	// rejectedNote + TOPIC is why a selected topic has no mirror.
 	rejectedNote = "refused/"
@@ -30,7 +31,7 @@ const (
 	tombstonesNote = "tombstones/"
 	// lateNote + TOPIC describes what was written at the source after the promotion.
 	lateNote = "late/"
-	// recoveredNote + TOPIC is a recoveredOffsets.
+	// recoveredNote + TOPIC holds a recoveredOffsets value as JSON.
 	recoveredNote = "recovered/"
 	// recoveryLockNote is the time, in Unix milliseconds, until which one command may recover late records.
 	recoveryLockNote = "recovering"
@@ -40,22 +41,23 @@ const (
 	acceptedNote = "accepted/"
 	// groupStateNote + GROUP is "STATE" or "STATE: DETAIL".
 	groupStateNote = "groupstate/"
-	// joinedNote + GROUP is the group's baseline from when it first had a member here, or "moved" without one.
+	// joinedNote + GROUP is the group's baseline at the time when its first member joined in this cluster, or "moved" if
+	// the baseline is unknown.
 	joinedNote = "group/"
-	// committedNote + GROUP is the group's baseline from when a client that is not a member first committed here.
+	// committedNote + GROUP is the group's baseline at the time when a non-member first committed offsets in this cluster.
 	committedNote = "committed/"
-	// waitingNote + BROKER/GROUP is why that broker holds the group's first member back.
+	// waitingNote + BROKER/GROUP is the reason why that broker is delaying the join of the group's first member.
 	waitingNote = "waiting/"
-	// transactionNote + ID is a movedProducer that the transaction coordinator has not adopted yet.
+	// transactionNote + ID is a movedProducer that the transaction coordinator has not imported yet.
 	transactionNote = "transaction/"
-	// aclNote + ACL and quotaNote + QUOTA mark what came from the source. Only those are deleted when the source drops
-	// them.
+	// aclNote + ACL and quotaNote + QUOTA mark the ACLs and quotas that were copied from the source. Only these are
+	// deleted when the source no longer has them.
 	aclNote, quotaNote = "acl/", "quota/"
 	// usersNote lists the source's SCRAM users that have no password here.
 	usersNote = "users"
-	// schemaConflictNote + SUBJECT/VERSION is why a schema could not be imported as it is.
+	// schemaConflictNote + SUBJECT/VERSION is why a schema could not be imported unchanged.
 	schemaConflictNote = "schema/"
-	// localSchemasNote is set if a schema was registered here before the source showed a schemas topic.
+	// localSchemasNote is set if a schema was registered in this cluster before the source's schemas topic was mirrored.
 	localSchemasNote = "localschemas"
 
 	// confirmedWithDrain is the metadata.BrokerNote of a broker that writes drain reports.
@@ -63,7 +65,7 @@ const (
 )
 
 const (
-	// maxNotesPerWrite limits one metadata change.
+	// maxNotesPerWrite limits the number of notes in one metadata change.
 	maxNotesPerWrite = 1000
 	// maxListed is how many items a message names.
 	maxListed = 8
@@ -90,7 +92,7 @@ func (l *link) writeNotes(ctx context.Context, notes map[string]string) error {
 	return nil
 }
 
-// swapNote writes a note if its current text is old.
+// swapNote writes a note only if its current text equals old.
 func (l *link) swapNote(ctx context.Context, name, old, text string) error {
 	_, err := l.do(ctx, metadata.SetLinkNotes{Link: l.Name, Notes: map[string]string{name: text},
 		If: map[string]string{name: old}})
@@ -103,7 +105,7 @@ func (l *link) note(name string) string {
 	return text
 }
 
-// replacing returns the notes to write so that exactly the wanted ones have a prefix.
+// replacing returns the changes that replace all notes with the given prefix by the wanted ones.
 func replacing(img *metadata.Image, link, prefix string, wanted map[string]string) map[string]string {
 	notes := map[string]string{}
 	for name := range img.LinkNotes(link, prefix) {
@@ -115,12 +117,13 @@ func replacing(img *metadata.Image, link, prefix string, wanted map[string]strin
 	return notes
 }
 
-// ownNote returns the prefix of this broker's notes of a kind that each broker writes for itself.
+// ownNote returns this broker's name prefix for a per-broker kind of note.
 func (s *Service) ownNote(kind string) string { return brokerPrefix(kind, s.Node.NodeID()) }
 
 func brokerPrefix(kind string, broker int32) string { return kind + strconv.Itoa(int(broker)) + "/" }
 
-// liveBrokerNotes returns the notes of such a kind that unfenced brokers have written, by the rest of their names.
+// liveBrokerNotes returns the per-broker notes of a kind that unfenced brokers have written. The keys are the note
+// names without the kind and the broker ID.
 func liveBrokerNotes(img *metadata.Image, link, kind string) map[string]string {
 	notes := map[string]string{}
 	for _, b := range img.Brokers() {
@@ -132,7 +135,7 @@ func liveBrokerNotes(img *metadata.Image, link, kind string) map[string]string {
 }
 
 func asJSON(v any) string {
-	b, _ := json.Marshal(v) // only NaN and infinity fail, which leaves the text empty
+	b, _ := json.Marshal(v) // fails only for NaN and infinity; the result is then empty
 	return string(b)
 }
 

@@ -34,7 +34,7 @@ type listed struct {
 
 // listOffsets is a ListOffsets request.
 type listOffsets struct {
-	// partitions has the expected leader epoch of each partition; -1 for any.
+	// partitions holds the expected leader epoch of each partition; -1 for any.
 	partitions    map[partition]int32
 	timestamp     int64
 	readCommitted bool
@@ -83,8 +83,8 @@ func (l listOffsets) send(ctx context.Context, to kmsg.Requestor) map[partition]
 
 var errOmitted = errors.New("the response contains no result for it")
 
-// requestSharded returns one result per broker for a request to a whole source, so that a failing broker or topic does
-// not hide the others.
+// requestSharded sends a request and returns its results. If the target is a whole source cluster, there is one result
+// per broker, so that one failing broker or topic does not hide the results of the others.
 func requestSharded(ctx context.Context, to kmsg.Requestor, r kmsg.Request) []kgo.ResponseShard {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

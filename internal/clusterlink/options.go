@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// DefaultInterval is how often a link syncs topics, settings, groups and ACLs.
+	// DefaultInterval is how often a link syncs topics, topic configs, groups and ACLs.
 	DefaultInterval = 30 * time.Second
 	minInterval     = 100 * time.Millisecond
 	// DefaultWait is how long a promotion may take. The Java producer retries for two minutes.
 	DefaultWait = 100 * time.Second
 	maxWait     = time.Hour
-	// DefaultQuiet is how long no producer may have written to the source before a promotion.
+	// DefaultQuiet is the default quiet period: how long the source must have received no writes before a promotion.
 	DefaultQuiet = 10 * time.Second
-	// forwardingQuiet is the part of DefaultQuiet during which forwarded writes are held, too.
+	// forwardingQuiet is the final part of the quiet period, during which forwarded writes are paused too.
 	forwardingQuiet = time.Second
 
 	maxNameLength = 64
@@ -33,7 +33,7 @@ const (
 
 // Start describes a new link. Durations and sizes are strings, such as 90m, 7d and 50MiB.
 type Start struct {
-	// From are the source's bootstrap addresses, Properties those of a Java client for it.
+	// From holds the source's bootstrap addresses. Properties holds the Java client properties for connecting to it.
 	From       []string          `json:"from"`
 	Properties map[string]string `json:"properties,omitempty"`
 	// Registry is the URL of the source's schema registry, for a source whose schemas topic cannot be read.
@@ -41,7 +41,7 @@ type Start struct {
 	// Topics and Exclude are regular expressions that match whole names.
 	Topics  []string `json:"topics,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// Since is the maximum age of the first records.
+	// Since is the maximum age of the records at which a new mirror starts.
 	Since string `json:"since,omitempty"`
 	// Rate is the maximum bytes per second.
 	Rate     string `json:"rate,omitempty"`
@@ -148,7 +148,8 @@ func (u Update) apply(l metadata.Link, now time.Time) (_ metadata.Link, err erro
 	return l, nil
 }
 
-// properties returns a link's properties after the update. New properties keep the registry's URL unless they name one.
+// properties returns a link's properties after the update. The existing registry URL is kept unless the update
+// specifies a new one.
 func (u Update) properties(old map[string]string) map[string]string {
 	properties := map[string]string{registryURLProperty: old[registryURLProperty]}
 	maps.Copy(properties, *cmp.Or(u.Properties, &old))
@@ -164,7 +165,8 @@ func (u Update) properties(old map[string]string) map[string]string {
 	return properties
 }
 
-// nonEmpty returns the items that are not empty, and nil for none, as a stored link has it.
+// nonEmpty returns the items that are not empty. It returns nil if there are none, so that the result compares equal to
+// a stored link's.
 func nonEmpty(items []string) (kept []string) {
 	for _, item := range items {
 		if item != "" {
@@ -176,12 +178,12 @@ func nonEmpty(items []string) (kept []string) {
 
 // Promote selects the topics to promote, and how.
 type Promote struct {
-	// Topics are names; none means all that the link selects.
+	// Topics are topic names. If it is empty, all of the link's topics are promoted.
 	Topics []string `json:"topics,omitempty"`
-	// Wait is how long the promotion may take, Quiet how long no producer may have written to the source.
+	// Wait is how long the promotion may take. Quiet is how long the source must have received no writes.
 	Wait  string `json:"wait,omitempty"`
 	Quiet string `json:"quiet,omitempty"`
-	// Force promotes the topics as they are, for a source that is gone.
+	// Force promotes the topics without waiting for them to catch up, for example because the source is gone.
 	Force bool `json:"force,omitempty"`
 	// AcceptLoss promotes despite differences that waiting would not resolve.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`

@@ -20,10 +20,11 @@ const (
 	promotionInterval = 50 * time.Millisecond
 	// forcedTimeout is how long a forced promotion waits for a source that may be gone.
 	forcedTimeout = 8 * time.Second
-	// adoptionTimeout is how long sealed topics wait for the transaction coordinators to adopt transactional IDs.
+	// adoptionTimeout is how long sealed topics wait for the transaction coordinators to import the source's transactional
+	// IDs.
 	adoptionTimeout = 5 * time.Second
 
-	// notPromoted starts the reason of a topic whose latest promotion failed.
+	// notPromoted is the prefix of the reason that is recorded for a topic whose latest promotion failed.
 	notPromoted = "not promoted: "
 )
 
@@ -84,7 +85,7 @@ func (l *link) stepPromotions(ctx context.Context, img *metadata.Image, attempts
 	return busy || l.Ending
 }
 
-// detach starts a promotion that keeps the topics as they are and does not contact the source.
+// detach starts a forced promotion that does not contact the source.
 func (l *link) detach(ctx context.Context, topics []string, why string) error {
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""), To: metadata.Promoting,
 		From:      []metadata.MirrorState{metadata.Following, metadata.Stopped},
@@ -125,7 +126,7 @@ func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 		limited, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		move.Topics, accepted, err = l.prepare(limited, a, topics)
-		if err != nil && (limited.Err() == nil || a.waitsFor == "") { // the error of an interrupted step isn't informative
+		if err != nil && (limited.Err() == nil || a.waitsFor == "") { // ignore the error of an interrupted step
 			a.waitsFor = err.Error()
 		}
 	}
@@ -146,8 +147,9 @@ func (l *link) recordAccepted(ctx context.Context, begunMillis int64, difference
 		acceptedNote + strconv.FormatInt(begunMillis, 10): strings.Join(firstOf(differences, maxDifferences), "\n")})
 }
 
-// prepare returns the topics with their end offsets once nothing is left at the source, and the differences that were
-// accepted. Otherwise its error says what the promotion waits for.
+// prepare checks whether the topics can be sealed. If all of the source's records are mirrored, it returns the topics
+// with their end offsets, and the differences that were accepted. Otherwise, its error describes what the promotion is
+// waiting for.
 func (l *link) prepare(ctx context.Context, a *attempt, topics []string) ([]metadata.MovedTopic, []string, error) {
 	if err := l.includeNewTopics(ctx, a); err != nil {
 		return nil, nil, err
@@ -177,7 +179,7 @@ func (l *link) prepare(ctx context.Context, a *attempt, topics []string) ([]meta
 	if err := l.recordTransactions(ctx, partitions); err != nil {
 		return nil, nil, fmt.Errorf("transactional IDs: %s", describe(err))
 	}
-	// The comparison has taken time, and may have found new topics.
+	// Check again: the comparison took time, and may have found new topics.
 	if err := l.includeNewTopics(ctx, a); err != nil {
 		return nil, nil, err
 	}
@@ -204,7 +206,8 @@ func (l *link) checkQuiet(ctx context.Context, a *attempt, partitions map[partit
 	return a.checkQuiet(time.Now(), stable, ends)
 }
 
-// withEnds returns topics with their end offsets. The controller rejects a topic that has more partitions by now.
+// withEnds returns topics with their end offsets. The controller rejects a topic that has gained partitions in the
+// meantime.
 func withEnds(topics []string, ends map[partition]listed) []metadata.MovedTopic {
 	moved, numbers := withReason(topics, ""), byTopic(ends)
 	for i, name := range topics {
@@ -216,8 +219,8 @@ func withEnds(topics []string, ends map[partition]listed) []metadata.MovedTopic 
 }
 
 // compare syncs everything except records once more, and returns how the topics would differ from the source if they
-// were promoted. all includes the topics that have no active mirror. final requires stable offsets and reads all schema
-// settings. An error may be temporary.
+// were promoted. If all is set, it includes the topics that have no active mirror. If final is set, it requires stable
+// group offsets and reads the compatibility levels of all subjects. An error may be temporary.
 func (l *link) compare(ctx context.Context, topics []string, all, final bool) (differences []string, err error) {
 	add := func(prefix string, items ...string) {
 		for _, item := range items {
@@ -278,8 +281,8 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 	return differences, ctx.Err()
 }
 
-// prepareForced returns the topics with their local end offsets, and what they are missing as far as the source still
-// responds. Only a transaction that may be split needs more than Force.
+// prepareForced returns the topics with their local end offsets, and their differences from the source, as far as it is
+// reachable. Force accepts all differences except a possibly split transaction, which also requires AcceptLoss.
 func (l *link) prepareForced(ctx context.Context, a *attempt,
 	topics []string) ([]metadata.MovedTopic, []string, error) {
 	partitions := partitionsOf(l.Node.Image(), topics)
@@ -328,8 +331,8 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 	return moved, append(differences, others...), nil
 }
 
-// open lets clients write to sealed topics. First it aborts the source's open transactions, and lowers group offsets
-// that are beyond the end, which would skip new records.
+// open makes sealed topics writable. First it aborts the transactions that were open at the source, and lowers any
+// committed offsets that are beyond the end offset, because consumers would skip new records.
 func (l *link) open(ctx context.Context, img *metadata.Image, topics []string) error {
 	partitions, forced, recent := map[partition]int32{}, false, false
 	for _, name := range topics {
@@ -340,7 +343,7 @@ func (l *link) open(ctx context.Context, img *metadata.Image, topics []string) e
 			partitions[partition{Topic: name, Partition: int32(n)}] = p.LeaderEpoch
 		}
 	}
-	ends := l.listLocal(ctx, partitions, latest) // in the seal's epoch, so no leader is mirroring any more
+	ends := l.listLocal(ctx, partitions, latest) // in the sealed leader epoch, so all leaders have stopped mirroring
 	if err := firstError(ends, "in this cluster"); err != nil {
 		return err
 	}
@@ -363,7 +366,7 @@ func (l *link) open(ctx context.Context, img *metadata.Image, topics []string) e
 	return err
 }
 
-// lowerOffsets caps group offsets at the end offsets. They are higher only where a mirror was truncated.
+// lowerOffsets caps group offsets at the end offsets. An offset can be higher only if its mirror was truncated.
 func (l *link) lowerOffsets(ctx context.Context, ends map[partition]listed) error {
 	img := l.Node.Image()
 	if img.Topic(metadata.ConsumerOffsetsTopic) == nil {

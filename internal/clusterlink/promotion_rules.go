@@ -10,13 +10,13 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// attempt is what the coordinator knows about a promotion in progress. Another coordinator starts a new attempt.
+// attempt is the coordinator's in-memory state of a promotion in progress. A new coordinator starts a new attempt.
 type attempt struct {
 	metadata.Promotion
 	// ends are the end offsets that were last observed. They have not changed since unchangedSince.
 	ends           map[partition]listed
 	unchangedSince time.Time
-	// writer is the partition that was last seen to change.
+	// writer is the partition whose end offset changed most recently.
 	writer string
 	// waitsFor is why the latest step did not seal the topics.
 	waitsFor string
@@ -38,7 +38,7 @@ func (a *attempt) observe(now time.Time, ends map[partition]listed) (unchanged b
 }
 
 // checkQuiet returns nil if the source's end offsets have not changed for the quiet period and no transaction is open
-// there. stable are its last stable offsets, which must have been read first.
+// there. stable holds the source's last stable offsets, which must have been read before ends.
 func (a *attempt) checkQuiet(now time.Time, stable, ends map[partition]listed) error {
 	if err := firstError(ends, "at the source"); err != nil {
 		return err
@@ -75,16 +75,17 @@ func (a *attempt) checkCaughtUp(local map[partition]listed) error {
 	return nil
 }
 
-// drainReport is a broker's statement that it has no forwarded write in flight for a promotion's topics.
+// drainReport is a broker's confirmation that it has no forwarded writes in flight for a promotion's topics.
 type drainReport struct {
-	// Offsets is the sum of the log end offsets of the partitions that it leads. DirectWriteMillis is when it last
-	// mirrored a batch in them that it had not forwarded.
+	// Offsets is the sum of the log end offsets of the partitions that the broker leads. DirectWriteMillis is when the
+	// broker last mirrored a batch that was written directly to the source, rather than forwarded.
 	Offsets           int64 `json:"offsets"`
 	DirectWriteMillis int64 `json:"directWriteMillis"`
 }
 
-// checkNoDirectWrites returns nil if the source has received only forwarded writes for DirectQuietMillis. The reports
-// show that for the time before the promotion, so that forwarded producers need not wait through it.
+// checkNoDirectWrites returns nil if the source has received only forwarded writes for DirectQuietMillis. The drain
+// reports cover the time before the promotion started, so forwarded writes don't have to be paused for that whole
+// period.
 func (a *attempt) checkNoDirectWrites(now time.Time, reports []drainReport) error {
 	unreported, since := int64(0), time.Time{}
 	for _, end := range a.ends {
@@ -105,7 +106,8 @@ func (a *attempt) checkNoDirectWrites(now time.Time, reports []drainReport) erro
 	return nil
 }
 
-// missingOffsets describes the source's offsets of a topic that follow the local ends; "" if there are none.
+// missingOffsets describes the offsets of a topic that the source has beyond the local end offsets; "" if there are
+// none.
 func missingOffsets(topic string, local []int64, source map[partition]listed) string {
 	var ranges []string
 	total := int64(0)
@@ -121,7 +123,7 @@ func missingOffsets(topic string, local []int64, source map[partition]listed) st
 	return fmt.Sprintf("%d offsets are only at the source (%s)", total, summary(ranges, ", "))
 }
 
-// forcedDifference describes what a forced promotion may leave behind of a topic; "" if nothing.
+// forcedDifference describes how a topic may differ from the source after a forced promotion; "" if it doesn't differ.
 func forcedDifference(t metadata.MovedTopic, source map[partition]listed) string {
 	var parts []string
 	if missing := missingOffsets(t.Name, t.Ends, source); missing != "" {
@@ -141,17 +143,18 @@ func forcedDifference(t metadata.MovedTopic, source map[partition]listed) string
 	return summary(parts, "; ")
 }
 
-// producerState is what a mirror knows about a producer.
+// producerState is a producer's transaction state in a mirrored partition.
 type producerState struct {
 	tp partition
 	id int64
-	// hasMarker is set if one of its transactions has ended here. openFrom is the start of its open one, or -1.
+	// hasMarker is set if the partition has a transaction marker of this producer. openFrom is the first offset of the
+	// producer's open transaction, or -1.
 	hasMarker bool
 	openFrom  int64
 }
 
-// splitTransactions describes the committed transactions that may be only partly here: a producer's transaction has
-// ended in one partition, while another has an open transaction of that producer or may be missing records.
+// splitTransactions describes the committed transactions that may be only partly mirrored: a producer's transaction has
+// ended in one partition, while another partition has an open transaction of that producer or may be missing records.
 func splitTransactions(producers []producerState, local, source map[partition]listed) (splits []string) {
 	var incomplete []partition
 	for _, tp := range sortedPartitions(local) {
@@ -197,10 +200,10 @@ func otherThan(tp partition, among []partition) (partition, bool) {
 // maxDifferences is how many differences an error or the status lists.
 const maxDifferences = 50
 
-// differencesError is the failure of a promotion that waiting would not fix.
+// differencesError lists the differences that make a promotion fail. Waiting would not resolve them.
 type differencesError []string
 
-// firstDifference is where the list starts in the message of a differencesError.
+// firstDifference marks the start of the list in the message of a differencesError.
 const firstDifference = ": (1) "
 
 func (e differencesError) Error() string {

@@ -16,12 +16,12 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// The source's schemas reach the registry in one of three ways. By default _schemas is mirrored like any other topic.
-// The first local change to the registry promotes it, and from then on the link imports the source's new records. With
-// a registry URL, the link imports through the registry's REST API instead (schemas_url.go).
+// The source's schemas reach the local registry in one of three ways. By default _schemas is mirrored like any other
+// topic. The first local change to the registry promotes that topic, and from then on the link imports the source's new
+// records. With a registry URL, the link imports through the registry's REST API instead (schemas_url.go).
 
 const (
-	// firstLocalSchemaID is the lowest ID of a schema that is registered here while a source may still assign IDs.
+	// firstLocalSchemaID is the lowest ID for schemas that are registered locally while the source may still assign IDs.
 	firstLocalSchemaID = 1_000_000_000
 	// reasonLocalSchemas is why the schemas topic is promoted early.
 	reasonLocalSchemas = "the topic also holds schemas that were registered locally, so the source's new schemas are " +
@@ -36,13 +36,13 @@ type Registry interface {
 	Write(ctx context.Context, records []catalog.Record) error
 }
 
-// bringsSchemas reports whether the source's schemas still come to this cluster.
+// bringsSchemas reports whether the link still copies the source's schemas to this cluster.
 func (l *link) bringsSchemas(img *metadata.Image) bool {
 	return (l.Properties[registryURLProperty] != "" || l.selection.has(l.SchemasTopic)) && !l.Ending &&
 		!finished(img, l.Name)
 }
 
-// importsSchemas reports whether the source's schemas come by import, and not in a mirror of the schemas topic.
+// importsSchemas reports whether the link imports the source's schemas, rather than mirroring the schemas topic.
 func (l *link) importsSchemas(img *metadata.Image) bool {
 	state, owner := img.MirrorState(l.SchemasTopic)
 	if !l.bringsSchemas(img) || owner == l.Name && state != metadata.Promoted {
@@ -106,7 +106,7 @@ func (l *link) importSchemasTopic(ctx context.Context) error {
 	f, followed := l.Node.Image().MirrorTopic(l.SchemasTopic)
 	switch {
 	case !followed && (errors.Is(t.err, kerr.UnknownTopicOrPartition) || denied(t.err)):
-		return nil // the source shows no registry
+		return nil // the source has no readable schemas topic
 	case err != nil || t.err != nil:
 		return cmp.Or(err, t.err)
 	case wasRecreated(f, t):
@@ -114,7 +114,7 @@ func (l *link) importSchemasTopic(ctx context.Context) error {
 	}
 	progress := l.recoveredOf(l.SchemasTopic, 1)
 	tp := partition{Topic: l.SchemasTopic}
-	deleted := func(int64, int64) {} // a registry that starts at the source ignores those records, too
+	deleted := func(int64, int64) {} // the source's own registry would not see deleted records either
 	return l.readSource(ctx, tp, t.leader(0), progress.Next[0], deleted, func(fetched []*kgo.Record, next int64) error {
 		records := make([]catalog.Record, len(fetched))
 		for i, r := range fetched {
@@ -157,7 +157,8 @@ type schemaKey struct {
 }
 
 // planImport returns the records to write, and the conflicts by subject and version. No local version is replaced, and
-// no ID gets a second schema. The source's modes are not imported: a read-only source does not make this registry so.
+// no ID is assigned to a second schema. The source's modes are not imported, so that a read-only source does not make
+// this registry read-only.
 func planImport(c *catalog.Catalog, records []catalog.Record, link string) ([]catalog.Record, map[string]string) {
 	var planned []catalog.Record
 	conflicts := map[string]string{}
@@ -203,7 +204,7 @@ func sameContext(a, b string) bool {
 	return first == second
 }
 
-// withSubject returns a JSON object with another subject.
+// withSubject returns a copy of a JSON object with its subject field replaced.
 func withSubject(object []byte, subject string) []byte {
 	return withFields(object, map[string]json.RawMessage{"subject": json.RawMessage(asJSON(subject))})
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// registryURLProperty names the source's registry, as it does for Confluent's serializers.
+// registryURLProperty is the property with the URL of the source's registry, as in Confluent's serializers.
 const registryURLProperty = "schema.registry.url"
 
 // newRegistryClient returns a client of the registry that the properties name, and the function that closes it.
@@ -32,7 +32,7 @@ func newRegistryClient(properties map[string]string) (*sr.Client, func(), error)
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 			return nil, nil, errors.New("the registry's URL must start with http:// or https://")
 		}
-		if u.User != nil { // errors show the URL
+		if u.User != nil { // remove the credentials, because errors include the URL
 			o.User = u.User.Username()
 			o.Password, _ = u.User.Password()
 			u.User = nil
@@ -51,7 +51,7 @@ func newRegistryClient(properties map[string]string) (*sr.Client, func(), error)
 }
 
 // importFromURL imports the versions that are new or newly deleted in the source's registry. It reads the compatibility
-// level of a subject when it has such a version, or if allSettings is set.
+// level of a subject if the subject has such a version, or if allSettings is set.
 func (l *link) importFromURL(ctx context.Context, allSettings bool) error {
 	client, closeClient, err := newRegistryClient(l.Properties)
 	if err != nil {
@@ -132,7 +132,8 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 	return records, nil
 }
 
-// changedLevel returns the record that gives a subject, or the registry, the source's compatibility level.
+// changedLevel returns the record that sets the source's compatibility level for a subject, or globally, if the local
+// level differs.
 func (l *link) changedLevel(ctx context.Context, client *sr.Client, subject string) ([]catalog.Record, error) {
 	result := client.Compatibility(ctx, subject)[0]
 	if isNotFound(result.Err) || result.Err == nil && result.Level.String() == "" {

@@ -54,7 +54,7 @@ type Deps struct {
 	SchemasTopic string
 }
 
-// Service runs a broker's part of all links.
+// Service runs all cluster links on one broker.
 type Service struct {
 	Deps
 	network network

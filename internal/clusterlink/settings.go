@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// sourceSettings returns the settings that mirrors are to have, and how those differ from the source's. A topic whose
-// settings cannot be read has only a difference.
+// sourceSettings returns the topic configs that the mirrors should have, and how these differ from the source's. A
+// topic whose configs cannot be read appears only in differences.
 func (l *link) sourceSettings(ctx context.Context, img *metadata.Image, topics []string) (
 	settings map[string]map[string]string, differences map[string]string) {
 	settings, differences = map[string]map[string]string{}, map[string]string{}
@@ -48,16 +48,16 @@ func (l *link) sourceSettings(ctx context.Context, img *metadata.Image, topics [
 }
 
 const (
-	// timestampDifference is the setting that Kafka 3.6 split into timestampBefore and timestampAfter.
+	// timestampDifference is the config that Kafka 3.6 split into timestampBefore and timestampAfter.
 	timestampDifference = "message.timestamp.difference.max.ms"
 	timestampBefore     = "message.timestamp.before.max.ms"
 	timestampAfter      = "message.timestamp.after.max.ms"
 	noLimit             = "9223372036854775807"
 )
 
-// mirroredSettings returns the topic settings that give a mirror the source's effective values: the topic's own, and
-// each inherited one that differs from this cluster's default. unsupported lists the values that cannot be applied.
-// The settings of tiered storage are included only if the source's topic is tiered and this cluster canTier.
+// mirroredSettings returns the topic configs that give a mirror the source's effective values: the topic's overrides,
+// and each inherited value that differs from this cluster's default. unsupported lists the values that cannot be
+// applied. Tiered storage configs are included only if the source's topic is tiered and canTier is set.
 func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defaults config.Layers, canTier bool) (
 	settings map[string]string, unsupported []string) {
 	settings = map[string]string{}
@@ -91,14 +91,14 @@ func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defa
 	return settings, unsupported
 }
 
-// isTieringSetting reports whether a topic setting is one of Kafka's for tiered storage.
+// isTieringSetting reports whether a topic config is one of Kafka's tiered storage configs.
 func isTieringSetting(name string) bool {
 	_, known := config.Lookup(config.Topic, name)
 	return known && (strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention."))
 }
 
-// keepDefaultTiering keeps a mirror tiered that config.TieredByDefault has made so, unless it has become compacted.
-// mirror has its current settings.
+// keepDefaultTiering keeps tiered storage enabled for a mirror topic that got it from config.TieredByDefault, unless
+// the topic has become compacted. mirror holds the topic's current configs.
 func keepDefaultTiering(settings map[string]string, mirror config.Layers) {
 	enable, has := mirror.Topic[metadata.RemoteStorageEnable]
 	if !has || !mirror.Bool(config.Broker, config.TieredByDefault) {
@@ -111,7 +111,8 @@ func keepDefaultTiering(settings map[string]string, mirror config.Layers) {
 	}
 }
 
-// staysWithSource reports whether a setting describes the source's brokers, disks or old message formats.
+// staysWithSource reports whether a topic config is specific to the source's brokers, disks or old message formats, and
+// is therefore not copied.
 func staysWithSource(name string) bool {
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
 	return name == metadata.MinInsyncReplicas || strings.HasSuffix(name, ".throttled.replicas") ||

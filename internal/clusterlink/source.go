@@ -21,11 +21,12 @@ import (
 )
 
 const (
-	// connectRetryTime is how long a source that refuses connections is retried before that is reported.
+	// connectRetryTime is how long refused connections to a source are retried before the error is reported.
 	connectRetryTime = 2 * time.Second
-	// idleTimeout keeps connections open from one sync to the next, which saves the source an authentication.
+	// idleTimeout keeps connections open from one sync to the next, which avoids authenticating again for each sync.
 	idleTimeout = 2 * DefaultInterval
-	// maxResponseBytes limits a response of the source. A fetch returns at least one batch, whatever its size.
+	// maxResponseBytes limits the size of a response from the source. A fetch returns at least one batch, whatever its
+	// size.
 	maxResponseBytes = 256 << 20
 	// requestRetries lets a request move on to other brokers when one is down.
 	requestRetries = 3
@@ -73,8 +74,8 @@ func (kafkaNetwork) dial(ctx context.Context, s kafkaclient.Settings, address, c
 	return kafkaclient.Dial(ctx, s, address, clientID, maxResponseBytes)
 }
 
-// knownBrokers are the brokers of a source that has had more than one. They serve as further bootstrap addresses for as
-// long as the link has the addresses From.
+// knownBrokers holds the broker addresses of a source that has had more than one broker. They are used as additional
+// bootstrap addresses for as long as the link's bootstrap addresses equal From.
 type knownBrokers struct {
 	From      []string         `json:"from"`
 	Addresses map[int32]string `json:"addresses"`
@@ -90,7 +91,7 @@ type source struct {
 	// connecting is held by the goroutine that connects.
 	connecting chan struct{}
 	client     atomic.Pointer[clusterClient]
-	// single is set while the client uses the bootstrap address as that of the only broker.
+	// single is set while the source has a single broker, which is reached at the bootstrap address.
 	single atomic.Bool
 	closed atomic.Bool
 	seen   atomic.Pointer[knownBrokers]
@@ -106,7 +107,7 @@ func (s *Service) newSource(l metadata.Link) *source {
 		}}
 }
 
-// knownBrokers returns nil for a source that has only ever had one broker.
+// knownBrokers returns the source's broker addresses, or nil if the source has only ever had one broker.
 func (s *source) knownBrokers() *knownBrokers {
 	if seen := s.seen.Load(); seen != nil {
 		return seen
@@ -198,7 +199,7 @@ func (s *source) supports(ctx context.Context, key kmsg.Key) (bool, error) {
 type sourceTopic struct {
 	id       metadata.TopicID
 	internal bool
-	// leaders has each partition's leader address, "" without a leader. epochs has its leader epoch, or -1.
+	// leaders holds each partition's leader address, or "" if it has no leader. epochs holds its leader epoch, or -1.
 	leaders []string
 	epochs  []int32
 	err     error
@@ -247,7 +248,7 @@ func (s *source) metadata(ctx context.Context, names []string, autoCreate bool) 
 	return m, nil
 }
 
-// addressesOf returns where to connect to the brokers, and remembers them if there are several.
+// addressesOf returns the address at which to connect to each broker. It remembers the addresses if there are several.
 func (s *source) addressesOf(brokers []kmsg.MetadataResponseBroker) map[int32]string {
 	addresses := map[int32]string{}
 	for _, b := range brokers {
@@ -289,7 +290,7 @@ func denied(err error) bool {
 		errors.Is(err, kerr.TransactionalIDAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed)
 }
 
-// describe returns an error of the source as a message for operators.
+// describe formats an error from the source as a message for operators.
 func describe(err error) string {
 	kafka, _ := errors.AsType[*kerr.Error](err)
 	switch {

@@ -17,7 +17,7 @@ const maxThrottle = 30 * time.Second
 type fetchConn struct {
 	source  *source
 	address string
-	// byName keeps fetches at versions that do not need topic IDs.
+	// byName limits fetch requests to the versions that identify topics by name.
 	byName bool
 	conn   brokerConn
 }
@@ -45,7 +45,7 @@ func (c *fetchConn) Request(ctx context.Context, r kmsg.Request) (kmsg.Response,
 		return nil, err
 	}
 	if fetched, ok := resp.(*kmsg.FetchResponse); ok {
-		if len(fetched.Topics) == 0 { // an idle link holds no buffer
+		if len(fetched.Topics) == 0 { // free the buffer while the link is idle
 			c.conn.Release()
 		}
 		if fetched.ThrottleMillis > 0 {

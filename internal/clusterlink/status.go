@@ -14,15 +14,16 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// statusTimeout is how long a status waits for the source. It allows for two new connections over a slow network.
+// statusTimeout is how long a status request waits for the source. It allows for two new connections over a slow
+// network.
 const statusTimeout = 8 * time.Second
 
-// The topic states that users see besides those in the metadata.
+// The topic states that a status shows in addition to those in the metadata.
 const (
-	// stateCopying topics lag by more than copyingAge.
+	// stateCopying means that the topic lags by more than copyingAge.
 	stateCopying = "copying"
 	statePaused  = "paused"
-	// stateUnverified topics may hold keys that were deleted at the source.
+	// stateUnverified means that the topic may hold keys that were deleted at the source.
 	stateUnverified = "unverified"
 
 	copyingAge = 5 * time.Second
@@ -37,18 +38,19 @@ type Status struct {
 	Forward  bool     `json:"forward,omitempty"`
 	Writable bool     `json:"writable,omitempty"`
 	Settings Settings `json:"settings"`
-	// Healthy reports that every part was compared with the source and is in sync, that all topics make progress, and
-	// that nothing was left behind at the source.
+	// Healthy reports that every part was compared with the source and is in sync, that all topics make progress, and that
+	// the source has no late records.
 	Healthy bool `json:"healthy"`
-	// Parts has "ok", or what is wrong, for topics, settings, groups, acls, quotas, users and schemas.
+	// Parts holds "ok" or a description of the problem for each part: topics, settings, groups, acls, quotas, users and
+	// schemas.
 	Parts  map[string]string `json:"parts"`
 	Topics []TopicStatus     `json:"topics"`
 	Groups []GroupStatus     `json:"groups,omitempty"`
-	// NotCopied has the reason for each selected topic that has no mirror.
+	// NotCopied holds the reason for each selected topic that has no mirror.
 	NotCopied map[string]string `json:"notCopied,omitempty"`
 	// UsersWithoutPassword are the source's SCRAM users that cannot authenticate here yet.
 	UsersWithoutPassword string `json:"usersWithoutPassword,omitempty"`
-	// Accepted are the differences despite which topics were promoted.
+	// Accepted lists the differences from the source that were accepted when topics were promoted.
 	Accepted []string `json:"accepted,omitempty"`
 }
 
@@ -68,11 +70,11 @@ type TopicStatus struct {
 	// State is copying, following, unverified, paused, stopped, promoting or promoted.
 	State      string `json:"state"`
 	Partitions int    `json:"partitions"`
-	// RecordsBehind is how many more offsets the source has. SecondsBehind is then the age of the latest local record.
-	// Both are omitted if a cluster does not respond.
+	// RecordsBehind is the number of offsets by which the topic is behind the source. If it is behind, SecondsBehind is
+	// the age of the latest local record. Both are omitted if either cluster does not respond.
 	RecordsBehind *int64   `json:"recordsBehind,omitempty"`
 	SecondsBehind *float64 `json:"secondsBehind,omitempty"`
-	// Trouble is why the topic makes no progress, or what is only at the source after its promotion.
+	// Trouble is the reason why the topic makes no progress. After a promotion, it describes the topic's late records.
 	Trouble string `json:"trouble,omitempty"`
 	// Note is the latest event.
 	Note string `json:"note,omitempty"`
@@ -133,7 +135,8 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 	return st
 }
 
-// isHealthy ignores the parts once all topics are promoted: the source may have been shut down.
+// isHealthy computes Status.Healthy. It ignores the parts once all topics are promoted, because the source may have
+// been shut down.
 func (st Status) isHealthy() bool {
 	promoted := len(st.Topics) > 0
 	for _, t := range st.Topics {
@@ -166,7 +169,7 @@ func groupStatuses(img *metadata.Image, link string) (all []GroupStatus) {
 		g := GroupStatus{Name: name}
 		g.State, g.Detail, _ = strings.Cut(states[name], ": ")
 		if (g.State == groupSynced || g.State == groupBehind) && (has(joinedNote+name) || has(committedNote+name)) {
-			g.State, g.Detail = groupMoved, "" // since the latest sync
+			g.State, g.Detail = groupMoved, "" // the group has moved since the latest sync
 		}
 		all = append(all, g)
 	}
@@ -197,7 +200,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	for _, name := range img.MirrorTopics(l.Name) {
 		f, _ := img.MirrorTopic(name)
 		event := l.note(eventNote + name)
-		reason, _, _ := strings.Cut(f.Reason, firstDifference) // the parts show the differences as they are now
+		reason, _, _ := strings.Cut(f.Reason, firstDifference) // Parts shows the current differences
 		t := TopicStatus{Name: name, State: string(f.State), Partitions: len(img.Topic(name).Partitions),
 			Note: cmp.Or(reason, event)}
 		switch f.State {
@@ -234,7 +237,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	return all
 }
 
-// lagView has the end offsets at the source and here, and the latest local record of each partition that lags.
+// lagView holds the end offsets in both clusters, and the latest local record of each partition that lags.
 type lagView struct {
 	source, local, latest map[partition]listed
 }
@@ -266,10 +269,10 @@ type Measure struct {
 	State string
 	// Late reports that the source has received records since the promotion. It is set only with State.
 	Late bool
-	// Leads reports that this broker leads partitions of the topic, which the other fields count.
+	// Leads is set if this broker leads partitions of the topic. The following fields cover only those partitions.
 	Leads         bool
 	RecordsBehind int64
-	// SecondsBehind is how long ago the partition that lags most had all of the source's records.
+	// SecondsBehind is the longest time since any of the partitions was last caught up with the source.
 	SecondsBehind float64
 	Cuts          int64
 }

@@ -14,13 +14,14 @@ import (
 )
 
 const (
-	// maxTopicsPerRequest and maxPartitionsPerWrite limit one request for settings, and one metadata change.
+	// maxTopicsPerRequest limits the topics in one DescribeConfigs request or metadata change. maxPartitionsPerWrite
+	// limits the partitions in one metadata change.
 	maxTopicsPerRequest, maxPartitionsPerWrite = 200, 5000
 	// claimTimeout is how long the creation of a topic waits for the source.
 	claimTimeout = 5 * time.Second
 )
 
-// Why a topic is stopped.
+// The reasons why mirroring of a topic stops. nextTopicState and Resume compare stored reasons with these texts.
 const (
 	reasonRecreated  = "the topic was deleted and re-created at the source. Delete it here to mirror the new one"
 	reasonDeleted    = "the topic was deleted at the source. Delete it here too, or keep it with promote --accept-loss"
@@ -29,9 +30,9 @@ const (
 
 // topicSync is the result of syncing topics.
 type topicSync struct {
-	// rejected has, by topic, why a selected topic has no mirror.
+	// rejected holds, by topic, the reason why a selected topic has no mirror.
 	rejected map[string]string
-	// settings has, by topic, how its settings differ from the source's.
+	// settings holds, by topic, how its configs differ from the source's.
 	settings map[string]string
 	// unmatched are the link's patterns that match no topic.
 	unmatched []string
@@ -54,8 +55,8 @@ func (s topicSync) unmatchedPatterns() (differences []string) {
 	return differences
 }
 
-// syncTopics creates mirrors for the source's new topics, and gives all mirrors the source's partitions, leader epochs
-// and settings.
+// syncTopics creates mirrors for the source's new topics, and updates the partition count, leader epochs and configs of
+// all mirrors to match the source.
 func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 	m, err := l.source.metadata(ctx, nil, false)
 	if err != nil {
@@ -97,8 +98,8 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 
 var errSelf = errors.New("the source is this cluster itself: it has the same cluster ID and the same topics")
 
-// isSelf reports whether a source is this cluster. The cluster ID alone does not show that: an adopted or restored
-// cluster has the ID of its origin.
+// isSelf reports whether a source is this cluster. The cluster ID alone is not enough, because an imported or restored
+// cluster has the same ID as the original.
 func isSelf(img *metadata.Image, link string, m sourceMetadata) bool {
 	for name, t := range m.topics {
 		local := img.Topic(name)
@@ -127,17 +128,17 @@ func nextTopicState(f metadata.MirrorTopic, t sourceTopic, listed, selected bool
 	return f.State, f.Reason
 }
 
-// wasRecreated reports whether a topic of the source is known not to be the one that was mirrored.
+// wasRecreated reports whether a source topic has a different topic ID than the one that was mirrored.
 func wasRecreated(f metadata.MirrorTopic, t sourceTopic) bool {
 	none := metadata.TopicID{}
 	return t.err == nil && t.id != none && f.SourceID != none && t.id != f.SourceID
 }
 
-// stopTopic stops mirroring a topic, which keeps its records.
+// stopTopic stops mirroring a topic. The topic keeps its records.
 func (l *link) stopTopic(ctx context.Context, topic, reason string) {
 	img := l.Node.Image()
 	if state, _ := img.MirrorState(topic); isMirrored(img, topic) {
-		_ = l.moveTopic(ctx, topic, state, metadata.Stopped, reason) // the mirror keeps reporting the reason
+		_ = l.moveTopic(ctx, topic, state, metadata.Stopped, reason) // retried with the next report
 	}
 }
 
@@ -175,7 +176,7 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 		if f, followed := img.MirrorTopic(name); followed && !wasRecreated(f, topics[name]) {
 			t.ID = f.SourceID // a source gets topic IDs when it is upgraded
 		}
-		if img.Topic(name) == nil && t.Configs == nil { // without the settings, nothing may be deleted
+		if img.Topic(name) == nil && t.Configs == nil { // the source's configs are unknown, so disable retention
 			t.Configs = map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"}
 		}
 		if differs(img, l.Name, t) {
@@ -187,7 +188,7 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 	return topicSync{rejected: rejected, settings: differences}, err
 }
 
-// differs reports whether the controller has anything to change for a topic.
+// differs reports whether the local topic has to be created or updated to match the source's.
 func differs(img *metadata.Image, link string, t metadata.SourceTopic) bool {
 	local := img.Topic(t.Name)
 	if _, owner := img.MirrorState(t.Name); owner != link || local == nil || len(local.Partitions) < len(t.LeaderEpochs) {
@@ -226,9 +227,10 @@ func (l *link) applyTopics(ctx context.Context, topics []metadata.SourceTopic) (
 	return rejected, nil
 }
 
-// ClaimTopics is called before topics are created in this cluster. It mirrors those that a link selects and its source
-// has. It returns the names that are free for local topics, which excludes those that a source cannot be asked about.
-// With autoCreate, a link that forwards has its source auto-create the topics, so that writes to them reach it.
+// ClaimTopics is called before topics are created in this cluster. It creates mirrors for the topics that a link
+// selects and that exist at its source. It returns the names that may be used for local topics; a selected name is
+// excluded if its source cannot be queried. If autoCreate is set, a forwarding link auto-creates the topics at the
+// source, so that writes to them can be forwarded.
 func (s *Service) ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string) {
 	img := s.Node.Image()
 	free = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return img.Topic(name) != nil })
@@ -253,7 +255,7 @@ func (s *Service) ClaimTopics(ctx context.Context, names []string, autoCreate bo
 	return free
 }
 
-// claim mirrors those of the topics that the source has, and returns the names that the link keeps for itself.
+// claim mirrors those of the topics that exist at the source, and returns the names that are reserved for the link.
 func (l *link) claim(ctx context.Context, names []string, createAtSource bool) []string {
 	m, err := l.source.metadata(ctx, names, createAtSource)
 	if err != nil {

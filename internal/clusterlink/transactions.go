@@ -13,14 +13,14 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// movedProducer is the producer that a transactional ID has at the source.
+// movedProducer is the producer ID, epoch and transaction timeout of a transactional ID at the source.
 type movedProducer struct {
 	ID            int64 `json:"id"`
 	Epoch         int16 `json:"epoch"`
 	TimeoutMillis int32 `json:"timeoutMillis"`
 }
 
-// activeProducer is a producer that a partition of this cluster knows.
+// activeProducer is a producer with state in a partition of this cluster.
 type activeProducer struct {
 	producerState
 	epoch            int16
@@ -89,8 +89,9 @@ func (l *link) abortTransactions(ctx context.Context, partitions map[partition]i
 	return err
 }
 
-// recordTransactions writes a note for each transactional ID whose producer has written to the partitions, so that it
-// can continue here without a restart. A source that is too old to list them, or denies it, has none.
+// recordTransactions writes a note for each transactional ID whose producer has written to the partitions, so that the
+// producer can continue in this cluster without a restart. No notes are written if the source is too old for
+// ListTransactions, or doesn't let the link's user see the IDs.
 func (l *link) recordTransactions(ctx context.Context, partitions map[partition]int32) error {
 	list := kmsg.NewPtrListTransactionsRequest()
 	producers, err := l.localProducers(ctx, partitions)
@@ -128,8 +129,8 @@ func (l *link) recordTransactions(ctx context.Context, partitions map[partition]
 	return l.writeNotes(ctx, notes)
 }
 
-// adoptTransactions adopts the recorded IDs that this broker coordinates, once a topic is sealed. Before that the
-// promotion may still fail, and the producers continue at the source.
+// adoptTransactions imports the recorded transactional IDs that this broker coordinates, once a topic is sealed. Before
+// that, the promotion may still fail, in which case the producers continue at the source.
 func (l *link) adoptTransactions(ctx context.Context) {
 	for {
 		changed, img, wait := l.changed.Wait(), l.Node.Image(), l.interval()
@@ -141,7 +142,7 @@ func (l *link) adoptTransactions(ctx context.Context) {
 					done[transactionNote+id] = ""
 				}
 			}
-			_ = l.writeNotes(ctx, done) // adopting an ID again changes nothing
+			_ = l.writeNotes(ctx, done) // importing an ID again is harmless
 			wait = minBackoff
 		}
 		if !sleep(ctx, wait, changed) {
@@ -152,7 +153,8 @@ func (l *link) adoptTransactions(ctx context.Context) {
 
 var errElsewhere = errors.New("another broker is the coordinator of the transactional ID")
 
-// adopt skips an ID that is already known here: its producer has moved earlier.
+// adopt imports one transactional ID. It skips an ID that this cluster already knows, because that producer has moved
+// earlier.
 func (l *link) adopt(ctx context.Context, id, text string) error {
 	var p movedProducer
 	if json.Unmarshal([]byte(text), &p) != nil {

@@ -35,7 +35,8 @@ func isBitnamiCredential(name string) bool {
 // and get SCRAM credentials at startup. There are none unless a listener requires SASL. The map must not be changed.
 func (c *Config) ImageUsers() map[string]Secret { return c.imageUsers }
 
-// bitnamiUsers reads the users. Bitnami's default password is not used, because it is public.
+// bitnamiUsers reads the users from Bitnami's environment variables. Bitnami's default password is not used, because it
+// is public.
 func bitnamiUsers(environ map[string]string) (map[string]Secret, error) {
 	list := func(s string) []string {
 		return strings.FieldsFunc(unquote(s), func(r rune) bool { return strings.ContainsRune(",; \t\r\n", r) })

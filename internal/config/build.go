@@ -17,9 +17,10 @@ import (
 // Given is a configuration that is specified in code, such as by a test, rather than read from flags and the
 // environment.
 type Given struct {
-	// Own holds the program's own settings by the names of their flags. Values are the same as for the flags.
+	// Own holds kbroker's own settings (as opposed to Kafka properties) by flag name. The values have the same syntax as
+	// the flags.
 	Own map[string][]string
-	// Kafka holds broker properties, as --set takes them.
+	// Kafka holds broker properties, in the syntax of --set.
 	Kafka map[string]string
 }
 
@@ -48,7 +49,7 @@ type builder struct {
 	kafka     map[string]Setting
 	clusterID ownValue
 	release   KafkaVersion
-	// unknown has the variables that begin with KBROKER_ and aren't settings.
+	// unknown holds the variables that begin with KBROKER_ and aren't settings.
 	unknown []string
 	// unknownProperties holds the unknown properties, which Kafka would ignore.
 	unknownProperties []Setting
@@ -83,7 +84,7 @@ func (b *builder) add(s Setting) {
 	}
 }
 
-// get returns a property; false if it isn't set or empty.
+// get returns a property. The second result is false if the property is unset or empty.
 func (b *builder) get(name string) (Setting, bool) {
 	s, ok := b.kafka[name]
 	return s, ok && trim(s.Value) != ""
@@ -156,7 +157,7 @@ func (b *builder) build() (*Config, error) {
 	return c, b.static(c)
 }
 
-// ownFields reads the program's own settings that don't depend on others.
+// ownFields reads those of kbroker's own settings that don't depend on other settings.
 func (b *builder) ownFields(c *Config) (err error) {
 	if c.HTTP, err = b.httpAddress(); err != nil {
 		return err
@@ -372,7 +373,7 @@ func (b *builder) cluster() (string, error) {
 func (b *builder) static(c *Config) error {
 	_, restricted := b.get("authorizer.class.name")
 	for name := range b.kafka {
-		if strings.HasPrefix(name, configProviders+".") { // they have already been resolved
+		if strings.HasPrefix(name, configProviders+".") { // provider settings are no longer needed
 			delete(b.kafka, name)
 			continue
 		}
@@ -428,7 +429,8 @@ func withoutDefault(endpoints string) string {
 	return strings.Join(list, ",")
 }
 
-// ownsProperty reports whether a property is needed only to create the Config. It then doesn't count as ignored.
+// ownsProperty reports whether a property is used only while the Config is built. Such a property doesn't count as
+// ignored.
 func (c *Config) ownsProperty(name string) bool { return name == "inter.broker.listener.name" }
 
 // profileSettings returns the properties whose defaults the profile changes.

@@ -53,7 +53,7 @@ type rule struct {
 	oneOf          []string
 	ignoreCase     bool
 	nonEmpty       bool // for strings and lists
-	throttled      bool // a list of replicas, each as partition and broker
+	throttled      bool // a list of replicas, each as PARTITION:BROKER
 	durationPrefix string
 }
 

@@ -83,7 +83,7 @@ const (
 	maxCertificateName = 253
 )
 
-// Secret is a string that is never shown. If it is printed, logged or marshalled, a placeholder appears instead.
+// Secret is a string that is never displayed. If it is printed, logged or marshalled, a placeholder appears instead.
 type Secret string
 
 const hiddenSecret = "[hidden]"
@@ -108,7 +108,7 @@ type Cluster struct {
 	// Gossip and Internal are the addresses at which this node listens for other nodes, as HOST:PORT. An empty host
 	// stands for all interfaces.
 	Gossip, Internal string
-	// Advertise is the host at which other nodes reach this one; empty to detect it.
+	// Advertise is the host at which other nodes reach this one; if it is empty, the host is detected.
 	Advertise string
 	// Key authenticates and encrypts the traffic between nodes; empty for none.
 	Key Secret
@@ -116,13 +116,15 @@ type Cluster struct {
 	KeyNote string
 	// CertFile, KeyFile and CAFile are PEM files for the internal port. Either all are set or none is.
 	CertFile, KeyFile, CAFile string
-	// BrokerNames are patterns for the names in the certificates of other nodes; none if they weren't given.
+	// BrokerNames are patterns for the names in the certificates of other nodes; it is empty unless --internal-names is
+	// set.
 	BrokerNames []string
 	// BootstrapExpect is the number of new nodes that bootstrap a cluster together, or 0 if this node only joins one.
 	BootstrapExpect int
 	// AssignNodeID is true if the node was given no ID, so the cluster assigns one.
 	AssignNodeID bool
-	// AutoRebalance rebalances partitions when a broker joins, at AutoRebalanceThrottle bytes per second and broker.
+	// AutoRebalance rebalances partitions when a broker joins, throttled to AutoRebalanceThrottle bytes per second per
+	// broker.
 	AutoRebalance         bool
 	AutoRebalanceThrottle int64
 }

@@ -68,7 +68,7 @@ func propertyOfVariable(name string) string {
 // properties are not errors: Kafka ignores them, and they may be meant for other programs.
 func (b *builder) readEnvironment(environ map[string]string) error {
 	for _, name := range sortedKeys(environ) {
-		value := unquote(environ[name]) // docker run --env-file keeps quotes
+		value := unquote(environ[name]) // docker run --env-file does not strip quotes
 		origin := Origin{Kind: FromEnvironment, Name: name}
 		if slices.Contains(clusterIDs, name) {
 			if id := strings.TrimSpace(value); id != "" {
@@ -144,7 +144,7 @@ func unknownVariable(name, own string) (hint string, err error) {
 	return name, err
 }
 
-// isKnownProperty reports whether a property belongs to this or an earlier version of Kafka, to a plugin or to a
+// isKnownProperty reports whether a property belongs to this or an earlier version of Kafka, or to a plugin or a
 // listener.
 func isKnownProperty(name string) bool {
 	_, ok := Lookup(Broker, name)

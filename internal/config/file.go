@@ -20,12 +20,12 @@ import (
 
 // fileSettings are the contents of the file given by --config.
 type fileSettings struct {
-	own   map[string]any // the program's own settings, by the names of their flags
-	lines map[string]int // their lines in the file
+	own   map[string]any // kbroker's own settings, by flag name
+	lines map[string]int // the line number of each setting
 	kafka []Setting
 	// properties is set if the file is a server.properties.
 	properties bool
-	// latin1 is the first line with a setting that isn't UTF-8. Its line number is 0 if there is none.
+	// latin1 is the first line that has a setting and isn't valid UTF-8. Its line number is 0 if there is none.
 	latin1 Origin
 }
 
@@ -190,8 +190,8 @@ func yamlProblem(err error, content string) error {
 	return errors.New(strings.TrimPrefix(strings.Join(strings.Fields(err.Error()), " "), "yaml: "))
 }
 
-// asWritten makes the decoder read all scalars as text, exactly as written. So a rack 010 doesn't become 8, and a topic
-// 1_000 doesn't become 1000. Empty and null values stay as they are.
+// asWritten makes the decoder read all scalars as text, exactly as written. This keeps a rack named 010 from becoming
+// 8, and a topic named 1_000 from becoming 1000. Empty and null values stay as they are.
 func asWritten(n *yaml.Node) {
 	if n.Kind == yaml.ScalarNode {
 		switch n.ShortTag() {

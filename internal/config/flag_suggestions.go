@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// otherNames maps names from Kafka, Redpanda, kcat and most servers to kbroker's settings. The keys are plain names,
-// see plainName.
+// otherNames maps option names that are used by Kafka, Redpanda, kcat and other servers to kbroker's settings. The keys
+// are normalized with plainName.
 var otherNames = map[string]string{
 	"port": ownListen, "p": ownListen, "host": ownListen, "bind": ownListen, "bindaddr": ownListen, "addr": ownListen,
 	"address": ownListen, "listeners": ownListen,
@@ -39,7 +39,8 @@ var otherNames = map[string]string{
 	"replicas": ownBootstrapExpect, "expect": ownBootstrapExpect,
 }
 
-// plainName reduces a name to its letters and digits, in lower case. So data_dir, dataDir and DATA-DIR are the same.
+// plainName reduces a name to its letters and digits, in lower case, so that data_dir, dataDir and DATA-DIR are the
+// same.
 func plainName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
@@ -49,7 +50,7 @@ func plainName(name string) string {
 	}, strings.ToLower(name))
 }
 
-// suggestSetting finds the program's own setting that an unknown name probably means.
+// suggestSetting finds the kbroker setting that an unknown name probably means.
 func suggestSetting(name string) (ownSetting, bool) {
 	names := make([]string, len(ownSettings))
 	for i, o := range ownSettings {

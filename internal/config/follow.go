@@ -46,7 +46,7 @@ type Follow struct {
 	Control bool
 }
 
-// follow reads the settings that start with follow.
+// follow reads --follow and the --follow-* flags.
 func (b *builder) follow(c *Config) (f Follow, err error) {
 	f = Follow{From: b.own[ownFollow].values, Topics: b.own[ownFollowTopic].values,
 		Exclude: b.own[ownFollowExclude].values,

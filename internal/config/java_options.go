@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// javaOptions are the variables with options for Kafka's Java virtual machine, in the order in which Java gets them:
-// later ones take precedence. They often specify a JAAS file.
+// javaOptions are the variables with options for Kafka's Java virtual machine, in the order in which they are passed to
+// Java: later ones take precedence. They often specify a JAAS file.
 var javaOptions = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "KAFKA_HEAP_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS",
 	"KAFKA_GC_LOG_OPTS", "KAFKA_JMX_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_OPTS", "EXTRA_ARGS", "_JAVA_OPTIONS"}
 

@@ -91,7 +91,7 @@ func (b *builder) kafkaVersion() (KafkaVersion, error) {
 	return v, nil
 }
 
-// KafkaVersion returns the release that the broker presents to clients.
+// KafkaVersion returns the release that the broker emulates.
 func (s *Static) KafkaVersion() KafkaVersion {
 	if s == nil || s.kafkaVersion == 0 {
 		return LatestKafka

@@ -3,13 +3,13 @@
 // The table (table_*.go) lists every public setting of Kafka 4.4 by scope, with its type, default, valid values and
 // update mode, and the broker settings that a topic or group setting falls back to. DescribeConfigs, the validation of
 // dynamic changes, the validation at startup and the reference page all read this table; no other package knows a
-// setting's default. A key with Effect set changes kbroker's behavior, which effect_test.go checks against the source.
-// The others are accepted, stored and shown, so that tools can copy settings from one cluster to another. Settings that
-// Kafka doesn't have are in the same table, marked as Own.
+// setting's default. A key with Effect set changes kbroker's behavior; effect_test.go verifies this against the source
+// code. The other keys are accepted, stored and returned by DescribeConfigs, so that tools can copy settings from one
+// cluster to another. Settings that Kafka doesn't have are in the same table, marked as Own.
 //
-// Static holds the settings that the program was started with. Layers puts a cluster's dynamic settings on top, as
-// Kafka does (KIP-226). Load reads the flags, the environment and the file into a Config, which is everything that the
-// broker needs to start.
+// Static holds the settings that the program was started with. Layers applies a cluster's dynamic configs on top of
+// them, as Kafka does (KIP-226). Load reads the flags, the environment and the file into a Config, which is everything
+// that the broker needs to start.
 //
 // The tables, Static and Config are immutable, so they are safe for concurrent use. The package imports no other
 // package of kbroker except internal/base/text.
@@ -127,13 +127,14 @@ type Key struct {
 	Doc string
 	// Sensitive values are never returned to clients.
 	Sensitive bool
-	// Effect is set if the setting changes kbroker's behavior. Otherwise it is only stored and shown. AtStart is set if
-	// only the value at startup has an effect, although the setting is dynamic.
+	// Effect is set if the setting changes kbroker's behavior. Otherwise it is only stored and returned by
+	// DescribeConfigs. AtStart is set if only the value at startup has an effect, although the setting is dynamic.
 	Effect, AtStart bool
-	// Hidden settings are shown only if they are set: throttles, and settings that Kafka calls internal.
+	// Hidden configs are returned by DescribeConfigs only if they are set. These are the throttles and Kafka's internal
+	// configs.
 	Hidden bool
 	// Own is set if Apache Kafka doesn't have the setting. Its name starts with "kbroker.", "confluent." or "redpanda.".
-	// It is shown only if it is set, so that tools don't copy it to a Kafka cluster.
+	// DescribeConfigs returns it only if it is set, so that tools don't copy it to a Kafka cluster.
 	Own bool
 	// DynamicOnly settings can be set at run time, but not in the program's configuration.
 	DynamicOnly bool
@@ -157,8 +158,8 @@ func OwnKeys(scope Scope) []*Key {
 	return slices.DeleteFunc(slices.Clone(table(scope)), func(k *Key) bool { return !k.Own })
 }
 
-// Shown lists the settings that clients see for a topic, group or subscription, sorted by name. set holds its
-// overrides.
+// Shown lists the configs that DescribeConfigs returns for a topic, group or client metrics subscription, sorted by
+// name. set holds the resource's overrides.
 func Shown(scope Scope, set map[string]string) []*Key {
 	return slices.DeleteFunc(slices.Clone(table(scope)), func(k *Key) bool {
 		_, isSet := set[k.Name]
@@ -190,7 +191,7 @@ var tables = [...]func() []*Key{
 	ClientMetrics: sorted(clientMetricsKeys),
 }
 
-// sorted returns a function that returns all keys by name.
+// sorted returns a function that returns all keys, sorted by name.
 func sorted(files ...[]Key) func() []*Key {
 	return sync.OnceValue(func() []*Key {
 		var keys []*Key

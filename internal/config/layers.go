@@ -37,7 +37,7 @@ type Entry struct {
 	Synonyms []Synonym
 }
 
-// Layers holds all layers of settings, from which the effective values are found. Maps may be nil. They are never
+// Layers holds all layers of settings, from which the effective values are resolved. Maps may be nil. They are never
 // modified.
 type Layers struct {
 	Topic   map[string]string // of one topic
@@ -56,8 +56,8 @@ func (l Layers) cluster(name string) (string, bool) {
 	return v, ok
 }
 
-// ClusterNames lists the settings that have a value for the whole cluster, sorted. DescribeConfigs of broker "" shows
-// them.
+// ClusterNames lists the configs that have a cluster-wide dynamic default, sorted by name. DescribeConfigs returns them
+// for the broker resource with an empty name.
 func (l Layers) ClusterNames() []string {
 	return slices.Sorted(maps.Keys(l.Cluster))
 }
@@ -91,7 +91,7 @@ func (l Layers) brokerValue(name string) (string, bool) {
 	return v, set
 }
 
-// value returns a setting's effective value; false if it is null.
+// value returns a setting's effective value. The second result is false if the value is null.
 func (l Layers) value(k *Key) (string, bool) {
 	if v, _, ok := l.override(k); ok {
 		return k.normal(v), true
@@ -116,7 +116,8 @@ func (l Layers) value(k *Key) (string, bool) {
 	return l.Static.defaultOf(k), k.HasDefault
 }
 
-// shadowed reports whether a static setting is overridden by a dynamic one in another unit.
+// shadowed reports whether a static setting is overridden by a dynamic synonym with a different unit, such as
+// log.roll.hours by log.roll.ms.
 func (l Layers) shadowed(k *Key) bool {
 	dynamic := func(name string) bool {
 		_, broker := l.Broker[name]
@@ -126,7 +127,7 @@ func (l Layers) shadowed(k *Key) bool {
 	return !dynamic(k.Name) && slices.ContainsFunc(brokerNames(k), dynamic)
 }
 
-// convert converts a broker's setting to the topic's or group's setting that uses it as default.
+// convert converts the value of a broker config to the unit of k, the topic or group config whose default it provides.
 func convert(broker string, k *Key, value string) string {
 	var unit int64
 	switch {
@@ -170,8 +171,8 @@ func (l Layers) Resolve(k *Key) Entry {
 	return e
 }
 
-// ResolveCluster returns a broker's setting as DescribeConfigs of broker "" shows it: only the value for the whole
-// cluster. ok is false if there is none.
+// ResolveCluster returns the cluster-wide dynamic default of a broker config, as DescribeConfigs returns it for the
+// broker resource with an empty name. ok is false if there is none.
 func (l Layers) ResolveCluster(k *Key) (e Entry, ok bool) {
 	v, ok := l.cluster(k.Name)
 	if !ok {
@@ -294,9 +295,9 @@ func (l Layers) Listener(listener, name string) (n int, set bool) {
 	return int(p.long), problem == ""
 }
 
-// OfListener returns the value of a setting for one listener: its own, else the broker's; "" if it is null. The name
-// may begin with a SASL mechanism in lower case, such as plain.sasl.jaas.config. It panics if the table has no such
-// setting.
+// OfListener returns the value of a setting for one listener: the listener-specific value if there is one, and
+// otherwise the broker-wide value. It returns "" if the value is null. The name may begin with a SASL mechanism in
+// lower case, such as plain.sasl.jaas.config. It panics if the table has no such setting.
 func (l Layers) OfListener(listener, name string) string {
 	k, ok := LookupBroker(ListenerName(listener, name))
 	if !ok {

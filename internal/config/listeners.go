@@ -236,9 +236,9 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 			if !ok {
 				return problem("there is no listener %s. Use a name from listeners", e.name)
 			}
-			if e.host == "" && e.port != 0 { // Kafka uses the host name
+			if e.host == "" && e.port != 0 { // Kafka would use the machine's host name
 				if _, port, _ := net.SplitHostPort(listeners[i].Addresses[0]); port == strconv.Itoa(e.port) {
-					continue // advertising the address that a client connected to works for more clients
+					continue // use auto instead, which works for more clients
 				}
 				e.host, _ = os.Hostname() // if it fails, advertisable rejects the empty host
 			}
@@ -283,7 +283,7 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 	return nil
 }
 
-// advertisable checks that clients can connect to an address at all.
+// advertisable returns an error for an address that no client can connect to.
 func advertisable(e endpoint) error {
 	if a, err := netip.ParseAddr(e.host); e.host == "" || (err == nil && a.IsUnspecified()) {
 		return fmt.Errorf("clients can't connect to the host %q. Advertise an address that they can reach", e.host)
@@ -304,7 +304,7 @@ func (b *builder) upper(name string) []string {
 	return list
 }
 
-// endpointsOf returns the listeners in the form of Kafka's property listeners.
+// endpointsOf returns the listeners in the format of Kafka's listeners property.
 func endpointsOf(listeners []Listener) string {
 	var list []string
 	for _, l := range listeners {

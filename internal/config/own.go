@@ -11,8 +11,8 @@ import (
 	"sync"
 )
 
-// ownSetting is one of the program's own settings. It can be given as flag --name, as KBROKER_NAME in the environment,
-// or as name in a YAML file.
+// ownSetting is one of kbroker's own settings, as opposed to a Kafka property. It can be given as the flag --name, as
+// KBROKER_NAME in the environment, or as name in a YAML file.
 type ownSetting struct {
 	name     string
 	argument string // the placeholder in the help
@@ -22,12 +22,12 @@ type ownSetting struct {
 	// separator separates several values in the environment.
 	separator string
 	doc       string
-	hidden    bool // not a setting of the broker itself
+	hidden    bool // excluded from YAML keys and from kbroker config
 	secret    bool // never shown
 	boolean   bool // needs no argument
 }
 
-// The names of the program's own settings.
+// The names of kbroker's own settings.
 const (
 	ownListen       = "listen"
 	ownAdvertise    = "advertise"
@@ -51,7 +51,7 @@ const (
 	ownReadyText    = "ready-text"
 )
 
-// settingGroups lists the program's own settings by topic, in the order of the help.
+// settingGroups lists kbroker's own settings by topic, in the order of the help.
 var settingGroups = []struct {
 	title    string
 	settings []ownSetting
@@ -68,7 +68,7 @@ var settingGroups = []struct {
 	{"Logging", loggingSettings},
 }
 
-// ownSettings lists all of the program's own settings.
+// ownSettings lists all of kbroker's own settings.
 var ownSettings = func() (all []ownSetting) {
 	for _, g := range settingGroups {
 		all = append(all, g.settings...)
@@ -76,7 +76,7 @@ var ownSettings = func() (all []ownSetting) {
 	return all
 }()
 
-// FlagGroup is the broker's flags on one topic.
+// FlagGroup is a group of related flags in the help text.
 type FlagGroup struct {
 	Title string
 	Flags []string
@@ -169,7 +169,7 @@ var loggingSettings = []ownSetting{
 			"{registry} are replaced with the listener addresses and the schema registry URL."},
 }
 
-// ownValue is the value of one of the program's own settings, and its source.
+// ownValue is the value of one of kbroker's own settings, and its source.
 type ownValue struct {
 	values []string
 	origin Origin
@@ -182,7 +182,7 @@ func Environment(flag string) string {
 	return "KBROKER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// problem returns an error about one of the program's own settings.
+// problem returns an error about one of kbroker's own settings.
 func (v ownValue) problem(name, format string, args ...any) error {
 	where := v.origin.place()
 	if v.origin.Kind == FromFile || v.origin.Kind == FromDefault {

@@ -36,7 +36,7 @@ func Path(typed string) (string, error) {
 	return path, unset
 }
 
-// unquote removes quotes around a value, which only a shell would otherwise remove, and the white space around them.
+// unquote removes the quotes and white space around a value that no shell has processed.
 func unquote(s string) string {
 	s = strings.TrimSpace(s)
 	for _, mark := range []string{`"`, "'"} {
@@ -49,7 +49,8 @@ func unquote(s string) string {
 	return s
 }
 
-// pathSettings are the program's own settings that name files or directories. pathProperties are Kafka's.
+// pathSettings are kbroker's own settings that name files or directories.
+// pathProperties are the Kafka properties that do.
 var (
 	pathSettings = []string{ownDataDir, ownClusterKeyFile, ownInternalCert, ownInternalCertKey, ownInternalCA, ownTLSCert,
 		ownTLSKey, ownUserFile}

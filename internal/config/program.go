@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// Profile is a set of defaults for a certain use.
+// Profile is a set of defaults for a use case.
 type Profile string
 
 const (
@@ -22,9 +22,9 @@ const (
 type Durability string
 
 const (
-	// DurabilityOS acknowledges when the operating system has the bytes. They survive if the process is killed.
+	// DurabilityOS acknowledges a write once it is in the page cache. The data survives if the process is killed.
 	DurabilityOS Durability = "os"
-	// DurabilityFsync acknowledges when the bytes are synced to disk. They survive a power failure.
+	// DurabilityFsync acknowledges a write once it is synced to disk. The data survives a power failure.
 	DurabilityFsync Durability = "fsync"
 )
 
@@ -70,8 +70,8 @@ type Config struct {
 	MemoryBudget int64
 	// DiskBudget bounds the logs on disk, in bytes; 0 means no limit.
 	DiskBudget int64
-	// DiskSoftPercent is the percentage of DiskBudget above which records are deleted early, unless their topic's settings
-	// protect them.
+	// DiskSoftPercent is the percentage of DiskBudget above which records are deleted early, unless their topic has its
+	// own retention config.
 	DiskSoftPercent int
 	LogLevel        slog.Level
 	LogFormat       LogFormat
@@ -102,7 +102,7 @@ type Config struct {
 	// Ignored names the properties that were set but have no effect in kbroker, and environment variables that have
 	// kbroker's prefix but aren't settings. The broker logs them in one line.
 	Ignored []string
-	// Warnings lists settings that don't have their apparent effect. The broker logs each warning.
+	// Warnings lists settings that don't have the effect that a user would expect. The broker logs each warning.
 	Warnings []Warning
 
 	own   map[string]ownValue
@@ -123,7 +123,7 @@ type Listener struct {
 	// AdvertisedHost is the host advertised to clients. If it is empty, each client gets the address that it
 	// connected to.
 	AdvertisedHost string
-	// AdvertisedPort is the port that belongs to AdvertisedHost.
+	// AdvertisedPort is the port that is advertised with AdvertisedHost.
 	AdvertisedPort int32
 }
 
@@ -143,14 +143,14 @@ type EffectiveSetting struct {
 	Name   string `json:"name"`
 	Value  string `json:"value"`
 	Origin string `json:"origin"`
-	// Kafka is set for Kafka properties, as opposed to the program's own flags.
+	// Kafka is set for Kafka properties, as opposed to kbroker's own flags.
 	Kafka bool `json:"kafka"`
 	// Ignored is set if the setting has no effect in kbroker.
 	Ignored bool `json:"ignored,omitempty"`
 }
 
-// Effective lists the effective settings and their sources: first the program's own settings, then the Kafka properties
-// that were set. With defaults, it lists all Kafka properties. Secrets are masked.
+// Effective lists the effective settings and their sources: first kbroker's own settings, then the Kafka properties
+// that were set. If defaults is true, it lists all Kafka properties. Secrets are masked.
 func (c *Config) Effective(defaults bool) []EffectiveSetting {
 	var list []EffectiveSetting
 	for _, o := range ownSettings {

@@ -37,7 +37,7 @@ type providers struct {
 	// property returns the value of a property as it was written; "" if it isn't set.
 	property func(name string) string
 	variable func(name string) (value string, set bool)
-	// files has the properties files that were read, by path.
+	// files caches the properties files that were read, by path.
 	files map[string]map[string]string
 }
 
@@ -84,8 +84,8 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 	return nil
 }
 
-// usualProviders are common provider names. If no provider is configured, a reference with any other name may be part
-// of a password.
+// usualProviders are common provider names. If no provider is configured, a reference with any other name is left
+// unchanged, because it may be part of a password.
 var usualProviders = []string{"file", "dir", "directory", "env"}
 
 // resolve replaces the references in a value. It doesn't resolve references in the results.

@@ -70,7 +70,8 @@ func SaveQuorumFormat(flags *pflag.FlagSet, f QuorumFormat) error {
 	return os.Rename(name+".new", name)
 }
 
-// readFormat returns the format that is stored in the metadata directory, or else that of Bitnami's variable.
+// readFormat returns the QuorumFormat that is stored in the metadata directory, or else the one from Bitnami's
+// environment variable.
 func (b *builder) readFormat() (formatted, error) {
 	f := formatted{QuorumFormat{InitialControllers: unquote(b.environ[initialControllersVariable])},
 		Origin{Kind: FromEnvironment, Name: initialControllersVariable}}

@@ -60,7 +60,7 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 		if name, rest, named := strings.Cut(address, "://"); named { // the syntax of other registries' listeners
 			address = rest
 			if strings.EqualFold(name, "https") && !encrypted.HTTP {
-				continue // it must not be served without encryption
+				continue // never serve an https address without TLS
 			}
 		}
 		if isOff(address) {

@@ -25,7 +25,7 @@ var formerDefaults = map[string][]formerDefault{
 	"transaction.partition.verification.enable": {{Kafka36, "false"}},
 }
 
-// defaultOf returns the default of a setting in the release that the broker presents.
+// defaultOf returns the default of a setting in the release that the broker emulates.
 func (s *Static) defaultOf(k *Key) string {
 	if release := s.KafkaVersion(); release < LatestKafka {
 		for _, former := range formerDefaults[k.Name] {
@@ -47,7 +47,7 @@ func (s *Static) isELRDefault(name, value string) bool {
 	return value == static
 }
 
-// topicKeysAdded has the release that added a topic setting, if it is later than OldestKafka.
+// topicKeysAdded holds the release that added a topic setting, if it is later than OldestKafka.
 var topicKeysAdded = map[string]KafkaVersion{
 	"local.retention.bytes": Kafka36, "local.retention.ms": Kafka36, "remote.storage.enable": Kafka36,
 	"message.timestamp.after.max.ms": Kafka36, "message.timestamp.before.max.ms": Kafka36,
@@ -94,8 +94,8 @@ var interBrokerProtocols = map[KafkaVersion]string{
 	Kafka39: "3.9-IV0",
 }
 
-// RemovedBrokerKeys returns the broker settings from which tools read the version of a release before 4.0. They are
-// only shown.
+// RemovedBrokerKeys returns the broker settings from which tools read the version of a release before 4.0.
+// DescribeConfigs returns them, but they have no effect.
 func (v KafkaVersion) RemovedBrokerKeys() []*Key {
 	if v >= Kafka40 {
 		return nil
@@ -119,7 +119,7 @@ func (v KafkaVersion) Key(k *Key) *Key {
 	return &former
 }
 
-// TopicKey is Lookup for the topic settings that the release has.
+// TopicKey is like Lookup, but finds only the topic configs that exist in this release.
 func (v KafkaVersion) TopicKey(name string) (*Key, bool) {
 	if k, ok := Lookup(Topic, name); ok {
 		return v.Key(k), topicKeysAdded[name] <= v

@@ -16,7 +16,7 @@ const (
 	TieredByDefault = "kbroker.log.remote.storage.enable"
 	// RemoteCacheBytes is the setting that limits the memory for reads from tiered storage.
 	RemoteCacheBytes = "kbroker.remote.log.cache.bytes"
-	// minRemoteCacheBytes has room for the block that a consumer reads and for the next ones.
+	// minRemoteCacheBytes is enough for the block that a consumer is reading and for the blocks after it.
 	minRemoteCacheBytes = 16 << 20
 )
 
@@ -56,8 +56,8 @@ type TieredStorage struct {
 func (t TieredStorage) IsS3() bool { return strings.HasPrefix(t.Location, "s3://") }
 
 // tieredStorage reads --tiered-storage, or else the properties of a plug-in. It sets remote.log.storage.system.enable
-// to whether there is a store, and removes the plug-in properties that it has used, so that their secrets go no
-// further.
+// to whether there is a store, and removes the plug-in properties that it has used, so that their secrets are not
+// exposed elsewhere.
 func (b *builder) tieredStorage(c *Config) (err error) {
 	enable, _ := b.get(tieringEnable)
 	v := b.own[ownTieredStorage]
@@ -103,7 +103,7 @@ func (b *builder) take(name string) Setting {
 }
 
 // pluginLocation returns the store that a plug-in's properties describe. If kbroker can't use it, the broker starts
-// without tiered storage, so that a server.properties of any Kafka works.
+// without tiered storage, so that any Kafka server.properties can be used.
 func (b *builder) pluginLocation(c *Config, enable Setting) ownValue {
 	const consequence = "so tiered storage is disabled, and topics with remote.storage.enable=true are rejected"
 	backend, hasBackend := b.get(rsmBackend)
@@ -140,7 +140,7 @@ func (b *builder) pluginLocation(c *Config, enable Setting) ownValue {
 	return ownValue{}
 }
 
-// tieredLocation validates a store's location, and returns it as TieredStorage.Location has it.
+// tieredLocation validates a store's location, and returns it in the format of TieredStorage.Location.
 func tieredLocation(c *Config, v ownValue) (string, error) {
 	location := trim(v.joined())
 	scheme, rest, _ := strings.Cut(location, "://")

@@ -25,7 +25,7 @@ var tlsSettings = []ownSetting{
 		doc: "Enable TLS on --http, with the same certificate."},
 }
 
-// TLS holds the program's own TLS flags. A listener that has a key store in Kafka's properties uses that instead.
+// TLS holds kbroker's own TLS flags. A listener that has a key store in Kafka's properties uses that instead.
 type TLS struct {
 	// On enables TLS on each --listen address without a NAME:// prefix.
 	On bool
@@ -106,8 +106,8 @@ func (b *builder) listenerOfAddress() (string, error) {
 	return protocolOf(t.On, len(b.users.passwords) > 0).String(), err
 }
 
-// ListenerProblem returns an error about a setting of a listener. It starts with the setting's source and its
-// name there, which may be the broker-wide one.
+// ListenerProblem returns an error about a setting of a listener. The message starts with the setting's source and the
+// name under which it was set, which may be the broker-wide name.
 func (s *Static) ListenerProblem(listener, name string, err error) error {
 	full := ListenerName(listener, name)
 	if !s.IsSet(full) {

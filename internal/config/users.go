@@ -101,7 +101,8 @@ func userLines(path string) ([]string, error) {
 	return slices.DeleteFunc(lines, func(s string) bool { return strings.HasPrefix(s, "#") }), nil
 }
 
-// checkUsers rejects users if no listener uses SASL, because the broker would be open despite them.
+// checkUsers returns an error if users are defined but no listener uses SASL, because clients would not have to
+// authenticate.
 func (b *builder) checkUsers(c *Config) error {
 	if len(b.users.passwords) == 0 {
 		return b.checkEmptyUserFile(c)

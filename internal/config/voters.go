@@ -9,7 +9,7 @@ import (
 )
 
 // Kafka's configs list the controllers of a cluster (quorum.go). This file converts them to kbroker's own settings.
-// Between machines, the listed controller ports are not used: nodes discover each other at gossipPort.
+// Between machines, the listed controller ports are not used: nodes discover each other on gossipPort.
 //
 // If all nodes run on one machine, each needs its own ports. In that case, a controller's port becomes its --internal
 // port, and its --gossip port is lower by gossipBelow, so that the other nodes can derive it. Brokers without the

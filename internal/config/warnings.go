@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Warning reports a setting that doesn't have its apparent effect. The broker starts anyway, as Kafka would.
+// Warning reports a setting that doesn't have the effect that a user would expect. The broker starts anyway, as Kafka
+// would.
 type Warning struct {
 	// Place is the setting's source: a variable, a flag, or a file with its line.
 	Place string
@@ -52,7 +53,8 @@ func (b *builder) warnOfIneffective(c *Config) {
 var pluginSettings = []string{"client.quota.callback.class", "principal.builder.class",
 	"sasl.oauthbearer.jwt.validator.class", "sasl.server.callback.handler.class"}
 
-// hasListener reports whether clients or controllers have a listener of this name, or the protocol map knows one.
+// hasListener reports whether a client or controller listener has this name, or listener.security.protocol.map lists
+// it.
 func (b *builder) hasListener(c *Config, name string) bool {
 	name = strings.ToUpper(name)
 	_, mapped := b.get("listener.security.protocol.map")

@@ -27,7 +27,7 @@ type Conn struct {
 	nc       net.Conn
 	frames   *kmsg.RequestFormatter
 	maxBytes int
-	// versions has the highest usable version of each API.
+	// versions holds the highest usable version of each API.
 	versions map[int16]int16
 	// renewAt is shortly before the SASL session expires; zero if it never does.
 	renewAt time.Time

@@ -13,8 +13,9 @@ import (
 // probeBytes is the fetch size used to find a partition's next record. A larger batch is still returned in full.
 const probeBytes = 64 << 10
 
-// NextRecord returns the first offset at or after at that may hold a record. Compaction and aborted transactions leave
-// gaps, which a consumer skips silently. Without this check, it can't tell that it has reached the end offset.
+// NextRecord returns the first offset that may hold a record, starting at the offset at. Compaction and aborted
+// transactions leave gaps, which a consumer skips silently. Without this check, the consumer can't tell that it has
+// reached the end offset.
 func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, partition int32, at int64,
 	committed bool) (int64, error) {
 	request, topic, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()

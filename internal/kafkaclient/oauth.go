@@ -92,7 +92,8 @@ func unsecuredToken(options map[string]string, now time.Time) string {
 	return encode([]byte(`{"alg":"none"}`)) + "." + encode(payload) + "."
 }
 
-// clientCredentials gets tokens by the OAuth 2.0 client credentials grant, and reuses one for half of its lifetime.
+// clientCredentials gets tokens by the OAuth 2.0 client credentials grant, and reuses each token for half of its
+// lifetime.
 type clientCredentials struct {
 	endpoint          *url.URL
 	id, secret, scope string

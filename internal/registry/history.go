@@ -26,9 +26,10 @@ func (h *IDHistory) add(c *catalog.Catalog) {
 	h.archive = h.archive.With(c)
 }
 
-// KeepIDs calls replace, which resets the brokers of these registries or restores a snapshot. Subjects and settings are
-// discarded with the topic, but schema IDs are preserved, because clients cache them: an old ID still resolves, is
-// reused for the same schema, and is never assigned to a different one. IDs in a restored snapshot take precedence.
+// KeepIDs calls the replace callback, which resets the brokers of these registries or restores a snapshot. Subjects and
+// settings are discarded with the topic, but schema IDs are preserved, because clients cache them: an old ID still
+// resolves, is reused for the same schema, and is never assigned to a different one. IDs in a restored snapshot take
+// precedence.
 //
 // If the topic's leader is down, the IDs that the running brokers have read are kept.
 func KeepIDs(ctx context.Context, all []*Registry, replace func() error) error {

@@ -35,7 +35,7 @@ func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) 
 		defer r.keepsInProgress.Add(-1)
 	}
 	var records []catalog.Record
-	for _, r := range all { // some may be partitioned from the leader
+	for _, r := range all { // some brokers may be unable to reach the leader
 		if err = r.retry(ctx, readTimeout, func(ctx context.Context, b Broker) (err error) {
 			records, err = r.committedRecords(ctx, b)
 			return err

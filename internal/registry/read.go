@@ -64,7 +64,7 @@ func (r *Registry) catchUp(ctx context.Context, b Broker) error {
 		return err
 	}
 	defer r.readLock.unlock()
-	if r.readDone > startedBefore && r.known.isOf(b.Node) { // a read that started after this call has finished
+	if r.readDone > startedBefore && r.known.isOf(b.Node) { // a read that started later than this call is already complete
 		return nil
 	}
 	number := r.readsStarted.Add(1)
@@ -119,8 +119,8 @@ func (r *Registry) restartScan(b Broker, at position) *scan {
 	return g
 }
 
-// apply applies a chunk's records to a scan. whole is false if log compaction has overtaken the scan and may have
-// removed a tombstone that the scan needs. This is not checked during the initial load, which is brief.
+// apply applies a chunk's records to a scan. whole is false if log compaction has passed the scan's position and may
+// have removed a tombstone that the scan needs. This is not checked during the initial load, which is brief.
 func (r *Registry) apply(g *scan, p chunk) (whole bool, err error) {
 	if len(p.Batches) == 0 && g.at.Next >= p.End {
 		return true, nil

@@ -54,7 +54,7 @@ const (
 type Broker struct {
 	// Node is nil until the broker is up. A reset replaces it.
 	Node *cluster.Node
-	// Call sends a request to another broker's Registry.Answer. It is nil on a standalone broker.
+	// Call sends a request to another broker's Registry.HandleCall. It is nil on a standalone broker.
 	Call func(ctx context.Context, to int32, request []byte) ([]byte, error)
 	// Static are the settings that the broker was started with.
 	Static *config.Static

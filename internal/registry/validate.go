@@ -33,7 +33,7 @@ const (
 	maxRejectionSeries = 10_000
 )
 
-// Rejection is the topic and reason by which rejected records are counted.
+// Rejection holds the metric labels of rejected records: the topic and the reason.
 type Rejection struct {
 	Topic string
 	// Reason is no_schema_id, unregistered_schema or invalid_payload.
@@ -70,7 +70,7 @@ func (s *validationState) count(k Rejection) {
 	if s.rejections[k] == 0 && len(s.rejections) >= maxRejectionSeries {
 		k.Topic = ""
 	}
-	k.Topic = strings.Clone(k.Topic) // it points into the request's buffer
+	k.Topic = strings.Clone(k.Topic) // the string points into the request's buffer
 	s.rejections[k]++
 }
 

@@ -153,7 +153,7 @@ func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.
 	if err := r.write(ctx, b, p, epoch, next); err != nil {
 		return o, err
 	}
-	_ = r.catchUp(ctx, b) // cache the new ID before it can be deleted; the next query retries on failure
+	_ = r.catchUp(ctx, b) // cache the new ID before it can be deleted; on failure, the next query retries
 	return next.Outcome, nil
 }
 
@@ -193,8 +193,8 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 	return nil
 }
 
-// batchesOf packs records into as few batches as the topic allows. All but the largest deletions fit into one and are
-// therefore atomic.
+// batchesOf packs records into as few batches as the topic allows. Every change except a very large deletion fits into
+// one batch, and is therefore atomic.
 func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches []batch.Batch, err error) {
 	left := make([]ingest.Record, len(records))
 	for i, r := range records {

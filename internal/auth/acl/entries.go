@@ -150,7 +150,7 @@ func (r *rules) add(e metadata.ACLEntry) {
 	}
 }
 
-// hostRange parses an ACL's host as a CIDR range. A single address is a range of one.
+// hostRange parses an ACL's host as a CIDR range. A single address is a range with one address.
 func hostRange(host string) (netip.Prefix, bool) {
 	if strings.Contains(host, "/") {
 		p, err := metadata.ParseHostRange(host)

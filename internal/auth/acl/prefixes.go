@@ -79,7 +79,7 @@ func (p *prefixes) with(changed map[string]*entries) prefixes {
 	}
 	slices.SortFunc(next, func(a, b prefix) int { return cmp.Compare(a.name, b.name) })
 	heads := make([]uint64, len(next))
-	var open []int // the last prefix and its own prefixes, shortest first
+	var open []int // stack of the previous entry and its prefixes, shortest first
 	for i := range next {
 		heads[i] = headOf(next[i].name)
 		for len(open) > 0 && !strings.HasPrefix(next[i].name, next[open[len(open)-1]].name) {

@@ -20,9 +20,10 @@ var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, j
 // Signed accepts JSON web tokens signed by an identity provider.
 type Signed struct {
 	Keys *Keys
-	// Audiences lists the expected audiences, of which a token must have at least one. If it is empty, any is accepted.
+	// Audiences lists the expected audiences, of which a token must have at least one. If it is empty, any audience is
+	// accepted.
 	Audiences []string
-	// Issuer is the expected issuer. If it is empty, any is accepted.
+	// Issuer is the expected issuer. If it is empty, any issuer is accepted.
 	Issuer string
 	// Skew is the allowed clock skew between the provider and the broker.
 	Skew time.Duration

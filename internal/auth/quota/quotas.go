@@ -20,8 +20,8 @@ type Quotas struct {
 	tracker *tracker
 }
 
-// New returns a Quotas without any quotas. mutationWindows are the measurement windows for Mutations, and windows those
-// for all other quota types.
+// New returns a Quotas with no quotas configured. mutationWindows are the measurement windows for Mutations; windows
+// are used for all other quota types.
 func New(windows, mutationWindows rate.Windows, clock func() time.Time) *Quotas {
 	return &Quotas{clock: clock, start: clock(), tracker: newTracker(windows, mutationWindows)}
 }
@@ -65,7 +65,8 @@ func (q *Quotas) Limits(of ...Kind) bool {
 	return false
 }
 
-// now must be called with the mutex held, so that the tracker never sees time go backwards.
+// now returns the time since q.start. It must be called with the mutex held, so that the tracker never sees time go
+// backwards.
 func (q *Quotas) now() time.Duration { return q.clock().Sub(q.start).Truncate(time.Millisecond) }
 
 // Use records a client's usage and returns its throttle time; see tracker.use.

@@ -15,7 +15,7 @@ const maxAccounts = 50_000
 // tracker holds the quotas and the clients' usage. It is not safe for concurrent use. Times are relative to an
 // arbitrary origin, in whole milliseconds.
 type tracker struct {
-	// mutationWindows applies to Mutations, and windows to all other quota types.
+	// mutationWindows applies to Mutations, and windows applies to all other quota types.
 	windows, mutationWindows rate.Windows
 	limits                   [kinds]limits
 	accounts                 map[accountKey]*account

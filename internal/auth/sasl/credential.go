@@ -70,11 +70,11 @@ func SaltedPassword(mechanism, password string, salt []byte, iterations int) ([]
 // written as digits and lowercase letters.
 func NewSalt(key []byte, name string) []byte {
 	sum := mac(sha256.New, key, name)
-	sum[0] = 2 | sum[0]&1 // give it the most common length
+	sum[0] = 2 | sum[0]&1 // force the most common salt length
 	return []byte(new(big.Int).SetBytes(sum[:17]).Text(36))
 }
 
-// fakeCredential returns the credential that is presented for an unknown user. No password matches it.
+// fakeCredential returns the credential that is used for an unknown user. No password matches it.
 func fakeCredential(key []byte, mechanism, name string) Credential {
 	c := Credential{Salt: NewSalt(key, name), Iterations: ScramIterations}
 	c.StoredKey = mac(hashOf(mechanism), key, "no client key\x00"+name)

@@ -31,7 +31,7 @@ type scramMechanism struct {
 }
 
 // NewScram returns one of the SCRAM mechanisms. An unknown user is indistinguishable from a wrong password: the user
-// gets a fake salt, and fails at the second token.
+// gets a fake salt, and authentication fails at the client-final message.
 func NewScram(name string, c Credentials) Mechanism { return &scramMechanism{name, c} }
 
 func (m *scramMechanism) Name() string { return m.name }
@@ -49,7 +49,7 @@ type scramExchange struct {
 	login                   Login
 	// nonce is the combined client and server nonce. It is empty until the first message.
 	nonce string
-	// clientNonce is the client's part of the nonce. librdkafka before 2.6.1, which the kcat of most systems uses,
+	// clientNonce is the client's part of the nonce. librdkafka before 2.6.1, which most packaged versions of kcat use,
 	// prepends it to the nonce a second time. Accepting that is safe, since the proof covers the whole message.
 	clientNonce string
 	// firstMessages holds the client-first and server-first messages, which both sides sign.

@@ -18,8 +18,8 @@ type Brokers struct {
 	Hosts []string
 }
 
-// Check returns an error if peer is not a broker's certificate. If Names is empty, this broker's own certificate serves
-// as the model: if own allows server authentication or has a host name, peer must too.
+// Check returns an error if peer is not a broker's certificate. If Names is empty, peer is compared with this broker's
+// own certificate: if own allows server authentication or has a host name, peer must too.
 func (b Brokers) Check(own, peer *x509.Certificate) error {
 	var problem string
 	switch {

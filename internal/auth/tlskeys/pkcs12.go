@@ -122,7 +122,7 @@ func (c *contents) add(bag tagged) error {
 	return nil
 }
 
-// openPart returns the bags of a part of a store, decrypted.
+// openPart decrypts one part of a store, and returns its encoded SafeBags.
 func openPart(part tagged, password string) ([]byte, error) {
 	if part.Kind.String() == oidData {
 		return part.octets()

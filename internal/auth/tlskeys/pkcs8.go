@@ -33,7 +33,7 @@ func decryptKey(der []byte, password string) (any, error) {
 		return nil, errors.New("not an encrypted PKCS#8 key")
 	}
 	plain, err := e.decrypt(password)
-	if err != nil && !errors.Is(err, errPassword) { // the library supports rarer formats, but not keytool's
+	if err != nil && !errors.Is(err, errPassword) { // fall back to the library, which supports rarer formats
 		key, _, err := pkcs8.ParsePrivateKey(der, []byte(password))
 		if err != nil && err.Error() == "pkcs8: incorrect password" {
 			return nil, errPassword

@@ -28,7 +28,7 @@ type Reloader struct {
 
 	mu       sync.Mutex
 	settings Settings
-	files    map[string]os.FileInfo // the configuration's files, as of just before they were read
+	files    map[string]os.FileInfo // state of the key files just before they were last read
 }
 
 // NewReloader loads the keys that the settings specify. If there are none, all handshakes fail until Replace provides a

@@ -91,8 +91,8 @@ func storePairs(content []byte, path, password, keyPassword string) (pairs []tls
 	return pairs, nil
 }
 
-// pkcs12Pairs reads the keys of a PKCS#12 file. If there are several, a client gets the first one that matches its SNI
-// name and that it supports, or else the first one.
+// pkcs12Pairs reads the keys of a PKCS#12 file. If there are several, a client gets the first key that matches its SNI
+// name and that it supports, or else the first key in the file.
 func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tls.Certificate, err error) {
 	key, own, others, err := pkcs12.DecodeChain(content, password)
 	if err == nil {

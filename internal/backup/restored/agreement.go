@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Each restored replica counts as in sync, so brokers with different data would form a healthy-looking cluster and
-// drop records. A restored broker therefore starts only once a majority of the restored brokers have its ID. Two
-// majorities overlap, so brokers of at most one restore ever start.
+// Every restored replica is considered in sync, so brokers that were restored with different data would form a cluster
+// that looks healthy but loses records. A restored broker therefore starts only once a majority of the restored brokers
+// have the same restore ID. Any two majorities overlap, so only the brokers of one restore can ever start.
 
-// request is a call of the backup service, so that older brokers respond without an ID and log no error.
+// request has the format of a backup service call, so that older brokers respond without an ID and log no error.
 const request = "\xb0" + `{"restore_id":true}`
 
-// Request returns the request for another broker's ID.
+// Request returns the request for another broker's restore ID.
 func Request() []byte { return []byte(request) }
 
 // IsRequest reports whether another broker's request is the result of Request.
@@ -24,13 +24,13 @@ type response struct {
 	ID *string `json:"restore_id"`
 }
 
-// Response returns the response of a broker whose data has the given ID.
+// Response returns the response of a broker whose data has the given restore ID.
 func Response(id string) []byte {
-	b, _ := json.Marshal(response{&id}) // it has only a string
+	b, _ := json.Marshal(response{&id}) // cannot fail for a string
 	return b
 }
 
-// ParseResponse returns the ID in a response. ok is false if the broker doesn't know its ID yet.
+// ParseResponse returns the restore ID in a response. ok is false if the broker doesn't know its restore ID yet.
 func ParseResponse(b []byte) (id string, ok bool) {
 	var r response
 	if json.Unmarshal(bytes.TrimSpace(b), &r) != nil || r.ID == nil {
@@ -41,15 +41,16 @@ func ParseResponse(b []byte) (id string, ok bool) {
 
 // Agreement is the result of Identity.Compare.
 type Agreement struct {
-	// Reached means that the broker may start. Impossible means that it never may.
+	// Reached is set if the broker may start. Impossible is set if a majority can no longer be reached.
 	Reached, Impossible bool
-	// Differences lists the brokers with another ID, for a message.
+	// Differences describes the brokers with a different restore ID, for an error message.
 	Differences string
 	// Unknown are the brokers that have not responded.
 	Unknown []int32
 }
 
-// Compare decides whether a broker may start. ids has the IDs of the brokers that have responded, including its own.
+// Compare decides whether a broker may start. ids holds the restore IDs of the brokers that have responded, including
+// its own.
 func (id Identity) Compare(ids map[int32]string) (a Agreement) {
 	same := 0
 	var differences []string
@@ -71,5 +72,5 @@ func (id Identity) Compare(ids map[int32]string) (a Agreement) {
 	return a
 }
 
-// IDPrefix starts every Identity.ID.
+// IDPrefix is the prefix of every Identity.ID.
 const IDPrefix = "backup "

@@ -1,5 +1,5 @@
-// Package restored has the marker files that a restore leaves in a broker's metadata directory, and the checks that a
-// broker makes with them before it opens its data.
+// Package restored defines the marker files that a restore leaves in a broker's metadata directory, and the checks that
+// a broker runs on them before it opens its data.
 //
 //	kbroker-restoring   the restore has not finished
 //	kbroker-restored    JSON: the Identity of the restore, for a broker of a cluster
@@ -18,7 +18,7 @@ import (
 const (
 	// InProgressFile marks a directory that was empty when a restore started. The restore removes it last.
 	InProgressFile = "kbroker-restoring"
-	// IdentityFile has the Identity.
+	// IdentityFile stores the Identity.
 	IdentityFile = "kbroker-restored"
 	// MetadataLog is the directory that a restore writes after all partitions.
 	MetadataLog = metadata.ClusterMetadataTopic + "-0"
@@ -33,14 +33,14 @@ func Unfinished(fsys vfs.FS, metadataDir string) bool {
 	return markerErr == nil && errors.Is(logErr, fs.ErrNotExist)
 }
 
-// Identity tells which restore a broker's data comes from.
+// Identity identifies the restore that a broker's data comes from.
 type Identity struct {
-	// ID is equal on two brokers if they were restored from the same backup with the same options. It is also the
-	// formation in the restored metadata.
+	// ID is equal on two brokers if they were restored from the same backup with the same options. It is also stored in
+	// the restored metadata, as the cluster's formation record.
 	ID string `json:"id"`
 	// Brokers are all brokers of the restored cluster.
 	Brokers []int32 `json:"brokers"`
-	// Confirmed means that a majority of them had the same ID when this broker first started.
+	// Confirmed is set if a majority of Brokers had the same ID when this broker first started.
 	Confirmed bool `json:"confirmed,omitempty"`
 }
 
@@ -62,6 +62,6 @@ func ReadIdentity(fsys vfs.FS, metadataDir string) (id Identity, err error) {
 
 // Write stores the Identity durably.
 func (id Identity) Write(fsys vfs.FS, metadataDir string) error {
-	contents, _ := json.Marshal(id) // it has only numbers and strings
+	contents, _ := json.Marshal(id) // cannot fail for numbers and strings
 	return vfs.ReplaceFile(fsys, metadataDir, IdentityFile, append(contents, '\n'))
 }

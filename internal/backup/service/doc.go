@@ -1,4 +1,4 @@
-// Package service is a broker's part in backups: it finds a consistent point of the cluster, pauses compaction, and
+// Package service is the broker side of backups: it finds a consistent point of the cluster, pauses compaction, and
 // serves batches. Package backup is its client. The two are separate so that brokers don't link the object store.
 //
 // # The consistent point
@@ -7,20 +7,20 @@
 // end offsets of the whole cluster in this order (pointSearch):
 //
 //  1. __transaction_state;
-//  2. the topics of groups, so that no committed offset is beyond the end of its partition;
+//  2. the internal topics with group offsets, so that no committed offset is beyond the end of its partition;
 //  3. all other partitions;
 //  4. __transaction_state again.
 //
-// If 1 and 4 are equal, no transaction was decided in between. Every decided transaction then has all its records below
-// the end offsets, and no other transaction has a marker there. If they differ, the coordinators delay EndTxn and the
-// broker tries again. Correctness depends only on the comparison, so a coordinator that moves or ignores the delay does
-// no harm.
+// If steps 1 and 4 return the same offsets, no transaction was committed or aborted in between. Every decided
+// transaction then has all its records below the end offsets, and no other transaction has a marker below them. If the
+// offsets differ, the coordinators delay EndTxn and the broker tries again. Correctness depends only on the comparison,
+// so a coordinator that moves or ignores the delay does no harm.
 //
 // # Reading
 //
-// Batches are read below the high watermark and validated by the broker that has them. If the leader replica is
-// corrupt, the other in-sync replicas are tried. Pausing compaction is best effort as well: each response describes the
-// state of the log's cleaner, and the client decides from that whether its copy is consistent.
+// Batches are read below the high watermark and validated by the broker that reads them. If the leader replica is
+// corrupt, the other in-sync replicas are tried. Pausing compaction is best effort: each response describes the state
+// of the log's cleaner, and the client decides from that whether its copy is consistent.
 //
 // # Protocol
 //

@@ -14,7 +14,7 @@ const (
 	maxRequests = 16
 )
 
-// Handler serves the routes below /backup/. service returns nil while the broker is not ready.
+// Handler serves the routes below /backup/. The service callback returns nil while the broker is not ready.
 //
 // Status 503 means that a retry may succeed. A response with status 200 and an Error is a permanent failure.
 func Handler(service func() *Service) http.Handler {

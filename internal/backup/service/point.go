@@ -9,13 +9,13 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// maxHold is how long EndTxn is delayed at most, for one search.
+// maxHold is the maximum time that one search delays EndTxn requests.
 const maxHold = time.Second
 
 var errBusy = errors.New("could not find a consistent point for the backup: the transaction state changed during " +
 	"every attempt")
 
-// step is what a pointSearch needs next.
+// step is the next action that a pointSearch requires.
 type step int
 
 const (
@@ -35,17 +35,18 @@ const (
 // byLeader lists partitions by the broker that leads them.
 type byLeader map[int32][]PartitionID
 
-// pointSearch is the core that finds a consistent point. Its shell executes step and calls advance, until step is found
-// or gaveUp.
+// pointSearch is the state machine that finds a consistent point. It does no I/O: the caller executes the current step
+// and calls advance, until the step is found or gaveUp.
 type pointSearch struct {
 	step step
-	// partitions has the partitions of each step that reads.
+	// partitions holds the partitions to read in each of the first four steps.
 	partitions [rereadTransactions + 1]byLeader
 	leaderless []Extent
 
-	// transactions are the extents of the current attempt's first step, and others those of the next two.
+	// transactions holds the results of the current attempt's first step. others holds the results of the next two steps.
 	transactions, others []Extent
-	// holdEnds is zero until EndTxn is delayed. The first attempt delays nothing.
+	// holdEnds is the time at which the delay of EndTxn expires. It is zero during the first attempt, which delays
+	// nothing.
 	holdEnds time.Time
 }
 
@@ -78,7 +79,7 @@ func stepOf(topic string) step {
 	return readOthers
 }
 
-// advance completes the current step. extents is its result, if it reads.
+// advance completes the current step. extents is the step's result, if it reads offsets.
 func (s *pointSearch) advance(extents []Extent, now time.Time) {
 	switch s.step {
 	case readTransactions:
@@ -112,5 +113,5 @@ func (s *pointSearch) afterAttempt(transactions []Extent, now time.Time) step {
 	return gaveUp
 }
 
-// result returns the point, once it is found.
+// result returns the extents of all partitions at the consistent point, once it has been found.
 func (s *pointSearch) result() []Extent { return slices.Concat(s.transactions, s.others, s.leaderless) }

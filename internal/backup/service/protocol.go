@@ -15,11 +15,11 @@ const (
 	RequestTimeout = 40 * time.Second
 	// PauseLease is how long compaction stays paused unless the client renews the pause.
 	PauseLease = 30 * time.Second
-	// MaxPartBytes is how much of a larger batch one response carries.
+	// MaxPartBytes is the maximum number of batch bytes in one response. A larger batch is split across responses.
 	MaxPartBytes = 16 << 20
 )
 
-// PartitionID identifies a partition. A topic that is re-created has another ID.
+// PartitionID identifies a partition. A topic that is re-created gets a different ID.
 type PartitionID struct {
 	Topic     string `json:"topic"`
 	TopicID   string `json:"topic_id"`
@@ -63,7 +63,7 @@ func (e Extent) LastStable() int64 { return e.End - e.Unstable }
 
 // PointRequest requests a consistent point.
 type PointRequest struct {
-	// SkipUnavailable reports unavailable partitions in their extents, instead of failing.
+	// SkipUnavailable makes the broker mark unavailable partitions in their extents, instead of failing the request.
 	SkipUnavailable bool `json:"skip_unavailable,omitempty"`
 }
 
@@ -72,7 +72,7 @@ type ReadRequest struct {
 	PartitionID
 	Offset int64 `json:"offset"`
 	End    int64 `json:"end"`
-	// One requests a single batch. Skip is how many of its bytes earlier responses carried.
+	// One requests a single batch. Skip is the number of its bytes that earlier responses have already returned.
 	One  bool `json:"one,omitempty"`
 	Skip int  `json:"skip,omitempty"`
 }
@@ -84,12 +84,12 @@ type PauseRequest struct {
 	Resume bool   `json:"resume,omitempty"`
 }
 
-// DoneRequest reports that a complete backup of the point at Millis has been stored.
+// DoneRequest reports that a complete backup has been stored. Millis is the time of its consistent point.
 type DoneRequest struct {
 	Millis int64 `json:"millis"`
 }
 
-// Response is the response to all requests.
+// Response is the response type of all requests.
 type Response struct {
 	Error string `json:"error,omitempty"`
 
@@ -98,42 +98,44 @@ type Response struct {
 	Metadata []byte   `json:"metadata,omitempty"`
 	Extents  []Extent `json:"extents,omitempty"`
 
-	// The remaining fields belong to a read. Gone means that the topic was deleted.
+	// The remaining fields are set only for reads. Gone means that the topic was deleted.
 	Gone bool `json:"gone,omitempty"`
 	// Start is the log start offset. If it is beyond the requested offset, nothing was read.
 	Start int64 `json:"start,omitempty"`
 	CleanerState
 	// Gap means that offsets are missing before or between the batches.
 	Gap bool `json:"gap,omitempty"`
-	// Corrupt describes a defect in the log after the returned batches, if no replica could serve the read.
+	// Corrupt describes the corruption that follows the returned batches. It is set if no replica is intact there.
 	Corrupt string `json:"corrupt,omitempty"`
-	// CorruptReplicas are the brokers whose replica was skipped in favor of an intact one.
+	// CorruptReplicas are the brokers whose corrupt replica was skipped in favor of an intact one.
 	CorruptReplicas []int32 `json:"corrupt_replicas,omitempty"`
 	// More means that the batch continues in the next response.
 	More    bool   `json:"more,omitempty"`
 	Batches []byte `json:"-"`
 }
 
-// CleanerState describes how far a replica's log is compacted. While it doesn't change, no new compaction has touched
-// the log.
+// CleanerState describes how far a replica's log is compacted. As long as it is unchanged, no new compaction has
+// modified the log.
 type CleanerState struct {
-	// Broker has the replica. Older brokers don't set it.
+	// Broker is the broker that hosts the replica. Older brokers don't set it.
 	Broker int32 `json:"broker,omitempty"`
-	// Cleaned is the offset up to which the log is compacted. Cleanable is how far an unfinished compaction may reach.
+	// Cleaned is the offset up to which the log is compacted. Cleanable is the offset up to which a compaction in progress
+	// may compact it.
 	Cleaned   int64 `json:"cleaned,omitempty"`
 	Cleanable int64 `json:"cleanable,omitempty"`
 }
 
-// Reach returns the offset from which on no record can have caused the removal of an earlier one.
+// Reach returns the highest offset that compaction may have reached. No record at or after it can have caused the
+// removal of an earlier record.
 func (c CleanerState) Reach() int64 { return max(c.Cleaned, c.Cleanable) }
 
 // header returns the first line of the encoded response.
 func (r Response) header() []byte {
-	line, _ := json.Marshal(r) // it has only numbers and strings
+	line, _ := json.Marshal(r) // cannot fail for numbers and strings
 	return append(line, '\n')
 }
 
-// DecodeResponse decodes a response. The result refers to b.
+// DecodeResponse decodes a response. The result's batches share memory with b.
 func DecodeResponse(b []byte) (r Response, err error) {
 	line, batches, _ := bytes.Cut(b, []byte{'\n'})
 	if err := json.Unmarshal(line, &r); err != nil {

@@ -57,7 +57,7 @@ func ReadLog(l *storage.Log, broker int32, r ReadRequest, maxBytes int64) (Respo
 	return validated(resp, r), nil
 }
 
-// validated checks a response's batches, and keeps the part of them that it may carry.
+// validated checks a response's batches, and trims them to the valid part that fits into one response.
 func validated(resp Response, r ReadRequest) Response {
 	scan := ScanBatches(resp.Batches, r.Offset, r.End)
 	resp.Batches, resp.Gap, resp.Corrupt = resp.Batches[:scan.Bytes], scan.Gap, scan.Defect
@@ -68,15 +68,15 @@ func validated(resp Response, r ReadRequest) Response {
 	return resp
 }
 
-// Scan describes the valid batches at the start of what a read returned.
+// Scan describes the valid batches at the start of a read's result.
 type Scan struct {
 	Bytes int
-	// Next is the offset after them.
+	// Next is the offset after the valid batches.
 	Next int64
-	// Gap means that offsets are missing before or between them, or that there are none. Thinned means that records are
-	// missing inside one of them.
+	// Gap means that offsets are missing before or between the batches, or that there are no batches. Thinned means that
+	// records are missing inside a batch.
 	Gap, Thinned bool
-	// Defect describes what follows them; it is empty if everything is valid.
+	// Defect describes the invalid data after the valid batches. It is empty if all data is valid.
 	Defect string
 }
 
@@ -88,7 +88,7 @@ func ScanBatches(batches []byte, offset, end int64) Scan {
 		if !batch.ValidCRC(batches[s.Bytes : s.Bytes+h.Size()]) {
 			break
 		}
-		// The CRC doesn't cover the base offset. If two batches overlap, either can have the wrong one.
+		// The CRC doesn't cover the base offset. If two batches overlap, either of them can have the wrong base offset.
 		if h.NextOffset() <= s.Next || s.Bytes > 0 && h.BaseOffset < s.Next {
 			previous.Defect = fmt.Sprintf("the batches after offset %d are out of order", previous.Next)
 			return previous

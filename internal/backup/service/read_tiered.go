@@ -17,7 +17,7 @@ import (
 // remoteReadTimeout is how long a read waits for the object store. The download continues, so a retry finds it cached.
 const remoteReadTimeout = callTimeout - 2*time.Second
 
-// readTiered is ReadLog over both tiers.
+// readTiered is like ReadLog, but also reads from tiered storage.
 func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest) (Response, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), remoteReadTimeout)
 	defer cancel()
@@ -25,7 +25,7 @@ func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest
 	if r.One {
 		maxBytes = 1
 	}
-	resp := Response{CleanerState: cleanerStateOf(l, s.Node.NodeID())} // it may have been compacted before it was tiered
+	resp := Response{CleanerState: cleanerStateOf(l, s.Node.NodeID())} // the log may have been compacted before tiering
 	result, err := p.ReadWait(ctx, replica.ReadRequest{Offset: r.Offset, MaxBytes: maxBytes, AtLeastOne: true,
 		CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, FromFollower: true})
 	if err == nil {

@@ -20,7 +20,7 @@ import (
 const (
 	// callKind is the first byte of a request for another broker's Service.
 	callKind = 176
-	// callTimeout limits a request to another broker. A pause is best effort, so it waits less.
+	// callTimeout limits a request to another broker. A pause is best effort, so it has a shorter timeout.
 	callTimeout  = 10 * time.Second
 	pauseTimeout = 2 * time.Second
 	// searchBackoff is the time between two attempts to find a consistent point.
@@ -32,7 +32,7 @@ var (
 	errTopicsChanged = errors.New("topics were created or deleted during the search for a consistent point")
 )
 
-// Service is a broker's part in backups. It has no state of its own.
+// Service is the broker side of backups. It has no state of its own.
 type Service struct {
 	Node *cluster.Node
 	// Transactions is the broker's transaction coordinator.
@@ -56,7 +56,8 @@ type call struct {
 	Read *ReadRequest `json:"read,omitempty"`
 	// Follower allows a broker that isn't the leader to serve the read.
 	Follower bool `json:"follower,omitempty"`
-	// Salvage returns corruption in the response. Without it, it is an error, as older brokers expect.
+	// Salvage makes the broker report corruption in Response.Corrupt. If it isn't set, corruption is returned as an error,
+	// which older brokers expect.
 	Salvage bool `json:"salvage,omitempty"`
 }
 
@@ -85,7 +86,7 @@ func (s *Service) send(ctx context.Context, broker int32, c call) (Response, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	request, _ := json.Marshal(c) // it has only numbers and strings
+	request, _ := json.Marshal(c) // cannot fail for numbers and strings
 	raw, err := s.Call(ctx, broker, append([]byte{callKind}, request...))
 	if err == nil && bytes.IndexByte(raw, '\n') < 0 {
 		err = errors.New("the broker is still starting, or its version does not support backups")
@@ -180,7 +181,8 @@ func (s *Service) replica(id PartitionID) (*replica.Partition, *storage.Log, err
 	return p, l, err
 }
 
-// checkLeader returns nil if this broker leads the partition, with a high watermark that no earlier leader exceeded.
+// checkLeader returns nil if this broker is the partition's leader and its high watermark has caught up with that of
+// earlier leaders.
 func checkLeader(p *replica.Partition) error {
 	if err := p.Serving(); err != nil {
 		return err
@@ -206,7 +208,7 @@ func (s *Service) readLocal(c call) (Response, error) {
 	if !tiered {
 		resp, err = ReadLog(l, s.Node.NodeID(), r, readBytes)
 	}
-	if tiered || p.RemoteLog() != nil { // it may have been tiered during the read
+	if tiered || p.RemoteLog() != nil { // tiering may have been enabled during the read
 		resp, err = s.readTiered(p, l, r)
 	}
 	if err == nil && resp.Corrupt != "" && !c.Salvage {
@@ -229,7 +231,7 @@ func (s *Service) read(ctx context.Context, r ReadRequest) (Response, error) {
 		return img.Partition(r.Topic, r.Partition)
 	}
 	p := find()
-	if p == nil { // this broker may be behind the one that found the point
+	if p == nil { // this broker's metadata may be older than the consistent point
 		if err := s.Node.CatchUp(ctx); err != nil {
 			return Response{}, err
 		}
@@ -273,7 +275,7 @@ func (s *Service) point(ctx context.Context, r PointRequest) (resp Response, err
 	return resp, nil
 }
 
-// runSearch is the shell of pointSearch. It returns the time at which the successful attempt started.
+// runSearch executes the steps of a pointSearch. It returns the time at which the successful attempt started.
 func (s *Service) runSearch(ctx context.Context, search *pointSearch, r PointRequest) (millis int64, err error) {
 	coordinators := search.partitions[readTransactions]
 	for err == nil {
@@ -284,7 +286,7 @@ func (s *Service) runSearch(ctx context.Context, search *pointSearch, r PointReq
 		case gaveUp:
 			return 0, errBusy
 		case holdTransactions:
-			// A hold also expires, so a failed release does no harm.
+			// The delay also expires by itself, so a failed release is harmless.
 			defer func() { _ = s.broadcast(context.WithoutCancel(ctx), coordinators, call{Release: true}) }()
 			err = s.broadcast(ctx, coordinators, call{Hold: true})
 		case backOff:
@@ -317,7 +319,7 @@ func (s *Service) pause(ctx context.Context, r PauseRequest) (Response, error) {
 
 func (s *Service) done(ctx context.Context, r DoneRequest) (Response, error) {
 	_, err := s.Node.Do(ctx, metadata.RecordBackup{Millis: r.Millis})
-	if refusal, ok := errors.AsType[*metadata.APIError](err); ok { // the controller is older; retrying won't help
+	if refusal, ok := errors.AsType[*metadata.APIError](err); ok { // an older controller: don't retry
 		return Response{Error: refusal.Error()}, nil
 	}
 	return Response{}, err

@@ -31,15 +31,16 @@ import (
 const (
 	// defaultIdleTimeout is how long a connection may transfer nothing before its request is retried.
 	defaultIdleTimeout = 20 * time.Second
-	// defaultAttempts is how often a request is sent, unless AWS_MAX_ATTEMPTS or the profile sets another number.
+	// defaultAttempts is the maximum number of attempts per request, unless AWS_MAX_ATTEMPTS or the profile sets another
+	// number.
 	defaultAttempts   = 5
 	defaultMaxBackoff = 5 * time.Second
 	// maxIdleConnections is above the number of concurrent requests of any caller.
 	maxIdleConnections = 32
 )
 
-// Open returns the store at s3://BUCKET/PATH. It sends no request. Credentials, region, endpoint and CA bundle come
-// from where the AWS CLI finds them: the environment, profiles, web identity, and container or instance roles.
+// Open returns the store at s3://BUCKET/PATH. It sends no request. Credentials, region, endpoint and CA bundle are
+// resolved as in the AWS CLI: the environment, profiles, web identity, and container or instance roles.
 func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store, error) {
 	_, rest, _ := strings.Cut(location, "://")
 	bucket, prefix, _ := strings.Cut(rest, "/")

@@ -43,7 +43,7 @@ type archived struct {
 	parse      func() (*schema.Schema, error)
 }
 
-// UseArchive makes a new catalog honor the IDs in a. It must be called before Apply.
+// UseArchive makes a new catalog serve and reserve the IDs in an Archive. It must be called before Apply.
 func (c *Catalog) UseArchive(a *Archive) { c.archive = a }
 
 // With returns a new Archive that also contains the IDs of c. If both have an ID, c takes precedence.
@@ -69,7 +69,8 @@ func (a *Archive) With(c *Catalog) *Archive {
 	return next
 }
 
-// add archives e and all that it references. It returns nil if the archive is full or a reference is broken.
+// add archives an entry and all schemas that it references. It returns nil if the archive is full or a reference is
+// broken.
 func (a *Archive) add(c *Catalog, e *entry, added map[*entry]*archived) *archived {
 	if known, seen := added[e]; seen {
 		return known

@@ -36,7 +36,7 @@ type context struct {
 	ids       map[int32]*entry
 	byContent map[digest][]*entry
 	highestID int32
-	// purged has the archived IDs that were permanently deleted from this catalog.
+	// purged holds the archived IDs that were permanently deleted from this catalog.
 	purged map[int32]bool
 }
 
@@ -49,7 +49,7 @@ type entry struct {
 	Content
 	// uses are the versions that have this ID, oldest first. The entry is removed when its last version is removed.
 	uses []*version
-	// canonical is set if this kbroker version produced the text, so that it is known to be in canonical form.
+	// canonical is set if the text was produced by this kbroker version, and is therefore known to be in canonical form.
 	canonical bool
 	// forms is nil until the text is first compared. It is guarded by parsedSchemas.mu.
 	forms *forms
@@ -225,7 +225,7 @@ func (c *Catalog) remove(v *version) {
 			delete(c.referrers, target)
 		}
 	}
-	if len(c.referrers[v.key()]) > 0 { // only external writers do this; it changes what the references resolve to
+	if len(c.referrers[v.key()]) > 0 { // only other writers do this; references now resolve differently
 		c.parsed.clearSchemas()
 	}
 	if e.uses = slices.DeleteFunc(e.uses, func(use *version) bool { return use == v }); len(e.uses) == 0 {
@@ -323,7 +323,7 @@ func (v *version) public() Version {
 		Millis: v.millis, Deleted: v.deleted}
 }
 
-// target returns the key of the version that a schema of a context refers to.
+// target returns the key of the version that the reference points to, when it is used by a schema in the given context.
 func (r Reference) target(context string) key {
 	return versionKey(Qualify(context, r.Subject), int32(r.Version))
 }

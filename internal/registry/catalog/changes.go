@@ -62,7 +62,7 @@ type Outcome struct {
 	Version *Version `json:"version,omitempty"`
 	// Deleted are the numbers of deleted versions.
 	Deleted []int32 `json:"deleted,omitempty"`
-	// Taken are the request's fields that were applied.
+	// Taken holds the fields of the request that were applied.
 	Taken map[string]json.RawMessage `json:"taken,omitempty"`
 	// Settings holds the settings that were deleted.
 	Settings *Settings `json:"settings,omitempty"`

@@ -58,7 +58,7 @@ func (c *Catalog) predecessors(n *candidate) (found []*version) {
 	return found
 }
 
-// incompatibilities returns the reasons for the first version that the candidate is incompatible with.
+// incompatibilities finds the first earlier version with which the candidate is incompatible, and returns the reasons.
 func (c *Catalog) incompatibilities(n *candidate, earlier []*version) (reasons []string) {
 	level, policy := n.settings.Level, schema.Strict
 	if level == None {

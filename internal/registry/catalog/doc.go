@@ -10,7 +10,7 @@
 // # Invariants
 //
 //   - An ID identifies one text, with its references, metadata and rules, for as long as a version uses it. A record
-//     that gives it another text is skipped.
+//     that assigns a different text to an existing ID is skipped.
 //   - A new ID is greater than every ID that its context has seen.
 //   - Texts are served as stored. They are parsed only when a query needs it, and compared in canonical form.
 //

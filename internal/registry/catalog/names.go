@@ -9,7 +9,7 @@ import (
 const (
 	// DefaultContext is the context of unqualified subjects.
 	DefaultContext = "."
-	// AllContexts starts a subject prefix that is searched in every context.
+	// AllContexts, at the start of a subject prefix, makes a search cover every context.
 	AllContexts = ":*:"
 	// globalContext holds the compatibility level and mode that apply if no other scope sets them.
 	globalContext = ":.__GLOBAL:"

@@ -20,7 +20,7 @@ const (
 // forms holds the digests of a stored schema's canonical forms. They are zero if the schema cannot be parsed.
 type forms struct {
 	canonical digest
-	// identity is the digest that determines equality within a subject.
+	// identity is the digest that determines whether two schemas in a subject are the same.
 	identity digest
 	// normalized is set only for Protobuf schemas written by another registry or an older release, whose normalized form
 	// may differ from ours.
@@ -30,13 +30,13 @@ type forms struct {
 // parsedSchemas caches the results of parsing stored texts. Queries fill it, so it has its own lock.
 type parsedSchemas struct {
 	mu sync.Mutex
-	// young and old are the most recently used schemas. When young is full, it becomes old.
+	// young and old are two generations of recently used schemas. When young is full, it replaces old.
 	young, old map[*entry]*schema.Schema
 	youngBytes int
 	// unscanned lists the entries that may be in a non-canonical form, oldest first; unscannedIndex indexes the list.
 	unscanned      list.List
 	unscannedIndex map[*entry]*list.Element
-	// nonCanonical has the entries whose text is not canonical, keyed by the digest of their canonical form.
+	// nonCanonical holds the entries whose text is not canonical, keyed by the digest of their canonical form.
 	nonCanonical map[digest][]*entry
 }
 

@@ -110,7 +110,7 @@ type Search struct {
 	Prefix     string
 	Filter     Filter
 	LatestOnly bool
-	// Aliases also matches subjects by their aliases, and lists those.
+	// Aliases also matches subjects by their aliases, and includes the aliases in the results.
 	Aliases bool
 	// RuleType, if set, selects versions that have a rule of this type.
 	RuleType string
@@ -195,7 +195,7 @@ func (c *Catalog) versionInSubject(e *entry, name string) *version {
 	return nil
 }
 
-// anyVersion returns the entry's first version that is not deleted, or else its first one.
+// anyVersion returns the entry's first version that is not deleted, or its first version if all are deleted.
 func (e *entry) anyVersion() *version { return e.uses[max(0, slices.IndexFunc(e.uses, Live.matches))] }
 
 // ByID returns a version that has an ID, deleted or not. hint is a subject or a context, or empty.
@@ -227,7 +227,7 @@ func (c *Catalog) Uses(id int32, hint string, f Filter) (found []Version, err er
 	return found, nil
 }
 
-// ByGUID returns a version for each ID that has a GUID, at least one.
+// ByGUID returns one version for each schema ID with the given GUID. It returns an error if there is none.
 func (c *Catalog) ByGUID(guid GUID) (found []Version, err error) {
 	for _, e := range c.byGUID[guid] {
 		found = append(found, e.anyVersion().public())
@@ -300,8 +300,8 @@ func (c *Catalog) Counts() Counts {
 	return n
 }
 
-// Formatted returns the text of a version that this catalog has just returned, in a format of its language. An unknown
-// format returns the stored text.
+// Formatted returns the text of a version that this catalog has just returned, in one of the output formats of its
+// schema type. An unknown format returns the stored text.
 func (c *Catalog) Formatted(v Version, format string) (string, error) {
 	format = strings.ToLower(format)
 	if !(v.Type == schema.Avro && format == "resolved" ||

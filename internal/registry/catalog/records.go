@@ -111,7 +111,7 @@ func (s keyEncodings) observe(k key, r Record, had bool) {
 	s[k] = known[max(0, len(known)-maxKeyEncodings):]
 }
 
-// put returns the record that gives a key a value.
+// put returns the record that sets a key to a value.
 func (s keyEncodings) put(k key, value any) Record {
 	for _, encoding := range slices.Backward(s[k]) {
 		if _, pinned := sequenceOf([]byte(encoding)); !pinned { // a key with a seq field is invalid at any other offset

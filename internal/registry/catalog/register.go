@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// candidate is a draft that is being registered in a subject.
+// candidate is a schema from a request (a Draft) that is being registered in a subject.
 type candidate struct {
 	Draft
 	subject   string
@@ -20,7 +20,7 @@ type candidate struct {
 	normalize bool
 	// ownMetadata and ownRules are set if the request has metadata or rules, even empty ones.
 	ownMetadata, ownRules bool
-	// parsed is nil until parse has put Text into canonical form. identity is as in forms.
+	// parsed is nil until parse has put Text into canonical form. identity has the same meaning as forms.identity.
 	parsed   *schema.Schema
 	identity digest
 	// strictErr is set if the schema passes only the lenient validation for stored schemas. It is the error to return if
@@ -132,7 +132,7 @@ func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity ||
 				n.normalize && c.formsOf(v.entry).normalized == n.identity
 		}
-		// The referenced types may be inlined.
+		// The request may have the referenced types inlined.
 		return n.Type == schema.Avro && len(n.References) == 0 && c.formsOf(v.entry).identity == n.identity
 	}), nil
 }

@@ -186,7 +186,8 @@ func (h *Handler) writeResponse(w http.ResponseWriter, mediaType string, result 
 	_ = e.Encode(result) // fails if the client has disconnected
 }
 
-// withoutNewline drops the newline that json.Encoder adds, because clients parse the response to a delete as a number.
+// withoutNewline drops the newline that json.Encoder adds, because clients parse the body of a delete response as a
+// plain number.
 type withoutNewline struct{ io.Writer }
 
 func (w withoutNewline) Write(line []byte) (int, error) {

@@ -67,7 +67,7 @@ func routes() []route {
 		at("GET /v1/metadata/id", (*request).clusterID),
 		at("GET /v1/metadata/version", (*request).serverVersion),
 		at("GET /v1/metadata/deployment", always(`{"attributes":[]}`)),
-		// kbroker has no subject associations, so serializers fall back to the default subject.
+		// kbroker has no subject associations, so serializers fall back to their default subject name.
 		at("GET /associations/resources/*/*", always(`[]`)),
 	}
 }

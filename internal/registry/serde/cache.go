@@ -35,7 +35,7 @@ type lookupResult struct {
 	key   lookup
 	found Registered
 	bytes int
-	// err is valid until expires.
+	// err is the error of a failed lookup. It is cached until expires.
 	err     error
 	expires time.Time
 }

@@ -55,8 +55,8 @@ func readFrame(part Part, data []byte, headers []Header) (frame, error) {
 	return frame{}, ErrNoSchema
 }
 
-// readID accepts only positive IDs, so that most 8-byte integers, which also start with zeros, are not mistaken for
-// one.
+// readID parses the magic byte and the schema ID. It accepts only positive IDs, so that most 8-byte integers, which
+// also start with zeros, are not mistaken for this format.
 func readID(data []byte) (frame, bool) {
 	if len(data) <= idBytes || data[0] != magicID {
 		return frame{}, false

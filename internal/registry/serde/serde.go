@@ -68,7 +68,7 @@ func (p Part) HeaderKey() string {
 	return "__value_schema_id"
 }
 
-// Header is a record's header. kgo.RecordHeader converts to it.
+// Header is a record's header. A kgo.RecordHeader can be converted to this type.
 type Header struct {
 	Key   string
 	Value []byte

@@ -77,8 +77,8 @@ func (u *Usage) Wait(w Windows, perSecond float64, now time.Duration) time.Durat
 		since = min(since, c.start)
 	}
 	elapsed := now - since
-	// Assume a minimum period, or the rate of a new client would be far too high. As in Kafka, only the fraction of the
-	// current window is added, so the period shrinks at the end of each window.
+	// Assume a minimum period; otherwise the rate of a new client would be far too high. As in Kafka, only the fraction of
+	// the current window is added, so the period shrinks at the end of each window.
 	if full := int(elapsed / w.Size); full < w.Number-1 {
 		elapsed += time.Duration(w.Number-1-full) * w.Size
 	}

@@ -20,7 +20,7 @@ import (
 type Style uint8
 
 const (
-	// Readable has times as text and decimals as numbers. A union's value is unwrapped unless that is ambiguous.
+	// Readable writes times as text and decimals as numbers. A union's value is unwrapped unless that is ambiguous.
 	Readable Style = iota
 	// Standard is the JSON encoding in Avro's specification: logical types are ignored, and a union's value is wrapped
 	// in an object that names its branch.
@@ -84,7 +84,8 @@ func prependPath(name string, err error) error {
 	return placed
 }
 
-// decoder writes at least one byte per value, so the output limit also bounds its running time.
+// decoder converts a record to JSON. It writes at least one byte per value, so the output limit also bounds its running
+// time.
 type decoder struct {
 	data, out []byte
 	style     Style
@@ -93,7 +94,8 @@ type decoder struct {
 	softErr error
 }
 
-// value appends valid JSON even if it fails: arrays and objects are closed, and other values replaced by undecodable.
+// value decodes one value. It appends valid JSON even if it fails: arrays and objects are closed, and other values are
+// replaced by undecodable.
 func (d *decoder) value(n *node, depth int) error {
 	start := len(d.out)
 	err := d.decode(n, depth)

@@ -284,7 +284,7 @@ func (e *encoder) block(n *node, v *jsontree.Value, depth int) error {
 	return nil
 }
 
-// union uses the branch that the value names, or else the first one that it matches.
+// union encodes a value with the branch that the value names, or else with the first branch that matches it.
 func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 	start := len(e.out)
 	try := func(i int, v *jsontree.Value) error {
@@ -329,8 +329,8 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 	return typeMismatch{n, v}
 }
 
-// prefersDouble reports whether a union has a double branch and v is not exactly a float. Readers that widen floats
-// would see other digits.
+// prefersDouble reports whether a union has a double branch and v cannot be represented exactly as a float. If v were
+// stored as a float, readers that promote it to a double would see different digits.
 func (n *node) prefersDouble(v *jsontree.Value) bool {
 	_, hasDouble := n.position["double"]
 	f, err := strconv.ParseFloat(v.Text, 64)

@@ -93,7 +93,7 @@ func (l logicalType) layout() string {
 	return "2006-01-02T15:04:05.999999999"
 }
 
-// formatTime returns a date, time or timestamp as text, if it has one.
+// formatTime returns a date, time or timestamp as text, or false if the value has no text representation.
 func (l logicalType) formatTime(n int64) (string, bool) {
 	seconds, nanos := n/l.perSecond(), n%l.perSecond()*(1e9/l.perSecond())
 	if l == logicalDate {
@@ -128,7 +128,7 @@ func (l logicalType) parseTime(text string) (int64, bool) {
 	return n.Int64(), n.IsInt64() && int64(t.Nanosecond())%nanosPerUnit == 0
 }
 
-// formatDecimal returns the literal of a decimal in two's complement.
+// formatDecimal converts a decimal from its two's complement encoding to a number literal.
 func (n *node) formatDecimal(data []byte) (string, bool) {
 	if len(data) == 0 || len(data) > maxDecimalDigits {
 		return "", false

@@ -121,7 +121,7 @@ func (p *parser) node(v *jsontree.Value, space string) (*node, error) {
 	return nil, fmt.Errorf("%s is not a type: it must be a string, an object or an array", jsontree.Describe(v))
 }
 
-// use returns the type with a name.
+// use returns the type that a name refers to, which may not be defined yet.
 func (p *parser) use(written, space string) (*node, error) {
 	if k, ok := kindOf(written); ok && k.primitive() {
 		return &node{kind: k}, nil

@@ -15,7 +15,7 @@ const maxPrintBytes = 64 << 20
 // Normalized returns the canonical form with custom attributes and aliases sorted, and with float defaults normalized
 // (1 becomes 1.0).
 func (s *Schema) Normalized() string {
-	text, _ := s.print(printer{sorted: true}) // about as long and as deep as the canonical form, which succeeded
+	text, _ := s.print(printer{sorted: true}) // cannot fail: the canonical form has about the same size
 	return text
 }
 
@@ -33,10 +33,10 @@ func (s *Schema) Identity() string {
 }
 
 type printer struct {
-	// resolve also defines the types of references. sorted sorts custom attributes and aliases.
+	// If resolve is set, referenced types are inlined. If sorted is set, custom attributes and aliases are sorted.
 	resolve, sorted bool
-	// pending are the types that still have to be defined; it is unused if all types are defined. done are those that have
-	// been defined.
+	// pending holds the types whose definitions still have to be printed; it is unused if all types are inlined. done
+	// holds the types whose definitions have been printed.
 	pending, done map[name]bool
 	out           []byte
 	err           error

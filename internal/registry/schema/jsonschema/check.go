@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// A check tries each branch of each anyOf and oneOf, so the work must be bounded.
+// Validating a record tries each branch of each anyOf and oneOf, so the work must be bounded.
 const (
 	baseCheckSteps    = 1 << 21
 	checkStepsPerByte = 64
@@ -84,11 +84,12 @@ type checker struct {
 	// undecided is set if a pattern could not be evaluated. That ends the check, whatever keyword the pattern is under.
 	undecided    error
 	backtracking time.Duration
-	// scope has the resources that the check has entered, outermost first.
+	// scope is the dynamic scope: the schema resources that validation has entered, outermost first.
 	scope []*resource
 }
 
-// evaluated has the indexes of the items or properties that keywords have evaluated. It is nil if no keyword needs it.
+// evaluated holds the indexes of the items or properties that keywords have evaluated. It is nil if no keyword needs
+// it.
 type evaluated map[int]bool
 
 func (e evaluated) add(i int) {
@@ -374,8 +375,8 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 	return c.check(n.otherwise, v, at, seen)
 }
 
-// branches counts the branches that v matches, and stops once it has found enough. If only one has v's type, its
-// failure is also returned.
+// branches counts the branches that v matches, and stops once it has found enough. If only one branch has v's type,
+// that branch's failure is also returned.
 func (c *checker) branches(all []*node, enough int, v *jsontree.Value, at *verdict.Path,
 	seen evaluated) (fitting int, intended *failure) {
 	candidates := 0

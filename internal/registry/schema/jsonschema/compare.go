@@ -155,7 +155,7 @@ func (j *rulePass) typeChanged(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// subschemasChanged fails because none of the reader's parts accepts w, and reports the reasons for the closest one.
+// subschemasChanged reports that none of the reader's parts accepts w, together with the reasons for the closest part.
 func (j *rulePass) subschemasChanged(parts []part, w *shape, at *verdict.Path) {
 	j.fail("COMBINED_TYPE_SUBSCHEMAS_CHANGED", at,
 		"A type that the %[3]s schema allows at path '%[1]s' has no counterpart in the %[2]s schema")
@@ -176,8 +176,8 @@ func (j *rulePass) anyBranchAccepts(r, w *shape) bool {
 }
 
 // productToUnion compares a writer that has several conditions, such as a type and an enum, with a reader that has
-// several branches. Confluent's registry pairs the conditions with the branches, so it rejects even a union that has
-// the whole writer as a branch.
+// several branches. Confluent's registry pairs the conditions with the branches, so it rejects the reader even if one
+// of its branches is the entire writer schema.
 func (j *rulePass) productToUnion(r, w *shape, at *verdict.Path) {
 	for _, p := range w.parts {
 		if union := j.shapes.ofPart(p); union.isUnion() && j.accepts(r, union) {
@@ -248,8 +248,8 @@ func (j *rulePass) unions(r, w *shape, at *verdict.Path) {
 type matching struct {
 	*comparison
 	readers, writers []part
-	// partner holds, for each reader, the index of its writer plus one. visited holds the last round that tried to move
-	// it.
+	// partner holds, for each reader branch, the index of its matched writer branch plus one. visited holds the last round
+	// that tried to reassign the reader branch.
 	partner, visited []int
 	// next is where the search starts: after the last match.
 	next int

@@ -17,7 +17,7 @@ const (
 	item     member = "ITEM"
 )
 
-// added checks a member that only the reader names. others is what the writer allowed in its place.
+// added checks a property or item that only the reader declares. others is the writer's schema for undeclared ones.
 func (j *rulePass) added(m member, r, others *node, at *verdict.Path) {
 	switch {
 	case m == property && j.lenient || j.acceptsNode(r, others):
@@ -30,7 +30,7 @@ func (j *rulePass) added(m member, r, others *node, at *verdict.Path) {
 	}
 }
 
-// removed checks a member that only the writer names. others is what the reader allows in its place.
+// removed checks a property or item that only the writer declares. others is the reader's schema for undeclared ones.
 func (j *rulePass) removed(m member, others, w *node, at *verdict.Path) {
 	switch {
 	case j.acceptsNode(others, w):
@@ -116,7 +116,7 @@ func (j *rulePass) arrays(r, w *arrayRules, at *verdict.Path) {
 	j.others("ADDITIONAL_ITEMS", r.rest, w.rest, at.To("additionalItems"))
 }
 
-// unnamed returns the schema for a property that the rules do not name.
+// unnamed returns the schema that applies to a property that is not declared in "properties".
 func (j *rulePass) unnamed(o *objectRules, name string) *node {
 	for _, p := range o.patterns {
 		if !j.report.Spend(p.pattern.cost(name)) {

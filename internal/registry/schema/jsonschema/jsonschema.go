@@ -20,9 +20,9 @@ type Schema struct {
 	tree      *jsontree.Value
 	root      *node
 	canonical string
-	// nodes has the parsed form of each subschema in the tree.
+	// nodes holds the parsed form of each subschema in the tree.
 	nodes map[*jsontree.Value]*node
-	// named has the parts that have a URI: the root, those with an $id, and anchors.
+	// named holds the subschemas that have a URI: the root, those with an $id, and anchors.
 	named map[string]*node
 	// references are its direct and indirect references, by name.
 	references map[string]*Schema
@@ -112,14 +112,15 @@ type lexicalContext struct {
 	resource *resource
 }
 
-// resource is a document, or a part of one that has its own $id.
+// resource is a schema resource: a document, or a subschema with its own $id.
 type resource struct {
-	// dynamicAnchors has the parts with a $dynamicAnchor, by name. The root is under recursiveAnchor if it has
+	// dynamicAnchors holds the subschemas with a $dynamicAnchor, by name. The root is under recursiveAnchor if it has
 	// "$recursiveAnchor": true.
 	dynamicAnchors map[string]*node
 }
 
-// recursiveAnchor is not a valid name for a $dynamicAnchor.
+// recursiveAnchor is the key for $recursiveAnchor in dynamicAnchors. It cannot collide with a valid $dynamicAnchor
+// name.
 const recursiveAnchor = "#"
 
 // node is a schema or subschema, normalized to the latest draft. Nodes form cycles through ref.
@@ -133,7 +134,7 @@ type node struct {
 	dynamicAnchor string
 
 	types []jsonType
-	// enums has a set of values for "enum" and one for "const", by their keys.
+	// enums holds one set of values for "enum" and one for "const". The values are represented by keyOf.
 	enums      []map[string]bool
 	bounds     []bound
 	multipleOf *jsontree.Decimal
@@ -171,7 +172,7 @@ type patternProperty struct {
 	schema  *node
 }
 
-// dependency is a requirement on an object that has the property.
+// dependency is a requirement that applies to an object if it has a certain property.
 type dependency struct {
 	property string
 	required []string

@@ -11,13 +11,13 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// Parse parses a schema. references has its direct and indirect references, by name.
+// Parse parses a schema. references holds its direct and indirect references, by name.
 func Parse(text string, references map[string]*Schema) (*Schema, error) {
 	return parse(text, references, true)
 }
 
-// ParseStored is like Parse, but ignores keywords with invalid values. An unresolvable $ref allows anything, because
-// Confluent's registry would have fetched it.
+// ParseStored is like Parse, but ignores keywords with invalid values. An unresolvable $ref matches any value, because
+// Confluent's registry would have fetched it from its URL.
 func ParseStored(text string, references map[string]*Schema) (*Schema, error) {
 	return parse(text, references, false)
 }
@@ -30,7 +30,7 @@ type parser struct {
 	strict bool
 	// unresolved are the nodes whose $ref is not resolved yet.
 	unresolved []unresolved
-	// byID indexes the parts of references by URI. It is built when a $ref does not match a reference's name.
+	// byID indexes the subschemas of references by URI. It is built when a $ref does not match a reference's name.
 	byID     map[string]*node
 	patterns patternSet
 	// uriBytes is the total length of the resolved URIs.

@@ -23,13 +23,13 @@ const (
 	maxFoldingPatternBytes = 256
 	// maxPatternSize bounds all compiled patterns of a schema, in instructions of about 40 bytes.
 	maxPatternSize = 1 << 20
-	// backtrackingTime bounds one match of the backtracking engine. No further match starts once those for one record or
-	// one comparison have taken that long in total.
+	// backtrackingTime bounds one match of the backtracking engine. It also bounds the total for one record or comparison:
+	// once that is exceeded, no further match starts.
 	backtrackingTime = time.Second
 )
 
 // pattern is a regular expression in ECMAScript's syntax. Go's engine runs in linear time, so it is used where it gives
-// the same result. A backtracking engine with a time limit does the rest.
+// the same result. A backtracking engine with a time limit handles all other patterns.
 type pattern struct {
 	text string
 	// linear is nil if Go cannot express the pattern; size is its number of instructions.
@@ -138,7 +138,7 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 	if linear {
 		result.size = instructions(tree)
 	}
-	// A Unicode class such as \p{L} is a table of hundreds of ranges, also in a pattern that fails.
+	// A Unicode class such as \p{L} expands to hundreds of ranges, even in a pattern that fails to parse.
 	set.size += max(result.size, len(text)) + 200*strings.Count(strings.ToLower(text), `\p`)
 	switch {
 	case set.size > maxPatternSize:

@@ -39,7 +39,7 @@ func resolve(base *url.URL, written string) (*url.URL, string) {
 		return base, fragment
 	}
 	u, err := url.Parse(written)
-	if err != nil { // generators write names with any characters
+	if err != nil { // schema generators write names with arbitrary characters
 		u = &url.URL{Path: written}
 	}
 	return base.ResolveReference(u), fragment
@@ -108,7 +108,7 @@ func (k keywords) references() {
 		if !ok || k.n.draft < draft2019 {
 			continue
 		}
-		if holder == nil { // a node has one reference, so further ones become parts of allOf
+		if holder == nil { // a node holds one reference; further ones go into allOf
 			holder = &node{lexicalContext: k.n.lexicalContext}
 			k.n.allOf = append(k.n.allOf, holder)
 		}
@@ -191,7 +191,7 @@ func (p *parser) resolveRef(u unresolved) *node {
 	return p.node(v, in, u.at) // under an unknown keyword, such as OpenAPI's "components"
 }
 
-// findByID finds a reference by its name as a URI, or a part of one by its $id.
+// findByID finds a referenced schema whose name is the URI, or a subschema of one whose $id is the URI.
 func (p *parser) findByID(uri string) *node {
 	if p.byID == nil {
 		p.byID = map[string]*node{}

@@ -32,7 +32,7 @@ type shape struct {
 	parts []part
 }
 
-// part is a node or a shape. A node gets its shape when it is compared, so cycles need no handling here.
+// part is a node or a shape. A node is converted to a shape only when it is compared, so cycles need no handling here.
 type part struct {
 	n     *node
 	shape *shape

@@ -47,7 +47,7 @@ func nameInPackage(m protoreflect.MessageDescriptor) string {
 	if file := m.ParentFile(); file != nil {
 		return strings.TrimPrefix(string(m.FullName()), string(file.Package())+".")
 	}
-	return string(m.Name()) // a placeholder
+	return string(m.Name()) // a placeholder descriptor
 }
 
 // fail adds an incompatibility to the report. In its description, %[1]s is the path, %[2]s the reader and %[3]s the
@@ -108,7 +108,7 @@ func (c *comparison) message(r, w protoreflect.MessageDescriptor) {
 	}
 }
 
-// realOneof ignores the synthetic oneofs of proto3's "optional".
+// realOneof returns a field's oneof, ignoring the synthetic oneofs of proto3's "optional".
 func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 	if oneof := f.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
 		return oneof
@@ -192,7 +192,8 @@ func (c *comparison) field(r, w protoreflect.FieldDescriptor) {
 	}
 }
 
-// typeChange returns the name of the reason why r's type cannot read w's, or "". It does not look into maps.
+// typeChange returns the error type that describes why r's type cannot read w's, or "" if it can. It does not compare
+// the entries of maps.
 func (c *comparison) typeChange(r, w protoreflect.FieldDescriptor) string {
 	rm, wm := r.Message(), w.Message()
 	var names [2]protoreflect.FullName

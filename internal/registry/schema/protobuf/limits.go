@@ -10,7 +10,7 @@ import (
 const (
 	// maxNameBytes bounds a full name. A package is written once but is part of every name in the file.
 	maxNameBytes = 1024
-	// maxScopes bounds the parts of a package name. A type is looked up in each.
+	// maxScopes bounds the number of components in a package name, because each adds a scope in which types are looked up.
 	maxScopes = 32
 	// maxDeclarations bounds the number of messages, fields, enum values and so on in a file.
 	maxDeclarations = 200_000

@@ -126,7 +126,8 @@ func (s *Schema) fileNamed(path string) (protoreflect.FileDescriptor, error) {
 	return file, err
 }
 
-// externalDeclarations has the declarations that a file uses from others, in the form that the runtime requests.
+// externalDeclarations holds the declarations that a file uses from other files, in the form that the Protobuf runtime
+// needs.
 type externalDeclarations struct {
 	files map[string]protoreflect.FileDescriptor
 	types map[protoreflect.FullName]protoreflect.Descriptor
@@ -142,7 +143,8 @@ func (o externalDeclarations) FindDescriptorByName(name protoreflect.FullName) (
 
 func (externalDeclarations) RegisterFile(protoreflect.FileDescriptor) error { return nil }
 
-// build creates descriptors as generated code does. That validates nothing, and panics on a value that it cannot read.
+// build creates descriptors as generated code does. The runtime validates nothing, and panics on a value that it cannot
+// read; build returns such a panic as an error.
 func (s *Schema) build(path string) (_ protoreflect.FileDescriptor, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {

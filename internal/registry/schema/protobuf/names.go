@@ -26,7 +26,7 @@ const (
 // names resolves the names in a file.
 type names struct {
 	own map[fullName]fieldType
-	// files has all direct and indirect imports. visible has the paths of those whose types the file may use.
+	// files holds all direct and indirect imports. visible holds the paths of the imports whose types the file may use.
 	files   *protoregistry.Files
 	visible map[string]bool
 	// used are the types of other files that the file uses.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// writtenValues has the values of options as they were written, for those that no import defines.
+// writtenValues holds, as written in the source, the values of the options that no imported file defines.
 type writtenValues map[*descriptorpb.UninterpretedOption]value
 
 func (s *source) writtenValues() writtenValues {

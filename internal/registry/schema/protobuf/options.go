@@ -118,10 +118,11 @@ func interpret(options optionsMessage, extension func(name string) string, types
 	setUninterpreted(options, left)
 }
 
-// readCustomOptions decodes the extensions in the options of a descriptor that was read without knowing them.
+// readCustomOptions decodes the extensions in the options of a descriptor that was unmarshaled before the extension
+// types were known.
 func readCustomOptions(file *descriptorpb.FileDescriptorProto, types func() *dynamicpb.Types) (err error) {
 	eachOptions(file, func(scope string, options optionsMessage) {
-		setUninterpreted(options, nil) // protoc leaves none, and their text is unchecked
+		setUninterpreted(options, nil) // protoc leaves no uninterpreted options, and they are unvalidated
 		unknown := options.ProtoReflect().GetUnknown()
 		if len(unknown) == 0 || err != nil {
 			return
@@ -138,7 +139,8 @@ func readCustomOptions(file *descriptorpb.FileDescriptorProto, types func() *dyn
 	return err
 }
 
-// checkNesting decodes with reflection only, which tracks the depth across extensions. Generated code resets it.
+// checkNesting limits the nesting depth of a message. It decodes with reflection only, which tracks the depth across
+// extensions; generated code would reset the depth at each extension.
 func checkNesting(data []byte, message protoreflect.MessageDescriptor, types resolver) error {
 	format := proto.UnmarshalOptions{Resolver: types, AllowPartial: true, RecursionLimit: maxDepth}
 	return format.Unmarshal(data, dynamicpb.NewMessage(message))

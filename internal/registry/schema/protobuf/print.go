@@ -133,7 +133,7 @@ func (p printer) imports(file *descriptorpb.FileDescriptorProto) {
 	}
 }
 
-// scope has the messages of a file or a message that are printed as part of a field: groups and the entries of maps.
+// scope holds the messages of a file or a message that are printed as part of a field: groups and the entries of maps.
 type scope struct {
 	inside map[*fieldProto]*messageProto
 	taken  map[*messageProto]bool
@@ -439,7 +439,7 @@ func (p printer) statements(options optionsMessage) {
 	}
 }
 
-// brackets continues the line with options.
+// brackets appends options in square brackets to the current line.
 func (p printer) brackets(all []option) {
 	switch len(all) {
 	case 0:
@@ -452,7 +452,7 @@ func (p printer) brackets(all []option) {
 	}
 }
 
-// value continues the line with an option's value.
+// value appends an option's value to the current line.
 func (p printer) value(v value) {
 	switch v.kind {
 	case messageValue:

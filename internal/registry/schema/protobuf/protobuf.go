@@ -30,7 +30,7 @@ const maxDepth = 100
 // Schema is a parsed .proto file.
 type Schema struct {
 	canonical string
-	// resolved has qualified type names, and known options in their fields.
+	// resolved is the descriptor with fully qualified type names and interpreted options.
 	resolved *descriptorpb.FileDescriptorProto
 	file     protoreflect.FileDescriptor
 	outside  externalDeclarations
@@ -42,11 +42,11 @@ type Schema struct {
 	types func() *dynamicpb.Types
 
 	mu sync.Mutex
-	// named has the file under the paths by which others import it.
+	// named caches the file descriptor for each path under which other schemas import it.
 	named map[string]protoreflect.FileDescriptor
 }
 
-// Parse parses .proto text, or a FileDescriptorProto in base64. imports has the files that it may import besides the
+// Parse parses .proto text, or a FileDescriptorProto in base64. imports holds the files that it may import besides the
 // built-in ones, by their paths. Any other import is ignored, which is harmless if it is only needed for options.
 func Parse(text string, imports map[string]*Schema) (*Schema, error) {
 	return parse(text, importer{given: imports, strict: true})
@@ -101,7 +101,8 @@ func recoverAsError(err *error) {
 	}
 }
 
-// decodeBase64 distinguishes the two forms: a .proto file that declares anything has a character that is not base64.
+// decodeBase64 decodes text if it is base64. This tells the two input forms apart, because a .proto file that declares
+// anything contains a character that is not valid in base64.
 func decodeBase64(text string) ([]byte, bool) {
 	data, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimSpace(text), "="))
 	return data, err == nil

@@ -22,9 +22,9 @@ import (
 type Names uint8
 
 const (
-	// Written are the names of the .proto file.
+	// Written selects the field names as written in the .proto file.
 	Written Names = iota
-	// CamelCase are those of Protobuf's JSON mapping.
+	// CamelCase selects the lowerCamelCase names of Protobuf's JSON mapping.
 	CamelCase
 )
 
@@ -37,7 +37,8 @@ func (s *Schema) message(indexes []int) (protoreflect.MessageDescriptor, error) 
 	}
 	found, all := s.file.Messages().Get(0), s.file.Messages()
 	for _, i := range indexes {
-		// Clients that use protoc's descriptors count map entries, which usually come first there but last here.
+		// Clients that use protoc's descriptors include map entries in the index. protoc usually puts them first, while this
+		// package puts them last.
 		if i >= 0 && i < all.Len() && all.Get(i).IsMapEntry() {
 			for last := all.Len() - 1; last >= 0 && all.Get(last).IsMapEntry(); last-- {
 				i--
@@ -228,7 +229,7 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 	return err
 }
 
-// isPrintable reports whether m is anything but a Timestamp or Duration that JSON cannot express.
+// isPrintable reports whether m can be printed as JSON. Only an out-of-range Timestamp or Duration cannot.
 func isPrintable(m protoreflect.Message) bool {
 	if name := m.Descriptor().FullName(); name != "google.protobuf.Timestamp" && name != "google.protobuf.Duration" {
 		return true

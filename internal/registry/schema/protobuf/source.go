@@ -15,7 +15,8 @@ import (
 const (
 	// maxTokens bounds the number of tokens in a text. The parser needs about 200 bytes for each.
 	maxTokens = 500_000
-	// maxSyntaxDepth bounds the depth of the syntax tree. A level of an option's value takes two of its levels.
+	// maxSyntaxDepth bounds the depth of the syntax tree. Each nesting level of an option's value takes two levels of the
+	// tree.
 	maxSyntaxDepth = 3 * maxDepth
 	// maxCopiedTokens bounds the options of statements with several extension ranges: each range gets a copy.
 	maxCopiedTokens = 10_000
@@ -56,7 +57,7 @@ func parseSource(text string, strict bool) (*source, error) {
 	return &source{file, result}, nil
 }
 
-// unlessTolerated drops the errors for what Confluent's registry accepts.
+// unlessTolerated returns nil for the errors that Confluent's registry tolerates, and otherwise err.
 func unlessTolerated(err reporter.ErrorWithPos) error {
 	text := err.Unwrap().Error()
 	if strings.Contains(text, "map_entry option should not be set") || strings.Contains(text, "was already imported") {
@@ -103,8 +104,8 @@ func withPosition(err error) error {
 	return wrapLibraryError(err)
 }
 
-// checkTree rejects a tree that is too deep for recursion or too costly to convert to a descriptor, and labels that a
-// descriptor would hide.
+// checkTree rejects a tree that is too deep for recursion or too costly to convert to a descriptor, and invalid field
+// labels that would not be visible in the descriptor.
 func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	proto2 := tree.Edition == nil && (tree.Syntax == nil || tree.Syntax.Syntax.AsString() == "proto2")
 	copied, longestLine, rescanned := 0, 0, int64(0)

@@ -24,7 +24,7 @@ func DecimalOf(literal string) Decimal {
 	var d Decimal
 	literal, d.Negative = strings.CutPrefix(literal, "-")
 	if i := strings.IndexAny(literal, "eE"); i >= 0 {
-		exponent, _ := strconv.ParseInt(literal[i+1:], 10, 64) // out of range gives the nearest value
+		exponent, _ := strconv.ParseInt(literal[i+1:], 10, 64) // an out-of-range exponent is clamped
 		literal, d.Exponent = literal[:i], max(-maxExponent, min(exponent, maxExponent))
 	}
 	whole, fraction, _ := strings.Cut(literal, ".")
@@ -94,7 +94,8 @@ func (d Decimal) IsMultipleOf(e Decimal) bool {
 	if d.Exponent < e.Exponent { // d's digits do not end in zero, so they are not divisible by ten
 		return false
 	}
-	// Each zero adds a factor 2 and a factor 5, and a number has fewer than four of either per digit.
+	// Each trailing zero contributes one factor of 2 and one of 5. e has fewer than four such factors per digit, so
+	// further zeros don't change the result.
 	zeros := min(d.Exponent-e.Exponent, 4*int64(len(e.Digits)))
 	a, _ := new(big.Int).SetString(d.Digits+strings.Repeat("0", int(zeros)), 10)
 	b, _ := new(big.Int).SetString(e.Digits, 10)

@@ -75,7 +75,7 @@ func AppendString(out []byte, s string) []byte {
 	return append(out, '"')
 }
 
-// AppendEscape appends the escape of the character with the code c.
+// AppendEscape appends the JSON escape sequence for the character c.
 func AppendEscape(out []byte, c byte) []byte {
 	if i := strings.IndexByte("\b\t\n\f\r", c); i >= 0 {
 		return append(out, '\\', "btnfr"[i])

@@ -1,6 +1,6 @@
 package verdict
 
-// stepsPerPair is the cost of remembering a pair, so that MaxSteps also bounds memory.
+// stepsPerPair is the number of steps charged for caching a pair, so that MaxSteps also bounds memory.
 const stepsPerPair = 4
 
 type outcome uint8

@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// MaxSteps bounds the comparisons of parts of two schemas, to about a second of CPU time.
+	// MaxSteps bounds the work of comparing two schemas to about a second of CPU time. A step is one comparison of two
+	// schema elements.
 	MaxSteps = 5_000_000
 	// MaxDepth bounds how deeply a comparison follows nested types.
 	MaxDepth = 10_000
@@ -51,7 +52,8 @@ func (r *Report) Spend(steps int) bool {
 	return !r.exhausted
 }
 
-// Enter counts a step one level down, and reports whether the comparison may continue. If so, Leave must follow.
+// Enter counts a step and descends one nesting level. It reports whether the comparison may continue, in which case the
+// caller must call Leave afterwards.
 func (r *Report) Enter() bool {
 	if r.depth >= MaxDepth {
 		r.exhausted = true
