@@ -35,8 +35,8 @@ func readMarker(h batch.Header, b []byte) (commits bool, coordinatorEpoch int32)
 	return commits, coordinatorEpoch
 }
 
-// abortInstead returns an abort marker to replace a commit marker.
-func abortInstead(h batch.Header, b []byte) []byte {
+// toAbortMarker returns an abort marker to replace a commit marker.
+func toAbortMarker(h batch.Header, b []byte) []byte {
 	_, coordinatorEpoch := readMarker(h, b)
 	b = batch.EndTxnMarker(h.MaxTimestamp, h.ProducerID, h.ProducerEpoch, batch.ControlAbort, coordinatorEpoch)
 	batch.SetBaseOffset(b, h.BaseOffset)

@@ -97,8 +97,9 @@ func (c chunk) load(ctx context.Context, s objectstore.Store) ([]byte, error) {
 	return batches, nil
 }
 
-// isDamage reports whether an error means that a file is corrupt or missing, rather than that the store is unreachable.
-func isDamage(err error) bool {
+// isCorruptOrMissing reports whether an error means that a file is corrupt or missing, rather than that the store is
+// unreachable.
+func isCorruptOrMissing(err error) bool {
 	return errors.Is(err, errCorrupt) || errors.Is(err, objectstore.ErrNotFound)
 }
 

@@ -47,7 +47,7 @@
 //
 // # Cores
 //
-// The decisions are made by partitionCopy, reusableChunks, retention, planner and strayOffsets, which have no clock or
-// I/O. The surrounding code receives the source, the store, the file system and the clock as arguments, so that the
+// The decisions are made by partitionCopy, reusableChunks, retention, planner and offsetCorrector, which have no clock
+// or I/O. The surrounding code receives the source, the store, the file system and the clock as arguments, so that the
 // scenarios and the simulation in this package's tests cover that code too.
 package backup

@@ -11,10 +11,10 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// strayOffsets scans a partition of __consumer_offsets for committed offsets that are beyond the end of their
+// offsetCorrector scans a partition of __consumer_offsets for committed offsets that are beyond the end of their
 // partition, or that belong to a topic that isn't restored. With such an offset, a consumer would get an out-of-range
 // error or skip new records.
-type strayOffsets struct {
+type offsetCorrector struct {
 	ends map[storage.TopicPartition]int64
 	// omitted are the topics that aren't restored.
 	omitted map[string]bool
@@ -24,12 +24,12 @@ type strayOffsets struct {
 	pending   map[int64]map[string][]byte
 }
 
-func newStrayOffsets(ends map[storage.TopicPartition]int64, omitted map[string]bool) *strayOffsets {
-	return &strayOffsets{ends: ends, omitted: omitted, committed: map[string][]byte{},
+func newOffsetCorrector(ends map[storage.TopicPartition]int64, omitted map[string]bool) *offsetCorrector {
+	return &offsetCorrector{ends: ends, omitted: omitted, committed: map[string][]byte{},
 		pending: map[int64]map[string][]byte{}}
 }
 
-func (s *strayOffsets) replay(h batch.Header, b []byte) error {
+func (s *offsetCorrector) replay(h batch.Header, b []byte) error {
 	if h.IsControl() {
 		if commits, _ := readMarker(h, b); commits {
 			for key, value := range s.pending[h.ProducerID] {
@@ -60,7 +60,7 @@ func (s *strayOffsets) replay(h batch.Header, b []byte) error {
 	})
 }
 
-func (s *strayOffsets) commit(key string, corrected []byte) {
+func (s *offsetCorrector) commit(key string, corrected []byte) {
 	if corrected == nil {
 		delete(s.committed, key)
 	} else {
@@ -69,7 +69,7 @@ func (s *strayOffsets) commit(key string, corrected []byte) {
 }
 
 // corrected returns the value with its offset lowered to the partition's end offset, or nil if it needs no correction.
-func (s *strayOffsets) corrected(k kmsg.OffsetCommitKey, value []byte) []byte {
+func (s *offsetCorrector) corrected(k kmsg.OffsetCommitKey, value []byte) []byte {
 	if s.omitted[k.Topic] && value != nil {
 		return []byte{}
 	}
@@ -83,7 +83,7 @@ func (s *strayOffsets) corrected(k kmsg.OffsetCommitKey, value []byte) []byte {
 }
 
 // corrections returns a batch for each offset that has to change.
-func (s *strayOffsets) corrections(millis int64) (batches [][]byte) {
+func (s *offsetCorrector) corrections(millis int64) (batches [][]byte) {
 	for _, key := range slices.Sorted(maps.Keys(s.committed)) {
 		value := s.committed[key]
 		if len(value) == 0 {

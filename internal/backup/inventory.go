@@ -15,8 +15,8 @@ type inventory struct {
 	mu     sync.Mutex
 	files  chunkFiles
 	marked map[string]bool
-	// sound holds the chunks that this backup has written, or has read and found intact.
-	sound map[string]bool
+	// verified holds the chunks that this backup has written, or has read and found intact.
+	verified map[string]bool
 }
 
 // refresh lists the store's deletion marks and then its chunks. The order matters: if a mark is removed between the two
@@ -33,7 +33,7 @@ func (v *inventory) refresh(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.files, v.marked = files, markedChunks(locks)
-	maps.DeleteFunc(v.sound, func(name string, _ bool) bool { return files[name].Bytes == 0 })
+	maps.DeleteFunc(v.verified, func(name string, _ bool) bool { return files[name].Bytes == 0 })
 	return nil
 }
 
@@ -50,14 +50,14 @@ func (v *inventory) isMarked(c chunk) bool {
 	return v.marked[c.name()]
 }
 
-func (v *inventory) isSound(c chunk) bool {
+func (v *inventory) isVerified(c chunk) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.sound[c.name()]
+	return v.verified[c.name()]
 }
 
-func (v *inventory) addSound(c chunk) {
+func (v *inventory) markVerified(c chunk) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.files[c.name()], v.sound[c.name()] = objectstore.Object{Name: c.name(), Bytes: c.Bytes}, true
+	v.files[c.name()], v.verified[c.name()] = objectstore.Object{Name: c.name(), Bytes: c.Bytes}, true
 }

@@ -17,9 +17,9 @@ type partitionCopy struct {
 	// cleaner is the log cleaner's state at the first read. uniform is set if that state was the same for all reads.
 	cleaner service.CleanerState
 	uniform bool
-	// settled is the offset below which the log was already compacted when the prefix was read. Tombstones and abort
-	// markers below this offset don't apply to any record in the prefix.
-	settled int64
+	// compactedBelow is the offset below which the log was already compacted when the prefix was read. Tombstones and
+	// abort markers below this offset don't apply to any record in the prefix.
+	compactedBelow int64
 }
 
 // verdict is the effect of a read response on the copy.
@@ -32,9 +32,9 @@ const (
 	startMoved
 	// restart: a tombstone or an abort marker for the prefix may have been removed, so the prefix has to be read again.
 	restart
-	// overtaken: compaction may have removed records in favor of newer ones beyond the consistent point, so a new
+	// compactedPastPoint: compaction may have removed records in favor of newer ones beyond the consistent point, so a new
 	// consistent point is needed.
-	overtaken
+	compactedPastPoint
 	// topicDeleted: the topic was deleted, so a new consistent point is needed.
 	topicDeleted
 	// corrupt: the batches continue the prefix, but nothing after them can be read.
@@ -82,16 +82,16 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 		scan.Next = c.End // compaction has removed the rest
 	}
 	if c.next == c.Start {
-		c.cleaner, c.uniform, c.settled = r.CleanerState, true, r.Cleaned
+		c.cleaner, c.uniform, c.compactedBelow = r.CleanerState, true, r.Cleaned
 	}
-	c.uniform, c.settled = c.uniform && r.CleanerState == c.cleaner, min(c.settled, r.Cleaned)
-	if scan.Gap || scan.Thinned {
+	c.uniform, c.compactedBelow = c.uniform && r.CleanerState == c.cleaner, min(c.compactedBelow, r.Cleaned)
+	if scan.Gap || scan.MissingRecords {
 		// A restore aborts transactions that were open at the consistent point, even if the cleaner has seen them commit.
 		if r.Reach() > c.LastStable() {
-			return outcome{verdict: overtaken}
+			return outcome{verdict: compactedPastPoint}
 		}
 		// Removing a tombstone or a marker takes two compactions; the first removes the records that it applies to.
-		if !c.uniform && scan.Next > c.settled {
+		if !c.uniform && scan.Next > c.compactedBelow {
 			c.next = c.Start
 			return outcome{verdict: restart}
 		}

@@ -33,12 +33,12 @@ func TestStayingSplitsCommitsBetweenTransactions(t *testing.T) {
 		"a pause around the time":        {at(0, false, 9500, 9501, 12_000, 12_001), 2},
 		"a producer's first transaction": {at(0, false, 9999, 10_001), 0},
 	} {
-		if got := staying(c.list, until, nil); got != c.want {
+		if got := countKeptMarkers(c.list, until, nil); got != c.want {
 			t.Errorf("%s: %d stay, want %d", name, got, c.want)
 		}
 	}
 	list := at(0, false, 4000, 4001, 5000, 15_000, 15_100, 15_101) // the longest pause is within a transaction
-	if got := staying(list, until, []int64{3900, 4500, 15_050}); got != 2 {
+	if got := countKeptMarkers(list, until, []int64{3900, 4500, 15_050}); got != 2 {
 		t.Errorf("with decisions %d stay, want 2", got)
 	}
 }
@@ -55,7 +55,7 @@ func TestAnOpenTransactionIsCommittedOnlyByItsOwnDecision(t *testing.T) {
 }
 
 func TestOffsetsBeyondTheEndMoveBack(t *testing.T) {
-	s := newStrayOffsets(map[storage.TopicPartition]int64{{Topic: "a"}: 10}, map[string]bool{"b": true})
+	s := newOffsetCorrector(map[storage.TopicPartition]int64{{Topic: "a"}: 10}, map[string]bool{"b": true})
 	replay := func(b []byte) { testkit.Must(0, s.replay(testkit.Must(batch.ParseHeader(b)), b)) }
 	topic := "a"
 	commit := func(group string, offset, producer int64) {

@@ -19,15 +19,15 @@ const (
 	maxMarks = 10_000
 )
 
-// condition is the state of a stored backup.
-type condition int
+// backupState is the state of a stored backup.
+type backupState int
 
 const (
-	complete condition = iota
+	complete backupState = iota
 	// incomplete: the backup was taken with AcceptLoss, and is missing records.
 	incomplete
-	// damaged: the manifest is corrupt, or chunks are missing.
-	damaged
+	// corrupted: the manifest is corrupt, or chunks are missing.
+	corrupted
 )
 
 // retention decides which backups expire. The caller passes the backups to expires from the latest to the oldest.
@@ -39,7 +39,7 @@ type retention struct {
 
 // expires reports whether the next older backup should be deleted. Only newer complete backups count against a complete
 // or corrupt backup, which may contain records that an incomplete backup is missing.
-func (r *retention) expires(c condition) bool {
+func (r *retention) expires(c backupState) bool {
 	later := r.complete
 	if c == incomplete {
 		later = r.restorable
@@ -47,7 +47,7 @@ func (r *retention) expires(c condition) bool {
 	if c == complete {
 		r.complete++
 	}
-	if c != damaged {
+	if c != corrupted {
 		r.restorable++
 	}
 	return r.keep > 0 && later >= r.keep
@@ -172,15 +172,15 @@ func (p pruner) plan(ctx context.Context, marked map[string]bool) (expired, unus
 }
 
 // inspect returns a backup's manifest and its state. The manifest is empty if its file is corrupt or missing.
-func (p pruner) inspect(ctx context.Context, name string, files chunkFiles) (*Manifest, condition, error) {
+func (p pruner) inspect(ctx context.Context, name string, files chunkFiles) (*Manifest, backupState, error) {
 	m, err := Load(ctx, p.store, name)
 	switch {
-	case isDamage(err):
-		return &Manifest{}, damaged, nil
+	case isCorruptOrMissing(err):
+		return &Manifest{}, corrupted, nil
 	case err != nil:
-		return nil, damaged, err
+		return nil, corrupted, err
 	case files.checkAll(m.Partitions) != nil:
-		return m, damaged, nil
+		return m, corrupted, nil
 	case len(m.Missing()) > 0:
 		return m, incomplete, nil
 	}

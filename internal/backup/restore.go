@@ -68,7 +68,7 @@ func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
 
 func (r *restorer) restore(ctx context.Context) (Restored, error) {
 	err := r.run(ctx)
-	if isDamage(err) && r.result.Backup != nil {
+	if isCorruptOrMissing(err) && r.result.Backup != nil {
 		err = fmt.Errorf("backup %s is corrupt, or was pruned during the restore: %w. Run kbroker backup verify to see "+
 			"which backups are intact", r.result.Backup.Name, err)
 	}

@@ -23,7 +23,7 @@ type logWriter struct {
 	// open holds the epochs of the producers that have an open transaction, by producer ID.
 	open map[int64]int16
 	// offsets is nil unless the partition belongs to __consumer_offsets.
-	offsets *strayOffsets
+	offsets *offsetCorrector
 }
 
 func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *partition) error {
@@ -37,7 +37,7 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 	w := &logWriter{log: l, now: r.env.now().UnixMilli(), timestamp: r.plan.millis, start: p.Start,
 		open: map[int64]int16{}}
 	if p.Topic == metadata.ConsumerOffsetsTopic {
-		w.offsets = newStrayOffsets(r.plan.ends, r.plan.omitted)
+		w.offsets = newOffsetCorrector(r.plan.ends, r.plan.omitted)
 	}
 	end := r.plan.ends[tp]
 	var appendErr error
@@ -47,7 +47,7 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 			return true
 		}
 		if r.plan.revoked[position{tp, h.BaseOffset}] {
-			b = abortInstead(h, b)
+			b = toAbortMarker(h, b)
 		}
 		appendErr = w.append(h, b)
 		return appendErr == nil

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/restored"
 )
 
-// epochLeap is added to the leader and partition epochs. Clients that keep running across the restore have seen later
-// epochs than the backup has, and would ignore metadata with earlier ones.
-const epochLeap = 1000
+// epochIncrement is added to the leader and partition epochs. Clients that keep running across the restore have seen
+// later epochs than the backup has, and would ignore metadata with earlier ones.
+const epochIncrement = 1000
 
 // restoredImage returns the metadata with which the brokers start. It contains none of the original cluster's
 // addresses, directories or remote segments. All replicas are in the ISR, because each one is restored. In a cluster,
@@ -56,8 +56,8 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 }
 
 func restoredPartition(old metadata.PartitionInfo, brokers []int32) metadata.PartitionInfo {
-	p := metadata.PartitionInfo{Leader: -1, LeaderEpoch: old.LeaderEpoch + epochLeap,
-		PartitionEpoch: old.PartitionEpoch + epochLeap}
+	p := metadata.PartitionInfo{Leader: -1, LeaderEpoch: old.LeaderEpoch + epochIncrement,
+		PartitionEpoch: old.PartitionEpoch + epochIncrement}
 	p.Replicas = slices.DeleteFunc(slices.Clone(old.Replicas), func(id int32) bool {
 		return !slices.Contains(brokers, id) || slices.Contains(old.Removing, id)
 	})

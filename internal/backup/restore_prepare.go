@@ -76,7 +76,7 @@ func (r *restorer) loadRequested(ctx context.Context, names []string) (*Manifest
 	}
 	for ; ; i++ {
 		m, err := Load(ctx, r.From, names[i])
-		if isDamage(err) {
+		if isCorruptOrMissing(err) {
 			return nil, fmt.Errorf("backup %s can't be restored: %w. Choose another one with --backup", names[i], err)
 		}
 		if err != nil || i == len(names)-1 || !r.prefersLater(m) {
@@ -89,7 +89,7 @@ func (r *restorer) loadRequested(ctx context.Context, names []string) (*Manifest
 func (r *restorer) loadEarlier(ctx context.Context, older []string) (*Manifest, error) {
 	for _, name := range slices.Backward(older) {
 		m, err := Load(ctx, r.From, name)
-		if !isDamage(err) && (err != nil || !m.Time.After(r.Until)) {
+		if !isCorruptOrMissing(err) && (err != nil || !m.Time.After(r.Until)) {
 			return m, err
 		}
 	}

@@ -261,7 +261,7 @@ func (s *simulation) checkRewind() {
 			return
 		}
 	}
-	if s.rotten && isDamage(err) {
+	if s.rotten && isCorruptOrMissing(err) {
 		return
 	}
 	testkit.Check(s.t, err)

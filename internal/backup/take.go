@@ -99,7 +99,7 @@ type taker struct {
 func Take(ctx context.Context, o TakeOptions) (result Taken, err error) {
 	o.chunkBytes = cmp.Or(o.chunkBytes, defaultChunkBytes)
 	t := &taker{TakeOptions: o, started: time.Now(),
-		inventory: &inventory{store: o.To, files: chunkFiles{}, sound: map[string]bool{}}}
+		inventory: &inventory{store: o.To, files: chunkFiles{}, verified: map[string]bool{}}}
 	err = t.run(ctx, &result)
 	result.WrittenBytes, result.Warnings = t.written.Load(), t.warnings
 	return result, err
@@ -187,7 +187,7 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 func (t *taker) latestReadable(ctx context.Context, names []string) (*Manifest, error) {
 	for _, name := range slices.Backward(names) {
 		m, err := Load(ctx, t.To, name)
-		if !isDamage(err) {
+		if !isCorruptOrMissing(err) {
 			return m, err
 		}
 		if errors.Is(err, errCorrupt) {

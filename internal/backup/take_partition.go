@@ -78,7 +78,7 @@ func (t *taker) checkChunks(ctx context.Context, p *partition) error {
 			return err
 		}
 		repairable := checksum(batches) == c.SHA256
-		t.reportDamage(p, c, repairable)
+		t.reportBadChunk(p, c, repairable)
 		if !repairable {
 			p.Chunks = p.Chunks[:i]
 			return nil
@@ -95,7 +95,7 @@ func (t *taker) isIntact(ctx context.Context, c chunk) (bool, error) {
 	switch {
 	case !t.inventory.available(c):
 		return false, nil
-	case t.inventory.isSound(c):
+	case t.inventory.isVerified(c):
 		return true, nil
 	case t.Full || t.SkipVerify:
 		return !t.Full, nil
@@ -103,16 +103,16 @@ func (t *taker) isIntact(ctx context.Context, c chunk) (bool, error) {
 	_, err := c.load(ctx, t.To)
 	t.Meter.Add(c.Bytes)
 	if err == nil {
-		t.inventory.addSound(c)
+		t.inventory.markVerified(c)
 	}
-	if isDamage(err) {
+	if isCorruptOrMissing(err) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// reportDamage warns about an unusable chunk, unless a pruner has marked it.
-func (t *taker) reportDamage(p *partition, c chunk, repairable bool) {
+// reportBadChunk warns about an unusable chunk, unless a pruner has marked it.
+func (t *taker) reportBadChunk(p *partition, c chunk, repairable bool) {
 	if t.inventory.isMarked(c) {
 		return
 	}
@@ -131,7 +131,7 @@ func (t *taker) reportDamage(p *partition, c chunk, repairable bool) {
 // readChunk reads a chunk's offset range from the source again.
 func (t *taker) readChunk(ctx context.Context, p *partition, c chunk) (batches []byte, err error) {
 	for offset := c.First; offset < c.End && p.Unavailable == ""; {
-		r, err := t.readPaced(ctx, service.ReadRequest{PartitionID: p.PartitionID, Offset: offset, End: c.End})
+		r, err := t.readThrottled(ctx, service.ReadRequest{PartitionID: p.PartitionID, Offset: offset, End: c.End})
 		scan := service.ScanBatches(r.Batches, offset, c.End)
 		if err != nil || scan.Bytes == 0 || int64(len(batches)) > c.Bytes {
 			return nil, err
@@ -146,7 +146,7 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 	var buffer []byte
 	c, restarts := newPartitionCopy(p), 0
 	for !c.done() {
-		r, err := t.readPaced(ctx, c.request())
+		r, err := t.readThrottled(ctx, c.request())
 		if err != nil {
 			return err
 		}
@@ -171,7 +171,7 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 				continue
 			}
 			fallthrough
-		case overtaken:
+		case compactedPastPoint:
 			p.Chunks = nil
 			t.needNewPoint("%v was compacted during the copy. Brokers of older versions can't pause compaction", p)
 			return nil
@@ -193,8 +193,8 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 	return t.addChunk(ctx, p, buffer)
 }
 
-// readPaced reads from the source, and waits if that exceeds the rate limit.
-func (t *taker) readPaced(ctx context.Context, request service.ReadRequest) (service.Response, error) {
+// readThrottled reads from the source, and waits if that exceeds the rate limit.
+func (t *taker) readThrottled(ctx context.Context, request service.ReadRequest) (service.Response, error) {
 	r, err := t.From.Read(ctx, request)
 	if err != nil {
 		return r, err
@@ -237,7 +237,7 @@ func (t *taker) write(ctx context.Context, c chunk, batches []byte) (chunk, erro
 	if err := t.To.Put(ctx, written.path(), batches); err != nil {
 		return c, err
 	}
-	t.inventory.addSound(written)
+	t.inventory.markVerified(written)
 	t.written.Add(c.Bytes)
 	return written, nil
 }

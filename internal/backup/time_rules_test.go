@@ -42,7 +42,7 @@ func TestStaying_SplitsCommitsWithOneEpochBetweenTwoTransactions(t *testing.T) {
 		for _, millis := range c.splits {
 			splits = append(splits, restoreTime+millis)
 		}
-		if got := staying(markers, restoreTime, splits) - 1; got != c.want {
+		if got := countKeptMarkers(markers, restoreTime, splits) - 1; got != c.want {
 			t.Errorf("%s: %d markers stay, want %d", name, got, c.want)
 		}
 	}

@@ -14,10 +14,12 @@ import (
 // keep transactions atomic, each producer's commit markers near the target time are split at a transaction boundary:
 // the earlier ones are kept, and the later ones are revoked (restored as abort markers).
 const (
-	// nearMillis is how far before and after the target time to search for the markers of a transaction that spans it.
+	// nearMillis is how far before and after the target time to search for the markers of a transaction that spans
+	// it.
 	nearMillis = 120_000
-	// pauseMillis is how far back to search for a time gap between two transactions, if nothing else marks the boundary.
-	pauseMillis = 1000
+	// gapSearchMillis is how far back to search for a time gap between two transactions, if nothing else marks the
+	// boundary.
+	gapSearchMillis = 1000
 )
 
 // commitMarker is a marker that commits a transaction.
@@ -71,7 +73,7 @@ func (h *history) truncate(run scanner) bool {
 		slices.SortFunc(markers, func(a, b commitMarker) int {
 			return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.millis, b.millis))
 		})
-		n := staying(markers, h.until, h.splitPoints[id])
+		n := countKeptMarkers(markers, h.until, h.splitPoints[id])
 		for _, c := range markers[:n] {
 			h.ends[c.TopicPartition] = max(h.ends[c.TopicPartition], c.offset+1)
 		}
@@ -146,9 +148,9 @@ func (s *endScan) visit(h batch.Header, b []byte) bool {
 	return true
 }
 
-// staying returns how many of a producer's commit markers are kept. markers is sorted by epoch and time. splits holds
-// the times at which the list may be split.
-func staying(markers []commitMarker, until int64, splits []int64) int {
+// countKeptMarkers returns how many of a producer's commit markers are kept. markers is sorted by epoch and time.
+// splits holds the times at which the list may be split.
+func countKeptMarkers(markers []commitMarker, until int64, splits []int64) int {
 	late := slices.IndexFunc(markers, func(c commitMarker) bool { return c.millis > until })
 	if late < 0 {
 		return len(markers)
@@ -167,9 +169,9 @@ func staying(markers []commitMarker, until int64, splits []int64) int {
 	// The PrepareCommit records were removed by compaction. The markers of one transaction are written in quick
 	// succession, so split at the longest gap.
 	best, longest := late, int64(-1)
-	for i := late; i == late || markers[i].millis >= until-pauseMillis; i-- {
+	for i := late; i == late || markers[i].millis >= until-gapSearchMillis; i-- {
 		if i == first {
-			if longest < pauseMillis {
+			if longest < gapSearchMillis {
 				return first
 			}
 			break

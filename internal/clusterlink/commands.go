@@ -182,7 +182,7 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 			}
 		}
 		// Clear the results of the latest sync, which don't apply to the new settings.
-		_, err = s.do(ctx, metadata.SetLinkNotes{Link: name, Notes: replacing(s.Node.Image(), name, partNote, nil)})
+		_, err = s.do(ctx, metadata.SetLinkNotes{Link: name, Notes: replaceNotes(s.Node.Image(), name, partNote, nil)})
 		return l, err
 	})
 	if err == nil && !l.Paused {

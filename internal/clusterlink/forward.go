@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// reasonForked is the reason that is recorded when a write promotes a topic of a writable link.
-	reasonForked = "a client produced to the topic in this cluster, so it is no longer mirrored"
+	// reasonLocalWrite is the reason that is recorded when a write promotes a topic of a writable link.
+	reasonLocalWrite = "a client produced to the topic in this cluster, so it is no longer mirrored"
 	// maxHold is how long a promotion may delay the writes of a forwarding link. After that, the writes are rejected, well
 	// before a producer with the default request timeout would give up and resend them.
 	maxHold = 5 * time.Second
@@ -36,7 +36,7 @@ func (s *Service) Route(ctx context.Context, topic string) (forward bool, err er
 	case l == nil:
 		return false, replica.ErrNotLeader // the link is about to start
 	case l.Writable:
-		l.fork(ctx, topic, state)
+		l.promoteOnWrite(ctx, topic, state)
 	case l.Link.Forward:
 		return l.awaitPromotion(ctx, topic, state) == metadata.Following, nil
 	}
@@ -47,7 +47,7 @@ func (s *Service) Route(ctx context.Context, topic string) (forward bool, err er
 // of the same name. The topic's producers expect their records to reach the source.
 func (s *Service) rejectShadowingTopic(topic string) error {
 	for _, l := range s.runningLinks() {
-		if l.Link.Forward && l.note(rejectedNote+topic) != "" && !finished(s.Node.Image(), l.Name) {
+		if l.Link.Forward && l.note(rejectedNote+topic) != "" && !isFullyPromoted(s.Node.Image(), l.Name) {
 			return metadata.NewAPIError(kerr.PolicyViolation,
 				"Link %s cannot forward writes to topic %s, because a local topic "+
 					"has that name. Delete the local topic, or exclude it with 'kbroker follow update %s --exclude %s'.", l.Name,
@@ -57,9 +57,9 @@ func (s *Service) rejectShadowingTopic(topic string) error {
 	return nil
 }
 
-// fork promotes a topic of a writable link because a client has produced to it.
-func (l *link) fork(ctx context.Context, topic string, state metadata.MirrorState) {
-	if !state.InPromotion() && l.detach(ctx, []string{topic}, reasonForked) == nil {
+// promoteOnWrite promotes a topic of a writable link because a client has produced to it.
+func (l *link) promoteOnWrite(ctx context.Context, topic string, state metadata.MirrorState) {
+	if !state.InPromotion() && l.detach(ctx, []string{topic}, reasonLocalWrite) == nil {
 		l.log.Warn("client produced to a mirror topic, so it is no longer mirrored", "topic", topic)
 	}
 	l.awaitWritable(ctx, topic)
@@ -163,7 +163,7 @@ func (l *link) reportDrained(ctx context.Context) {
 				reports[strconv.FormatInt(p.BegunMillis, 10)] = asJSON(l.drainReportOf(topics))
 			}
 		}
-		_ = l.writeNotes(ctx, replacing(img, l.Name, l.ownNote(drainedNote), reports)) // retried with the next step
+		_ = l.writeNotes(ctx, replaceNotes(img, l.Name, l.ownNote(drainedNote), reports)) // retried with the next step
 		if !sleep(ctx, wait, changed) {
 			return
 		}

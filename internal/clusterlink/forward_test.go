@@ -52,7 +52,7 @@ func TestForward_gives_each_client_a_connection_and_keeps_its_order(t *testing.T
 		w.want(len(w.source.producerConns()), "16")
 		w.want(<-w.produce("another", "orders", 0, record("x")), "{80 <nil>}")
 		w.want(len(w.source.producerConns()), "16")
-		time.Sleep(laneIdleTimeout + time.Second)
+		time.Sleep(forwardConnIdleTimeout + time.Second)
 		w.want(len(w.source.producerConns()), "0")
 	})
 }
@@ -87,13 +87,13 @@ func TestForward_limits_connections_and_bytes(t *testing.T) {
 		w.start(Start{Forward: true})
 		w.source.change(func() { w.source.fetchesStall, w.source.produceDelay = true, time.Second })
 		var results []<-chan result
-		for client := range maxLanes + 10 {
+		for client := range maxForwardConns + 10 {
 			results = append(results, w.produce(client, "orders", 0, record("x")))
 		}
 		for _, done := range results {
 			testkit.Check(t, (<-done).err)
 		}
-		w.want(len(w.source.producerConns()), fmt.Sprint(maxLanes))
+		w.want(len(w.source.producerConns()), fmt.Sprint(maxForwardConns))
 		f := w.brokers[w.Image().Partition("orders", 0).Leader-1].service.Load().runningLinks()["prod"].forwarder
 		first, began := w.produce(1, "orders", 0, record("x")), time.Now()
 		f.mu.Lock()
@@ -216,6 +216,6 @@ func TestWritable_link_forks_a_topic_at_the_first_write(t *testing.T) {
 		w.source.write("orders", 0, "c", "d")
 		w.settle()
 		w.wantStatus(true, "orders promoted null a client produced to")
-		w.want(finished(w.Image(), "prod"), "false")
+		w.want(isFullyPromoted(w.Image(), "prod"), "false")
 	})
 }

@@ -20,14 +20,14 @@ const (
 	// maxForwardedBytes limits the total size of the batches that a link has in flight on one broker. Further batches
 	// wait.
 	maxForwardedBytes = 64 << 20
-	// maxLanes limits the number of connections to one source broker. Above this limit, clients share connections.
-	maxLanes = 256
+	// maxForwardConns limits the number of connections to one source broker. Above this limit, clients share connections.
+	maxForwardConns = 256
 	// maxPipelined limits the number of in-flight requests per connection.
 	maxPipelined = 64
 	// forwardTimeout is how long the source may take to respond.
 	forwardTimeout = 30 * time.Second
-	// laneIdleTimeout is the time after which an unused connection is closed.
-	laneIdleTimeout = 30 * time.Second
+	// forwardConnIdleTimeout is the time after which an unused connection is closed.
+	forwardConnIdleTimeout = 30 * time.Second
 	// closeTimeout is how long a link that is being replaced waits for its batches in flight.
 	closeTimeout = 5 * time.Second
 	// maxFingerprints limits the number of forwarded batches that are tracked until they have been mirrored back.
@@ -44,7 +44,7 @@ type forwarder struct {
 
 	mu     sync.Mutex
 	closed bool
-	lanes  map[string][]*lane
+	conns  map[string][]*forwardConn
 	leases map[leaseKey]*lease
 	// inFlight counts the in-flight batches by topic. bytes is their total size.
 	inFlight map[string]int
@@ -61,12 +61,12 @@ type leaseKey struct {
 
 // lease binds a client to a connection until the client's requests are complete.
 type lease struct {
-	lane     *lane
+	conn     *forwardConn
 	requests int
 }
 
-// lane is a connection to a source broker, with its request queue. The forwarder's mutex guards its fields.
-type lane struct {
+// forwardConn is a connection to a source broker, with its request queue. The forwarder's mutex guards its fields.
+type forwardConn struct {
 	address string
 	queued  chan struct{}
 	// conn is nil until the connection is established.
@@ -78,7 +78,7 @@ type lane struct {
 	broken bool
 }
 
-func (l *lane) usable() bool { return !l.broken && (l.conn == nil || !l.conn.Expiring()) }
+func (l *forwardConn) usable() bool { return !l.broken && (l.conn == nil || !l.conn.Expiring()) }
 
 type forwardRequest struct {
 	key     leaseKey
@@ -101,7 +101,7 @@ func fingerprintOf(tp partition, h batch.Header) fingerprint {
 }
 
 func newForwarder(l *link) *forwarder {
-	return &forwarder{link: l, released: wake.NewBroadcaster(), lanes: map[string][]*lane{},
+	return &forwarder{link: l, released: wake.NewBroadcaster(), conns: map[string][]*forwardConn{},
 		leases: map[leaseKey]*lease{}, inFlight: map[string]int{}, forwarded: map[fingerprint]int{}}
 }
 
@@ -146,7 +146,7 @@ func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 		}
 	}
 	held := f.leases[r.key]
-	if f.bytes > 0 && f.bytes+r.bytes > maxForwardedBytes || held != nil && !held.lane.usable() {
+	if f.bytes > 0 && f.bytes+r.bytes > maxForwardedBytes || held != nil && !held.conn.usable() {
 		return false, nil
 	}
 	if held == nil {
@@ -164,29 +164,29 @@ func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 	}
 	f.bytes += r.bytes
 	held.requests++
-	held.lane.requests++
-	held.lane.unsent = append(held.lane.unsent, r)
-	wake.Signal(held.lane.queued)
+	held.conn.requests++
+	held.conn.unsent = append(held.conn.unsent, r)
+	wake.Signal(held.conn.queued)
 	return true, nil
 }
 
 // newLease picks an idle connection, or else opens a new one, or else picks the least busy one. It returns nil if the
 // link has stopped.
 func (f *forwarder) newLease(address string) *lease {
-	var best *lane
-	for _, l := range f.lanes[address] {
+	var best *forwardConn
+	for _, l := range f.conns[address] {
 		if l.usable() && (best == nil || l.requests < best.requests) {
 			best = l
 		}
 	}
-	if best == nil || best.requests > 0 && len(f.lanes[address]) < maxLanes {
-		best = &lane{address: address, queued: make(chan struct{}, 1)}
-		if !f.link.spawn(func(ctx context.Context) { f.runLane(ctx, best) }) {
+	if best == nil || best.requests > 0 && len(f.conns[address]) < maxForwardConns {
+		best = &forwardConn{address: address, queued: make(chan struct{}, 1)}
+		if !f.link.spawn(func(ctx context.Context) { f.runConn(ctx, best) }) {
 			return nil
 		}
-		f.lanes[address] = append(f.lanes[address], best)
+		f.conns[address] = append(f.conns[address], best)
 	}
-	return &lease{lane: best}
+	return &lease{conn: best}
 }
 
 // release frees the capacity that a completed request has used.
@@ -198,7 +198,7 @@ func (f *forwarder) release(r *forwardRequest) {
 	f.bytes -= r.bytes
 	held := f.leases[r.key]
 	held.requests--
-	held.lane.requests--
+	held.conn.requests--
 	if held.requests == 0 {
 		delete(f.leases, r.key)
 	}
@@ -206,8 +206,8 @@ func (f *forwarder) release(r *forwardRequest) {
 	f.released.Broadcast()
 }
 
-// runLane connects, and writes requests until the connection fails or is idle.
-func (f *forwarder) runLane(ctx context.Context, l *lane) {
+// runConn connects, and writes requests until the connection fails or is idle.
+func (f *forwarder) runConn(ctx context.Context, l *forwardConn) {
 	defer f.retire(l)
 	conn, err := f.link.source.dial(ctx, l.address)
 	if err != nil {
@@ -249,7 +249,7 @@ func (f *forwarder) runLane(ctx context.Context, l *lane) {
 
 // next returns the connection's next request. If there is none, it waits and returns nil. It marks a connection that
 // has been idle for too long as broken.
-func (f *forwarder) next(ctx context.Context, l *lane) (r *forwardRequest, idle bool) {
+func (f *forwarder) next(ctx context.Context, l *forwardConn) (r *forwardRequest, idle bool) {
 	f.mu.Lock()
 	if len(l.unsent) > 0 {
 		r, l.unsent[0], l.unsent = l.unsent[0], nil, l.unsent[1:]
@@ -259,20 +259,20 @@ func (f *forwarder) next(ctx context.Context, l *lane) (r *forwardRequest, idle 
 		return r, false
 	}
 	since := time.Now()
-	sleep(ctx, laneIdleTimeout, l.queued)
+	sleep(ctx, forwardConnIdleTimeout, l.queued)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	idle = l.requests == 0 && time.Since(since) >= laneIdleTimeout
+	idle = l.requests == 0 && time.Since(since) >= forwardConnIdleTimeout
 	l.broken = l.broken || idle
 	return nil, idle
 }
 
 // retire removes a connection, and fails its unsent requests.
-func (f *forwarder) retire(l *lane) {
+func (f *forwarder) retire(l *forwardConn) {
 	f.mu.Lock()
 	unsent := l.unsent
 	l.broken, l.unsent = true, nil
-	f.lanes[l.address] = slices.DeleteFunc(f.lanes[l.address], func(other *lane) bool { return other == l })
+	f.conns[l.address] = slices.DeleteFunc(f.conns[l.address], func(other *forwardConn) bool { return other == l })
 	f.mu.Unlock()
 	for _, r := range unsent {
 		r.fail(replica.ErrNotLeader)
@@ -295,7 +295,7 @@ func produceRequest(batches []forwardedBatch) *kmsg.ProduceRequest {
 	return r
 }
 
-func (f *forwarder) readResponses(l *lane, conn brokerConn, sent <-chan *forwardRequest, abort func()) {
+func (f *forwarder) readResponses(l *forwardConn, conn brokerConn, sent <-chan *forwardRequest, abort func()) {
 	var err error
 	for r := range sent {
 		var resp kmsg.Response

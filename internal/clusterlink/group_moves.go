@@ -151,8 +151,8 @@ func (l *link) moveViewOf(group string, g *copiedGroup) moveView {
 	// An error code from a source broker, other than an authorization error, is transient. It doesn't show whether the
 	// group exists, so assume that it does.
 	_, responded := errors.AsType[*kerr.Error](g.err)
-	return moveView{err: g.err, known: l.isKnown(group) || len(g.source) > 0 || responded && !denied(g.err),
-		finished: g.err != nil && finished(l.Node.Image(), l.Name), behind: g.behind()}
+	return moveView{err: g.err, known: l.isKnown(group) || len(g.source) > 0 || responded && !isAuthError(g.err),
+		finished: g.err != nil && isFullyPromoted(l.Node.Image(), l.Name), behind: g.behind()}
 }
 
 // activeAtSource reports whether a group of any protocol has members at the source.
@@ -162,7 +162,7 @@ func (l *link) activeAtSource(ctx context.Context, group string) (bool, error) {
 		return false, cmp.Or(err, errOmitted)
 	}
 	g := described.Groups[0]
-	if err := kerr.ErrorForCode(g.ErrorCode); kerr.IsRetriable(err) || denied(err) {
+	if err := kerr.ErrorForCode(g.ErrorCode); kerr.IsRetriable(err) || isAuthError(err) {
 		return false, err
 	}
 	if g.ErrorCode == 0 && g.State != "Dead" {

@@ -75,7 +75,7 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 	for some := range slices.Chunk(slices.Compact(groups), maxGroupsPerRequest) {
 		for name, g := range l.copyGroups(ctx, some, topics, o) {
 			switch {
-			case denied(g.err):
+			case isAuthError(g.err):
 				result.states[name] = GroupStatus{State: groupNotCopied, Detail: describe(g.err)}
 			case g.err != nil:
 				first = cmp.Or(first, fmt.Errorf("group %s: %w", name, g.err))
@@ -92,7 +92,7 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 func (l *link) recordGroupStates(ctx context.Context, states map[string]GroupStatus, complete bool) error {
 	notes := map[string]string{}
 	if complete {
-		notes = replacing(l.Node.Image(), l.Name, groupStateNote, nil)
+		notes = replaceNotes(l.Node.Image(), l.Name, groupStateNote, nil)
 	}
 	for name, g := range states {
 		notes[groupStateNote+name] = g.String()
@@ -116,7 +116,7 @@ func (l *link) groupsAreHidden(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	err = l.sourceOffsets(ctx, []string{probeGroup}, nil, false)[probeGroup].err
-	if denied(err) {
+	if isAuthError(err) {
 		return true, nil
 	}
 	return false, err

@@ -61,8 +61,8 @@ type mirror struct {
 	// initialized is set once the log's start offset has been determined. outOfRange is set if the mirror's end offset is
 	// out of range at the source.
 	initialized, outOfRange bool
-	// floor is the target log start offset. It is applied once the records before it are committed.
-	floor int64
+	// targetStart is the target log start offset. It is applied once the records before it are committed.
+	targetStart int64
 
 	// syncedAt is a lower bound for when the source wrote, or first cleaned, any tombstone that the mirror has not fetched
 	// yet. The source therefore keeps those tombstones until at least syncedAt plus deleteRetention. syncedAt advances to
@@ -127,8 +127,8 @@ func (m *mirror) ready(now time.Time) bool {
 		return false
 	}
 	at, err := m.local.MirrorPosition()
-	if err == nil && m.floor > at.Start {
-		err = m.local.AdvanceMirrorStart(m.floor)
+	if err == nil && m.targetStart > at.Start {
+		err = m.local.AdvanceMirrorStart(m.targetStart)
 	}
 	if err != nil {
 		m.fail(now, err)
@@ -246,7 +246,7 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 		return fmt.Errorf("the source reports that epoch %d ends at offset %d, which does not match the mirror", end.Epoch,
 			end.EndOffset)
 	}
-	m.floor = min(m.floor, m.at.Start)
+	m.targetStart = min(m.targetStart, m.at.Start)
 	m.recordEvent("the source lost records, so the mirror was truncated from offset %d to %d", before, m.at.End)
 	m.updateReport(func(r *report) { // bump the leader epoch, so that consumers validate their position
 		r.truncations, r.neededEpoch, r.staleMetadata = r.truncations+1, m.local.LeaderEpoch()+1, true
@@ -259,7 +259,7 @@ func (m *mirror) reset(offset int64) error {
 	if err := m.local.RestartMirror(m.at, offset); err != nil {
 		return err
 	}
-	m.floor = offset
+	m.targetStart = offset
 	m.updateReport(func(r *report) { r.tombstones = recopyStarted })
 	return m.readPosition()
 }
@@ -307,7 +307,7 @@ func (m *mirror) handleFetched(now time.Time, row *kmsg.FetchResponseTopicPartit
 		m.syncedAt = m.checkpoint.at
 		m.checkpoint.at, m.checkpoint.end = now, row.HighWatermark
 	}
-	m.floor, m.backoff = max(m.floor, row.LogStartOffset), 0
+	m.targetStart, m.backoff = max(m.targetStart, row.LogStartOffset), 0
 	m.updateReport(func(r *report) { r.lag, r.problem = max(row.HighWatermark-m.at.End, 0), "" })
 	return nil
 }
@@ -345,7 +345,7 @@ func (m *mirror) append(now time.Time, records []byte) error {
 			if err := m.reset(h.BaseOffset); err != nil {
 				return err
 			}
-			m.floor = wanted
+			m.targetStart = wanted
 		case h.BaseOffset < wanted:
 			return m.truncate(storage.EpochEnd{Epoch: -1, EndOffset: h.BaseOffset})
 		}

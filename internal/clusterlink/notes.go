@@ -105,8 +105,8 @@ func (l *link) note(name string) string {
 	return text
 }
 
-// replacing returns the changes that replace all notes with the given prefix by the wanted ones.
-func replacing(img *metadata.Image, link, prefix string, wanted map[string]string) map[string]string {
+// replaceNotes returns the changes that replace all notes with the given prefix by the wanted ones.
+func replaceNotes(img *metadata.Image, link, prefix string, wanted map[string]string) map[string]string {
 	notes := map[string]string{}
 	for name := range img.LinkNotes(link, prefix) {
 		notes[prefix+name] = ""

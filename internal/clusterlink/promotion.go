@@ -20,9 +20,9 @@ const (
 	promotionInterval = 50 * time.Millisecond
 	// forcedTimeout is how long a forced promotion waits for a source that may be gone.
 	forcedTimeout = 8 * time.Second
-	// adoptionTimeout is how long sealed topics wait for the transaction coordinators to import the source's transactional
-	// IDs.
-	adoptionTimeout = 5 * time.Second
+	// txnImportTimeout is how long sealed topics wait for the transaction coordinators to import the source's
+	// transactional IDs.
+	txnImportTimeout = 5 * time.Second
 
 	// notPromoted is the prefix of the reason that is recorded for a topic whose latest promotion failed.
 	notPromoted = "not promoted: "
@@ -68,7 +68,7 @@ func (l *link) stepPromotions(ctx context.Context, img *metadata.Image, attempts
 		failures = append(failures, l.advance(ctx, attempts[p], topics))
 	}
 	if len(sealed) > 0 {
-		failures = append(failures, l.open(ctx, img, sealed))
+		failures = append(failures, l.makeWritable(ctx, img, sealed))
 	}
 	busy := len(promotions)+len(sealed) > 0
 	if l.Ending {
@@ -253,7 +253,7 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 	add("settings of ", synced.settingsOf(topics)...)
 	if l.Groups {
 		groups, err := l.syncGroups(ctx, topics, groupSyncOptions{stable: final})
-		if err != nil && !denied(err) {
+		if err != nil && !isAuthError(err) {
 			return differences, fmt.Errorf("groups: %s", describe(err))
 		}
 		if err != nil {
@@ -331,14 +331,14 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 	return moved, append(differences, others...), nil
 }
 
-// open makes sealed topics writable. First it aborts the transactions that were open at the source, and lowers any
-// committed offsets that are beyond the end offset, because consumers would skip new records.
-func (l *link) open(ctx context.Context, img *metadata.Image, topics []string) error {
+// makeWritable makes sealed topics writable. First it aborts the transactions that were open at the source, and lowers
+// any committed offsets that are beyond the end offset, because consumers would skip new records.
+func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []string) error {
 	partitions, forced, recent := map[partition]int32{}, false, false
 	for _, name := range topics {
 		f, _ := img.MirrorTopic(name)
 		forced = forced || f.Promotion.Force
-		recent = recent || millis(l.Node.WallMillis()-f.SealedMillis) < adoptionTimeout
+		recent = recent || millis(l.Node.WallMillis()-f.SealedMillis) < txnImportTimeout
 		for n, p := range img.Topic(name).Partitions {
 			partitions[partition{Topic: name, Partition: int32(n)}] = p.LeaderEpoch
 		}

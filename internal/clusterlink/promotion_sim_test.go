@@ -64,7 +64,7 @@ func (m *migration) run() {
 	m.start(a)
 	m.locked(func() { m.beforeApply = m.checkSeal })
 	for range 25 {
-		if finished(m.Image(), "prod") {
+		if isFullyPromoted(m.Image(), "prod") {
 			break
 		}
 		m.step()

@@ -36,16 +36,16 @@ type Registry interface {
 	Write(ctx context.Context, records []catalog.Record) error
 }
 
-// bringsSchemas reports whether the link still copies the source's schemas to this cluster.
-func (l *link) bringsSchemas(img *metadata.Image) bool {
+// copiesSchemas reports whether the link still copies the source's schemas to this cluster.
+func (l *link) copiesSchemas(img *metadata.Image) bool {
 	return (l.Properties[registryURLProperty] != "" || l.selection.has(l.SchemasTopic)) && !l.Ending &&
-		!finished(img, l.Name)
+		!isFullyPromoted(img, l.Name)
 }
 
 // importsSchemas reports whether the link imports the source's schemas, rather than mirroring the schemas topic.
 func (l *link) importsSchemas(img *metadata.Image) bool {
 	state, owner := img.MirrorState(l.SchemasTopic)
-	if !l.bringsSchemas(img) || owner == l.Name && state != metadata.Promoted {
+	if !l.copiesSchemas(img) || owner == l.Name && state != metadata.Promoted {
 		return false
 	}
 	return owner == l.Name || l.Properties[registryURLProperty] != "" || l.note(localSchemasNote) != ""
@@ -59,7 +59,7 @@ func (s *Service) BeforeSchemaChange(ctx context.Context, subject string) (minID
 	for _, spec := range img.Links() {
 		l := s.newLink(ctx, spec)
 		defer l.stop()
-		if !l.bringsSchemas(img) {
+		if !l.copiesSchemas(img) {
 			continue
 		}
 		for _, suffix := range []string{"-key", "-value"} {
@@ -105,7 +105,7 @@ func (l *link) importSchemasTopic(ctx context.Context) error {
 	t := topics[l.SchemasTopic]
 	f, followed := l.Node.Image().MirrorTopic(l.SchemasTopic)
 	switch {
-	case !followed && (errors.Is(t.err, kerr.UnknownTopicOrPartition) || denied(t.err)):
+	case !followed && (errors.Is(t.err, kerr.UnknownTopicOrPartition) || isAuthError(t.err)):
 		return nil // the source has no readable schemas topic
 	case err != nil || t.err != nil:
 		return cmp.Or(err, t.err)

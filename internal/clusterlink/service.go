@@ -147,7 +147,7 @@ func (l *link) start() {
 	l.spawn(l.confirm)
 	l.spawn(l.runPromotions)
 	l.spawn(l.reportDrained)
-	l.spawn(l.adoptTransactions)
+	l.spawn(l.importTransactionalIDs)
 	if !l.Paused {
 		l.spawn(l.mirrors.run)
 		l.spawn(l.coordinate)
@@ -178,7 +178,7 @@ func (l *link) stop() {
 // acknowledged. It also clears the notes, left by an earlier run, about groups whose first member this broker was
 // delaying.
 func (l *link) confirm(ctx context.Context) {
-	notes := replacing(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
+	notes := replaceNotes(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
 	notes[metadata.BrokerNote(l.Node.NodeID())] = confirmedWithDrain
 	for l.writeNotes(ctx, notes) != nil && sleep(ctx, minBackoff, nil) {
 	}
@@ -210,9 +210,9 @@ func topicsIn(img *metadata.Image, link string, states ...metadata.MirrorState) 
 	})
 }
 
-// finished reports whether the operator has promoted all of a link's topics. The source may then be shut down, so
-// nothing in this cluster waits for it any more.
-func finished(img *metadata.Image, link string) (requested bool) {
+// isFullyPromoted reports whether the operator has promoted all of a link's topics. The source may then be shut down,
+// so nothing in this cluster waits for it any more.
+func isFullyPromoted(img *metadata.Image, link string) (requested bool) {
 	for _, name := range img.MirrorTopics(link) {
 		if state, _ := img.MirrorState(name); state != metadata.Promoted {
 			return false

@@ -66,7 +66,7 @@ func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defa
 		return e.Name == metadata.RemoteStorageEnable && e.Value != nil && strings.EqualFold(*e.Value, "true")
 	})
 	for _, e := range entries {
-		if e.Value != nil && (!staysWithSource(e.Name) || tiered && isTieringSetting(e.Name)) {
+		if e.Value != nil && (!isSourceSpecific(e.Name) || tiered && isTieringSetting(e.Name)) {
 			values[e.Name], own[e.Name] = *e.Value, e.Source == kmsg.ConfigSourceDynamicTopicConfig
 		}
 	}
@@ -111,9 +111,9 @@ func keepDefaultTiering(settings map[string]string, mirror config.Layers) {
 	}
 }
 
-// staysWithSource reports whether a topic config is specific to the source's brokers, disks or old message formats, and
-// is therefore not copied.
-func staysWithSource(name string) bool {
+// isSourceSpecific reports whether a topic config is specific to the source's brokers, disks or old message formats,
+// and is therefore not copied.
+func isSourceSpecific(name string) bool {
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
 	return name == metadata.MinInsyncReplicas || strings.HasSuffix(name, ".throttled.replicas") ||
 		slices.ContainsFunc([]string{"remote.", "local.retention.", "message.format.version", "message.downconversion.",

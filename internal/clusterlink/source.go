@@ -284,8 +284,8 @@ func topicOf(t kmsg.MetadataResponseTopic, addresses map[int32]string) sourceTop
 	return found
 }
 
-// denied reports whether the source rejected a request because the link's user is missing a permission.
-func denied(err error) bool {
+// isAuthError reports whether the source rejected a request because the link's user is missing a permission.
+func isAuthError(err error) bool {
 	return errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
 		errors.Is(err, kerr.TransactionalIDAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed)
 }
@@ -298,7 +298,7 @@ func describe(err error) string {
 		return "the request timed out"
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
 		return "the topic does not exist at the source"
-	case denied(err):
+	case isAuthError(err):
 		return "the link's user is not authorized at the source (" + kafka.Message + ")"
 	}
 	return err.Error()

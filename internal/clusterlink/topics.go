@@ -88,7 +88,7 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 			l.log.Warn("topic is not mirrored", "topic", name, "reason", reason)
 		}
 	}
-	notes := replacing(img, l.Name, rejectedNote, result.rejected)
+	notes := replaceNotes(img, l.Name, rejectedNote, result.rejected)
 	notes[unreachableNote] = ""
 	if known := l.source.knownBrokers(); known != nil {
 		notes[brokersNote] = asJSON(known)
@@ -244,7 +244,7 @@ func (s *Service) ClaimTopics(ctx context.Context, names []string, autoCreate bo
 		claimed := slices.DeleteFunc(slices.Clone(free), func(name string) bool {
 			return !selected.has(name) || metadata.CheckTopicName(name) != nil
 		})
-		if len(claimed) == 0 || spec.Ending || finished(img, spec.Name) {
+		if len(claimed) == 0 || spec.Ending || isFullyPromoted(img, spec.Name) {
 			continue
 		}
 		if l := s.runningLinks()[spec.Name]; l != nil && !l.knownUnreachable() {
@@ -264,6 +264,6 @@ func (l *link) claim(ctx context.Context, names []string, createAtSource bool) [
 	_, _ = l.mirrorTopics(ctx, m.topics) // the next sync reports any error
 	return slices.DeleteFunc(names, func(name string) bool {
 		err := m.topics[name].err
-		return !createAtSource && (errors.Is(err, kerr.UnknownTopicOrPartition) || denied(err))
+		return !createAtSource && (errors.Is(err, kerr.UnknownTopicOrPartition) || isAuthError(err))
 	})
 }

@@ -129,16 +129,16 @@ func (l *link) recordTransactions(ctx context.Context, partitions map[partition]
 	return l.writeNotes(ctx, notes)
 }
 
-// adoptTransactions imports the recorded transactional IDs that this broker coordinates, once a topic is sealed. Before
-// that, the promotion may still fail, in which case the producers continue at the source.
-func (l *link) adoptTransactions(ctx context.Context) {
+// importTransactionalIDs imports the recorded transactional IDs that this broker coordinates, once a topic is sealed.
+// Before that, the promotion may still fail, in which case the producers continue at the source.
+func (l *link) importTransactionalIDs(ctx context.Context) {
 	for {
 		changed, img, wait := l.changed.Wait(), l.Node.Image(), l.interval()
 		notes := img.LinkNotes(l.Name, transactionNote)
 		if len(notes) > 0 && len(topicsIn(img, l.Name, metadata.Sealed, metadata.Promoted)) > 0 {
 			done := map[string]string{}
 			for id, text := range notes {
-				if err := l.adopt(ctx, id, text); err == nil {
+				if err := l.importTransactionalID(ctx, id, text); err == nil {
 					done[transactionNote+id] = ""
 				}
 			}
@@ -151,18 +151,18 @@ func (l *link) adoptTransactions(ctx context.Context) {
 	}
 }
 
-var errElsewhere = errors.New("another broker is the coordinator of the transactional ID")
+var errNotTxnCoordinator = errors.New("another broker is the coordinator of the transactional ID")
 
-// adopt imports one transactional ID. It skips an ID that this cluster already knows, because that producer has moved
-// earlier.
-func (l *link) adopt(ctx context.Context, id, text string) error {
+// importTransactionalID imports one transactional ID. It skips an ID that this cluster already knows, because that
+// producer has moved earlier.
+func (l *link) importTransactionalID(ctx context.Context, id, text string) error {
 	var p movedProducer
 	if json.Unmarshal([]byte(text), &p) != nil {
 		return nil //nolint:nilerr // an unreadable note is removed
 	}
 	coordinator, err := l.Coordinator(ctx, metadata.TransactionStateTopic, id)
 	if err != nil || coordinator != l.Node.NodeID() {
-		return cmp.Or(err, errElsewhere)
+		return cmp.Or(err, errNotTxnCoordinator)
 	}
 	resp, err := (&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{id}}).RequestWith(ctx,
 		localBroker{l.Service, coordinator})

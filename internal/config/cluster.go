@@ -177,8 +177,8 @@ func (b *builder) clusterOf() (*Cluster, error) {
 	if c.Key, c.KeyNote, err = b.clusterKey(); err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(string(c.Key), keyOfID) {
-		c.KeyNote = noteOnKeyOfID
+	if strings.HasPrefix(string(c.Key), derivedKeyPrefix) {
+		c.KeyNote = derivedKeyWarning
 	}
 	if v, given := b.own[ownBootstrapExpect]; given {
 		n, err := strconv.Atoi(strings.TrimSpace(v.joined()))

@@ -29,8 +29,9 @@ var containerOnly = map[string]bool{
 	initialControllersVariable: true,
 }
 
-// forScripts reports whether a variable is meant for an image's scripts or for Java, and is therefore not a property.
-func forScripts(name string) bool {
+// isScriptVariable reports whether a variable is meant for an image's scripts or for Java, and is therefore not a
+// property.
+func isScriptVariable(name string) bool {
 	return containerOnly[name] || isBitnamiCredential(name) || slices.Contains(javaOptions, name) ||
 		strings.HasPrefix(name, "KAFKA_TLS_") && strings.HasSuffix(name, "_CLIENT_AUTH")
 }
@@ -86,7 +87,7 @@ func (b *builder) readEnvironment(environ map[string]string) error {
 			}
 			continue
 		}
-		if rest, kafka := strings.CutPrefix(name, "KAFKA_"); !kafka || forScripts(name) || kubernetesLink(rest, value) {
+		if rest, kafka := strings.CutPrefix(name, "KAFKA_"); !kafka || isScriptVariable(name) || kubernetesLink(rest, value) {
 			continue
 		}
 		property := propertyOfVariable(name)

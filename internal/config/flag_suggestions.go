@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// otherNames maps option names that are used by Kafka, Redpanda, kcat and other servers to kbroker's settings. The keys
-// are normalized with plainName.
-var otherNames = map[string]string{
+// settingAliases maps option names that are used by Kafka, Redpanda, kcat and other servers to kbroker's settings. The
+// keys are normalized with plainName.
+var settingAliases = map[string]string{
 	"port": ownListen, "p": ownListen, "host": ownListen, "bind": ownListen, "bindaddr": ownListen, "addr": ownListen,
 	"address": ownListen, "listeners": ownListen,
 	"bootstrapserver": ownListen, "bootstrapservers": ownListen, "broker": ownListen, "brokers": ownListen,
@@ -57,7 +57,7 @@ func suggestSetting(name string) (ownSetting, bool) {
 		names[i] = plainName(o.name)
 	}
 	plain := plainName(name)
-	i := slices.Index(names, cmp.Or(plainName(otherNames[plain]), Nearest(plain, names)))
+	i := slices.Index(names, cmp.Or(plainName(settingAliases[plain]), Nearest(plain, names)))
 	if i < 0 {
 		return ownSetting{}, false
 	}
@@ -70,7 +70,7 @@ func IsProperty(name string) bool { return strings.Contains(name, ".") && isKnow
 // FlagHint suggests a flag for an unknown one; "" if none is similar.
 func FlagHint(name string) string {
 	if property := strings.ReplaceAll(strings.ToLower(name), "-", "."); IsProperty(property) &&
-		otherNames[plainName(name)] == "" {
+		settingAliases[plainName(name)] == "" {
 		return fmt.Sprintf("set Kafka properties with --%s %s=VALUE", ownSet, property)
 	}
 	if o, ok := suggestSetting(name); ok {

@@ -119,7 +119,7 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 		}
 		b.own[o.name] = ownValue{values: o.lenientValues(valuesOf(o, v.Get(o.name))), origin: origin}
 	}
-	b.topicsOfImages(environ[createTopics])
+	b.readCreateTopicsVariable(environ[createTopics])
 	if err := b.addPairs(ownOverride, b.addFromKafka); err != nil {
 		return nil, err
 	}

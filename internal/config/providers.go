@@ -84,9 +84,9 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 	return nil
 }
 
-// usualProviders are common provider names. If no provider is configured, a reference with any other name is left
+// commonProviderNames are common provider names. If no provider is configured, a reference with any other name is left
 // unchanged, because it may be part of a password.
-var usualProviders = []string{"file", "dir", "directory", "env"}
+var commonProviderNames = []string{"file", "dir", "directory", "env"}
 
 // resolve replaces the references in a value. It doesn't resolve references in the results.
 func (p *providers) resolve(value string) (string, error) {
@@ -102,7 +102,7 @@ func (p *providers) resolve(value string) (string, error) {
 			path = value[at[4]:at[5]]
 		}
 		if !slices.Contains(declared, name) {
-			if len(declared) == 0 && !slices.Contains(usualProviders, name) && p.property(classOf(name)) == "" {
+			if len(declared) == 0 && !slices.Contains(commonProviderNames, name) && p.property(classOf(name)) == "" {
 				continue
 			}
 			return "", fmt.Errorf("the provider %.40q isn't in %s. Add it there, and set %s", name, configProviders,

@@ -90,9 +90,10 @@ func seedCount(s string, maxCount int) (n int, ok bool) {
 	return n, err == nil && n >= 1 && n <= maxCount
 }
 
-// topicsOfImages reads KAFKA_CREATE_TOPICS, unless --topic is set. Compose files separate the topics with commas,
-// spaces or newlines. An invalid entry doesn't stop Kafka's images from starting, so here it only causes a warning.
-func (b *builder) topicsOfImages(value string) {
+// readCreateTopicsVariable reads KAFKA_CREATE_TOPICS, unless --topic is set. Compose files separate the topics with
+// commas, spaces or newlines. An invalid entry doesn't stop Kafka's images from starting, so here it only causes a
+// warning.
+func (b *builder) readCreateTopicsVariable(value string) {
 	if len(b.own[ownTopic].values) > 0 {
 		return
 	}

@@ -12,17 +12,17 @@ import (
 // Between machines, the listed controller ports are not used: nodes discover each other on gossipPort.
 //
 // If all nodes run on one machine, each needs its own ports. In that case, a controller's port becomes its --internal
-// port, and its --gossip port is lower by gossipBelow, so that the other nodes can derive it. Brokers without the
+// port, and its --gossip port is lower by gossipPortOffset, so that the other nodes can derive it. Brokers without the
 // controller role use free ports.
 
 const (
 	quorumVoters     = "controller.quorum.voters"
 	bootstrapServers = "controller.quorum.bootstrap.servers"
 
-	// gossipBelow is the difference between the defaults of --internal and --gossip.
-	gossipBelow = 9093 - 7946
-	// httpAbove is the difference between the defaults of --http and --listen.
-	httpAbove = 9644 - 9092
+	// gossipPortOffset is the difference between the defaults of --internal and --gossip.
+	gossipPortOffset = 9093 - 7946
+	// httpPortOffset is the difference between the defaults of --http and --listen.
+	httpPortOffset = 9644 - 9092
 )
 
 // gossipPort is the default port for discovery.
@@ -130,9 +130,9 @@ func (b *builder) joinOnOneMachine(s Setting, voters []voter) error {
 	}
 	join := ownValue{origin: s.Origin}
 	for _, v := range voters {
-		if v.port <= gossipBelow {
+		if v.port <= gossipPortOffset {
 			return fmt.Errorf("port %d is too low to derive --%s from it. Use a port from %d to 65535, or --%s", v.port,
-				ownGossip, gossipBelow+1, ownJoin)
+				ownGossip, gossipPortOffset+1, ownJoin)
 		}
 		join.values = append(join.values, v.gossip())
 		if b.hasNodeID(v.id) || v.id == "" && v.port == self.port {
@@ -151,7 +151,7 @@ func (b *builder) joinOnOneMachine(s Setting, voters []voter) error {
 
 // gossip returns the --gossip address of a node whose --internal is v. Port 0 means any free port.
 func (v voter) gossip() string {
-	return net.JoinHostPort(v.host, strconv.Itoa(max(0, v.port-gossipBelow)))
+	return net.JoinHostPort(v.host, strconv.Itoa(max(0, v.port-gossipPortOffset)))
 }
 
 // controllerPort returns the port of the node's controller listener, or 0 if it has none.
@@ -218,7 +218,7 @@ func (b *builder) keyOfClusterID(s Setting) error {
 	switch {
 	case b.hasKey():
 	case b.knowsSecret():
-		b.own[ownClusterKey] = ownValue{values: []string{keyOfID + b.clusterID.joined()}, origin: s.Origin}
+		b.own[ownClusterKey] = ownValue{values: []string{derivedKeyPrefix + b.clusterID.joined()}, origin: s.Origin}
 	case !b.insecureCluster():
 		return fmt.Errorf("a cluster is configured, but the nodes share no secret. Set the same CLUSTER_ID in the "+
 			"environment of each node (kafka-storage random-uuid prints one), or set --%s", ownClusterKey)
@@ -226,15 +226,15 @@ func (b *builder) keyOfClusterID(s Setting) error {
 	return nil
 }
 
-// keyOfID is the prefix of keys that are derived from a cluster ID.
-const keyOfID = quorumVoters + " "
+// derivedKeyPrefix is the prefix of keys that are derived from a cluster ID.
+const derivedKeyPrefix = quorumVoters + " "
 
-// noteOnKeyOfID is the warning that is logged if the key is derived from the cluster ID.
-const noteOnKeyOfID = "it is derived from CLUSTER_ID, so anyone who knows that ID and can reach the cluster ports " +
+// derivedKeyWarning is the warning that is logged if the key is derived from the cluster ID.
+const derivedKeyWarning = "it is derived from CLUSTER_ID, so anyone who knows that ID and can reach the cluster ports " +
 	"can join the cluster; set a secret key with --cluster-key"
 
 // deriveHTTPPort gives a node its own HTTP port if the whole cluster runs on one machine. The port is that of its first
-// listener plus httpAbove, which maps the default listener port to the default HTTP port.
+// listener plus httpPortOffset, which maps the default listener port to the default HTTP port.
 func (b *builder) deriveHTTPPort(c *Config) {
 	v := b.own[ownHTTP]
 	if !b.oneMachine || v.origin.Kind != FromDefault {
@@ -246,8 +246,8 @@ func (b *builder) deriveHTTPPort(c *Config) {
 	}
 	host, _, _ := net.SplitHostPort(c.HTTP)
 	_, port, _ := net.SplitHostPort(address)
-	if n, _ := strconv.Atoi(port); n > 0 && n+httpAbove <= 65535 {
-		c.HTTP = net.JoinHostPort(host, strconv.Itoa(n+httpAbove))
+	if n, _ := strconv.Atoi(port); n > 0 && n+httpPortOffset <= 65535 {
+		c.HTTP = net.JoinHostPort(host, strconv.Itoa(n+httpPortOffset))
 		b.own[ownHTTP] = ownValue{values: []string{c.HTTP}}
 	}
 }

@@ -121,7 +121,7 @@ func TestLoad_refuses_what_would_be_less_safe_than_asked_for(t *testing.T) {
 		})
 	}
 	for variable, key := range map[string]string{"KBROKER_CLUSTER_KEY=" + clusterKey: clusterKey,
-		"KBROKER_INSECURE_CLUSTER=true": keyOfID + "x"} { // the key that older versions have
+		"KBROKER_INSECURE_CLUSTER=true": derivedKeyPrefix + "x"} { // the key that older versions have
 		g := controllers("1@a:9093,2@b:9093", "SSL")
 		name, value, _ := strings.Cut(variable, "=")
 		g.env[name] = value

@@ -38,7 +38,7 @@ type Conn struct {
 
 // Dial connects to a broker and authenticates. maxBytes limits the size of a response.
 func Dial(ctx context.Context, s Settings, address, clientID string, maxBytes int) (_ *Conn, err error) {
-	d, mechanisms, err := s.access()
+	d, mechanisms, err := s.dialerAndMechanisms()
 	if err != nil {
 		return nil, err
 	}

@@ -81,8 +81,8 @@ func Addresses(list string) (addresses []string, err error) {
 	return addresses, nil
 }
 
-// access returns the dialer and the SASL mechanisms.
-func (s Settings) access() (d *dialer, mechanisms []franzsasl.Mechanism, err error) {
+// dialerAndMechanisms returns the dialer and the SASL mechanisms.
+func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mechanism, err error) {
 	d = &dialer{bootstrap: s.Brokers, tls: s.TLS}
 	protocol := strings.ToUpper(s.Property("security.protocol"))
 	switch protocol {
@@ -106,7 +106,7 @@ func (s Settings) access() (d *dialer, mechanisms []franzsasl.Mechanism, err err
 
 // New connects, and returns once a broker has responded.
 func New(ctx context.Context, s Settings, opts ...kgo.Opt) (*kgo.Client, error) {
-	d, mechanisms, err := s.access()
+	d, mechanisms, err := s.dialerAndMechanisms()
 	if err != nil {
 		return nil, err
 	}

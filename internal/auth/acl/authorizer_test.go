@@ -21,26 +21,26 @@ const (
 	write   = kmsg.ACLOperationWrite
 )
 
-// follower changes ACLs as a cluster does and applies the changes to an Authorizer.
-type follower struct {
+// testAuthorizer changes ACLs as a cluster does and applies the changes to an Authorizer.
+type testAuthorizer struct {
 	t   testing.TB
 	img *metadata.Image
 	*Authorizer
 }
 
-func follow(t testing.TB, cfg Config, acls ...string) *follower {
+func newTestAuthorizer(t testing.TB, cfg Config, acls ...string) *testAuthorizer {
 	t.Helper()
 	level := metadata.FeatureRecord{Name: metadata.FeatureMetadataVersion, Level: 33}
 	img, _, err := (&metadata.Image{}).Apply(1, []metadata.Record{level})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &follower{t, img, New(cfg)}
+	f := &testAuthorizer{t, img, New(cfg)}
 	f.add(acls...)
 	return f
 }
 
-func (f *follower) do(op metadata.Operation) any {
+func (f *testAuthorizer) do(op metadata.Operation) any {
 	f.t.Helper()
 	d, err := op.Decide(f.img, metadata.Env{})
 	if err != nil {
@@ -57,7 +57,7 @@ func (f *follower) do(op metadata.Operation) any {
 
 // add adds ACLs, each written as "allow User:alice from 10.0.0.0/8 read topic orders", where a name with a * at its end
 // is a prefix.
-func (f *follower) add(acls ...string) {
+func (f *testAuthorizer) add(acls ...string) {
 	f.t.Helper()
 	op := metadata.CreateACLs{}
 	for _, a := range acls {
@@ -66,7 +66,7 @@ func (f *follower) add(acls ...string) {
 	f.create(op)
 }
 
-func (f *follower) create(op metadata.CreateACLs) {
+func (f *testAuthorizer) create(op metadata.CreateACLs) {
 	f.t.Helper()
 	for i, r := range f.do(op).([]*metadata.APIError) {
 		if r != nil {
@@ -75,7 +75,7 @@ func (f *follower) create(op metadata.CreateACLs) {
 	}
 }
 
-func (f *follower) remove(a metadata.ACL) {
+func (f *testAuthorizer) remove(a metadata.ACL) {
 	f.t.Helper()
 	f.do(metadata.DeleteACLs{Filters: []metadata.ACLFilter{{ResourceType: a.ResourceType, PatternType: a.PatternType,
 		Name: &a.Name, Principal: &a.Principal, Host: &a.Host, Operation: a.Operation, Permission: a.Permission}}})
@@ -171,7 +171,7 @@ func TestAllowed(t *testing.T) {
 			client("alice", "fd12::7"), read, topic, "orders", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			a := follow(t, Config{SuperUsers: []auth.Principal{auth.User("root")}}, c.acls...)
+			a := newTestAuthorizer(t, Config{SuperUsers: []auth.Principal{auth.User("root")}}, c.acls...)
 			if got := a.Allowed(c.who, c.op, c.kind, c.on); got != c.want {
 				t.Errorf("%s on %s %s is %t", c.op, c.kind, c.on, got)
 			}
@@ -189,7 +189,7 @@ func TestAllowed_ACL_01_open_without_ACL(t *testing.T) {
 		{"allow User:bob from * write topic orders", false}, {"deny User:bob from * read topic or*", false},
 		{"allow User:bob from 1.1.1.1 write topic *", false},
 	} {
-		if a := follow(t, Config{OpenWithoutACL: true}, c.acl); a.Allowed(alice, read, topic, "orders") != c.want {
+		if a := newTestAuthorizer(t, Config{OpenWithoutACL: true}, c.acl); a.Allowed(alice, read, topic, "orders") != c.want {
 			t.Errorf("with %q it is %t", c.acl, !c.want)
 		}
 	}
@@ -219,7 +219,7 @@ func TestAllowedOnAny_ACL_07(t *testing.T) {
 			"deny User:alice from * write topic *"}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			a := follow(t, Config{OpenWithoutACL: c.open}, c.acls...)
+			a := newTestAuthorizer(t, Config{OpenWithoutACL: c.open}, c.acls...)
 			for range 2 { // the second result is cached
 				if got := a.AllowedOnAny(client("alice", "::1"), write, topic); got != c.want {
 					t.Errorf("it is %t", got)
@@ -230,7 +230,7 @@ func TestAllowedOnAny_ACL_07(t *testing.T) {
 }
 
 func TestApplyDelta_ACL_10_takes_effect_immediately(t *testing.T) {
-	a := follow(t, Config{}, "allow User:alice from * write topic payments")
+	a := newTestAuthorizer(t, Config{}, "allow User:alice from * write topic payments")
 	alice := client("alice", "::1")
 	if a.Allowed(alice, write, topic, "orders") || !a.AllowedOnAny(alice, write, topic) {
 		t.Fatal("before")
@@ -299,7 +299,7 @@ func TestAllowed_matches_a_linear_scan_of_all_entries(t *testing.T) {
 	}
 	rapid.Check(t, func(r *rapid.T) {
 		open := rapid.Bool().Draw(r, "open")
-		f := follow(t, Config{OpenWithoutACL: open})
+		f := newTestAuthorizer(t, Config{OpenWithoutACL: open})
 		var m model
 		acl := rapid.Custom(func(r *rapid.T) metadata.ACL {
 			return metadata.ACL{
@@ -343,7 +343,7 @@ func TestAllowed_matches_a_linear_scan_of_all_entries(t *testing.T) {
 }
 
 func TestAllowed_allocates_nothing(t *testing.T) {
-	a := follow(t, Config{}, entriesOf(100)...)
+	a := newTestAuthorizer(t, Config{}, entriesOf(100)...)
 	alice := client("alice", "10.1.2.3")
 	if n := testing.AllocsPerRun(100, func() { a.Allowed(alice, read, topic, "team-7-orders") }); n != 0 {
 		t.Errorf("%v allocations", n)
@@ -368,7 +368,7 @@ func entriesOf(n int) []string {
 
 func BenchmarkAllowed(b *testing.B) {
 	for _, n := range []int{10, 10_000} {
-		a := follow(b, Config{}, entriesOf(n)...)
+		a := newTestAuthorizer(b, Config{}, entriesOf(n)...)
 		alice := client("alice", "10.1.2.3")
 		for _, on := range []string{"team-7-orders", "shared", "nobodys-topic"} {
 			b.Run(fmt.Sprintf("%d/%s", n, on), func(b *testing.B) {

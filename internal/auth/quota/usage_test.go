@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// newBook returns a book with Kafka's default windows.
-func newBook() *tracker {
+// newTestTracker returns a book with Kafka's default windows.
+func newTestTracker() *tracker {
 	w := rate.Windows{Number: 11, Size: time.Second}
 	return newTracker(w, w)
 }
@@ -30,7 +30,7 @@ func entity(user, id, ip string) metadata.QuotaEntity {
 func TestTracker_QUOTA_02_most_specific_quota_applies(t *testing.T) {
 	order := []metadata.QuotaEntity{entity("alice", "app", ""), entity("alice", "*", ""), entity("alice", "", ""),
 		entity("*", "app", ""), entity("*", "*", ""), entity("*", "", ""), entity("", "app", ""), entity("", "*", "")}
-	b := newBook()
+	b := newTestTracker()
 	for i, e := range order {
 		b.Set(e, map[string]float64{metadata.ConsumerByteRate: float64(i + 1), metadata.ProducerByteRate: 77})
 	}
@@ -59,7 +59,7 @@ func TestTracker_QUOTA_02_which_clients_share_a_quota(t *testing.T) {
 		{entity("*", "*", ""), "alice/app"}, {entity("*", "", ""), "alice/app alice/other"},
 		{entity("", "app", ""), "alice/app bob/app"}, {entity("", "*", ""), "alice/app bob/app"},
 	} {
-		b := newBook()
+		b := newTestTracker()
 		b.Set(c.QuotaEntity, map[string]float64{metadata.ProducerByteRate: 1})
 		b.use(Produced, Client{User: "alice", ID: "app"}, 1000, 0)
 		got := ""
@@ -90,7 +90,7 @@ func TestTracker_QUOTA_05_rates_are_measured_over_the_windows(t *testing.T) {
 			{22 * time.Second, 10_000, 0}},
 		"a negative amount takes back": {{0, 50_000, 40 * time.Second}, {0, -50_000, 0}, {0, 10_000, 0}},
 	} {
-		b := newBook()
+		b := newTestTracker()
 		b.Set(entity("", "app", ""), map[string]float64{metadata.ProducerByteRate: 1000})
 		for i, u := range uses {
 			if got := b.use(Produced, Client{ID: "app"}, u.bytes, u.at); got != u.wait {
@@ -122,7 +122,7 @@ func TestTracker_QUOTA_05_clients_get_their_rate_in_the_long_run(t *testing.T) {
 }
 
 func TestTracker_QUOTA_08_request_time_throttling_is_capped_at_one_window(t *testing.T) {
-	b := newBook()
+	b := newTestTracker()
 	b.Set(entity("", "*", ""), map[string]float64{metadata.RequestPercentage: 1})
 	if got := b.use(Time, Client{ID: "app"}, 5000, 0); got != time.Second {
 		t.Error(got)
@@ -130,7 +130,7 @@ func TestTracker_QUOTA_08_request_time_throttling_is_capped_at_one_window(t *tes
 }
 
 func TestTracker_QUOTA_09_mutations_are_allowed_while_tokens_remain(t *testing.T) {
-	b, alice := newBook(), Client{User: "alice"}
+	b, alice := newTestTracker(), Client{User: "alice"}
 	b.Set(entity("alice", "", ""), map[string]float64{metadata.ControllerMutationRate: 2})
 	if wait := b.mutate(alice, 100, 0); wait != 0 { // out of 22 tokens
 		t.Error("the first request waits", wait)
@@ -147,7 +147,7 @@ func TestTracker_QUOTA_09_mutations_are_allowed_while_tokens_remain(t *testing.T
 }
 
 func TestTracker_QUOTA_11_changes_take_effect_immediately(t *testing.T) {
-	b, app := newBook(), Client{ID: "app"}
+	b, app := newTestTracker(), Client{ID: "app"}
 	e := entity("", "app", "")
 	b.Set(e, map[string]float64{metadata.ProducerByteRate: 1000})
 	b.use(Produced, app, 100_000, 0)
@@ -163,7 +163,7 @@ func TestTracker_QUOTA_11_changes_take_effect_immediately(t *testing.T) {
 }
 
 func TestTracker_tracks_a_bounded_number_of_clients(t *testing.T) {
-	b := newBook()
+	b := newTestTracker()
 	b.maxAccounts = 10
 	b.Set(entity("", "*", ""), map[string]float64{metadata.ProducerByteRate: 1})
 	use := func(id int, bytes float64) time.Duration {

@@ -11,14 +11,14 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// patient is one end of a pipe whose writes never block, so that both ends can write concurrently.
-type patient struct {
+// queuedConn is one end of a pipe whose writes never block, so that both ends can write concurrently.
+type queuedConn struct {
 	net.Conn
 	out chan []byte
 }
 
-func newPatient(t *testing.T, c net.Conn) patient {
-	p := patient{c, make(chan []byte, 100)}
+func newQueuedConn(t *testing.T, c net.Conn) queuedConn {
+	p := queuedConn{c, make(chan []byte, 100)}
 	go func() {
 		for {
 			select {
@@ -32,7 +32,7 @@ func newPatient(t *testing.T, c net.Conn) patient {
 	return p
 }
 
-func (p patient) Write(b []byte) (int, error) {
+func (p queuedConn) Write(b []byte) (int, error) {
 	p.out <- bytes.Clone(b)
 	return len(b), nil
 }
@@ -43,11 +43,11 @@ func connect(t *testing.T, client, server *tls.Config, name string) error {
 	ours, theirs := net.Pipe()
 	defer ours.Close()
 	defer theirs.Close()
-	far := tls.Server(newPatient(t, theirs), server)
+	far := tls.Server(newQueuedConn(t, theirs), server)
 	go func() { _ = far.Handshake() }()
 	cfg := client.Clone()
 	cfg.ServerName = name
-	return tls.Client(newPatient(t, ours), cfg).Handshake()
+	return tls.Client(newQueuedConn(t, ours), cfg).Handshake()
 }
 
 func TestClient_TLS_01_checks_servers_as_configured(t *testing.T) {

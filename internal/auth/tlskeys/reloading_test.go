@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// made generates a certificate for the names in a new directory and returns its settings.
-func made(t *testing.T, names ...string) (map[string]string, Settings) {
+// generateKeys generates a certificate for the names in a new directory and returns its settings.
+func generateKeys(t *testing.T, names ...string) (map[string]string, Settings) {
 	t.Helper()
 	m, err := Generate(t.TempDir(), names, time.Now())
 	testkit.Check(t, err)
@@ -20,7 +20,7 @@ func made(t *testing.T, names ...string) (map[string]string, Settings) {
 }
 
 func TestReloader_TLS_01_reloads_changed_files(t *testing.T) {
-	settings, s := made(t, "localhost")
+	settings, s := generateKeys(t, "localhost")
 	k, err := NewReloader(s)
 	testkit.Check(t, err)
 	first := k.Certificate()
@@ -28,7 +28,7 @@ func TestReloader_TLS_01_reloads_changed_files(t *testing.T) {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
 
-	next, _ := made(t, "localhost", "broker")
+	next, _ := generateKeys(t, "localhost", "broker")
 	for _, name := range []string{CertificateFile, KeyFile} {
 		content, err := os.ReadFile(next[name])
 		testkit.Check(t, err)
@@ -44,7 +44,7 @@ func TestReloader_TLS_01_reloads_changed_files(t *testing.T) {
 }
 
 func TestReloader_TLS_01_rejects_a_certificate_with_a_different_identity(t *testing.T) {
-	_, s := made(t, "localhost", "127.0.0.1")
+	_, s := generateKeys(t, "localhost", "127.0.0.1")
 	k, err := NewReloader(s)
 	testkit.Check(t, err)
 	other := []string{KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret"}
@@ -111,7 +111,7 @@ func TestGenerate_keeps_its_certificate_until_it_expires_soon(t *testing.T) {
 }
 
 func TestWarning_starts_two_weeks_before_expiration(t *testing.T) {
-	_, s := made(t, "localhost")
+	_, s := generateKeys(t, "localhost")
 	k, err := NewReloader(s)
 	testkit.Check(t, err)
 	c := k.Certificate()

@@ -73,9 +73,9 @@ type Scan struct {
 	Bytes int
 	// Next is the offset after the valid batches.
 	Next int64
-	// Gap means that offsets are missing before or between the batches, or that there are no batches. Thinned means that
-	// records are missing inside a batch.
-	Gap, Thinned bool
+	// Gap means that offsets are missing before or between the batches, or that there are no batches. MissingRecords means
+	// that records are missing inside a batch.
+	Gap, MissingRecords bool
 	// Defect describes the invalid data after the valid batches. It is empty if all data is valid.
 	Defect string
 }
@@ -98,7 +98,7 @@ func ScanBatches(batches []byte, offset, end int64) Scan {
 		}
 		previous = s
 		s.Gap = s.Gap || h.BaseOffset > s.Next
-		s.Thinned = s.Thinned || h.NumRecords <= h.LastOffsetDelta
+		s.MissingRecords = s.MissingRecords || h.NumRecords <= h.LastOffsetDelta
 		s.Bytes, s.Next = s.Bytes+h.Size(), h.NextOffset()
 	}
 	if s.Bytes < len(batches) {

@@ -51,7 +51,7 @@ func TestScanBatches(t *testing.T) {
 	} {
 		s := ScanBatches(c.batches, 10, 20)
 		got := fmt.Sprintf("%d batches to %d", s.Bytes/len(at(0)), s.Next)
-		for word, set := range map[string]bool{" gap": s.Gap, " thinned": s.Thinned, " defect": s.Defect != ""} {
+		for word, set := range map[string]bool{" gap": s.Gap, " thinned": s.MissingRecords, " defect": s.Defect != ""} {
 			if set {
 				got += word
 			}

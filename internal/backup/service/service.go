@@ -56,9 +56,9 @@ type call struct {
 	Read *ReadRequest `json:"read,omitempty"`
 	// Follower allows a broker that isn't the leader to serve the read.
 	Follower bool `json:"follower,omitempty"`
-	// Salvage makes the broker report corruption in Response.Corrupt. If it isn't set, corruption is returned as an error,
-	// which older brokers expect.
-	Salvage bool `json:"salvage,omitempty"`
+	// ReportCorruption makes the broker report corruption in Response.Corrupt. If it isn't set, corruption is returned as
+	// an error, which older brokers expect.
+	ReportCorruption bool `json:"salvage,omitempty"`
 }
 
 // IsCall reports whether another broker's request is for Service.HandleCall.
@@ -211,7 +211,7 @@ func (s *Service) readLocal(c call) (Response, error) {
 	if tiered || p.RemoteLog() != nil { // tiering may have been enabled during the read
 		resp, err = s.readTiered(p, l, r)
 	}
-	if err == nil && resp.Corrupt != "" && !c.Salvage {
+	if err == nil && resp.Corrupt != "" && !c.ReportCorruption {
 		err = corruptError(r.PartitionID, resp)
 	}
 	return resp, err
@@ -243,7 +243,7 @@ func (s *Service) read(ctx context.Context, r ReadRequest) (Response, error) {
 		return Response{}, fmt.Errorf("%v has no leader", r.PartitionID)
 	}
 	resp, err := ReadIntactReplica(p.Leader, p.ISR, func(broker int32) (Response, error) {
-		return s.send(ctx, broker, call{Read: &r, Follower: broker != p.Leader, Salvage: true})
+		return s.send(ctx, broker, call{Read: &r, Follower: broker != p.Leader, ReportCorruption: true})
 	})
 	if err == nil && resp.Corrupt != "" {
 		resp.Error = corruptError(r.PartitionID, resp).Error() // older clients don't know the field Corrupt

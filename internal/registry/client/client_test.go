@@ -34,8 +34,8 @@ func connect(t testing.TB, urls string, handler http.HandlerFunc) *Client {
 	return c
 }
 
-// answering serves responses by method, path and query, with single quotes for double ones. Anything else is a 404.
-func answering(answers map[string]string) http.HandlerFunc {
+// respondWith serves responses by method, path and query, with single quotes for double ones. Anything else is a 404.
+func respondWith(answers map[string]string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		answer, ok := answers[r.Method+" "+r.URL.RequestURI()]
 		if !ok {
@@ -91,7 +91,7 @@ func TestClient_SendsCredentialsAndEscapesSubjects(t *testing.T) {
 }
 
 func TestClient_WorksWithARegistryThatHasFewRoutes(t *testing.T) {
-	c := connect(t, "registry.test", answering(map[string]string{
+	c := connect(t, "registry.test", respondWith(map[string]string{
 		"POST /subjects/s/versions": "{'id':7}",
 		"POST /subjects/s":          `{'subject':'s','version':2,'id':7,'schema':'\'int\''}`,
 		"GET /schemas/ids/7":        `{'schema':'\'int\''}`,
@@ -122,7 +122,7 @@ func TestClient_WorksWithARegistryThatHasFewRoutes(t *testing.T) {
 }
 
 func TestClient_FollowsReferencesInTheirContext(t *testing.T) {
-	c := connect(t, "registry.test", answering(map[string]string{
+	c := connect(t, "registry.test", respondWith(map[string]string{
 		"GET /schemas/guids/g":                        `{'subject':':.c:top','schema':'[\'null\',\'F\']','references':[{'name':'F','subject':'f','version':3}]}`,
 		"GET /subjects/:.c:f/versions/3?deleted=true": `{'schema':'{\'type\':\'fixed\',\'name\':\'F\',\'size\':1}'}`,
 	}))

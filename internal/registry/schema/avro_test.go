@@ -42,7 +42,7 @@ func TestAvro_CustomAttributeOrderDoesNotAffectIdentity(t *testing.T) {
 }
 
 func TestAvro_RejectsInvalidSchemas(t *testing.T) {
-	refused(t, schema.Avro, map[string]string{
+	wantRejected(t, schema.Avro, map[string]string{
 		"'int' 'int'":                            "line 1, column 7",
 		"5":                                      "is not a type",
 		"'Nobody'":                               "neither in the schema nor in a reference",

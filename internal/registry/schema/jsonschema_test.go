@@ -22,7 +22,7 @@ func TestJSON_PrintsWithoutSpacesAndSortsOnRequest(t *testing.T) {
 }
 
 func TestJSON_RejectsInvalidSchemas(t *testing.T) {
-	refused(t, schema.JSON, map[string]string{
+	wantRejected(t, schema.JSON, map[string]string{
 		"{'type':'string'":                     "is not valid JSON",
 		"[]":                                   "an array is not a schema",
 		"{'properties':{'a':{'type':'text'}}}": `at #/properties/a/type: "text" is not a type`,

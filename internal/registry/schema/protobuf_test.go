@@ -179,7 +179,7 @@ func TestProtobuf_IgnoreExtensionsDropsCustomOptions(t *testing.T) {
 }
 
 func TestProtobuf_RejectsInvalidSchemas(t *testing.T) {
-	refused(t, schema.Protobuf, map[string]string{
+	wantRejected(t, schema.Protobuf, map[string]string{
 		proto3 + "\nmessage M { int32 a = 1 }":                                             "line 2, column",
 		proto3 + "message M { Nobody a = 1; }":                                             "Nobody",
 		proto3 + "message M { int32 a = 1; int32 b = 1; }":                                 "same tag",

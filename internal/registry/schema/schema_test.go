@@ -42,8 +42,8 @@ func wantText(t testing.TB, got, want string) {
 	}
 }
 
-// refused checks that each text is invalid, for a reason that contains its value.
-func refused(t *testing.T, typ schema.Type, cases map[string]string) {
+// wantRejected checks that each text is invalid, for a reason that contains its value.
+func wantRejected(t *testing.T, typ schema.Type, cases map[string]string) {
 	t.Helper()
 	for text, part := range cases {
 		if _, err := schema.Parse(typ, js(text), nil); err == nil || !strings.Contains(err.Error(), part) {
