@@ -77,8 +77,8 @@ func SegmentFileName(base int64, kind FileKind) string { return offsetFile(base,
 
 // Batches iterates over the batch headers of a .log file:
 //
-// \tfor b.Next() { b.Position(), b.Header() }
-// \tb.Err() // nil at the end; otherwise there is no complete batch at b.Position()
+//	for b.Next() { b.Position(), b.Header() }
+//	b.Err() // nil at the end; otherwise there is no complete batch at b.Position()
 //
 // Its memory use is bounded, even if the file is corrupt.
 type Batches struct {

@@ -11,11 +11,11 @@ import (
 // Pause allows a server's handler to be replaced while its connections stay open. It blocks new requests, and reports
 // when all earlier ones have completed. Use it in this order:
 //
-// \tp := server.Pause()
-// \t// from here on, the handler must call p.Hold first for each request
-// \tp.AwaitHandlers(ctx)  // earlier requests have now been appended or parked
-// \tp.AwaitResponses(ctx) // the caller must let the parked requests complete
-// \tp.End()               // Hold returns
+//	p := server.Pause()
+//	// from here on, the handler must call p.Hold first for each request
+//	p.AwaitHandlers(ctx)  // earlier requests have now been appended or parked
+//	p.AwaitResponses(ctx) // the caller must let the parked requests complete
+//	p.End()               // Hold returns
 type Pause struct {
 	server *Server
 	ended  context.Context

@@ -37,8 +37,8 @@ var (
 // connection's reader owns it. It is nil if the listener needs no authentication, or once the client has authenticated
 // and never has to re-authenticate. Its states are:
 //
-// \tawaitingHandshake ── SaslHandshake ─► awaitingToken ── last token ─► authenticated
-// \tauthenticated ── SaslHandshake ─► awaitingToken (re-authentication)
+//	awaitingHandshake ── SaslHandshake ─► awaitingToken ── last token ─► authenticated
+//	authenticated ── SaslHandshake ─► awaitingToken (re-authentication)
 type saslSession struct {
 	conn  *Conn
 	sasl  *sasl.Server

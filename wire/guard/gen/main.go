@@ -2,7 +2,7 @@
 // generated code with a regular structure, so gen derives the schema from their source. It fails on any construct that
 // it doesn't recognize, so that changes in kmsg can't go unnoticed.
 //
-// \tgo run ./gen -o schema_gen.go
+//	go run ./gen -o schema_gen.go
 package main
 
 import (
