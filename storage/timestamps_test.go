@@ -237,7 +237,7 @@ func TestEpochs_a_missing_file_is_reported_where_there_should_be_one(t *testing.
 		var told strings.Builder
 		l = openTest(t, fsys, testConfig(),
 			OpenOptions{RecoveryPoint: l.DurableEndOffset(), Logger: slog.New(slog.NewTextHandler(&told, nil))})
-		if strings.Contains(told.String(), "leader epochs") != synced || l.LatestEpoch() != 0 {
+		if strings.Contains(told.String(), "leader epoch checkpoint") != synced || l.LatestEpoch() != 0 {
 			t.Errorf("synced %v: epoch %d, told %q", synced, l.LatestEpoch(), told.String())
 		}
 	}
