@@ -213,6 +213,8 @@ func (f *fetchCall) read() {
 			row.read, err = replica.ReadResult{}, kerr.UnsupportedCompressionType
 		case f.r.Version < fetchBatchesSince:
 			row.read, err = f.readLegacy(row, readReq)
+		case f.replicaID == futureReplica && readReq.Offset < row.part.LocalLogStartOffset():
+			row.read, err = readMovedToTier(row.part, readReq)
 		default:
 			row.read, err = row.part.Read(readReq)
 		}

@@ -1,0 +1,18 @@
+package handlers
+
+import "github.com/kbroker/kbroker/cluster/replica"
+
+// futureReplica is the replica ID with which Kafka copies a replica to another log directory.
+const futureReplica = -3
+
+// readMovedToTier handles a fetch of a future replica below the local log start offset. Like a follower, a future
+// replica never reads from tiered storage (FETCH-36).
+func readMovedToTier(p Partition, r replica.ReadRequest) (replica.ReadResult, error) {
+	r.MaxBytes, r.AtLeastOne = 0, false // validates the request and returns the offsets, without a download
+	result, err := p.Read(r)
+	if err != nil || result.Diverging != nil {
+		return result, err
+	}
+	result.LastStableOffset, result.Aborted = -1, nil
+	return result, replica.ErrOffsetMovedToTieredStorage
+}
