@@ -49,10 +49,11 @@ until free "$port" && free $((port + 1)) && free $((port + 1000)); do port=$((po
 mkdir "$work/kafka"
 properties "$work/kafka-tier" > "$work/kafka/extra.properties"
 properties "$work/tier" > "$work/server.properties"
+# kbroker deletes objects after log.segment.delete.delay.ms, while Kafka deletes them immediately.
 bin/kbroker --config "$work/server.properties" --listen "127.0.0.1:$((port + 1))" --data-dir "$work/data" --http off \
-  2> "$work/kbroker.log" &
+  --set log.segment.delete.delay.ms=0 2> "$work/kbroker.log" &
 pid=$!
 KAFKA_ORACLE_BROKER=4.4.0 compat-tests/kafka.sh start "$work/kafka" 1 "$port" > /dev/null
 kill -0 "$pid" 2>/dev/null || { cat "$work/kbroker.log" >&2; exit 1; }
-go run ./compat-tests/kdiff -tiered -j 16 -a "127.0.0.1:$port" -b "127.0.0.1:$((port + 1))" \
-  -known compat-tests/kdiff/known.tsv -seed fixed "$@"
+go run ./compat-tests/kdiff -j 16 -a "127.0.0.1:$port" -b "127.0.0.1:$((port + 1))" \
+  -a-store "$work/kafka-tier" -b-store "$work/tier" -known compat-tests/kdiff/known.tsv -seed fixed "$@"

@@ -28,6 +28,8 @@ func tieredStorage(l *diff.List) {
 	tieredOffsets(l)
 	tieredFetches(l)
 	tieredDeletion(l)
+	tieredObjects(l)
+	tieredCopyQuota(l)
 }
 
 // awaitOffset waits until a special timestamp has this offset in a partition.
@@ -100,6 +102,10 @@ func tieredSettings(l *diff.List) {
 			}
 		})
 	}
+	l.AddTiered("TIER/settings/formerly_compacted", "CFGT-22", func(t *diff.T) {
+		c := t.Dial()
+		setTopic(t, c, kit.NewTopic(t, c, "t", 1, "cleanup.policy=compact"), "cleanup.policy=delete", tiered)
+	})
 	l.AddTiered("TIER/settings/disabling", "CFGT-22", func(t *diff.T) {
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1, tiered)
@@ -174,6 +180,32 @@ func tieredFetches(l *diff.List) {
 		diff.Do(c, "more than there is", 12, req, diff.Waits(8*time.Second))
 		diff.Do(c, "end of epoch", 4, kit.EpochEnd(topic, 0, 0))
 	})
+	l.AddTiered("TIER/fetch/several_partitions", "FETCH-36 FETCH-02", func(t *diff.T) {
+		c := t.Dial()
+		topic := kit.NewTopic(t, c, "t", 2, tiered, tinySegments, onlyActiveLocal)
+		for partition := range int32(2) {
+			kit.Fill(t, c, topic, partition, segmentValue(t, "a"), segmentValue(t, "b"))
+		}
+		for partition := range int32(2) {
+			awaitOffset(t, c, topic, partition, earliestLocal, 1)
+			// kbroker responds as soon as one partition has records, so both have to be in its cache.
+			diff.Do(c, fmt.Sprint("partition ", partition), 12, kit.Fetch(topic, partition, 0))
+		}
+		req := kit.Fetch(topic, 0, 0)
+		kit.AddFetch(req, topic, 1, 0)
+		req.MaxBytes *= 4 // Kafka reserves the whole limit of each remote partition
+		diff.Do(c, "both", 12, req)
+	})
+	l.AddTiered("TIER/fetch/as_a_replica", "FETCH-31 FETCH-36", func(t *diff.T) {
+		topic := inTier(t, t.Dial())
+		for _, id := range []int32{-3, -2, 1, 5} {
+			for _, offset := range []int64{0, 5} {
+				req := kit.Fetch(topic, 0, offset)
+				req.ReplicaID = id
+				diff.Try(t.Dial(), fmt.Sprintf("replica %d from %d", id, offset), 12, req)
+			}
+		}
+	})
 	l.AddTiered("TIER/fetch/transactions", "FETCH-36 FETCH-17", func(t *diff.T) {
 		c, txn := t.Dial(), t.Name("x")
 		topic := kit.NewTopic(t, c, "t", 1, tiered, tinySegments, onlyActiveLocal)
@@ -237,8 +269,10 @@ func tieredDeletion(l *diff.List) {
 		diff.Do(c, "at", 12, kit.Fetch(topic, 0, 3))
 		diff.Do(c, "by time", 11, kit.ListOffsets(topic, 0, t.Base()))
 		listSpecial(c, "list", 11, topic)
+		awaitObjects(t, topic, 2) // the segment with the log start offset stays
 		diff.Do(c, "delete into the local log", 2, kit.DeleteRecords(topic, 0, 7))
 		listSpecial(c, "afterwards", 11, topic)
+		awaitObjects(t, topic, 0)
 	})
 	l.AddTiered("TIER/retention/bytes", "CFGT-03", func(t *diff.T) {
 		c := t.Dial()
@@ -249,6 +283,7 @@ func tieredDeletion(l *diff.List) {
 		listSpecial(c, "list", 11, topic)
 		diff.Do(c, "before", 12, kit.Fetch(topic, 0, 2))
 		diff.Do(c, "at", 12, kit.Fetch(topic, 0, 3))
+		awaitObjects(t, topic, 2)
 	})
 	l.AddTiered("TIER/retention/time", "CFGT-02", func(t *diff.T) {
 		c := t.Dial()
@@ -279,5 +314,6 @@ func tieredDeletion(l *diff.List) {
 		awaitOffset(t, c, topic, 0, earliest, 5)
 		listSpecial(c, "list", 11, topic)
 		diff.Do(c, "fetch", 12, kit.Fetch(topic, 0, 0))
+		awaitObjects(t, topic, 0)
 	})
 }
