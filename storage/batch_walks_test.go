@@ -1,0 +1,214 @@
+package storage
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func TestCheckStoredHeader(t *testing.T) {
+	const emptyLength = batch.HeaderSize - batch.Overhead
+	for _, c := range []struct {
+		h    batch.Header
+		want error
+	}{
+		{batch.Header{Magic: 2, Length: emptyLength}, nil}, {batch.Header{}, ErrZeroedBatch},
+		{batch.Header{Magic: 1, Length: emptyLength}, ErrInvalidBatch},
+		{batch.Header{Magic: 2, Length: emptyLength - 1}, ErrInvalidBatch},
+		{batch.Header{Magic: 2, Length: emptyLength + 1}, ErrTornBatch},
+		{batch.Header{Magic: 2, Length: emptyLength, BaseOffset: -1}, ErrInvalidBatch},
+		{batch.Header{Magic: 2, Length: emptyLength, LastOffsetDelta: -1}, ErrInvalidBatch},
+		{batch.Header{Magic: 2, Length: emptyLength, BaseOffset: math.MaxInt64, LastOffsetDelta: 1}, ErrInvalidBatch},
+	} {
+		wantError(t, c.h.String(), CheckStoredHeader(&c.h, batch.HeaderSize, c.h.AppendTo(nil)), c.want)
+	}
+}
+
+// The walker and the batchReader must find the same batches, whatever follows them.
+func TestBatchIterators_StopAtTheFirstIncompleteBatch(t *testing.T) {
+	empty := batch.Header{Magic: 2, Length: batch.HeaderSize - batch.Overhead}.AppendTo(nil)
+	small, large := produce{}.batch(), produce{size: 500}.batch()
+	whole := slices.Concat(small, large, small, empty)
+	for name, c := range map[string]struct {
+		tail                 []byte
+		missing              int // bytes that the file is shorter than expected
+		walkerErr, readerErr error
+	}{
+		"nothing":          {},
+		"part of a header": {small[:60], 0, ErrTornBatch, ErrTornBatch},
+		"part of a batch":  {small[:len(small)-1], 0, ErrTornBatch, ErrTornBatch},
+		"a few zeros":      {make([]byte, 60), 0, ErrZeroedBatch, ErrTornBatch},
+		"zeros":            {make([]byte, 61), 0, ErrZeroedBatch, ErrZeroedBatch},
+		"a shrunk file":    {small[:60], 30, ErrTornBatch, ErrTornBatch},
+	} {
+		_, f := fileWith(t, slices.Concat(whole, c.tail))
+		end := int64(len(whole) + len(c.tail) + c.missing)
+		w, batches := newWalker(f, 0, end), 0
+		for w.next() {
+			batches++
+		}
+		wantError(t, name, w.err, c.walkerErr)
+		wantEqual(t, name, []any{batches, w.pos, w.next()}, []any{4, int64(len(whole)), false})
+		w.close()
+		for _, size := range []int{batch.HeaderSize, len(small), 200, 4096} {
+			paced, read := 0, []byte{}
+			r := batchReader{size: size, throttle: func(n int) error { paced += n; return nil }}
+			for r.start(f, 0, end); r.next(); {
+				read = append(read, r.batch...)
+			}
+			wantError(t, name, r.err, c.readerErr)
+			if c.missing == 0 && !bytes.Equal(read, whole) || c.tail == nil && paced != len(whole) || r.next() {
+				t.Errorf("%s, buffer of %d: %d bytes read and %d throttled of %d", name, size, len(read), paced, len(whole))
+			}
+		}
+	}
+}
+
+func TestBatchIterators_ReportReadErrors(t *testing.T) {
+	content := produce{size: 100}.batch()
+	mem, f := fileWith(t, content)
+	batches := NewBatches(f, 0, int64(len(content)))
+	defer batches.Close()
+	wantEqual(t, "a batch", batches.Next(), true)
+	testkit.Check(t, f.Truncate(100))
+	wantEqual(t, "the checksum of a truncated batch", testkit.Must(batches.ValidCRC()), false)
+	mem.SetFault(failingOps(vfs.OpRead, "", syscall.EIO))
+	valid, err := batches.ValidCRC()
+	unreadable := NewBatches(f, 0, int64(len(content)))
+	defer unreadable.Close()
+	r := batchReader{size: 100, throttle: func(int) error { return nil }}
+	r.start(f, 0, 100)
+	wantEqual(t, "results", []bool{valid, unreadable.Next(), r.next()}, []bool{false, false, false})
+	for _, err := range []error{err, unreadable.Err(), r.err} {
+		wantError(t, "cause", err, syscall.EIO)
+	}
+}
+
+func TestWalker_BuffersSmallBatchesAndSkipsLargeOnes(t *testing.T) {
+	sized := func(size int) []byte {
+		h := batch.Header{Magic: 2, Length: int32(size - batch.Overhead)}
+		return append(h.AppendTo(nil), make([]byte, size-batch.HeaderSize)...)
+	}
+	const half = walkBuffer / 2
+	for _, c := range []struct {
+		sizes []int
+		reads []int64
+	}{
+		{[]int{100, 100, batch.HeaderSize}, []int64{200 + batch.HeaderSize}},
+		{[]int{half, half, half, half}, []int64{walkBuffer, batch.HeaderSize, batch.HeaderSize}},
+		{[]int{half, half - 1, 100, 100}, []int64{walkBuffer, 200}},
+	} {
+		var content []byte
+		for _, size := range c.sizes {
+			content = append(content, sized(size)...)
+		}
+		mem, f := fileWith(t, content)
+		var reads []int64
+		mem.SetFault(func(op vfs.Op) error { reads = append(reads, op.Len); return nil })
+		w := newWalker(f, 0, int64(len(content)))
+		for w.next() {
+		}
+		w.close()
+		wantEqual(t, fmt.Sprint(c.sizes), []any{reads, w.err}, []any{c.reads, nil})
+	}
+}
+
+func TestParseMarker_AcceptsOnlyCommitsAndAborts(t *testing.T) {
+	value := []byte{0, 0, 0, 0, 0, 7}
+	control := func(key, value []byte) *batch.Builder { return batch.NewBuilder().SetControl().Append(0, key, value) }
+	abort, commit := []byte{0, 0, 0, 0}, []byte{0, 0, 0, 1}
+	for _, c := range []struct {
+		b         *batch.Builder
+		ok, abort bool
+	}{
+		{control(abort, value), true, true}, {control(commit, value).Append(0, abort, value), true, false},
+		{control([]byte{0, 0, 0, 2}, value), false, false}, {control(abort[:3], value), false, false},
+		{control(abort, value[:5]), false, false},
+	} {
+		if m, ok := parseMarker(c.b.Build()); ok != c.ok || ok && m != (marker{c.abort, 7}) {
+			t.Errorf("%+v: got %+v, %t", c, m, ok)
+		}
+	}
+}
+
+func TestSyncedOften_NeedsEnoughSyncsInARecentWindow(t *testing.T) {
+	var a zeroPadding
+	for _, step := range []struct {
+		millis, syncs int64
+		want          bool
+	}{
+		{0, frequentSyncCount - 1, false}, {999, 1, true}, {1000, 0, true}, {1999, 0, true},
+		{2000, frequentSyncCount - 1, false},
+		{2001, 1, false}, {3999, frequentSyncCount, true}, {5999, frequentSyncCount, false},
+	} {
+		a.syncs.Add(step.syncs)
+		wantEqual(t, fmt.Sprintf("%+v", step), a.syncedOften(step.millis), step.want)
+	}
+}
+
+func TestZeroPadding_AreWrittenOnceAndStayWithinTheSegment(t *testing.T) {
+	o := newObservedLog(t, configWith(func(c *LogConfig) { c.SegmentBytes = 2 * paddingStep }))
+	s := o.view.Load().active()
+	s.padding.sinceMillis = testNow
+	s.padding.syncs.Store(frequentSyncCount)
+	for _, step := range []struct{ size, appended, from, to int64 }{
+		{0, maxPaddedAppend + 1, 0, 0}, {10, maxPaddedAppend, 10, paddingStep}, {paddingStep - 10, 10, 0, 0},
+		{paddingStep - 10, 11, paddingStep, 2 * paddingStep}, {2*paddingStep - 10, 11, 0, 0},
+	} {
+		s.size.Store(step.size)
+		var from, to int64
+		o.mu.Lock()
+		for _, op := range o.opsOf(vfs.OpWrite, func() {
+			o.writeZeroPadding(s, s.handle.Load(), [][]byte{make([]byte, step.appended-1), {0}})
+		}) {
+			from, to = op.Off, op.Off+op.Len
+		}
+		o.mu.Unlock()
+		wantEqual(t, fmt.Sprintf("%+v", step), [2]int64{from, to}, [2]int64{step.from, step.to})
+	}
+}
+
+func TestZeroPadding_AreRemovedLaterIfTheirRollbackFails(t *testing.T) {
+	for _, rollbackFails := range []bool{false, true} {
+		o := newObservedLog(t, DefaultLogConfig())
+		o.failing = func(op vfs.Op) error {
+			if op.Kind == vfs.OpWrite && op.Len > maxPaddedAppend {
+				return &vfs.PartialWrite{N: 5000, Err: syscall.ENOSPC}
+			} else if op.Kind == vfs.OpTruncate && rollbackFails {
+				return syscall.ENOSPC
+			}
+			return nil
+		}
+		for !o.view.Load().active().padding.noSpace && o.LogEndOffset() < 3*frequentSyncCount {
+			testkit.Check(t, syncEach(o.Log, 1, func(batch.Header) {}))
+		}
+		o.failing = nil
+		truncations := o.opsOf(vfs.OpTruncate, func() { mustAppend(t, o.Log, produce{}) })
+		wantEqual(t, "truncated, zeros", []any{len(truncations) > 0, paddingBytes(t, o.Log)}, []any{rollbackFails, int64(0)})
+	}
+}
+
+func TestEndsWithZeroPadding(t *testing.T) {
+	for _, c := range []struct {
+		pos, size, length, nonZeroAt int64
+		want                         bool
+	}{
+		{100, diskPage, diskPage, 0, true}, {100, diskPage + 1, diskPage + 1, 0, false},
+		{diskPage, diskPage + maxZeroPadding, diskPage + maxZeroPadding, 0, true},
+		{diskPage - 1, diskPage + maxZeroPadding, diskPage + maxZeroPadding, 0, false},
+		{100, diskPage, diskPage, 110, true}, {100, diskPage, diskPage, 100 + batch.HeaderSize, false},
+		{100, diskPage, 200, 0, false},
+	} {
+		content := make([]byte, c.length)
+		content[c.nonZeroAt] = 1
+		_, f := fileWith(t, content)
+		wantEqual(t, fmt.Sprintf("%+v", c), testkit.Must(EndsWithZeroPadding(f, c.pos, c.size)), c.want)
+	}
+}
