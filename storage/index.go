@@ -234,10 +234,12 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	return x, nil
 }
 
-// statIndexes checks the index files by their sizes and last entries.
+// statIndexes checks the index files by their sizes, their last entries and the last few batches.
 func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 	size := s.size.Load()
 	x := &segmentIndex{lastTime: noTimestamp, onDisk: true}
+	var lastIndexed int64 // position of the last indexed batch
+	var largest timeEntry
 	for _, suffix := range []string{suffixIndex, suffixTimes} {
 		f, err := s.indexFile(h, suffix)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -269,17 +271,40 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 			if e.rel < 0 || e.pos <= 0 || int64(e.pos) >= size {
 				return nil, fmt.Errorf("%w: invalid last offset index entry in segment %d", errIndexCorrupt, s.base)
 			}
-			x.offsets = int(n / entry)
+			x.offsets, lastIndexed = int(n/entry), int64(e.pos)
 			continue
 		}
 		e := decodeTimeEntry(b[:])
 		if n > entry && e.timestamp <= 0 && e.rel == 0 { // preallocated zeros that were never truncated
 			return nil, fmt.Errorf("%w: invalid last time index entry in segment %d", errIndexCorrupt, s.base)
 		}
-		x.times, x.lastTime = int(n/entry), e.timestamp
-		s.maxTime.CompareAndSwap(nil, &e)
+		x.times, x.lastTime, largest = int(n/entry), e.timestamp, e
+	}
+	if err := s.checkLastTime(h, lastIndexed, x.lastTime); err != nil {
+		return nil, err
+	}
+	if x.times > 0 {
+		s.maxTime.CompareAndSwap(nil, &largest)
 	}
 	return x, nil
+}
+
+// checkLastTime returns errIndexCorrupt if a batch from position from on is later than the last time index entry. Index
+// files aren't synced, so a power loss can drop their last entries, and retention would delete the segment too early.
+// Callers pass the last indexed position, so that little is read; if timestamps are out of order, that can miss a loss.
+// An invalid batch is left for a read to report.
+func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
+	w := newWalker(h.log, from, s.size.Load())
+	defer w.close()
+	for w.next() {
+		if indexedTime(&w.header) > lastTime {
+			return fmt.Errorf("%w: the time index of segment %d ends too early", errIndexCorrupt, s.base)
+		}
+	}
+	if isInvalidBatch(w.err) {
+		return nil
+	}
+	return w.err
 }
 
 // rebuildIndexes rebuilds both indexes from the batch headers. If the files can't be written, the entries stay in

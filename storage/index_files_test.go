@@ -121,13 +121,13 @@ func TestIndexFiles_AreRebuiltOnlyIfTheirLastEntryIsImpossible(t *testing.T) {
 		{suffixIndex, offsets(offsetEntry{1, size - 1}), false, true},
 		{suffixIndex, offsets(offsetEntry{1, 5}, offsetEntry{1, 6}), false, false},
 		{suffixIndex, offsets(offsetEntry{1, 5}, offsetEntry{2, 5}), false, false},
-		{suffixTimes, nil, false, true}, {suffixTimes, make([]byte, 8), true, false},
+		{suffixTimes, nil, true, true}, {suffixTimes, make([]byte, 8), true, false},
 		{suffixTimes, times(timeEntry{0, 0}), false, true}, {suffixTimes, times(timeEntry{4, 1}, timeEntry{}), true, false},
 		{suffixTimes, times(timeEntry{4, 0}, timeEntry{5, 0}), false, false},
 		{suffixTimes, times(timeEntry{0, 0}, timeEntry{0, 1}), false, false},
 		{suffixTimes, times(timeEntry{0, 0}, timeEntry{1, 1}), false, true},
 	} {
-		o := indexedLog(t, 1, 2, 3, 3, 3, 3, 4)
+		o := indexedLog(t, 0, 0, 0, 0, 0, 0, 0)
 		o.rollSegment()
 		o.reopen(true)
 		spit(t, o.mem, o.fileName(100, c.suffix), c.content)
@@ -284,4 +284,24 @@ func TestTxnIndex_GetsItsEntriesInGroups(t *testing.T) {
 	wantEqual(t, "files before the next append", files(t, o.mem, suffixTxns), nil)
 	o.replicateEach(0)
 	wantEqual(t, "bytes after it", len(slurp(t, o.mem, o.fileName(0, suffixTxns))), maxTxnTail*txnEntrySize)
+}
+
+// Index files aren't synced, so a power loss can drop whole entries at their end, even below the recovery point.
+func TestTimeIndex_IsRebuiltIfItHasLostItsLastEntries(t *testing.T) {
+	for _, c := range []struct{ rolled, clean bool }{{true, false}, {true, true}, {false, true}} {
+		for kept := range 4 {
+			o := indexedLog(t, 10, 20, 30, 40, 50, 60, 70, 80)
+			o.changeConfig(func(cfg *LogConfig) { cfg.RetentionMillis = 1000 })
+			if c.rolled {
+				o.rollSegment()
+			}
+			testkit.Check(t, o.Sync())
+			name := o.fileName(100, suffixTimes)
+			o.reopen(c.clean, func() { spit(t, o.mem, name, slurp(t, o.mem, name)[:kept*timeEntrySize]) })
+			wantEqual(t, fmt.Sprintf("%+v, %d of 3 entries: offset, deleted segments, rebuilt", c, kept),
+				[]any{testkit.Must(o.OffsetForTimestamp(80, 108)).Offset, testkit.Must(o.ApplyRetention(1079, 108)),
+					o.takeWarnings() == 1}, []any{int64(107), 0, kept < 3})
+			o.wantIndexesOf(100)
+		}
+	}
 }
