@@ -83,6 +83,9 @@ func wholeTransactions(l *diff.List) {
 		for _, v := range []int16{0, 3, 4, 5} {
 			l.Add(fmt.Sprintf("TXN/seen_by_readers/%s/v%d", name, v),
 				"TXN-11 TXN-12 TXN-21 TXN-22 FETCH-16 FETCH-17 FETCH-18 FETCH-19", func(t *diff.T) {
+					if v >= 5 {
+						t.Require(kmsg.EndTxn, v) // earlier releases don't add the partition implicitly
+					}
 					c := t.Dial()
 					topic := kit.NewTopic(t, c, "t", 1)
 					x := t.Name("x")
