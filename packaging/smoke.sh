@@ -4,7 +4,7 @@
 #
 #   packaging/smoke.sh COMMAND...    for example bin/kbroker, or wine kbroker.exe
 #
-# Wine must have bcryptprimitives.dll, which Go's runtime loads. Wine 8.0, as in Debian 12, doesn't.
+# Wine must have bcryptprimitives.dll, which Go's runtime loads. Wine 10 (Debian 13) has it, Wine 8 (Debian 12) doesn't.
 set -euo pipefail
 kbroker=("$@")
 port=${SMOKE_PORT:-29792}
