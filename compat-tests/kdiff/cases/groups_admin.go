@@ -62,7 +62,9 @@ func groupAdmin(l *diff.List) {
 		})
 		l.Add("GADM/list/"+name, "CGRP-42 CGRP-45", func(t *diff.T) {
 			c := t.Dial()
-			group(t, c)
+			g := group(t, c)
+			// Kafka 2.8 responds to SyncGroup before it updates the state. Only DescribeGroups waits for the update.
+			t.Quiet(func() { diff.Do(c, "describe", 5, kit.DescribeGroup(g)) })
 			diff.Do(c, "list", 5, kmsg.NewPtrListGroupsRequest(), diff.Own("Groups"))
 		})
 		l.Each("GADM/delete/"+name, "CGRP-44", diff.Versions(0, 2), func(t *diff.T, v int16) {
