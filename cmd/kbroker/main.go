@@ -77,8 +77,8 @@ func kafkaTool(args []string) (tool string, rest []string) {
 	return tool, args[1:]
 }
 
-// hostOf returns the host that the broker listens on. The clusters that it starts for tests listen there, too. A
-// dedicated controller has no listener and starts no clusters.
+// hostOf returns the host that the broker listens on. Test clusters that the broker starts use the same host. A
+// dedicated controller has no client listener and starts no test clusters.
 func hostOf(cfg *config.Config) string {
 	if len(cfg.Listeners) == 0 {
 		return ""
@@ -87,10 +87,10 @@ func hostOf(cfg *config.Config) string {
 	return cmp.Or(host, "0.0.0.0")
 }
 
-// ballastBytes is the size of an allocation that a broker in a cluster makes and never accesses, so that it uses no
-// physical memory. The garbage collector runs when the heap has doubled. With the ballast that happens after 5 MB of
-// garbage instead of 3, so collections are rarer. That matters because a replicated write waits for three brokers, and
-// each collection may delay it by milliseconds.
+// ballastBytes is the size of a heap ballast: an allocation that a broker in a cluster never accesses, so that it uses
+// no physical memory. The garbage collector runs when the heap has doubled. With the ballast, that happens after 5 MB
+// of garbage instead of 3 MB, so collections are less frequent. This matters because a replicated write waits for three
+// brokers, and a collection on any of them can delay it by milliseconds.
 const ballastBytes = 4 << 20
 
 // main runs the command line and returns the exit code.
