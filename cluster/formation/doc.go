@@ -8,11 +8,10 @@
 //   - a node whose data doesn't match the configured cluster ID or node ID does not start.
 //
 // Bootstrapping. Candidates are identified and sorted by the IDs of their metadata directories. The first candidate
-// proposes the first N as the initial voters of the new cluster, called the founders. Each candidate
-// promises to support one proposal at a time, and persists that promise. Once all have promised, the proposer decides,
-// persists the decision, and sends it to the others. A node that has the decision is called formed: it knows the
-// cluster ID, its node ID and the voters. The proposer becomes formed once it knows that a majority, including itself,
-// has the decision.
+// proposes the first N as the initial voters of the new cluster. Each candidate promises to support one proposal at a
+// time, and persists that promise. Once all have promised, the proposer decides, persists the decision, and sends it to
+// the others. A node that has the decision is called formed: it knows the cluster ID, its node ID and the voters. The
+// proposer becomes formed once it knows that a majority, including itself, has the decision.
 //
 // This never creates two clusters. A node becomes formed only through a proposal that all N members had promised to
 // support at the same time, and a member withdraws its promise only
