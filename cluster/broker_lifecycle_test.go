@@ -143,7 +143,7 @@ func (n *testNode) assign(name string, replicas ...[]int32) {
 		topic.Assignment = append(topic.Assignment, metadata.ReplicaAssignment{Partition: int32(i), Replicas: r})
 	}
 	made := n.do(metadata.CreateTopics{Topics: []metadata.NewTopic{topic}}).([]metadata.CreatedTopic)
-	if made[0].Refusal != nil {
-		n.t.Fatal(made[0].Refusal)
+	if made[0].Err != nil {
+		n.t.Fatal(made[0].Err)
 	}
 }

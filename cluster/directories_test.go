@@ -98,18 +98,18 @@ func TestDirectories_ADM_01_cordoned(t *testing.T) {
 			if err := n.MoveReplica("a", in["/data"][0], "/b"); !errors.Is(err, dirs.ErrDirCordoned) {
 				t.Error(err)
 			}
-			if r := n.do(create).([]metadata.CreatedTopic)[0].Refusal; r == nil || r.Kafka != kerr.InvalidReplicationFactor {
+			if r := n.do(create).([]metadata.CreatedTopic)[0].Err; r == nil || r.Kafka != kerr.InvalidReplicationFactor {
 				t.Errorf("%s: a topic was made: %v", all, r)
 			}
-			if r := n.do(grow).([]metadata.GrownTopic)[0].Refusal; r == nil || r.Kafka != kerr.InvalidReplicationFactor {
+			if r := n.do(grow).([]metadata.GrownTopic)[0].Err; r == nil || r.Kafka != kerr.InvalidReplicationFactor {
 				t.Errorf("%s: a partition was made: %v", all, r)
 			}
 		}
 		n.configure(broker, "cordoned.log.dirs", "/b,/c")
-		if r := n.do(create).([]metadata.CreatedTopic)[0].Refusal; r != nil {
+		if r := n.do(create).([]metadata.CreatedTopic)[0].Err; r != nil {
 			t.Error(r)
 		}
-		if r := n.do(grow).([]metadata.GrownTopic)[0].Refusal; r != nil {
+		if r := n.do(grow).([]metadata.GrownTopic)[0].Err; r != nil {
 			t.Error(r)
 		}
 		n.stop()

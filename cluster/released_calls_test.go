@@ -50,7 +50,7 @@ func releasedOperations() []releasedCall {
 	orders := []storage.TopicPartition{{Topic: "orders", Partition: 2}, {Topic: "payments", Partition: 1}}
 	elections := []metadata.TopicElections{{Topic: "orders",
 		Partitions: []metadata.PartitionOutcome{{Partition: 1},
-			{Partition: 2, Refusal: metadata.NewAPIError(kerr.ElectionNotNeeded, "")}}}}
+			{Partition: 2, Err: metadata.NewAPIError(kerr.ElectionNotNeeded, "")}}}}
 	info := metadata.PartitionInfo{
 		Replicas: []int32{1, 2, 3, 4}, ISR: []int32{1, 2}, Leader: 1, Offline: []int32{3}, LeaderEpoch: 7,
 		PartitionEpoch: 19, Adding: []int32{4}, Removing: []int32{3},
@@ -73,19 +73,19 @@ func releasedOperations() []releasedCall {
 		}}, []metadata.CreatedTopic{
 			{Name: "orders", ID: someID(1), Partitions: 6, Replicas: 2, Clamped: 3,
 				Configs: map[string]string{"cleanup.policy": "compact", "segment.ms": "1000"}},
-			{Name: "payments", Refusal: refused},
+			{Name: "payments", Err: refused},
 		}),
 		call("DeleteTopics", metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: new("orders")}, {ID: someID(2)}}},
 			[]metadata.DeletedTopic{
-				{Name: new("orders"), ID: someID(1)}, {ID: someID(2), Refusal: metadata.NewAPIError(kerr.UnknownTopicID, "")},
+				{Name: new("orders"), ID: someID(1)}, {ID: someID(2), Err: metadata.NewAPIError(kerr.UnknownTopicID, "")},
 			}),
 		call("CreatePartitions", metadata.CreatePartitions{ValidateOnly: true,
 			Topics: []metadata.MorePartitions{{Topic: "orders", Total: 8, Assignment: [][]int32{{1, 2}, {2, 3}}},
 				{Topic: "payments", Total: 2}}},
 			[]metadata.GrownTopic{{Topic: "orders"},
-				{Topic: "payments", Refusal: metadata.NewAPIError(kerr.InvalidPartitions, "Topic already has 2 partition(s).")}}),
+				{Topic: "payments", Err: metadata.NewAPIError(kerr.InvalidPartitions, "Topic already has 2 partition(s).")}}),
 		call("AlterConfigs", metadata.AlterConfigs{Incremental: true, ValidateOnly: true, NodeID: 2,
-			Refused: []*metadata.APIError{nil, metadata.NewAPIError(kerr.InvalidRequest, "no such broker")},
+			LocalErrors: []*metadata.APIError{nil, metadata.NewAPIError(kerr.InvalidRequest, "no such broker")},
 			Resources: []metadata.ConfigAlteration{
 				{Resource: metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "orders"},
 					Changes: []metadata.ConfigChange{{Key: "cleanup.policy", Op: metadata.ConfigAppend, Value: new("delete")},
@@ -120,7 +120,7 @@ func releasedOperations() []releasedCall {
 			{TopicID: someID(1), Partition: 4, LeaderEpoch: 3, PartitionEpoch: 5,
 				ISR: []metadata.ISRMember{{BrokerID: 1, BrokerEpoch: -1}}},
 		}}, []metadata.AlteredPartition{{TopicID: someID(1), Partition: 2, Info: &info},
-			{TopicID: someID(1), Partition: 4, Refusal: metadata.NewAPIError(kerr.FencedLeaderEpoch, "")}}),
+			{TopicID: someID(1), Partition: 4, Err: metadata.NewAPIError(kerr.FencedLeaderEpoch, "")}}),
 		call("CreateACLs", metadata.CreateACLs{ACLs: []metadata.ACL{acl}},
 			[]*metadata.APIError{nil, metadata.NewAPIError(kerr.InvalidRequest, "Invalid empty resource name")}),
 		call("DeleteACLs", metadata.DeleteACLs{Filters: []metadata.ACLFilter{
@@ -128,7 +128,7 @@ func releasedOperations() []releasedCall {
 				Operation: 3, Permission: 3},
 			{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1},
 		}}, []metadata.DeletedACLs{{ACLs: []metadata.ACL{acl}},
-			{Refusal: metadata.NewAPIError(kerr.PolicyViolation, "too many")}}),
+			{Err: metadata.NewAPIError(kerr.PolicyViolation, "too many")}}),
 		call("CreateToken", metadata.CreateToken{Owner: "User:alice", Requester: "User:bob", Renewers: []string{"User:carol"},
 			LifeMillis: 604800000, RenewMillis: 86400000}, metadata.Token{ID: "AQIDBAUGBwgJCgsMDQ4PEA", Owner: "User:alice",
 			Requester: "User:bob", Renewers: []string{"User:carol"}, IssuedMillis: 1, ExpiresMillis: 86400001,
@@ -171,7 +171,7 @@ func releasedOperations() []releasedCall {
 			Upsertions: []metadata.ScramUpsertion{{User: "bob", Mechanism: 1, Credential: metadata.ScramCredential{
 				Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096}}},
 		}, []metadata.ScramResult{{User: "alice"},
-			{User: "bob", Refusal: metadata.NewAPIError(kerr.UnacceptableCredential, "Too few iterations")}}),
+			{User: "bob", Err: metadata.NewAPIError(kerr.UnacceptableCredential, "Too few iterations")}}),
 	}
 }
 

@@ -385,7 +385,7 @@ func TestTiering_dedicated_controllers_need_no_store(t *testing.T) {
 		rounds(1)
 		created := n.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1,
 			Configs: []metadata.ConfigValue{{Key: metadata.RemoteStorageEnable, Value: new("true")}}}}})
-		if refusal := created.([]metadata.CreatedTopic)[0].Refusal; refusal != nil {
+		if refusal := created.([]metadata.CreatedTopic)[0].Err; refusal != nil {
 			t.Fatal(refusal)
 		}
 		n.write(3)

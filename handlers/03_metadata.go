@@ -340,9 +340,9 @@ func (h *Handlers) newTopic(name string, img *metadata.Image) metadata.NewTopic 
 // logCreated logs whether a topic was created, or why not.
 func (h *Handlers) logCreated(t metadata.CreatedTopic, how string) {
 	switch {
-	case t.Refusal != nil && t.Refusal.Kafka == kerr.TopicAlreadyExists:
-	case t.Refusal != nil:
-		h.Log.Debug("failed to create topic", "how", how, "topic", t.Name, "error", t.Refusal)
+	case t.Err != nil && t.Err.Kafka == kerr.TopicAlreadyExists:
+	case t.Err != nil:
+		h.Log.Debug("failed to create topic", "how", how, "topic", t.Name, "error", t.Err)
 	default:
 		h.Log.Info("topic created", "how", how, "topic", t.Name, "partitions", t.Partitions, "replicas", t.Replicas)
 		if t.Clamped > 0 {

@@ -60,9 +60,9 @@ func (h *Handlers) createTopics(r *wire.Request) {
 			h.logCreated(t, "on request")
 		}
 		row := newCreatedRow(t.Name)
-		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Refusal)
+		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Err)
 		switch {
-		case t.Refusal != nil:
+		case t.Err != nil:
 		case r.Version >= 5 && !h.mayTopic(r, kmsg.ACLOperationDescribeConfigs, t.Name):
 			row.TopicID, row.ConfigErrorCode = t.ID, kerr.TopicAuthorizationFailed.Code
 		default:

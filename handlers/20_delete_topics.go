@@ -50,8 +50,8 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	for _, t := range slices.Concat(result.([]metadata.DeletedTopic), rejected) {
 		row := kmsg.NewDeleteTopicsResponseTopic()
 		row.Topic, row.TopicID = t.Name, t.ID
-		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Refusal)
-		if t.Refusal == nil {
+		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Err)
+		if t.Err == nil {
 			h.Log.Info("topic deleted", "topic", *t.Name)
 		}
 		resp.Topics = append(resp.Topics, row)
@@ -84,7 +84,7 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 	for _, t := range requested {
 		if named := t.Name != nil; times[keyOf(t)] > 1 || named == (t.ID != metadata.TopicID{}) {
 			allowed = append(allowed, t) // a duplicate or malformed entry, which the controller rejects regardless of ACLs
-		} else if row := h.checkDeleteTopic(r, img, t); row.Refusal != nil {
+		} else if row := h.checkDeleteTopic(r, img, t); row.Err != nil {
 			rejected = append(rejected, row)
 		} else {
 			allowed = append(allowed, t)
@@ -108,7 +108,7 @@ func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t meta
 	if t.Name != nil {
 		topic = img.Topic(*t.Name)
 	} else if topic = img.TopicByID(t.ID); topic == nil {
-		row.Refusal = metadata.NewAPIError(kerr.UnknownTopicID, "This server does not host this topic ID.")
+		row.Err = metadata.NewAPIError(kerr.UnknownTopicID, "This server does not host this topic ID.")
 		return row
 	} else {
 		row.Name = &topic.Name
@@ -119,9 +119,9 @@ func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t meta
 	case !h.mayTopic(r, kmsg.ACLOperationDescribe, *row.Name):
 		row.Name = t.Name
 	case topic == nil:
-		row.Refusal = metadata.NewAPIError(kerr.UnknownTopicOrPartition, "This server does not host this topic-partition.")
+		row.Err = metadata.NewAPIError(kerr.UnknownTopicOrPartition, "This server does not host this topic-partition.")
 		return row
 	}
-	row.Refusal = metadata.NewAPIError(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
+	row.Err = metadata.NewAPIError(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
 	return row
 }

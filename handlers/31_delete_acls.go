@@ -34,7 +34,7 @@ func (h *Handlers) deleteACLs(r *wire.Request) {
 		if err != nil {
 			row.ErrorCode, row.ErrorMessage = h.topLevelError(err)
 		} else {
-			row.ErrorCode, row.ErrorMessage = codeAndMessage(deleted.Refusal)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(deleted.Err)
 		}
 		for _, a := range deleted.ACLs {
 			match := kmsg.NewDeleteACLsResponseResultMatchingACL()

@@ -23,7 +23,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	for _, t := range req.Topics {
 		if names[t.Topic] {
 			rejected = append(rejected, metadata.GrownTopic{Topic: t.Topic,
-				Refusal: &metadata.APIError{Kafka: kerr.TopicAuthorizationFailed}})
+				Err: &metadata.APIError{Kafka: kerr.TopicAuthorizationFailed}})
 			continue
 		}
 		more := metadata.MorePartitions{Topic: t.Topic, Total: t.Count}
@@ -53,7 +53,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	for _, t := range slices.Concat(result.([]metadata.GrownTopic), rejected) {
 		row := kmsg.NewCreatePartitionsResponseTopic()
 		row.Topic = t.Topic
-		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Refusal)
+		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Err)
 		resp.Topics = append(resp.Topics, row)
 	}
 	r.Reply(resp)

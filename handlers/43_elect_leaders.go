@@ -41,7 +41,7 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 		for _, p := range t.Partitions {
 			row := kmsg.NewElectLeadersResponseTopicPartition()
 			row.Partition = p.Partition
-			row.ErrorCode, row.ErrorMessage = codeAndMessage(p.Refusal)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(p.Err)
 			topic.Partitions = append(topic.Partitions, row)
 		}
 		resp.Topics = append(resp.Topics, topic)

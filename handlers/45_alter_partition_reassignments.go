@@ -43,7 +43,7 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 		for _, p := range t.Partitions {
 			row := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			row.Partition = p.Partition
-			row.ErrorCode, row.ErrorMessage = codeAndMessage(p.Refusal)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(p.Err)
 			topic.Partitions = append(topic.Partitions, row)
 		}
 		resp.Topics = append(resp.Topics, topic)

@@ -46,7 +46,7 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 		if err != nil {
 			row.ErrorCode, row.ErrorMessage = h.topLevelError(err)
 		} else {
-			row.ErrorCode, row.ErrorMessage = codeAndMessage(result.Refusal)
+			row.ErrorCode, row.ErrorMessage = codeAndMessage(result.Err)
 		}
 		resp.Results = append(resp.Results, row)
 	}
@@ -63,7 +63,7 @@ func (h *Handlers) withoutStaticUsers(op metadata.AlterScramCredentials) (others
 		if is && !seen[user] {
 			seen[user] = true
 			rejected = append(rejected, metadata.ScramResult{User: user,
-				Refusal: metadata.NewAPIError(kerr.UnacceptableCredential,
+				Err: metadata.NewAPIError(kerr.UnacceptableCredential,
 					"This user is defined by the broker's --user or --user-file flag. Change it there and restart the broker.")})
 		}
 		return is

@@ -27,7 +27,7 @@ func (h *Handlers) ensureInternalTopic(ctx context.Context, name string) (*metad
 	}
 	created := result.([]metadata.CreatedTopic)[0]
 	h.logCreated(created, "for a coordinator")
-	if r := created.Refusal; r != nil && !errors.Is(r, kerr.TopicAlreadyExists) {
+	if r := created.Err; r != nil && !errors.Is(r, kerr.TopicAlreadyExists) {
 		return nil, r
 	}
 	t := h.Metadata.Image().Topic(name)
@@ -58,8 +58,8 @@ func (h *Handlers) SeedTopic(ctx context.Context, seed config.SeedTopic) error {
 		return err
 	}
 	created := result.([]metadata.CreatedTopic)[0]
-	if created.Refusal != nil {
-		return created.Refusal
+	if created.Err != nil {
+		return created.Err
 	}
 	h.logCreated(created, "at startup")
 	return nil

@@ -84,9 +84,9 @@ func (m *mutationQuota) create(op metadata.CreateTopics, do func(metadata.Create
 	}
 	rejected := map[string]bool{}
 	for i := range rows {
-		if rows[i].Refusal == nil {
+		if rows[i].Err == nil {
 			if rejection := m.charge(int(rows[i].Partitions)); rejection != nil {
-				rows[i] = metadata.CreatedTopic{Name: rows[i].Name, Refusal: rejection}
+				rows[i] = metadata.CreatedTopic{Name: rows[i].Name, Err: rejection}
 				rejected[rows[i].Name] = true
 			}
 		}
@@ -111,9 +111,9 @@ func (m *mutationQuota) grow(op metadata.CreatePartitions,
 	}
 	rejected := map[string]bool{}
 	for i := range rows {
-		if row := &rows[i]; row.Refusal == nil {
-			row.Refusal = m.charge(int(total[row.Topic]) - len(m.img.Topic(row.Topic).Partitions))
-			rejected[row.Topic] = row.Refusal != nil
+		if row := &rows[i]; row.Err == nil {
+			row.Err = m.charge(int(total[row.Topic]) - len(m.img.Topic(row.Topic).Partitions))
+			rejected[row.Topic] = row.Err != nil
 		}
 	}
 	op.Topics = slices.DeleteFunc(slices.Clone(op.Topics),
@@ -129,9 +129,9 @@ func (m *mutationQuota) remove(op metadata.DeleteTopics, do func(metadata.Delete
 	}
 	rejected := map[metadata.TopicID]bool{}
 	for i := range rows {
-		if row := &rows[i]; row.Refusal == nil {
-			row.Refusal = m.charge(len(m.img.TopicByID(row.ID).Partitions))
-			rejected[row.ID] = row.Refusal != nil
+		if row := &rows[i]; row.Err == nil {
+			row.Err = m.charge(len(m.img.TopicByID(row.ID).Partitions))
+			rejected[row.ID] = row.Err != nil
 		}
 	}
 	op.Topics = slices.DeleteFunc(slices.Clone(op.Topics), func(t metadata.TopicRef) bool {

@@ -101,8 +101,8 @@ func (h *Handlers) createStreamsTopics(client quota.Client, topics []metadata.Ne
 	} else {
 		for _, t := range result.([]metadata.CreatedTopic) {
 			h.logCreated(t, "for a streams application")
-			if t.Refusal != nil && !errors.Is(t.Refusal, kerr.TopicAlreadyExists) {
-				failed[t.Name] = t.Refusal.Error()
+			if t.Err != nil && !errors.Is(t.Err, kerr.TopicAlreadyExists) {
+				failed[t.Name] = t.Err.Error()
 			}
 		}
 	}

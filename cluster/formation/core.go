@@ -277,9 +277,9 @@ func (c *core) onResponse(now int64, id uint64, a response, failed bool) {
 	c.step(now)
 }
 
-// otherFounders returns the other bootstrap nodes, with their current addresses from gossip.
-func (c *core) otherFounders(p *Proposal) (list []peer) {
-	for _, f := range p.Founders {
+// otherInitialVoters returns the other bootstrap nodes, with their current addresses from gossip.
+func (c *core) otherInitialVoters(p *Proposal) (list []peer) {
+	for _, f := range p.InitialVoters {
 		if f.Directory == c.self() {
 			continue
 		}

@@ -95,7 +95,7 @@ func TestFormation_never_two_clusters_that_work(t *testing.T) {
 // quorumFormed reports whether a quorum of a cluster's founders was formed, running or not.
 func (w *world) quorumFormed(f *Formed) bool {
 	n := 0
-	for _, founder := range f.Founders {
+	for _, founder := range f.InitialVoters {
 		for _, name := range w.names {
 			if d := w.nodes[name].disk; d.Directory == founder.Directory && d.Formed != nil &&
 				d.Formed.ClusterID == f.ClusterID {
@@ -103,7 +103,7 @@ func (w *world) quorumFormed(f *Formed) bool {
 			}
 		}
 	}
-	return len(f.Founders) > 0 && n >= len(f.Founders)/2+1
+	return len(f.InitialVoters) > 0 && n >= len(f.InitialVoters)/2+1
 }
 
 func (w *world) dump() string {

@@ -64,9 +64,9 @@ type Config struct {
 	Controller bool
 	// Internal is this node's inter-broker address, as HOST:PORT.
 	Internal string
-	// Founders are the initial voters of cluster ClusterID, including this node. Set it only if the voters are known in
-	// advance and no other process can have this node's identity. If it is nil, the nodes discover each other.
-	Founders []Founder
+	// InitialVoters are the initial voters of cluster ClusterID, including this node. Set it only if the voters are known
+	// in advance and no other process can have this node's identity. If it is nil, the nodes discover each other.
+	InitialVoters []InitialVoter
 	// Call sends a request to an address and waits for the response. It is peers.Peers.CallAddress.
 	Call   func(ctx context.Context, address string, request []byte) ([]byte, error)
 	Logger *slog.Logger
@@ -105,7 +105,7 @@ func Open(cfg Config) (*Formation, error) {
 		return nil, err
 	}
 	f.core = newCore(c, nowMillis())
-	f.core.decided = len(cfg.Founders) > 0
+	f.core.decided = len(cfg.InitialVoters) > 0
 	return f, nil
 }
 
@@ -145,16 +145,16 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		return c, fmt.Errorf("metadata log: %w", err)
 	}
 	f.hasLog = quorum.Exists
-	founders := f.cfg.Founders
+	voters := f.cfg.InitialVoters
 	if found.DirectoryID != (storage.TopicID{}) {
 		c.state.Directory = DirectoryText(found.DirectoryID)
-	} else if i := slices.IndexFunc(founders, func(f Founder) bool { return f.NodeID == c.nodeID }); i >= 0 {
-		c.state.Directory = founders[i].Directory
+	} else if i := slices.IndexFunc(voters, func(f InitialVoter) bool { return f.NodeID == c.nodeID }); i >= 0 {
+		c.state.Directory = voters[i].Directory
 	} else if c.state.Directory == "" {
 		c.state.Directory = DirectoryText(dirs.NewDirectoryID())
 	}
-	if len(founders) > 0 && c.state.Formed == nil {
-		c.state.Formed = (&Proposal{ClusterID: c.clusterID, Founders: founders}).formed(c.state.Directory)
+	if len(voters) > 0 && c.state.Formed == nil {
+		c.state.Formed = (&Proposal{ClusterID: c.clusterID, InitialVoters: voters}).formed(c.state.Directory)
 	}
 	switch {
 	case quorum.Exists:
@@ -164,11 +164,11 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		// The log records the voters, but their initial addresses may still be useful.
 		formed := &Formed{ClusterID: c.clusterID, NodeID: c.nodeID}
 		if before := c.state.Formed; before != nil {
-			formed.Founders = before.Founders
+			formed.InitialVoters = before.InitialVoters
 			formed.ClusterID = or(formed.ClusterID, before.ClusterID)
 		}
 		c.state.Formed, c.withData = formed, true
-	case len(founders) == 0 && f.hadLog():
+	case len(voters) == 0 && f.hadLog():
 		// The node has lost its votes and acknowledged entries, so it must not resume as the same voter.
 		if before := c.state.Formed; before != nil && c.nodeID < 0 {
 			c.nodeID = before.NodeID
@@ -336,9 +336,9 @@ func (f *Formation) applyOutput() error {
 }
 
 // Run determines this node's identity and writes it into its metadata directory. It waits as long as necessary. members
-// isn't needed if Config.Founders is set.
+// isn't needed if Config.InitialVoters is set.
 func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
-	if len(f.cfg.Founders) > 0 {
+	if len(f.cfg.InitialVoters) > 0 {
 		formed := f.core.state.Formed
 		return formed, f.writeIdentity(formed)
 	}
@@ -532,12 +532,12 @@ func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	return -1, ""
 }
 
-// Founders returns the initial voters with their initial addresses, if known.
-func (f *Formation) Founders() []Founder {
+// InitialVoters returns the initial voters with their initial addresses, if known.
+func (f *Formation) InitialVoters() []InitialVoter {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if s := f.core.state.Formed; s != nil {
-		return s.Founders
+		return s.InitialVoters
 	}
 	return nil
 }

@@ -163,9 +163,9 @@ func TestFormation_shells_form_a_cluster_and_their_directories_are_its(t *testin
 // A process that starts a whole cluster knows its founders. They are told who they are, ask nobody, and find the same
 // in their directories afterwards.
 func TestFormation_founders_that_are_given(t *testing.T) {
-	founders := []Founder{{dir("a"), 1, "a:1"}, {dir("b"), 2, "b:1"}}
+	founders := []InitialVoter{{dir("a"), 1, "a:1"}, {dir("b"), 2, "b:1"}}
 	fs := vfs.NewMem(vfs.MemOptions{})
-	given := func(c *Config) { c.NodeID, c.ClusterID, c.Founders = 2, "cluster", founders }
+	given := func(c *Config) { c.NodeID, c.ClusterID, c.InitialVoters = 2, "cluster", founders }
 	for range 2 {
 		f, err := open(t, &network{at: map[string]*Formation{}}, fs, "b:1", given)
 		testkit.Check(t, err)
@@ -218,7 +218,7 @@ func TestFormation_a_promise_is_on_disk_before_the_response(t *testing.T) {
 	testkit.Check(t, err)
 	self := DirectoryText(s.Directory())
 	p := &Proposal{Ballot: Ballot{1, dir("other")}, ClusterID: "C",
-		Founders: []Founder{{dir("other"), 1, "b:1"}, {self, 2, "a:1"}}}
+		InitialVoters: []InitialVoter{{dir("other"), 1, "b:1"}, {self, 2, "a:1"}}}
 	said := func(f *Formation, k Kind) verdict {
 		a, err := decodeResponse(f.HandleRequest(t.Context(), request{kind: k, Proposal: p}.encode()))
 		testkit.Check(t, err)
@@ -244,7 +244,7 @@ func TestFormation_no_response_if_the_state_cannot_be_persisted(t *testing.T) {
 	testkit.Check(t, err)
 	s.Formation.cfg.FS = brokenFS{fs}
 	self := DirectoryText(s.Directory())
-	p := &Proposal{Ballot: Ballot{1, self}, ClusterID: "C", Founders: []Founder{{self, 1, "a:1"}}}
+	p := &Proposal{Ballot: Ballot{1, self}, ClusterID: "C", InitialVoters: []InitialVoter{{self, 1, "a:1"}}}
 	if got := s.HandleRequest(t.Context(), request{kind: kindPromise, Proposal: p}.encode()); got != nil {
 		t.Errorf("it answers %s", got)
 	}
@@ -382,7 +382,7 @@ func TestHandleRequest_with_malformed_input(t *testing.T) {
 
 func FuzzResponse(f *testing.F) {
 	p := &Proposal{Ballot: Ballot{1, dir("a")}, ClusterID: "C",
-		Founders: []Founder{{dir("a"), 1, "a:1"}, {dir("b"), 2, "b:1"}}}
+		InitialVoters: []InitialVoter{{dir("a"), 1, "a:1"}, {dir("b"), 2, "b:1"}}}
 	for _, r := range []request{{kind: kindPromise, Proposal: p}, {kind: kindCommit, Proposal: p},
 		{kind: kindQuery, Proposal: p, Release: true}, {kind: kindJoin, Join: &joinRequest{-1, dir("c"), "c:1"}},
 		{kind: kindIdentify}} {

@@ -207,7 +207,7 @@ func (w *world) admit(to *testNode, r request) response {
 		return response{Result: resultRetry, Reason: "there is no controller"}
 	}
 	id := r.Join.NodeID
-	for _, founder := range f.Founders {
+	for _, founder := range f.InitialVoters {
 		if founder.Directory == r.Join.Directory {
 			id = founder.NodeID
 		}
@@ -226,13 +226,13 @@ func (w *world) works(f *Formed) bool {
 		if n.core == nil || n.core.state.Formed == nil || n.core.state.Formed.ClusterID != f.ClusterID {
 			continue
 		}
-		for _, founder := range f.Founders {
+		for _, founder := range f.InitialVoters {
 			if founder.Directory == n.core.self() {
 				up++
 			}
 		}
 	}
-	return up >= len(f.Founders)/2+1
+	return up >= len(f.InitialVoters)/2+1
 }
 
 // run lets time pass, until millis are over or until returns true.

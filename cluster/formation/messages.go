@@ -44,8 +44,8 @@ func later(a, b Ballot) Ballot {
 	return a
 }
 
-// Founder is one of the initial voters of a new cluster.
-type Founder struct {
+// InitialVoter is one of the initial voters of a new cluster.
+type InitialVoter struct {
 	Directory DirectoryID `json:"directory"`
 	NodeID    int32       `json:"node"`
 	// Internal is the node's inter-broker address, as HOST:PORT.
@@ -54,24 +54,24 @@ type Founder struct {
 
 // Proposal is a proposed new cluster.
 type Proposal struct {
-	Ballot    Ballot    `json:"ballot"`
-	ClusterID string    `json:"cluster"`
-	Founders  []Founder `json:"founders"` // sorted by directory
+	Ballot        Ballot         `json:"ballot"`
+	ClusterID     string         `json:"cluster"`
+	InitialVoters []InitialVoter `json:"founders"` // sorted by directory
 }
 
-func (p *Proposal) founder(d DirectoryID) (Founder, bool) {
-	for _, f := range p.Founders {
+func (p *Proposal) initialVoter(d DirectoryID) (InitialVoter, bool) {
+	for _, f := range p.InitialVoters {
 		if f.Directory == d {
 			return f, true
 		}
 	}
-	return Founder{}, false
+	return InitialVoter{}, false
 }
 
-func (p *Proposal) quorum() int { return len(p.Founders)/2 + 1 }
+func (p *Proposal) quorum() int { return len(p.InitialVoters)/2 + 1 }
 
 // veto returns the number of rejections that prevent the proposal from reaching a quorum.
-func (p *Proposal) veto() int { return len(p.Founders) - p.quorum() + 1 }
+func (p *Proposal) veto() int { return len(p.InitialVoters) - p.quorum() + 1 }
 
 // Formed is the result of cluster formation for one node: its cluster ID, its node ID and the initial voters.
 type Formed struct {
@@ -79,19 +79,19 @@ type Formed struct {
 	NodeID    int32  `json:"node"`
 	// Voters are the initial voters of a new metadata log. It is empty if the log already exists.
 	Voters []int32 `json:"voters,omitempty"`
-	// Founders are the initial voters with their addresses, if known.
-	Founders []Founder `json:"founders,omitempty"`
+	// InitialVoters are the initial voters with their addresses, if known.
+	InitialVoters []InitialVoter `json:"founders,omitempty"`
 }
 
 // JoinedExisting reports whether the node joined an existing cluster rather than bootstrapping it.
-func (f *Formed) JoinedExisting() bool { return len(f.Voters) > 0 && len(f.Founders) == 0 }
+func (f *Formed) JoinedExisting() bool { return len(f.Voters) > 0 && len(f.InitialVoters) == 0 }
 
 func (p *Proposal) formed(self DirectoryID) *Formed {
-	f := &Formed{ClusterID: p.ClusterID, Founders: p.Founders}
-	for _, founder := range p.Founders {
-		f.Voters = append(f.Voters, founder.NodeID)
-		if founder.Directory == self {
-			f.NodeID = founder.NodeID
+	f := &Formed{ClusterID: p.ClusterID, InitialVoters: p.InitialVoters}
+	for _, voter := range p.InitialVoters {
+		f.Voters = append(f.Voters, voter.NodeID)
+		if voter.Directory == self {
+			f.NodeID = voter.NodeID
 		}
 	}
 	return f
@@ -180,12 +180,12 @@ func decodeRequest(b []byte) (r request, err error) {
 	r.kind = Kind(b[0])
 	switch r.kind {
 	case kindPromise, kindCommit, kindQuery:
-		if r.Proposal == nil || r.Proposal.ClusterID == "" || len(r.Proposal.Founders) == 0 ||
-			len(r.Proposal.Founders) > maxFounders {
+		if r.Proposal == nil || r.Proposal.ClusterID == "" || len(r.Proposal.InitialVoters) == 0 ||
+			len(r.Proposal.InitialVoters) > maxInitialVoters {
 			return r, errBadMessage
 		}
 		ids, directories := map[int32]bool{}, map[DirectoryID]bool{}
-		for _, f := range r.Proposal.Founders {
+		for _, f := range r.Proposal.InitialVoters {
 			if f.NodeID < 0 || ids[f.NodeID] || directories[f.Directory] {
 				return r, errBadMessage
 			}
@@ -205,8 +205,8 @@ func decodeRequest(b []byte) (r request, err error) {
 	return r, nil
 }
 
-// maxFounders is the maximum number of initial voters in a proposal.
-const maxFounders = 64
+// maxInitialVoters is the maximum number of initial voters in a proposal.
+const maxInitialVoters = 64
 
 func (a response) encode() []byte {
 	b, err := json.Marshal(a)

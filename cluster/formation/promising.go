@@ -82,13 +82,13 @@ func (c *core) dropPromise() {
 
 // ineligibleReason returns why this node can't be an initial voter as proposed, or "" if it can.
 func (c *core) ineligibleReason(p *Proposal) string {
-	f, ok := p.founder(c.self())
+	f, ok := p.initialVoter(c.self())
 	switch {
 	case !ok:
 		return "a different broker now has this address"
-	case c.cfg.expect != len(p.Founders):
+	case c.cfg.expect != len(p.InitialVoters):
 		return fmt.Sprintf("it expects %d brokers to form a cluster, but the proposer expects %d", c.cfg.expect,
-			len(p.Founders))
+			len(p.InitialVoters))
 	case c.cfg.clusterID != "" && c.cfg.clusterID != p.ClusterID:
 		return fmt.Sprintf("its cluster ID is %s, but the proposer's is %s", c.cfg.clusterID, p.ClusterID)
 	case c.cfg.nodeID >= 0 && c.cfg.nodeID != f.NodeID:
@@ -179,7 +179,7 @@ func (c *core) awaitDecision(now int64) {
 		c.wake(c.lastHeardAt + proposerLostMillis)
 	}
 	c.logWaiting(now, "waiting for the outcome of the proposal for cluster %s", p.ClusterID)
-	for _, other := range c.otherFounders(p) {
+	for _, other := range c.otherInitialVoters(p) {
 		if !c.never[other.Directory] {
 			c.sendRequest(now, other, request{kind: kindQuery, Proposal: p, Release: gone})
 		}

@@ -116,7 +116,7 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 			}
 			next++
 		}
-		p.Founders = append(p.Founders, Founder{f.Directory, id, f.Internal})
+		p.InitialVoters = append(p.InitialVoters, InitialVoter{f.Directory, id, f.Internal})
 	}
 	return p
 }
@@ -129,7 +129,7 @@ func (c *core) collectPromises(now int64) {
 		c.joinOrPropose(now)
 		return
 	}
-	if len(c.promised) == len(p.Founders)-1 {
+	if len(c.promised) == len(p.InitialVoters)-1 {
 		c.state.Decided, c.out.store = true, true
 		c.nextRequestAt = map[DirectoryID]int64{}
 		c.sendDecision(now)
@@ -142,8 +142,8 @@ func (c *core) collectPromises(now int64) {
 	}
 	c.wake(c.promisedAt + collectMillis)
 	c.logWaiting(now, "proposing cluster %s: %d of %d candidates have agreed", p.ClusterID, len(c.promised)+1,
-		len(p.Founders))
-	for _, other := range c.otherFounders(p) {
+		len(p.InitialVoters))
+	for _, other := range c.otherInitialVoters(p) {
 		if !c.promised[other.Directory] {
 			c.sendRequest(now, other, request{kind: kindPromise, Proposal: p})
 		}
@@ -219,8 +219,8 @@ func (c *core) sendDecision(now int64) {
 		return
 	}
 	c.logWaiting(now, "forming cluster %s: %d of %d brokers have accepted", p.ClusterID, len(c.accepted)+1,
-		len(p.Founders))
-	for _, other := range c.otherFounders(p) {
+		len(p.InitialVoters))
+	for _, other := range c.otherInitialVoters(p) {
 		if !c.accepted[other.Directory] && !c.vetoed[other.Directory] {
 			c.sendRequest(now, other, request{kind: kindCommit, Proposal: p})
 		}

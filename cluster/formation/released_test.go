@@ -12,7 +12,7 @@ import (
 
 func releasedProposal() *Proposal {
 	return &Proposal{Ballot: Ballot{Round: 7, Proposer: dir("b")}, ClusterID: "Iw2J32raRq2ikuLUUQ_oag",
-		Founders: []Founder{
+		InitialVoters: []InitialVoter{
 			{Directory: dir("a"), NodeID: 1, Internal: "broker-1:7946"}, {Directory: dir("b"), NodeID: 2,
 				Internal: "broker-2:7946"}, {Directory: dir("c"), NodeID: 3, Internal: "broker-3:7946"},
 		}}

@@ -212,13 +212,13 @@ func TestDeleteACLs_ACL_12_filters(t *testing.T) {
 		{anyType, aclPatternAny, nil, nil, nil, anyOp, 9}}})
 	for i, want := range []string{"Unknown patternFilter.", "Unknown patternFilter.", "Unknown entryFilter.",
 		"Unknown entryFilter."} {
-		wantAPIError(t, unknown[i].Refusal, kerr.InvalidRequest, want)
+		wantAPIError(t, unknown[i].Err, kerr.InvalidRequest, want)
 	}
 	nobodys := ACLFilter{anyType, aclPatternAny, nil, new("User:x"), nil, anyOp, aclAny}
 	filters := slices.Repeat([]ACLFilter{nobodys}, maxACLSearches+1)
 	results, _ := decide[[]DeletedACLs](t, img, DeleteACLs{filters})
-	wantAPIError(t, results[maxACLSearches-1].Refusal, nil, "")
-	wantAPIError(t, results[maxACLSearches].Refusal, kerr.PolicyViolation, "")
+	wantAPIError(t, results[maxACLSearches-1].Err, nil, "")
+	wantAPIError(t, results[maxACLSearches].Err, kerr.PolicyViolation, "")
 }
 
 // The messages are Kafka's.

@@ -23,7 +23,7 @@ func TestCreateTopics_META_07_24_default_replicas_go_with_the_brokers(t *testing
 		t.Run(strconv.Itoa(brokers), func(t *testing.T) {
 			img := formatted(t, brokers, strconv.Itoa(InitialMinISR(brokers, nil)))
 			got, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, -1)}})
-			if got[0].Refusal != nil || int(got[0].Replicas) != want[0] || len(got[0].Configs) != 0 ||
+			if got[0].Err != nil || int(got[0].Replicas) != want[0] || len(got[0].Configs) != 0 ||
 				minISROf(next, nil, "t") != want[1] {
 				t.Errorf("%+v, min.insync.replicas %d; want %v", got[0], minISROf(next, nil, "t"), want)
 			}
@@ -49,7 +49,7 @@ func TestCreateTopics_default_replicas_leave_out_cordoned_brokers(t *testing.T) 
 	img := formatted(t, 3, "2", ConfigRecord{Resource: ConfigResource{ResourceBroker, "3"}, Key: "cordoned.log.dirs",
 		Value: &all})
 	got, _ := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, -1)}})
-	if got[0].Refusal != nil || got[0].Replicas != 2 {
+	if got[0].Err != nil || got[0].Replicas != 2 {
 		t.Errorf("%+v", got[0])
 	}
 }

@@ -181,7 +181,7 @@ func TestUncleanElection_REPL_06(t *testing.T) {
 		p := s.partition()
 		early := s.inSync(2, 3)
 		early.Partitions[0].Recovered = false
-		if r := s.must(early, "1,2,3 isr 2 leader 2 e5 recovering").([]AlteredPartition)[0].Refusal; r == nil ||
+		if r := s.must(early, "1,2,3 isr 2 leader 2 e5 recovering").([]AlteredPartition)[0].Err; r == nil ||
 			r.Kafka != kerr.InvalidRequest {
 			t.Error("somebody is in sync with a leader that hasn't recovered:", r)
 		}
@@ -227,7 +227,7 @@ func TestDrainBroker_REPL_09(t *testing.T) {
 		t.Errorf("%+v", b)
 	}
 	back := s.inSync(2, 3, 1)
-	if r := s.must(back, "1,2,3 isr 2,3 leader 2 e5").([]AlteredPartition)[0].Refusal; r == nil ||
+	if r := s.must(back, "1,2,3 isr 2,3 leader 2 e5").([]AlteredPartition)[0].Err; r == nil ||
 		r.Kafka != kerr.IneligibleReplica {
 		t.Error("it came back into the ISR:", r)
 	}
@@ -257,7 +257,7 @@ func TestSetBrokerFull_leadership_moves_to_brokers_with_free_space(t *testing.T)
 	}
 	s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 2 e5")
 	r := s.must(ElectLeaders{Type: PreferredElection, Topics: []PartitionsOf{{"t", []int32{0}}}},
-		"1,2,3 isr 1,2 leader 2 e5").([]TopicElections)[0].Partitions[0].Refusal
+		"1,2,3 isr 1,2 leader 2 e5").([]TopicElections)[0].Partitions[0].Err
 	wantAPIError(t, r, kerr.PreferredLeaderNotAvailable, "")
 	s.must(full(2, true), "1,2,3 isr 1,2 leader 2 e5") // no other broker has room
 	s.must(s.fence(2), "1,2,3 isr 1 leader 1 e6")
@@ -279,7 +279,7 @@ func TestDirectoryFailed_META_16_its_replicas_are_offline(t *testing.T) {
 	}
 	s.must(failed(1), "1,2,3 isr 2 leader 2 e5 offline 1")
 	s.must(failed(4), "1,2,3 isr 2 leader 2 e5 offline 1")
-	if r := s.must(s.inSync(1, 2), "1,2,3 isr 2 leader 2 e5 offline 1").([]AlteredPartition)[0].Refusal; r == nil ||
+	if r := s.must(s.inSync(1, 2), "1,2,3 isr 2 leader 2 e5 offline 1").([]AlteredPartition)[0].Err; r == nil ||
 		r.Kafka != kerr.IneligibleReplica {
 		t.Error(r)
 	}
@@ -343,7 +343,7 @@ func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 			result, err := s.do(op)
 			testkit.Check(t, err)
 			row := result.([]AlteredPartition)[0]
-			wantAPIError(t, row.Refusal, c.want, "")
+			wantAPIError(t, row.Err, c.want, "")
 			switch {
 			case c.want == nil && (row.Info == nil || !samePartition(row.Info, s.partition()) || len(row.Info.ISR) != 3):
 				t.Errorf("%+v", row.Info)
@@ -357,7 +357,7 @@ func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 		op := s.inSync(1)
 		op.Partitions = append(op.Partitions, s.inSync(1, 2, 3).Partitions...)
 		result := s.must(op, "1,2,3 isr 1 leader 1 e4").([]AlteredPartition)
-		wantAPIError(t, result[1].Refusal, kerr.InvalidUpdateVersion, "")
+		wantAPIError(t, result[1].Err, kerr.InvalidUpdateVersion, "")
 	})
 }
 

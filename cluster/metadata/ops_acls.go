@@ -100,8 +100,8 @@ func anyOr(n int8, other string) string {
 
 // DeletedACLs is the result for one filter of DeleteACLs: the matching ACLs, or an error.
 type DeletedACLs struct {
-	ACLs    []ACL     `json:",omitempty"`
-	Refusal *APIError `json:",omitempty"`
+	ACLs []ACL     `json:",omitempty"`
+	Err  *APIError `json:"Refusal,omitempty"`
 }
 
 // DeleteACLs removes the ACLs that filters select. The result is []DeletedACLs, one for each filter, in request order.
@@ -114,13 +114,13 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 	deleted := map[ACL]bool{}
 	searches, selected := 0, 0
 	for i, f := range op.Filters {
-		if results[i].Refusal = f.check(); results[i].Refusal != nil {
+		if results[i].Err = f.check(); results[i].Err != nil {
 			continue
 		}
 		if _, exact := f.exact(); !exact {
 			searches++
 			if searches > maxACLSearches {
-				results[i].Refusal = NewAPIError(kerr.PolicyViolation,
+				results[i].Err = NewAPIError(kerr.PolicyViolation,
 					"At most %d filters per request may omit the resource name.", maxACLSearches)
 				continue
 			}

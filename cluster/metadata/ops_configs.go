@@ -49,15 +49,15 @@ type AlterConfigs struct {
 	ValidateOnly bool
 	// NodeID is the broker that received the request. Per-broker configs can only be changed through that broker.
 	NodeID int32
-	// Refused holds the errors that the receiving broker found, one per entry of Resources. It is nil if there are
+	// LocalErrors holds the errors that the receiving broker found, one per entry of Resources. It is nil if there are
 	// none.
-	Refused []*APIError
+	LocalErrors []*APIError `json:"Refused"`
 }
 
 // ValidatedLocally returns the operation with the validation errors of the receiving broker, whose static configuration
 // is static.
 func (op AlterConfigs) ValidatedLocally(img *Image, static *config.Static) AlterConfigs {
-	op.Refused = nil
+	op.LocalErrors = nil
 	for i, r := range op.Resources {
 		if r.Resource.Type != ResourceBroker {
 			continue
@@ -65,10 +65,10 @@ func (op AlterConfigs) ValidatedLocally(img *Image, static *config.Static) Alter
 		a := alteration{img: img, op: &op, resource: r.Resource, changes: r.Changes, current: img.Configs(r.Resource),
 			static: static}
 		if _, apiErr := a.decide(&resourceCounts{img: img}); apiErr != nil {
-			if op.Refused == nil {
-				op.Refused = make([]*APIError, len(op.Resources))
+			if op.LocalErrors == nil {
+				op.LocalErrors = make([]*APIError, len(op.Resources))
 			}
-			op.Refused[i] = apiErr
+			op.LocalErrors[i] = apiErr
 		}
 	}
 	return op
@@ -78,7 +78,7 @@ func (op AlterConfigs) ValidatedLocally(img *Image, static *config.Static) Alter
 // Kafka, duplicate keys and null values are reported before authorization errors, and all other errors after them.
 func (op AlterConfigs) Authorized(authorize func(ConfigResource) *APIError) AlterConfigs {
 	all := make([]*APIError, len(op.Resources))
-	copy(all, op.Refused)
+	copy(all, op.LocalErrors)
 	for i, r := range op.Resources {
 		a := alteration{op: &op}
 		if apiErr := a.checkKeys(r.Changes); apiErr != nil {
@@ -87,7 +87,7 @@ func (op AlterConfigs) Authorized(authorize func(ConfigResource) *APIError) Alte
 			all[i] = apiErr
 		}
 	}
-	op.Refused = all
+	op.LocalErrors = all
 	return op
 }
 
@@ -105,8 +105,8 @@ func (op AlterConfigs) Decide(img *Image, env Env) (Decision, error) {
 			results[i] = NewAPIError(kerr.InvalidRequest, "Each resource must appear at most once.")
 			continue
 		}
-		if i < len(op.Refused) && op.Refused[i] != nil {
-			results[i] = op.Refused[i]
+		if i < len(op.LocalErrors) && op.LocalErrors[i] != nil {
+			results[i] = op.LocalErrors[i]
 			continue
 		}
 		a := alteration{img: img, op: &op, resource: r.Resource, changes: r.Changes, current: img.Configs(r.Resource),

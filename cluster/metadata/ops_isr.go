@@ -37,10 +37,10 @@ type ISRMember struct {
 type AlteredPartition struct {
 	TopicID   TopicID
 	Partition int32
-	// Refusal is set if nothing was changed. The exception is NEW_LEADER_ELECTED: the change completed a reassignment, and
+	// Err is set if nothing was changed. The exception is NEW_LEADER_ELECTED: the change completed a reassignment, and
 	// another broker is now the leader.
-	Refusal *APIError
-	// Info is the new state of the partition, if Refusal is nil.
+	Err *APIError `json:"Refusal"`
+	// Info is the new state of the partition, if Err is nil.
 	Info *PartitionInfo
 }
 
@@ -81,7 +81,7 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 				row.Info = &settled
 			}
 		}
-		row.Refusal = r
+		row.Err = r
 		results = append(results, row)
 	}
 	d.Result = results

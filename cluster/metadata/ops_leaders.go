@@ -34,7 +34,7 @@ type TopicElections struct {
 // PartitionOutcome is the result for one partition.
 type PartitionOutcome struct {
 	Partition int32
-	Refusal   *APIError
+	Err       *APIError `json:"Refusal"`
 }
 
 // Decide returns the records of the new leaders.
@@ -67,7 +67,7 @@ func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 			result, topic := TopicElections{Topic: name}, img.Topic(name)
 			for n := range topic.Partitions {
 				if r := elect(topic, name, int32(n)); r == nil || r.Kafka != kerr.ElectionNotNeeded {
-					result.Partitions = append(result.Partitions, PartitionOutcome{Partition: int32(n), Refusal: r})
+					result.Partitions = append(result.Partitions, PartitionOutcome{Partition: int32(n), Err: r})
 				}
 			}
 			results = append(results, result)
@@ -76,7 +76,7 @@ func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 	for _, t := range op.Topics {
 		result, topic := TopicElections{Topic: t.Topic}, img.Topic(t.Topic)
 		for _, n := range t.Partitions {
-			result.Partitions = append(result.Partitions, PartitionOutcome{Partition: n, Refusal: elect(topic, t.Topic, n)})
+			result.Partitions = append(result.Partitions, PartitionOutcome{Partition: n, Err: elect(topic, t.Topic, n)})
 		}
 		results = append(results, result)
 	}

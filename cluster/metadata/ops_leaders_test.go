@@ -33,7 +33,7 @@ func TestElectLeaders_REPL_07_17_META_10(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]TopicElections](t, partition(c.before),
 				ElectLeaders{Type: c.kind, Topics: []PartitionsOf{{"t", []int32{0}}}})
-			wantAPIError(t, got[0].Partitions[0].Refusal, c.kafka, "")
+			wantAPIError(t, got[0].Partitions[0].Err, c.kafka, "")
 			p, wantEpoch := next.Topic("t").Partitions[0], int32(4)
 			if c.kafka == nil {
 				wantEpoch = 5 // REPL-02, META-10
@@ -52,8 +52,8 @@ func TestElectLeaders_REPL_07_17_META_10(t *testing.T) {
 	t.Run("unknown", func(t *testing.T) {
 		got, _ := decide[[]TopicElections](t, partition(stays),
 			ElectLeaders{Topics: []PartitionsOf{{"x", []int32{0}}, {"t", []int32{4}}}})
-		wantAPIError(t, got[0].Partitions[0].Refusal, kerr.UnknownTopicOrPartition, "No such topic as x")
-		wantAPIError(t, got[1].Partitions[0].Refusal, kerr.UnknownTopicOrPartition, "No such partition as t-4")
+		wantAPIError(t, got[0].Partitions[0].Err, kerr.UnknownTopicOrPartition, "No such topic as x")
+		wantAPIError(t, got[1].Partitions[0].Err, kerr.UnknownTopicOrPartition, "No such partition as t-4")
 	})
 	t.Run("unknown type", func(t *testing.T) {
 		if _, err := (ElectLeaders{Type: 7}).Decide(partition(stays),

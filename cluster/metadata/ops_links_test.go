@@ -71,10 +71,10 @@ func TestLinks_a_mirror_rejects_changes_until_it_is_promoted(t *testing.T) {
 	changes := func() []*APIError {
 		return []*APIError{
 			l.do(CreatePartitions{ValidateOnly: true, Topics: []MorePartitions{{Topic: "orders",
-				Total: 3}}}).([]GrownTopic)[0].Refusal,
+				Total: 3}}}).([]GrownTopic)[0].Err,
 			l.do(AlterConfigs{Resources: []ConfigAlteration{{Resource: ConfigResource{ResourceTopic,
 				"orders"}}}}).([]*APIError)[0],
-			l.do(DeleteTopics{Topics: []TopicRef{{Name: new("orders")}}}).([]DeletedTopic)[0].Refusal,
+			l.do(DeleteTopics{Topics: []TopicRef{{Name: new("orders")}}}).([]DeletedTopic)[0].Err,
 		}
 	}
 	for _, r := range changes() {

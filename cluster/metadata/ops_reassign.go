@@ -46,7 +46,7 @@ func (op AlterReassignments) Decide(img *Image, env Env) (Decision, error) {
 				changed[changedPartition{topic.ID, to.Partition}] = true
 				d.Records = append(d.Records, PartitionRecord{TopicID: topic.ID, Partition: to.Partition, PartitionInfo: next})
 			}
-			result.Partitions = append(result.Partitions, PartitionOutcome{Partition: to.Partition, Refusal: r})
+			result.Partitions = append(result.Partitions, PartitionOutcome{Partition: to.Partition, Err: r})
 		}
 		results = append(results, result)
 	}

@@ -40,7 +40,7 @@ func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *
 			op := AlterReassignments{KeepReplicationFactor: c.keep,
 				Topics: []TopicReassignment{{c.topic, []Reassignment{{c.partition, c.replicas}}}}}
 			got, next := decide[[]TopicElections](t, img, op)
-			wantAPIError(t, got[0].Partitions[0].Refusal, c.kafka, c.text)
+			wantAPIError(t, got[0].Partitions[0].Err, c.kafka, c.text)
 			p := next.Topic("t").Partitions[0]
 			if !sameIDs(p.Replicas, c.want) || p.Leader != 1 {
 				t.Errorf("partition %+v, want replicas %v", p, c.want)
@@ -50,13 +50,13 @@ func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *
 }
 
 func TestAlterReassignments_REPL_08(t *testing.T) {
-	outcome := func(result any) *APIError { return result.([]TopicElections)[0].Partitions[0].Refusal }
+	outcome := func(result any) *APIError { return result.([]TopicElections)[0].Partitions[0].Err }
 	t.Run("new replicas are added, then the old ones go", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e4")
 		s.must(reassign(3, 4), "3,4,1,2 isr 1,2 leader 1 e4 adding 3,4 removing 1,2")
 		s.must(s.inSync(1, 2, 3), "3,4,1,2 isr 1,2,3 leader 1 e4 adding 3,4 removing 1,2")
 		rows := s.must(s.inSync(1, 2, 3, 4), "3,4 isr 3,4 leader 3 e5").([]AlteredPartition)
-		wantAPIError(t, rows[0].Refusal, kerr.NewLeaderElected, "")
+		wantAPIError(t, rows[0].Err, kerr.NewLeaderElected, "")
 	})
 	t.Run("a leader that stays goes on, in the next epoch where somebody left", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e4")
@@ -191,7 +191,7 @@ func TestGrowInternalTopics_REPL_08_META_07(t *testing.T) {
 				}
 				result, err := s.do(AlterPartitions{BrokerID: p.Leader, BrokerEpoch: s.epoch(p.Leader),
 					Partitions: []AlterPartition{a}})
-				if err != nil || result.([]AlteredPartition)[0].Refusal != nil {
+				if err != nil || result.([]AlteredPartition)[0].Err != nil {
 					t.Fatal(err, result)
 				}
 			}

@@ -45,8 +45,8 @@ type CreateTopics struct {
 // CreatedTopic is the result for one topic.
 type CreatedTopic struct {
 	Name string
-	// Refusal is set if the topic wasn't created.
-	Refusal    *APIError
+	// Err is set if the topic wasn't created.
+	Err        *APIError `json:"Refusal"`
 	ID         TopicID
 	Partitions int32
 	Replicas   int16
@@ -73,13 +73,13 @@ func (op CreateTopics) Decide(img *Image, env Env) (Decision, error) {
 		case 1:
 			result := CreatedTopic{Name: t.Name}
 			if tooMany {
-				result.Refusal = NewAPIError(kerr.PolicyViolation, "Excessively large number of partitions per request.")
+				result.Err = NewAPIError(kerr.PolicyViolation, "Excessively large number of partitions per request.")
 			} else {
-				result.Refusal = c.create(t, &result)
+				result.Err = c.create(t, &result)
 			}
 			results = append(results, result)
 		default:
-			results = append(results, CreatedTopic{Name: t.Name, Refusal: NewAPIError(kerr.InvalidRequest,
+			results = append(results, CreatedTopic{Name: t.Name, Err: NewAPIError(kerr.InvalidRequest,
 				"Duplicate topic name.")})
 			count[t.Name] = 0
 		}
@@ -356,9 +356,9 @@ type DeleteTopics struct{ Topics []TopicRef }
 
 // DeletedTopic is the result for one topic.
 type DeletedTopic struct {
-	Name    *string
-	ID      TopicID
-	Refusal *APIError
+	Name *string
+	ID   TopicID
+	Err  *APIError `json:"Refusal"`
 }
 
 // Decide returns the records that delete the topics.
@@ -377,14 +377,14 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 	remove := func(t *TopicInfo) {
 		name := t.Name
 		if state, link := img.MirrorState(name); state.IsMirror() && state != Stopped { // the link would re-create it
-			results = append(results, DeletedTopic{Name: &name, ID: t.ID, Refusal: ReadOnlyMirrorError(name, link)})
+			results = append(results, DeletedTopic{Name: &name, ID: t.ID, Err: ReadOnlyMirrorError(name, link)})
 			return
 		}
 		d.Records = append(append(d.Records, RemoveTopicRecord{ID: t.ID}), unlinkTopicRecords(img, name)...)
 		results = append(results, DeletedTopic{Name: &name, ID: t.ID})
 	}
 	reject := func(t TopicRef, kafka *kerr.Error, message string) {
-		results = append(results, DeletedTopic{Name: t.Name, ID: t.ID, Refusal: &APIError{Kafka: kafka, Message: message}})
+		results = append(results, DeletedTopic{Name: t.Name, ID: t.ID, Err: &APIError{Kafka: kafka, Message: message}})
 	}
 	for _, t := range op.Topics {
 		switch {
@@ -446,8 +446,8 @@ type CreatePartitions struct {
 
 // GrownTopic is the result for one topic.
 type GrownTopic struct {
-	Topic   string
-	Refusal *APIError
+	Topic string
+	Err   *APIError `json:"Refusal"`
 }
 
 // Decide returns the records that add the partitions.
@@ -469,10 +469,10 @@ func (op CreatePartitions) Decide(img *Image, env Env) (Decision, error) {
 				d.Records = append(d.Records, records...)
 				additional += len(records)
 			}
-			results = append(results, GrownTopic{Topic: t.Topic, Refusal: r})
+			results = append(results, GrownTopic{Topic: t.Topic, Err: r})
 		default:
 			count[t.Topic] = 0
-			results = append(results, GrownTopic{Topic: t.Topic, Refusal: NewAPIError(kerr.InvalidRequest,
+			results = append(results, GrownTopic{Topic: t.Topic, Err: NewAPIError(kerr.InvalidRequest,
 				"Duplicate topic name.")})
 		}
 	}

@@ -107,7 +107,7 @@ func TestCreateTopics_META_24_25_26_27_28_29_rejections(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{c.topic}})
-			wantAPIError(t, got[0].Refusal, c.kafka, c.text)
+			wantAPIError(t, got[0].Err, c.kafka, c.text)
 			if made := next.NumTopics() - img.NumTopics(); (made == 1) != (c.kafka == nil) {
 				t.Errorf("%d topics were made", made)
 			}
@@ -121,8 +121,8 @@ func TestCreateTopics_META_27_same_name_twice_has_one_row(t *testing.T) {
 	if len(got) != 2 || got[0].Name != "t" || got[1].Name != "u" {
 		t.Fatalf("rows %+v", got)
 	}
-	wantAPIError(t, got[0].Refusal, kerr.InvalidRequest, "Duplicate topic name.")
-	wantAPIError(t, got[1].Refusal, nil, "")
+	wantAPIError(t, got[0].Err, kerr.InvalidRequest, "Duplicate topic name.")
+	wantAPIError(t, got[1].Err, nil, "")
 	if next.Topic("t") != nil || next.Topic("u") == nil {
 		t.Error("exactly u should have been made")
 	}
@@ -142,7 +142,7 @@ func TestCreateTopics_META_24_31_defaults_and_settings(t *testing.T) {
 	got, next := decideOn[[]CreatedTopic](t, adminImage(t, 2), static,
 		CreateTopics{Topics: []NewTopic{newTopic("t", -1, -1, "retention.ms", "5")}})
 	r := got[0]
-	if r.Refusal != nil || r.Partitions != 3 || r.Replicas != 2 || r.Clamped != 0 || r.Configs["retention.ms"] != "5" ||
+	if r.Err != nil || r.Partitions != 3 || r.Replicas != 2 || r.Clamped != 0 || r.Configs["retention.ms"] != "5" ||
 		len(r.Configs) != 1 {
 		t.Fatalf("%+v", r)
 	}
@@ -165,7 +165,7 @@ func TestCreateTopics_META_30_validate_only_creates_nothing(t *testing.T) {
 	img := adminImage(t, 1)
 	got, next := decide[[]CreatedTopic](t, img,
 		CreateTopics{ValidateOnly: true, Topics: []NewTopic{newTopic("t", 3, 1), newTopic("bad name", 1, 1)}})
-	if next.NumTopics() != 0 || got[0].Partitions != 3 || got[0].Refusal != nil || got[1].Refusal == nil {
+	if next.NumTopics() != 0 || got[0].Partitions != 3 || got[0].Err != nil || got[1].Err == nil {
 		t.Errorf("%d topics, rows %+v", next.NumTopics(), got)
 	}
 }
@@ -174,7 +174,7 @@ func TestCreateTopics_META_25_replicas_are_clamped_where_wanted(t *testing.T) {
 	topic := newTopic("t", 1, 3)
 	topic.ClampReplicas = true
 	got, next := decide[[]CreatedTopic](t, adminImage(t, 1), CreateTopics{Topics: []NewTopic{topic}})
-	if got[0].Refusal != nil || got[0].Clamped != 3 || got[0].Replicas != 1 ||
+	if got[0].Err != nil || got[0].Clamped != 3 || got[0].Replicas != 1 ||
 		len(next.Topic("t").Partitions[0].Replicas) != 1 {
 		t.Errorf("%+v", got[0])
 	}
@@ -185,7 +185,7 @@ func TestCreateTopics_META_35_bounds(t *testing.T) {
 	got, _ := decide[[]CreatedTopic](t, img,
 		CreateTopics{Topics: []NewTopic{newTopic("t", 6000, 1), newTopic("u", 6000, 1)}})
 	for _, r := range got {
-		wantAPIError(t, r.Refusal, kerr.PolicyViolation, "Excessively large number of partitions per request.")
+		wantAPIError(t, r.Err, kerr.PolicyViolation, "Excessively large number of partitions per request.")
 	}
 	_, img = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t1", MaxPartitionsPerRequest, 1)}})
 	if img.NumPartitions() != MaxPartitionsPerRequest {
@@ -194,11 +194,11 @@ func TestCreateTopics_META_35_bounds(t *testing.T) {
 	full := Image{Index: img.Index, brokers: img.brokers, topicsByName: img.topicsByName, topicsByID: img.topicsByID,
 		partitions: MaxPartitionsPerCluster}
 	got, _ = decide[[]CreatedTopic](t, &full, CreateTopics{Topics: []NewTopic{newTopic("more", 1, 1)}})
-	wantAPIError(t, got[0].Refusal, kerr.InvalidPartitions,
+	wantAPIError(t, got[0].Err, kerr.InvalidPartitions,
 		"The cluster would have 200001 partitions; this broker supports 200000.")
 	grown, _ := decide[[]GrownTopic](t, &full,
 		CreatePartitions{Topics: []MorePartitions{{Topic: "t1", Total: MaxPartitionsPerRequest + 1}}})
-	wantAPIError(t, grown[0].Refusal, kerr.InvalidPartitions, "")
+	wantAPIError(t, grown[0].Err, kerr.InvalidPartitions, "")
 }
 
 func TestInternalTopics_META_07_15_have_their_own_settings(t *testing.T) {
@@ -220,7 +220,7 @@ func TestInternalTopics_META_07_15_have_their_own_settings(t *testing.T) {
 			t.Fatalf("%s isn't internal", name)
 		}
 		got, next := decideOn[[]CreatedTopic](t, img, static, CreateTopics{Topics: []NewTopic{topic}})
-		if got[0].Refusal != nil || len(next.Topic(name).Partitions) != want.partitions || got[0].Replicas != 1 ||
+		if got[0].Err != nil || len(next.Topic(name).Partitions) != want.partitions || got[0].Replicas != 1 ||
 			got[0].Clamped != 3 {
 			t.Errorf("%s: %+v", name, got[0])
 		}
@@ -328,7 +328,7 @@ func TestPlacement_REPL_11_brokers_that_stop_come_last_and_have_nothing_in_sync(
 	stopping.Draining = true
 	img, _ = mustApply(t, img, BrokerRecord{stopping})
 	got, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 6, 3)}})
-	wantAPIError(t, got[0].Refusal, nil, "")
+	wantAPIError(t, got[0].Err, nil, "")
 	for _, p := range next.Topic("t").Partitions {
 		if p.Replicas[2] != 1 || p.Leader == 1 || slices.Contains(p.ISR, 1) || len(p.ISR) != 2 {
 			t.Errorf("%+v", p)
@@ -337,9 +337,9 @@ func TestPlacement_REPL_11_brokers_that_stop_come_last_and_have_nothing_in_sync(
 	cordoned := ConfigRecord{ConfigResource{ResourceBroker, "2"}, "cordoned.log.dirs", new("*")}
 	img, _ = mustApply(t, img, cordoned)
 	got, _ = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 3)}})
-	wantAPIError(t, got[0].Refusal, kerr.InvalidReplicationFactor, "")
+	wantAPIError(t, got[0].Err, kerr.InvalidReplicationFactor, "")
 	got, next = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 2)}})
-	wantAPIError(t, got[0].Refusal, nil, "")
+	wantAPIError(t, got[0].Err, nil, "")
 	if p := next.Topic("t").Partitions[0]; !sameIDs(p.Replicas, []int32{3, 1}) {
 		t.Errorf("%+v", p)
 	}
@@ -409,7 +409,7 @@ func TestDeleteTopics_META_27_33(t *testing.T) {
 					got[i].ID != want.id {
 					t.Errorf("row %d is of %v %x", i, name, got[i].ID)
 				}
-				wantAPIError(t, got[i].Refusal, want.kafka, want.text)
+				wantAPIError(t, got[i].Err, want.kafka, want.text)
 			}
 			if next.NumTopics() != c.left {
 				t.Errorf("%d topics are left, want %d", next.NumTopics(), c.left)
@@ -423,8 +423,8 @@ func TestDeleteTopics_META_14_34_name_and_settings_are_free_again(t *testing.T) 
 	_, img = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("a.b", 1, 1, "retention.ms", "5")}})
 	_, img = decide[[]DeletedTopic](t, img, DeleteTopics{Topics: []TopicRef{{Name: new("a.b")}}})
 	got, img := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("a_b", 1, 1)}})
-	if got[0].Refusal != nil || len(img.Configs(ConfigResource{ResourceTopic, "a.b"})) != 0 {
-		t.Errorf("%v, settings left %v", got[0].Refusal, img.Configs(ConfigResource{ResourceTopic, "a.b"}))
+	if got[0].Err != nil || len(img.Configs(ConfigResource{ResourceTopic, "a.b"})) != 0 {
+		t.Errorf("%v, settings left %v", got[0].Err, img.Configs(ConfigResource{ResourceTopic, "a.b"}))
 	}
 }
 
@@ -457,7 +457,7 @@ func TestCreatePartitions_META_35(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]GrownTopic](t, img, CreatePartitions{Topics: []MorePartitions{c.grow}})
-			wantAPIError(t, got[0].Refusal, c.kafka, c.text)
+			wantAPIError(t, got[0].Err, c.kafka, c.text)
 			want := 2
 			if c.kafka == nil {
 				want = int(c.grow.Total)
@@ -472,7 +472,7 @@ func TestCreatePartitions_META_35(t *testing.T) {
 		for _, name := range []string{ConsumerOffsetsTopic, TransactionStateTopic, ShareGroupStateTopic} {
 			img := adminImage(t, 2, topicRecords(name, 1, 2)...)
 			got, next := decide[[]GrownTopic](t, img, CreatePartitions{Topics: []MorePartitions{{name, 3, nil}}})
-			if r := got[0].Refusal; r == nil || r.Kafka != kerr.InvalidRequest || len(next.Topic(name).Partitions) != 2 {
+			if r := got[0].Err; r == nil || r.Kafka != kerr.InvalidRequest || len(next.Topic(name).Partitions) != 2 {
 				t.Errorf("%s: %+v", name, r)
 			}
 		}
@@ -480,7 +480,7 @@ func TestCreatePartitions_META_35(t *testing.T) {
 	t.Run("validating adds none", func(t *testing.T) {
 		got, next := decide[[]GrownTopic](t, img,
 			CreatePartitions{ValidateOnly: true, Topics: []MorePartitions{{"t", 5, nil}}})
-		if got[0].Refusal != nil || len(next.Topic("t").Partitions) != 2 {
+		if got[0].Err != nil || len(next.Topic("t").Partitions) != 2 {
 			t.Errorf("%+v", got)
 		}
 	})
@@ -489,7 +489,7 @@ func TestCreatePartitions_META_35(t *testing.T) {
 		if len(got) != 1 {
 			t.Fatalf("%d rows", len(got))
 		}
-		wantAPIError(t, got[0].Refusal, kerr.InvalidRequest, "Duplicate topic name.")
+		wantAPIError(t, got[0].Err, kerr.InvalidRequest, "Duplicate topic name.")
 	})
 }
 

@@ -131,10 +131,10 @@ type ScramUpsertion struct {
 	Credential ScramCredential
 }
 
-// ScramResult is the result for one user. Refusal is nil on success.
+// ScramResult is the result for one user. Err is nil on success.
 type ScramResult struct {
-	User    string
-	Refusal *APIError `json:",omitempty"`
+	User string
+	Err  *APIError `json:"Refusal,omitempty"`
 }
 
 // Decide returns the records that change the credentials.
@@ -148,8 +148,8 @@ func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 			r, rejection := decide()
 			index[user] = len(results)
 			results, records = append(results, ScramResult{user, rejection}), append(records, r)
-		} else if results[i].Refusal == nil {
-			results[i].Refusal = NewAPIError(kerr.DuplicateResource,
+		} else if results[i].Err == nil {
+			results[i].Err = NewAPIError(kerr.DuplicateResource,
 				"A user credential cannot be altered twice in the same request")
 		}
 	}
@@ -162,7 +162,7 @@ func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	}
 	d := Decision{Result: results}
 	for i, r := range records {
-		if results[i].Refusal == nil {
+		if results[i].Err == nil {
 			d.Records = append(d.Records, r)
 		}
 	}

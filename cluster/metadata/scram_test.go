@@ -55,7 +55,7 @@ func TestScram_SASL_08_a_user_may_have_both(t *testing.T) {
 		var results []ScramResult
 		img, results = alterScram(t, img,
 			AlterScramCredentials{Upsertions: []ScramUpsertion{{"alice", n + 1, someCredential}}})
-		if len(results) != 1 || results[0].Refusal != nil {
+		if len(results) != 1 || results[0].Err != nil {
 			t.Fatalf("%+v", results)
 		}
 	}
@@ -95,7 +95,7 @@ func TestScram_ADM_03_rejected_requests(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			after, results := alterScram(t, img, c.op)
-			if len(results) != 1 || results[0].Refusal == nil || results[0].Refusal.Kafka != c.want {
+			if len(results) != 1 || results[0].Err == nil || results[0].Err.Kafka != c.want {
 				t.Errorf("%+v, want %v", results, c.want)
 			}
 			if after != img {

@@ -172,7 +172,7 @@ func changeOutcomeOf(row *metadata.AlteredPartition) changeOutcome {
 	if row == nil {
 		return changeUnknown
 	}
-	switch r := row.Refusal; {
+	switch r := row.Err; {
 	case r == nil:
 		return changeAccepted
 	case errors.Is(r.Kafka, kerr.InvalidUpdateVersion), errors.Is(r.Kafka, kerr.FencedLeaderEpoch),

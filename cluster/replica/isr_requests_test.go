@@ -55,10 +55,10 @@ func TestALaggingFollowerIsReportedUntilTheControllerDecides(t *testing.T) {
 						requests <- sent[0].ISR
 						row := metadata.AlteredPartition{TopicID: sent[0].TopicID, Partition: sent[0].Partition}
 						if c.refusal != nil {
-							row.Refusal = &metadata.APIError{Kafka: c.refusal}
+							row.Err = &metadata.APIError{Kafka: c.refusal}
 						}
 						if len(requests) > 1 {
-							row.Refusal = &metadata.APIError{Kafka: kerr.FencedLeaderEpoch}
+							row.Err = &metadata.APIError{Kafka: kerr.FencedLeaderEpoch}
 						}
 						return []metadata.AlteredPartition{row}, c.err
 					})

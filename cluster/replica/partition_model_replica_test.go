@@ -206,7 +206,7 @@ func (m *replicaModel) change(n *modelReplica) {
 		}
 		m.stats.changes++
 		row := result.([]metadata.AlteredPartition)[0]
-		m.note("broker %d asks for the ISR %v after partition epoch %d: %v", n.id, a.ISR, a.PartitionEpoch, row.Refusal)
+		m.note("broker %d asks for the ISR %v after partition epoch %d: %v", n.id, a.ISR, a.PartitionEpoch, row.Err)
 		m.later(answer(&row, len(m.images)-1))
 	}
 	for range 1 + m.rng.IntN(2) {

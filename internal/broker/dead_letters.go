@@ -74,8 +74,8 @@ func (t deadLetterTopics) create(ctx context.Context, name string) error {
 		return err
 	}
 	for _, row := range result.([]metadata.CreatedTopic) {
-		if row.Refusal != nil && row.Refusal.Kafka != kerr.TopicAlreadyExists {
-			return row.Refusal
+		if row.Err != nil && row.Err.Kafka != kerr.TopicAlreadyExists {
+			return row.Err
 		}
 	}
 	return nil

@@ -38,7 +38,7 @@ type discovery interface {
 type staticDiscovery struct{ *Cluster }
 
 func (d staticDiscovery) locate(_ context.Context, c *formation.Config) error {
-	c.ClusterID, c.Founders = d.ID, d.Founders
+	c.ClusterID, c.InitialVoters = d.ID, d.Founders
 	for _, f := range d.Founders {
 		if f.NodeID == c.NodeID {
 			c.Internal = f.Internal

@@ -74,7 +74,7 @@ func (b *state) addScramUser(ctx context.Context, mechanism, user string, c sasl
 	if err != nil {
 		return err
 	}
-	if r := result.([]metadata.ScramResult)[0].Refusal; r != nil {
+	if r := result.([]metadata.ScramResult)[0].Err; r != nil {
 		return r
 	}
 	return nil

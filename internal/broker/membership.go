@@ -297,7 +297,7 @@ func (m *membership) addressOf(node int32) string {
 	if controller != nil && controller.Internal != "" {
 		return controller.Internal
 	}
-	for _, f := range m.formation.Founders() {
+	for _, f := range m.formation.InitialVoters() {
 		if f.NodeID == node {
 			return f.Internal
 		}

@@ -102,7 +102,7 @@ func (c *shareCluster) createTopic() {
 	topic, _ := metadata.InternalTopic(sharecoord.StateTopic, c.b.cfg.Static, c.b.node.Image())
 	result, err := c.b.node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{topic}})
 	if err == nil {
-		if r := result.([]metadata.CreatedTopic)[0].Refusal; r != nil && !errors.Is(r, kerr.TopicAlreadyExists) {
+		if r := result.([]metadata.CreatedTopic)[0].Err; r != nil && !errors.Is(r, kerr.TopicAlreadyExists) {
 			err = r
 		}
 	}

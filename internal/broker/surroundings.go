@@ -59,7 +59,7 @@ func (s *Surroundings) reserve(ctx context.Context, specs []listenerSpec) (reser
 type Cluster struct {
 	ID string
 	// Founders lists all brokers of the cluster, with their addresses in the network that Listener and Dial use.
-	Founders []formation.Founder
+	Founders []formation.InitialVoter
 	// Listener accepts connections from the other brokers. A reset closes it, so reset.Cluster.Reconnect must provide a
 	// new one before the next state starts.
 	Listener net.Listener

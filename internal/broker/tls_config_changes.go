@@ -33,7 +33,7 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 	var named []string // listeners whose key configs the request changes
 	for i, r := range alter.Resources {
 		if r.Resource.Type != metadata.ResourceBroker || r.Resource.Name != strconv.Itoa(int(n.nodeID)) ||
-			i < len(alter.Refused) && alter.Refused[i] != nil {
+			i < len(alter.LocalErrors) && alter.LocalErrors[i] != nil {
 			continue
 		}
 		layers := n.Image().Layers(n.static, n.nodeID, "")
@@ -41,9 +41,9 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 		for _, listener := range n.keys.listenersOf(r.Changes) {
 			if err := n.keys.reloaders[listener].Check(n.keys.settings(listener, layers)); err != nil {
 				rejected := make([]*metadata.APIError, len(alter.Resources))
-				copy(rejected, alter.Refused)
+				copy(rejected, alter.LocalErrors)
 				rejected[i] = metadata.NewAPIError(kerr.InvalidRequest, "%s", n.keys.changeProblem(listener, err))
-				alter.Refused = rejected
+				alter.LocalErrors = rejected
 				break
 			}
 			named = append(named, listener)

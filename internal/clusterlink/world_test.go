@@ -447,8 +447,8 @@ func (w *world) produce(client any, topic string, n int32, b []byte) <-chan resu
 func (w *world) createLocal(topic string) {
 	created := testkit.Must(w.Do(w.t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: topic,
 		Partitions: 1, ReplicationFactor: 1}}})).([]metadata.CreatedTopic)
-	if created[0].Refusal != nil {
-		w.t.Fatal(created[0].Refusal)
+	if created[0].Err != nil {
+		w.t.Fatal(created[0].Err)
 	}
 }
 

@@ -41,7 +41,7 @@ func addPartitions(ctx context.Context, b Broker, want NewTopic, has Topic) erro
 	if err != nil {
 		return err
 	}
-	if rejected := result.([]metadata.GrownTopic)[0].Refusal; rejected != nil {
+	if rejected := result.([]metadata.GrownTopic)[0].Err; rejected != nil {
 		return rejected
 	}
 	return nil

@@ -147,7 +147,7 @@ func (c *Control) CreateTopics(ctx context.Context, topics []NewTopic) ([]Topic,
 			return nil, problemFor("failed to create the topics", err)
 		}
 		for _, t := range result.([]metadata.CreatedTopic) {
-			switch r := t.Refusal; {
+			switch r := t.Err; {
 			case r == nil:
 				fresh[t.Name] = !created.ValidateOnly
 			case !errors.Is(r, kerr.TopicAlreadyExists):
@@ -203,8 +203,8 @@ func (c *Control) DeleteTopic(ctx context.Context, n TopicName) (rest.Nothing, e
 		return rest.Nothing{}, problemFor("topic "+n.Topic+" can't be deleted", err)
 	}
 	for _, t := range result.([]metadata.DeletedTopic) {
-		if t.Refusal != nil && !errors.Is(t.Refusal, kerr.UnknownTopicOrPartition) {
-			return rest.Nothing{}, problemFor("topic "+n.Topic+" can't be deleted", t.Refusal)
+		if t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition) {
+			return rest.Nothing{}, problemFor("topic "+n.Topic+" can't be deleted", t.Err)
 		}
 	}
 	return rest.Nothing{}, nil

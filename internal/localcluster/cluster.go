@@ -31,7 +31,7 @@ type Cluster struct {
 	members  []*member
 	clients  memnet.Network // the network of in-process clients
 	brokers  memnet.Network // the inter-broker network
-	founders []formation.Founder
+	founders []formation.InitialVoter
 	control  *control.Control
 	clock    *clock.Clock // shared by all brokers
 	history  reset.History
@@ -92,7 +92,7 @@ func StartWithStore(ctx context.Context, spec Spec, store objectstore.Store) (*C
 			m.listeners.gate = &m.forClients
 		}
 		c.members = append(c.members, m)
-		c.founders = append(c.founders, formation.Founder{NodeID: int32(id), Internal: internalAddress(id),
+		c.founders = append(c.founders, formation.InitialVoter{NodeID: int32(id), Internal: internalAddress(id),
 			Directory: formation.DirectoryText(dirs.NewDirectoryID())})
 	}
 	if c.tier, err = broker.OpenTieredStore(c.members[0].cfg); err != nil {

@@ -51,10 +51,10 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 			return nil, err
 		}
 		switch created := result.([]metadata.CreatedTopic)[0]; {
-		case created.Refusal == nil:
+		case created.Err == nil:
 			r.cfg.Logger.Info("topic created", "how", "for the first schema", "topic", b.Topic, "replicas", created.Replicas)
-		case created.Refusal.Kafka != kerr.TopicAlreadyExists:
-			return nil, catalog.Errorf(catalog.StoreFailed, "Failed to create topic %s: %v", b.Topic, created.Refusal)
+		case created.Err.Kafka != kerr.TopicAlreadyExists:
+			return nil, catalog.Errorf(catalog.StoreFailed, "Failed to create topic %s: %v", b.Topic, created.Err)
 		}
 		img = b.Node.Image()
 	}

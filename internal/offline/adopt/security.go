@@ -181,8 +181,8 @@ func (r *run) adoptScramCredentials(ctx context.Context, node *cluster.Node) err
 			return fmt.Errorf("importing SCRAM credentials: %w", err)
 		}
 		for _, u := range result.([]metadata.ScramResult) {
-			if u.Refusal != nil {
-				r.printf("note: the SCRAM credential of %s is not imported: %s\n", u.User, u.Refusal.Error())
+			if u.Err != nil {
+				r.printf("note: the SCRAM credential of %s is not imported: %s\n", u.User, u.Err.Error())
 			}
 		}
 	}

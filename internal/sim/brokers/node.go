@@ -549,7 +549,7 @@ func (l *life) sendISR() {
 				p.OnISRResponse(l.now(), op.Partitions[i], nil)
 				continue
 			}
-			if rows[i].Refusal == nil {
+			if rows[i].Err == nil {
 				l.w.stats.ISRChanges++
 			}
 			p.OnISRResponse(l.now(), op.Partitions[i], &rows[i])
