@@ -98,7 +98,7 @@ func newTieredBroker(t *testing.T, release string, properties map[string]string)
 		"data-dir": {"memory:"}, "tiered-storage": {"memory:"}, "kafka-version": {release}}}))
 	k := &tieredBroker{store: &gatedStore{}, base: time.Now().Add(-time.Hour).Truncate(time.Second)}
 	b := testkit.Must(broker.StartWith(t.Context(), cfg, slog.New(slog.DiscardHandler),
-		broker.Options{Surroundings: broker.Surroundings{TieredStore: k.store}}))
+		broker.Options{Deps: broker.Deps{TieredStore: k.store}}))
 	t.Cleanup(func() { testkit.Check(t, b.Stop()) })
 	k.addr, k.httpAddr = b.Addrs()[0], b.HTTPAddr().String()
 	k.cl = testkit.ClientOf(t, k.addr, kgo.MaxVersions(namedTopicVersions()))

@@ -86,7 +86,7 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 			return reject(err)
 		}
 		b, err := broker.StartWith(ctx, cfg, log,
-			broker.Options{Surroundings: broker.Surroundings{Clusters: clusters, TieredStore: bucket}})
+			broker.Options{Deps: broker.Deps{Clusters: clusters, TieredStore: bucket}})
 		if err != nil {
 			return reject(err)
 		}

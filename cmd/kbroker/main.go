@@ -62,7 +62,7 @@ func main() {
 			defer func() { _ = clusters.CloseAll() }() // the process is about to exit
 			ready := func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) }
 			return broker.Run(ctx, cfg, log, broker.Options{Ready: ready,
-				Surroundings: broker.Surroundings{Clusters: clusters, TieredStore: bucket}})
+				Deps: broker.Deps{Clusters: clusters, TieredStore: bucket}})
 		}}
 	os.Exit(p.main(ctx, os.Args[1:]))
 }

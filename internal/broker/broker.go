@@ -104,7 +104,7 @@ type Options struct {
 	Clock *clock.Clock
 	// Ready, if set, is called once when clients can connect and produce. It must not block.
 	Ready func(*Broker)
-	Surroundings
+	Deps
 }
 
 // componentLoggers lists the loggers other than root: one per component, named after its package.

@@ -51,7 +51,7 @@ type reservation struct {
 	listenerSpec
 	address string
 	socket  boundSocket
-	// given is the listener from Surroundings.Listen, which replaces the socket. Clients that connect early are queued.
+	// given is the listener from Deps.Listen, which replaces the socket. Clients that connect early are queued.
 	given net.Listener
 	// shared, if set, is called when segment files must release descriptors for connections.
 	shared func()

@@ -11,7 +11,7 @@ import (
 
 // OpenTieredStore returns the directory or in-memory store that cfg specifies, or nil if there is no tiered storage. It
 // can't open an S3 bucket, because kbrokertest must not link the AWS SDK. cmd/kbroker opens the bucket and passes it in
-// Surroundings.TieredStore.
+// Deps.TieredStore.
 func OpenTieredStore(cfg *config.Config) (objectstore.Store, error) {
 	switch location := cfg.TieredStorage.Location; {
 	case location == "":

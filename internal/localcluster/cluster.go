@@ -308,7 +308,7 @@ func (m *member) listen() error {
 }
 
 func (m *member) start(ctx context.Context) error {
-	options := broker.Options{Clock: m.cluster.clock, Surroundings: broker.Surroundings{
+	options := broker.Options{Clock: m.cluster.clock, Deps: broker.Deps{
 		Listen: m.listeners.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control,
 		TieredStore: m.cluster.tier}}
 	if len(m.cluster.members) > 1 {

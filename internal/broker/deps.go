@@ -12,9 +12,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Surroundings replaces the machine's network and disk for a broker in an in-process cluster (package localcluster).
+// Deps replaces the machine's network and disk for a broker in an in-process cluster (package localcluster).
 // The zero value uses the real network and disk.
-type Surroundings struct {
+type Deps struct {
 	// Listen opens a client listener, given its name and configured address. nil means the machine's network.
 	Listen func(name, address string) (net.Listener, error)
 	// Memory holds the data of an in-memory broker across restarts. If nil, the data is lost when the broker stops.
@@ -37,13 +37,13 @@ type Surroundings struct {
 func (b *Broker) ControlledBrokers() []control.Broker { return b.controlledBrokers() }
 
 // reserve binds every address of every listener, or none.
-func (s *Surroundings) reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
-	if s.Listen == nil {
+func (d *Deps) reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
+	if d.Listen == nil {
 		return reserve(ctx, specs)
 	}
 	for _, spec := range specs {
 		for _, address := range spec.addresses {
-			l, err := s.Listen(spec.name, address)
+			l, err := d.Listen(spec.name, address)
 			if err != nil {
 				release(reserved)
 				return nil, listenError(spec.setting, address, err, freeAddressRemedy)
