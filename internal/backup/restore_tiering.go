@@ -22,7 +22,7 @@ func (pl *planner) noteTiering() {
 	pl.note("The broker needs --tiered-storage, because these topics are tiered: %s. All their records were restored to "+
 		"local disk, and the broker will upload them again.", text.Some(slices.Compact(topics), 10))
 	if id := pl.source.RemoteStoreID(); id != "" {
-		pl.note("The directory %s in tiered storage belongs to the former cluster. Delete it after that cluster has been "+
-			"shut down permanently.", id)
+		pl.note("The directory %s in tiered storage belongs to the former cluster. Delete the directory after that cluster "+
+			"has been shut down permanently.", id)
 	}
 }

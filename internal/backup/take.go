@@ -120,7 +120,8 @@ func (t *taker) run(ctx context.Context, result *Taken) error {
 	result.Backup = m
 	if len(m.Missing()) == 0 {
 		if err := t.From.RecordBackup(ctx, m.Time); err != nil {
-			t.warn("The cluster did not record this backup, so its status and metrics don't show it: %v", err)
+			t.warn("The cluster did not record this backup, so the backup won't appear in the cluster's status or metrics: %v",
+				err)
 		}
 	}
 	if streaming {

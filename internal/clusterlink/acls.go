@@ -21,7 +21,7 @@ const maxUsersListed = 50
 
 var (
 	// errUnsupported reports that the source does not have an API.
-	errUnsupported = errors.New("the source cluster does not support the request that lists them")
+	errUnsupported = errors.New("the source cluster does not support the API for listing ACLs or quotas")
 	// errRejected reports that this cluster does not accept an ACL or quota of the source.
 	errRejected = errors.New("was rejected by this cluster")
 )

@@ -40,7 +40,8 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 		}) {
 		return nil
 	}
-	return errors.New("it has none of the link's topics, so it appears to be a different cluster. Start a new link for it")
+	return errors.New("the cluster at this address has none of the link's topics, so it appears to be a different " +
+		"cluster. Start a new link for it")
 }
 
 func unusableSource(err error) error { return invalid("the source cannot be used: %s", describe(err)) }

@@ -308,7 +308,7 @@ func (l *link) readSource(ctx context.Context, tp partition, address string, off
 		return err
 	}
 	if offset < start.offset {
-		l.log.Warn("the source has deleted records before they were recovered", "partition", tp.String(), "from", offset,
+		l.log.Warn("the source deleted records before they were recovered", "partition", tp.String(), "from", offset,
 			"to", start.offset-1)
 		deleted(offset, start.offset)
 		offset = start.offset

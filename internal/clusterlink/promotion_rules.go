@@ -69,7 +69,8 @@ func (a *attempt) checkCaughtUp(local map[partition]listed) error {
 	}
 	for _, tp := range sortedPartitions(a.ends) {
 		if own, end := local[tp], a.ends[tp].offset; own.offset != end {
-			return fmt.Errorf("%v ends at offset %d here and at %d at the source", tp, own.offset, end)
+			return fmt.Errorf("%v ends at offset %d in this cluster, but at offset %d in the source cluster", tp, own.offset,
+				end)
 		}
 	}
 	return nil
@@ -137,7 +138,8 @@ func forcedDifference(t metadata.MovedTopic, source map[partition]listed) string
 			break
 		}
 		if s.offset < end {
-			parts = append(parts, fmt.Sprintf("partition %d ends at offset %d here and at %d at the source", n, end, s.offset))
+			parts = append(parts, fmt.Sprintf("partition %d ends at offset %d in this cluster, but at offset %d in the source "+
+				"cluster", n, end, s.offset))
 		}
 	}
 	return summary(parts, "; ")

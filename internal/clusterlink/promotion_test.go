@@ -19,7 +19,8 @@ func TestPromote_waits_for_quiet_and_for_the_mirror(t *testing.T) {
 		w.start(Start{Interval: "1h"})
 		w.source.change(func() { w.source.fetchesStall = true })
 		w.source.write("orders", 0, "c")
-		w.wantError(w.promote(Promote{Wait: "12s"}), "nothing was promoted: orders-0 ends at offset 2 here and at 3 at")
+		w.wantError(w.promote(Promote{Wait: "12s"}),
+			"nothing was promoted: orders-0 ends at offset 2 in this cluster, but at offset 3 in")
 		w.wantStatus(true, "orders copying 1 not promoted: orders-0 ends")
 		w.source.change(func() { w.source.fetchesStall = false })
 		w.source.commit("billing", "orders", 0, 3)

@@ -53,7 +53,7 @@ func bitnamiUsers(environ map[string]string) (map[string]Secret, error) {
 			return nil, fmt.Errorf("environment %s: found %d passwords for %d users. Specify one for each user in %s, separated by "+
 				"commas", l.passwords, len(passwords), len(users), l.users)
 		case len(users) > maxUsers:
-			return nil, fmt.Errorf("environment %s: there are more than %d users. Add further ones with kafka-configs", l.users,
+			return nil, fmt.Errorf("environment %s: there are more than %d users. Create the rest with kafka-configs", l.users,
 				maxUsers)
 		}
 		for j, user := range users {

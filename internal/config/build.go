@@ -319,7 +319,8 @@ func (b *builder) dataDir(c *Config) error {
 		case strings.TrimSpace(dir) == "":
 			return v.problem(ownDataDir, "is empty. It must be a path or %s", MemoryDataDir)
 		case dir == "memory" || strings.HasPrefix(dir, MemoryDataDir) && (dir != MemoryDataDir || len(v.values) > 1):
-			return v.problem(ownDataDir, "%q is not a path. Use paths, or only %s", dir, MemoryDataDir)
+			return v.problem(ownDataDir, "%q is not a path. Use directory paths, or %q on its own for in-memory storage", dir,
+				MemoryDataDir)
 		case slices.Contains(v.values[:i], dir):
 			return v.problem(ownDataDir, "the directory %q is listed twice", dir)
 		}

@@ -32,31 +32,32 @@ const (
 // clusterSettings lists the settings for clusters, in the order of the usage text.
 var clusterSettings = []ownSetting{
 	{name: ownJoin, argument: "HOST:PORT[,HOST:PORT]...", repeatable: true, separator: ",",
-		doc: "Gossip addresses of brokers in the cluster. A DNS name may resolve to several brokers, and does not " +
-			"have to resolve at startup. Repeatable."},
+		doc: "Gossip addresses of the cluster to join. A DNS name may resolve to several brokers, and does not have to " +
+			"resolve at startup. Repeatable."},
 	{name: ownGossip, argument: "HOST:PORT",
 		doc: "Address of the gossip listener (TCP and UDP), which brokers use to discover each other. The default in " +
 			"a cluster is " + defaultGossip + "."},
 	{name: ownInternal, argument: "HOST:PORT",
 		doc: "Address of the inter-broker and controller listener. The default in a cluster is " + defaultInternal + "."},
 	{name: ownClusterAdvertise, argument: "auto|HOST", fallback: "auto",
-		doc: "Host that is advertised to other brokers and, by default, to clients. With auto, the host of --internal is " +
-			"used, or the machine's IP address if --internal listens on all interfaces."},
+		doc: "Host name or IP address to advertise to other brokers and, by default, to clients. With auto, the host of " +
+			"--internal is used, or the machine's IP address if --internal listens on all interfaces."},
 	{name: ownClusterKey, argument: "KEY", secret: true,
-		doc: "Shared secret, of at least 16 characters, that authenticates and encrypts traffic between brokers."},
+		doc: "Shared secret that is used to authenticate and encrypt traffic between brokers. It must have at least 16 " +
+			"characters."},
 	{name: ownClusterKeyFile, argument: "FILE", doc: "Read the cluster key from this file."},
 	{name: ownBootstrapExpect, argument: "N",
 		doc: "Number of brokers that must discover each other to bootstrap a new cluster. Without it, a broker with no " +
 			"data waits until it can join an existing cluster."},
 	{name: ownInternalCert, argument: "FILE",
-		doc: "PEM certificate for the internal port, to use instead of the certificate that is derived from the cluster " +
-			"key."},
+		doc: "PEM certificate for the --internal listener. By default, a certificate is derived from the cluster key."},
 	{name: ownInternalCertKey, argument: "FILE", doc: "PEM private key of --internal-cert."},
 	{name: ownInternalCA, argument: "FILE",
-		doc: "PEM certificates of the CAs that must have signed other brokers' certificates."},
+		doc: "PEM file with the CA certificates that are used to verify other brokers."},
 	{name: ownInternalNames, argument: "NAME[,NAME]...", repeatable: true, separator: ",",
-		doc: "Host names, IP addresses or common names that identify broker certificates; * matches any text without a " +
-			"dot. Certificates with other names are rejected, even if --internal-ca issued them. Repeatable."},
+		doc: "Host names, IP addresses or common names that identify broker certificates; the wildcard * matches any " +
+			"characters except a dot. Certificates with other names are rejected, even if --internal-ca issued them. " +
+			"Repeatable."},
 	{name: ownInsecureCluster, argument: "BOOL", fallback: "false", boolean: true,
 		doc: "Allow a cluster without a cluster key to listen on non-loopback addresses. Anyone who can reach the cluster " +
 			"ports can join the cluster."},
@@ -145,7 +146,7 @@ func (b *builder) clusterOf() (*Cluster, error) {
 			ownInternalNames} {
 			if v, given := b.own[name]; given && v.origin.Kind == FromFlag {
 				return nil, v.problem(name,
-					"it has no effect on a single broker. Use it with --%s, --%s, --%s or --%s", ownJoin, ownGossip,
+					"it has no effect on a standalone broker. Use it with --%s, --%s, --%s or --%s", ownJoin, ownGossip,
 					ownInternal, ownBootstrapExpect)
 			}
 		}
@@ -232,7 +233,8 @@ func (b *builder) certificates(c *Cluster) error {
 		}
 	}
 	if given == 0 && len(names.values) > 0 {
-		return names.problem(ownInternalNames, "no certificates are set. Use it together with --%s", ownInternalCA)
+		return names.problem(ownInternalNames, "no inter-broker certificates are configured. Use this setting together "+
+			"with --%s", ownInternalCA)
 	}
 	if given == 0 || given == 3 {
 		return nil
@@ -263,8 +265,8 @@ func (b *builder) checkKeyless(c *Cluster) error {
 		host, port, _ := net.SplitHostPort(l.address)
 		if !IsLoopback(host) {
 			return b.own[l.name].problem(l.name,
-				"%s is reachable from other machines, and no --%s is set. Use a loopback address such as 127.0.0.1:%s, "+
-					"--%s, or --%s",
+				"%s is reachable from other machines, and no --%s is set. Use a loopback address such as 127.0.0.1:%s, set --%s, "+
+					"or pass --%s",
 				l.address, ownClusterKey, port, ownClusterKey, ownInsecureCluster)
 		}
 	}

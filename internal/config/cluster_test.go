@@ -87,7 +87,7 @@ func TestCluster_rejects_invalid_settings(t *testing.T) {
 			[]string{"--cluster-key-file", "/nowhere/key"}},
 		{"a key and a file", []string{"--join=a", "--cluster-key=" + clusterKey, "--cluster-key-file=" + short},
 			[]string{"one of them"}},
-		{"a key for a broker alone", []string{"--cluster-key=" + clusterKey}, []string{"--cluster-key", "single broker"}},
+		{"a key for a broker alone", []string{"--cluster-key=" + clusterKey}, []string{"--cluster-key", "standalone broker"}},
 		{"no brokers to expect", []string{"--bootstrap-expect=0", "--cluster-key=" + clusterKey},
 			[]string{"--bootstrap-expect", "1 to 9"}},
 		{"too many to expect", []string{"--bootstrap-expect=10", "--cluster-key=" + clusterKey},

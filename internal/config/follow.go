@@ -17,14 +17,15 @@ const (
 
 var followSettings = []ownSetting{
 	{name: ownFollow, argument: "HOST:PORT", repeatable: true, separator: ",",
-		doc: "Mirror topics from this Kafka cluster, read-only and with the same offsets."},
+		doc: "Mirror topics from the Kafka cluster at this address. The copies are read-only and keep their offsets."},
 	{name: ownFollowTopic, argument: "REGEXP", repeatable: true, separator: ";",
-		doc: "Topics that --follow mirrors, such as 'orders.*'; by default all that do not start with _. Repeatable."},
+		doc: "Topics that --follow mirrors, such as 'orders.*'. By default, it mirrors all topics whose names do not start " +
+			"with an underscore. Repeatable."},
 	{name: ownFollowExclude, argument: "REGEXP", repeatable: true, separator: ";",
-		doc: "Topics that --follow does not mirror. _schemas is mirrored unless it is excluded. Repeatable."},
+		doc: "Topics that --follow does not mirror. The _schemas topic is mirrored unless it is excluded here. Repeatable."},
 	{name: ownFollowSince, argument: "TIME",
-		doc: "Skip records older than this, such as 1h or 7d, when --follow creates a mirror topic. Compacted topics are " +
-			"always mirrored in full."},
+		doc: "When --follow creates a mirror topic, skip records older than this duration, such as 1h or 7d. Compacted " +
+			"topics are always mirrored in full."},
 	{name: ownFollowConfig, argument: "FILE", doc: "Java client properties file with the TLS and SASL settings " +
 		"for --follow."},
 	{name: ownFollowWritable, argument: "BOOL", boolean: true,
@@ -67,7 +68,8 @@ func (b *builder) follow(c *Config) (f Follow, err error) {
 		return f, err
 	}
 	if len(f.From) > 0 && len(c.Listeners) == 0 {
-		return f, b.own[ownFollow].problem(ownFollow, "a dedicated controller cannot mirror topics. Set it on a broker")
+		return f, b.own[ownFollow].problem(ownFollow, "a dedicated controller cannot mirror topics. Use this setting on a "+
+			"broker instead")
 	}
 	return f, nil
 }

@@ -12,10 +12,10 @@ const (
 
 var httpSettings = []ownSetting{
 	{name: ownHTTPHost, argument: "NAME", repeatable: true, separator: ",",
-		doc: "Public DNS name, or *.DOMAIN, under which browsers may reach --http. IP addresses, names without a dot and " +
-			"advertised listener hosts are always allowed. Repeatable."},
+		doc: "Host name, or *.DOMAIN, that browsers may use to reach the --http listener. IP addresses, names without a " +
+			"dot and advertised listener hosts are always allowed. Repeatable."},
 	{name: ownBackups, argument: "on|off",
-		doc: "Allow kbroker backup to read all records and metadata over HTTP. On by default if --control is on or " +
+		doc: "Allow 'kbroker backup' to read all records and metadata over HTTP. On by default if --control is on or " +
 			"--user is set."},
 }
 

@@ -96,8 +96,8 @@ func FlagGroups() []FlagGroup {
 
 var configurationSettings = []ownSetting{
 	{name: ownConfig, argument: "FILE", hidden: true,
-		doc: "Configuration file: a Kafka server.properties, or YAML with these flags as keys and Kafka's properties " +
-			"under the key kafka."},
+		doc: "Configuration file: either a Kafka server.properties file or a YAML file. In YAML, the keys are flag names, " +
+			"and Kafka properties go under the key \"kafka\"."},
 	{name: ownProfile, argument: "dev|production", fallback: "dev",
 		doc: "Configuration profile, which selects a set of defaults. With production, writes are synced to disk, topics " +
 			"aren't created automatically, and the HTTP control API for tests (--control) is disabled."},
@@ -107,7 +107,7 @@ var configurationSettings = []ownSetting{
 		doc: "Like --set, but an unknown property is ignored with a warning, as with kafka-server-start."},
 	{name: ownTopic, argument: "NAME[:PARTITIONS]", repeatable: true, separator: ",",
 		doc: "Create this topic at startup if it doesn't exist. The full form is NAME:PARTITIONS:REPLICAS:compact. " +
-			"Repeatable. " + createTopics + " has the same meaning."},
+			"Repeatable. " + createTopics + " is accepted as an alternative to this flag."},
 }
 
 var listenerSettings = []ownSetting{
@@ -120,16 +120,17 @@ var listenerSettings = []ownSetting{
 
 var storageSettings = []ownSetting{
 	{name: ownDataDir, argument: "PATH[,PATH]...|memory:", fallback: "./kbroker-data",
-		doc: "Data directory, or one directory per disk. The value memory: keeps all data in memory."},
+		doc: "Data directory, or a comma-separated list with one directory per disk. Use \"memory:\" to keep all data in " +
+			"memory."},
 	{name: ownDurability, argument: "os|fsync",
-		doc: "When a write is acknowledged: once it is in the operating system's page cache (os, the default in dev), or " +
-			"once it is synced to disk (fsync, the default in production)."},
+		doc: "Controls when writes are acknowledged. With os, a write is acknowledged once it is in the page cache. With " +
+			"fsync, it must first be synced to disk. The default is os in the dev profile and fsync in production."},
 	{name: ownDiskBudget, argument: "SIZE",
-		doc: "Maximum size of all logs on disk, such as 500GiB or 1.5TiB. At this size, produce requests fail with " +
-			"KAFKA_STORAGE_ERROR. Unlimited by default."},
+		doc: "Maximum size of all logs on disk, such as 500GiB or 1.5TiB. When the limit is reached, produce requests fail " +
+			"with KAFKA_STORAGE_ERROR. Unlimited by default."},
 	{name: ownDiskSoft, argument: "PERCENT", fallback: "85",
-		doc: "Above this percentage of --disk-budget, delete the oldest segments of topics that have no retention " +
-			"setting of their own. 100 disables this."},
+		doc: "When disk usage exceeds this percentage of --disk-budget, delete the oldest segments of topics that have no " +
+			"topic-level retention config. Set it to 100 to disable this early deletion."},
 	{name: ownMemoryBudget, argument: "SIZE",
 		doc: "Memory limit for in-flight requests, such as 512MiB or 1.5GiB. On an in-memory broker, it also covers the " +
 			"stored records. The default is half of the container's or machine's memory."},
@@ -137,7 +138,8 @@ var storageSettings = []ownSetting{
 
 var nodeSettings = []ownSetting{
 	{name: ownNodeID, argument: "N", fallback: "1",
-		doc: "Node ID. If it isn't set, a broker that joins a cluster is assigned one."},
+		doc: "Node ID of this broker. The default applies only to a standalone broker; a broker in a cluster is assigned " +
+			"an ID automatically if this flag is omitted."},
 }
 
 var httpListenerSettings = []ownSetting{
@@ -154,11 +156,11 @@ var adoptSettings = []ownSetting{
 var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
 		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. On by " +
-			"default in dev, unless authentication or ACLs are configured with Kafka properties instead of --user. Off in " +
-			"production."},
+			"default in the dev profile, unless authentication or ACLs are configured with Kafka properties instead of " +
+			"--user. Off by default in production."},
 	{name: ownRestore, argument: "FILE",
-		doc: "Start from this snapshot (GET /v1/snapshots/NAME) if the broker has no data. Existing data is never " +
-			"replaced."},
+		doc: "If the broker has no data, load this snapshot file at startup. Snapshot files can be downloaded from a " +
+			"running broker at /v1/snapshots/NAME. Existing data is never replaced."},
 }
 
 var loggingSettings = []ownSetting{

@@ -107,7 +107,8 @@ func (b *builder) useClusterID(f formatted) {
 	case given == "":
 		b.clusterID = ownValue{values: []string{f.ClusterID}, origin: f.origin}
 	default:
-		b.warn(b.clusterID.origin, "overrides the cluster ID %s that was passed to kafka-storage format", f.ClusterID)
+		b.warn(b.clusterID.origin, "this value overrides the cluster ID %s that was passed to kafka-storage format",
+			f.ClusterID)
 	}
 }
 

@@ -21,17 +21,19 @@ var registrySettings = []ownSetting{
 			"as localhost:8081, it is also served on that port. On by default in the dev profile, unless authentication is " +
 			"configured with Kafka properties instead of --user. Off by default in production."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
-		doc: "Additional schema registry address. Ignored if the registry is off or --registry specifies an address. " +
-			"Repeatable. An address that is in use is skipped with a warning. The container images set 0.0.0.0:8081."},
+		doc: "Additional address for the schema registry to listen on. Ignored if the registry is off or --registry " +
+			"specifies an address. An address that is already in use is skipped with a warning. The container images set this " +
+			"to 0.0.0.0:8081. Repeatable."},
 	{name: ownRegistryTopic, argument: "NAME", fallback: "_schemas",
 		doc: "Topic that stores the schemas. It must be the same on all brokers of a cluster."},
 	{name: ownRegistryCompatibility, argument: "LEVEL", fallback: "BACKWARD",
-		doc: "Default compatibility level: NONE, BACKWARD, FORWARD or FULL, the last three optionally with _TRANSITIVE."},
+		doc: "Default compatibility level: NONE, BACKWARD, BACKWARD_TRANSITIVE, FORWARD, FORWARD_TRANSITIVE, FULL or " +
+			"FULL_TRANSITIVE."},
 	{name: ownRegistryAllowOrigin, argument: "ORIGIN", repeatable: true, separator: ",",
-		doc: "Let web pages from this origin call the schema registry (CORS), such as https://app.example.com, or * for " +
-			"all. Repeatable."},
+		doc: "Allowed CORS origin for the schema registry, such as https://app.example.com, or * for any origin. " +
+			"Repeatable."},
 	{name: ownRegistryAllowMethods, argument: "METHODS", fallback: "GET,POST,HEAD",
-		doc: "HTTP methods that pages from --registry-allow-origin may use."},
+		doc: "HTTP methods that are allowed in CORS requests to the schema registry."},
 }
 
 // Registry configures the schema registry.

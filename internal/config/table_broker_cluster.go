@@ -148,7 +148,7 @@ var brokerClusterKeys = []Key{
 		Doc: "Number of concurrent moves between data directories; by default the number of directories."},
 	{Scope: Broker, Name: "num.replica.fetchers", Type: TypeInt, Default: "1", HasDefault: true, Valid: "[1,...]",
 		UpdateMode: ClusterWide,
-		Doc:        "Number of fetchers for each source broker."},
+		Doc:        "Number of replica fetchers per source broker."},
 	{Scope: Broker, Name: "process.roles", Type: TypeList, Valid: "[broker, controller]", Effect: true,
 		Doc: "The node's roles: broker, controller or both."},
 	{Scope: Broker, Name: "producer.purgatory.purge.interval.requests", Type: TypeInt, Default: "1000", HasDefault: true,

@@ -24,7 +24,7 @@ var brokerRemoteKeys = []Key{
 	{Scope: Broker, Name: "log.remote.copy.lag.bytes", Type: TypeLong, Default: "-1", HasDefault: true, Valid: "[-1,...]",
 		UpdateMode: ClusterWide,
 		Effect:     true,
-		Doc: "Amount of newer data, in bytes, after which a closed segment is copied to tiered storage (default " +
+		Doc: "Number of bytes that must be written after a closed segment before it is copied to tiered storage (default " +
 			"for topics)."},
 	{Scope: Broker, Name: "log.remote.copy.lag.ms", Type: TypeLong, Default: "0", HasDefault: true, Valid: "[-1,...]",
 		UpdateMode: ClusterWide,

@@ -82,7 +82,7 @@ var topicKeys = append([]Key{
 	{Name: "remote.copy.lag.bytes", Type: TypeLong, Default: "-1", HasDefault: true, Valid: "[-1,...]",
 		Synonyms: []string{"log.remote.copy.lag.bytes"},
 		Effect:   true,
-		Doc:      "Amount of newer data, in bytes, after which a closed segment is copied to tiered storage."},
+		Doc:      "Number of bytes that must be written after a closed segment before it is copied to tiered storage."},
 	{Name: "remote.copy.lag.ms", Type: TypeLong, Default: "0", HasDefault: true, Valid: "[-1,...]",
 		Synonyms: []string{"log.remote.copy.lag.ms"},
 		Effect:   true,

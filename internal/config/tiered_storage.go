@@ -156,8 +156,8 @@ func tieredLocation(c *Config, v ownValue) (string, error) {
 	case isURL(location):
 		return "s3://" + rest, nil
 	case location == MemoryDataDir && !c.InMemory():
-		return "", v.problem(ownTieredStorage, "%s needs --%s %[1]s, because a restart would lose the tiered records. "+
-			"Use a directory or a bucket", MemoryDataDir, ownDataDir)
+		return "", v.problem(ownTieredStorage, "%s needs --%s %[1]s as well; otherwise a restart would lose the tiered "+
+			"records. Use a directory or a bucket", MemoryDataDir, ownDataDir)
 	case location == MemoryDataDir:
 		return location, nil
 	case location == "memory" || strings.HasPrefix(location, MemoryDataDir) || strings.HasPrefix(location, "s3:") ||

@@ -17,11 +17,11 @@ const (
 
 var userSettings = []ownSetting{
 	{name: ownUser, argument: "NAME:PASSWORD", repeatable: true, separator: "\n", secret: true,
-		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on each --listen address " +
-			"without a NAME:// prefix. " +
-			"Repeatable; in the environment variable, one user per line. Other local users can see a command " +
-			"line, so prefer --" + ownUserFile + " on shared machines."},
-	{name: ownUserFile, argument: "FILE", doc: "Like --user, with one NAME:PASSWORD per line of this file."},
+		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on each --listen address without a " +
+			"NAME:// prefix. Repeatable; in the environment variable, one user per line. Command lines are visible to other " +
+			"local users, so prefer --" + ownUserFile + " on shared machines."},
+	{name: ownUserFile, argument: "FILE", doc: "Like --user, but read the users from this file, one NAME:PASSWORD per " +
+		"line."},
 }
 
 const (
@@ -56,7 +56,7 @@ func usersOf(own map[string]ownValue) (users, error) {
 			case all.passwords[user] != "":
 				return v.problem(name, "the user %s is listed twice", user)
 			case len(all.passwords) == maxUsers:
-				return v.problem(name, "there are more than %d users. Create further users with kafka-configs", maxUsers)
+				return v.problem(name, "there are more than %d users. Create the rest with kafka-configs", maxUsers)
 			}
 			if all.first == "" {
 				all.first = user

@@ -108,7 +108,7 @@ func TestLoad_refuses_what_would_be_less_safe_than_asked_for(t *testing.T) {
 			file: map[string]string{"client.properties": "bootstrap.servers=a:1"}},
 		"listener C uses SSL":            controllers("1@a:9093,2@b:9093", "SSL"),
 		"listener C uses SASL_PLAINTEXT": controllers("1@localhost:9093,2@localhost:9094", "SASL_PLAINTEXT"),
-		"no certificates are set":        arguments("--gossip=localhost:1", "--internal-names=a"),
+		"certificates are configured":    arguments("--gossip=localhost:1", "--internal-names=a"),
 		"1 passwords for 2 users": variables("KAFKA_LISTENERS=SASL_PLAINTEXT://:1", "KAFKA_CLIENT_USERS=a,b",
 			"KAFKA_CLIENT_PASSWORDS=xyzzy"),
 		"0 passwords for 1 users": variables("KAFKA_LISTENERS=SASL_PLAINTEXT://:1", "KAFKA_CLIENT_USERS=a"),

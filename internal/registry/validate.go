@@ -232,7 +232,7 @@ func (v *validator) resolve(p *partValidator) error {
 		if all, _ := c.ByGUID(p.ref.parsedGUID()); p.ref.guid != "" && len(all) > 0 {
 			found = all[0]
 		} else if err != nil || p.ref.guid != "" {
-			return reject(unregisteredSchema, "The %s has the schema %s, which is not in the registry.", p.part, p.ref)
+			return reject(unregisteredSchema, "The %s uses the schema with %s, which is not in the registry.", p.part, p.ref)
 		}
 		return p.parse(c, found)
 	})
@@ -271,7 +271,7 @@ func (v *validator) requireRegistered(p *partValidator, subject string) error {
 	return v.query(func(c *catalog.Catalog) error {
 		found, ok := c.IsRegistered(subject, int32(p.ref.id), p.ref.parsedGUID())
 		if !ok {
-			return reject(unregisteredSchema, "The %s has the schema %s, which is not registered under subject %s.",
+			return reject(unregisteredSchema, "The %s uses the schema with %s, which is not registered under subject %s.",
 				p.part, p.ref, subject)
 		}
 		p.subject = subject

@@ -41,7 +41,8 @@ func (may Permissions) check(change catalog.Change, subject, schemas string) err
 	case change.Kind != catalog.Register || change.Force || strings.HasPrefix(subject, ":."):
 		return catalog.Errorf(catalog.Forbidden, "This operation requires the Write permission on topic %s", schemas)
 	case !may(topic):
-		return catalog.Errorf(catalog.Forbidden, "A new schema for %s requires the Write permission on topic %s or %s",
+		return catalog.Errorf(catalog.Forbidden, "Registering a schema under subject %s requires the Write permission on "+
+			"topic %s or %s",
 			subject, topic, schemas)
 	}
 	return nil

@@ -100,7 +100,7 @@ func pemPair(keySetting, chainSetting, keyText, chainText, password string) ([]t
 					keySetting)
 			}
 			if key, err = decryptKey(b.der, password); errors.Is(err, errPassword) {
-				return nil, settingErrorf(KeyPassword, "wrong password for the key of %s", keySetting)
+				return nil, settingErrorf(KeyPassword, "wrong password for the key in %s", keySetting)
 			}
 		case "RSA PRIVATE KEY":
 			key, err = x509.ParsePKCS1PrivateKey(b.der)

@@ -65,11 +65,11 @@ func storePairs(content []byte, path, password, keyPassword string) (pairs []tls
 		}
 		entry, err := store.GetPrivateKeyEntry(alias, latin1(keyPassword))
 		if err != nil {
-			return nil, settingErrorf(KeyPassword, "wrong password for the key %q of %s", alias, path)
+			return nil, settingErrorf(KeyPassword, "wrong password for the key %q in %s", alias, path)
 		}
 		key, err := x509.ParsePKCS8PrivateKey(entry.PrivateKey)
 		if err != nil {
-			return nil, settingErrorf(KeystoreLocation, "the key %q of %s can't be read: %w", alias, path, err)
+			return nil, settingErrorf(KeystoreLocation, "the key %q in %s can't be read: %w", alias, path, err)
 		}
 		var chain []*x509.Certificate
 		for _, c := range entry.CertificateChain {
@@ -109,9 +109,9 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 			key, err = decryptKey(encrypted, password)
 		}
 		if errors.Is(err, errPassword) {
-			return nil, settingErrorf(KeyPassword, "wrong password for key %d of %s", i+1, path)
+			return nil, settingErrorf(KeyPassword, "wrong password for key %d in %s", i+1, path)
 		} else if err != nil {
-			return nil, settingErrorf(KeystoreLocation, "key %d of %s can't be read: %w", i+1, path, oneLine{err})
+			return nil, settingErrorf(KeystoreLocation, "key %d in %s can't be read: %w", i+1, path, oneLine{err})
 		}
 		pair, err := newPair(KeystoreLocation, key, all.certs)
 		if err != nil {
@@ -164,7 +164,7 @@ func storeCertificates(content []byte, path, password string) (certs []*x509.Cer
 			}
 			c, err := x509.ParseCertificate(der)
 			if err != nil {
-				return nil, settingErrorf(TruststoreLocation, "the certificate %q of %s can't be read: %w", alias, path, err)
+				return nil, settingErrorf(TruststoreLocation, "the certificate %q in %s can't be read: %w", alias, path, err)
 			}
 			certs = append(certs, c)
 		}

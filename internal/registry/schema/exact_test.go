@@ -170,7 +170,7 @@ func TestRecords_ArePartlyDecodedOnError(t *testing.T) {
 		{avro, "0278" + "04020202", "{'a':'x','b':[1,'<undecodable>']}", "at /b/1", false},
 		{avro, "02ff" + "00", "{'a':'\uFFFD','b':[]}", "at /a: a string", false},
 		{avro, "0278" + "0000", "{'a':'x','b':[]}", "1 trailing bytes", false},
-		{event, "0805" + "1a060a0179120107", "{'event_id':'5','more':{'@type':'y','value':'Bw=='},'parts':[]}", `Any holds "y"`, true},
+		{event, "0805" + "1a060a0179120107", "{'event_id':'5','more':{'@type':'y','value':'Bw=='},'parts':[]}", `has type "y"`, true},
 		{event, "0805" + "1a06", "{'event_id':'5'}", "wire-format", false},
 		{event, "0805" + "120a08ffffffffffffffff7f", "{'event_id':'5'}", "shop.Event.at is out of range", false},
 		{parse(t, schema.JSON, "{'required':['a']}"), hex.EncodeToString([]byte(`{"b": "\uc8fc"}`)), "{'b':'주'}",

@@ -196,10 +196,10 @@ func TestProtobuf_RejectsInvalidSchemas(t *testing.T) {
 		"// nothing":                                                                       "no declarations",
 		"nonsense":                                                                         "neither .proto text nor a FileDescriptorProto",
 		proto3 + "message M { M.E e = 1; int32 E = 2; }":                                   "is not a message or enum",
-		proto3 + "message M { XEntry x = 1; message XEntry { option map_entry = true; } }": "does not have the form that map<K, V> generates",
+		proto3 + "message M { XEntry x = 1; message XEntry { option map_entry = true; } }": "is invalid; declare the field as map<K, V>",
 
 		proto3 + "enum E { X = 0; } service S { rpc C(E) returns (E); }":      "is not a message",
-		proto2 + "message M { extensions 5; } extend M { optional M m = 6; }": "no extension range",
+		proto2 + "message M { extensions 5; } extend M { optional M m = 6; }": "outside the extension ranges",
 
 		descriptor(t, `message_type { name: "A" field { name: "a" number: 1 type: TYPE_BOOL oneof_index: 3 } }`): "oneof",
 		descriptor(t, `message_type { name: "A {} message B" }`):                                                 "is not a valid name",
@@ -304,7 +304,7 @@ func TestProtobuf_RecordsInBothStyles(t *testing.T) {
 	_, err = s.ToJSON([]byte{0x0A, 0}, nil, schema.Readable)
 	wantError(t, err, "shop.Event.event_id is not of type int64")
 	_, err = s.ToJSON([]byte{0x1A, 3, 0x0A, 1, 'y'}, nil, schema.Readable)
-	wantError(t, err, `an Any holds "y"`)
+	wantError(t, err, `Any value has type "y"`)
 	_, err = s.ToJSON([]byte{0x08}, nil, schema.Readable)
 	wantError(t, err, "invalid wire-format")
 }

@@ -270,11 +270,13 @@ func (d *decoder) binary(n *node, data []byte) {
 		if literal, ok := n.formatDecimal(data); ok {
 			d.out = append(d.out, literal...)
 			if digits := len(strings.TrimLeft(strings.Replace(literal, ".", "", 1), "-0")); digits > n.precision {
-				d.softErr = cmp.Or(d.softErr, fmt.Errorf("a decimal has more than the %d digits of its type", n.precision))
+				d.softErr = cmp.Or(d.softErr, fmt.Errorf("a decimal has more than the %d digits that its precision allows",
+					n.precision))
 			}
 			return
 		}
-		d.softErr = cmp.Or(d.softErr, fmt.Errorf("a decimal of %d bytes is not a number, and is shown as bytes", len(data)))
+		d.softErr = cmp.Or(d.softErr, fmt.Errorf("a decimal of %d bytes cannot be formatted as a number, and is shown as "+
+			"bytes", len(data)))
 	}
 	d.out = append(d.out, '"')
 	for _, c := range data {

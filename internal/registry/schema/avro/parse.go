@@ -381,7 +381,7 @@ func (p *parser) symbols(n *node) error {
 func (n *node) readSize() error {
 	size, ok := smallNumber(n.source.Get("size"))
 	if !ok {
-		return fmt.Errorf(`the fixed %s needs a "size" from 0 to %d`, n.name, math.MaxInt32)
+		return fmt.Errorf(`the fixed type %s needs a "size" from 0 to %d`, n.name, math.MaxInt32)
 	}
 	n.size = size
 	n.findLogicalType()

@@ -29,7 +29,7 @@ type sizeCheck struct {
 
 func checkSize(file *descriptorpb.FileDescriptorProto) error {
 	if strings.Count(file.GetPackage(), ".") >= maxScopes {
-		return fmt.Errorf("the name of its package has more than %d parts", maxScopes)
+		return fmt.Errorf("its package name has more than %d parts", maxScopes)
 	}
 	if file.GetSyntax() == "editions" && file.GetEdition() != descriptorpb.Edition_EDITION_2023 {
 		return fmt.Errorf("the edition %v is not supported; only edition 2023 is", file.GetEdition())

@@ -113,7 +113,7 @@ func (n *names) declareAll(scope fullName, messages []*messageProto, enums []*en
 	for _, e := range enums {
 		full := n.declare(scope, e.GetName(), enumType)
 		if len(e.Value) == 0 {
-			n.fail("the enum %s has no value", full)
+			n.fail("the enum %s has no values", full)
 		}
 		for _, v := range e.Value { // two enums may share a value name, as in Java's runtime and unlike in protoc
 			n.declare(full, v.GetName(), noType)
@@ -185,7 +185,7 @@ func (n *names) find(scope, user fullName, written string) (*string, fieldType) 
 			return proto.String("." + string(full)), messageType
 		}
 		if scope == "" {
-			n.fail("%s: %q is not a message or enum of the file or its imports", user, written)
+			n.fail("%s: %q is not a message or enum that is defined in the file or its imports", user, written)
 		}
 	}
 	return &written, noType
@@ -218,7 +218,8 @@ func checkUses(c container) error {
 	for i := range c.Extensions().Len() {
 		x := c.Extensions().Get(i)
 		if m := x.ContainingMessage(); m == nil || !m.IsPlaceholder() && !m.ExtensionRanges().Has(x.Number()) {
-			return fmt.Errorf("the number of the extension %s is in no extension range of its message", x.FullName())
+			return fmt.Errorf("extension %s has a field number outside the extension ranges of the extended message",
+				x.FullName())
 		}
 		if m := x.Message(); m != nil && m.IsMapEntry() {
 			return fmt.Errorf("the extension %s cannot be a map", x.FullName())
@@ -232,7 +233,7 @@ func checkUses(c container) error {
 				continue
 			}
 			if entries[f.Message()] || !isProperMap(f) {
-				return fmt.Errorf("the map entry of the field %s does not have the form that map<K, V> generates", f.FullName())
+				return fmt.Errorf("the map entry message of the field %s is invalid; declare the field as map<K, V>", f.FullName())
 			}
 			entries[f.Message()] = true
 		}

@@ -252,7 +252,8 @@ func (in *inspection) any(m protoreflect.Message, depth int) error {
 	var inner proto.Message = wrapperspb.Bytes(payload)
 	known, err := in.types.FindMessageByURL(url)
 	if err != nil {
-		in.unknownTypeErr = cmp.Or(in.unknownTypeErr, fmt.Errorf("an Any holds %.200q, which neither the schema nor its imports declare",
+		in.unknownTypeErr = cmp.Or(in.unknownTypeErr, fmt.Errorf("a google.protobuf.Any value has type %.200q, which is "+
+			"not defined in the schema or its imports",
 			url))
 	} else if inner, err = in.read(known.Descriptor(), payload, depth+1); err != nil {
 		return err
