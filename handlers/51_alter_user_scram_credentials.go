@@ -64,7 +64,8 @@ func (h *Handlers) withoutStaticUsers(op metadata.AlterScramCredentials) (others
 			seen[user] = true
 			rejected = append(rejected, metadata.ScramResult{User: user,
 				Err: metadata.NewAPIError(kerr.UnacceptableCredential,
-					"This user is defined by the broker's --user or --user-file flag. Change it there and restart the broker.")})
+					"This user is defined by the broker's --user or --user-file flag. To change the user, edit the flag or "+
+						"the file and restart the broker.")})
 		}
 		return is
 	}

@@ -12,7 +12,7 @@ import (
 // Classic members embed the consumer protocol in JoinGroup and SyncGroup: ConsumerProtocolSubscription and
 // ConsumerProtocolAssignment. New versions only append fields.
 
-var errMalformed = errors.New("malformed subscription or assignment of a classic protocol member")
+var errMalformed = errors.New("a classic protocol member has a malformed subscription or assignment")
 
 // protocolReader decodes the embedded consumer protocol. Time and memory are linear in the length of the input.
 type protocolReader struct{ kbin.Reader }

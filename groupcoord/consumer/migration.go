@@ -32,7 +32,7 @@ type ClassicGroupMember struct {
 }
 
 var (
-	errUserData  = errors.New("the members use a custom assignor whose user data would be lost")
+	errUserData  = errors.New("the members use a custom assignor whose user data would be lost in the upgrade")
 	errTwoOwners = errors.New("a partition is assigned to two members")
 )
 

@@ -99,7 +99,7 @@ func checkSubtopology(s *subtopology) string {
 	for _, c := range s.StateChangelogTopics {
 		topics = append(topics, c.Topic)
 		if c.NumPartitions != 0 {
-			return "changelog topic " + c.Topic + " has one partition per task and must not specify a partition count"
+			return "changelog topic " + c.Topic + " must not specify a partition count: it gets one partition per task"
 		}
 	}
 	for _, topic := range topics {

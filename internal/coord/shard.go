@@ -221,7 +221,7 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 		return s.appendMarker(w.Marker, out)
 	}
 	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) { // a nil key was too long
-		return fmt.Errorf("the ID is too long for a record key: %w", kerr.InvalidRequest)
+		return fmt.Errorf("the group ID or transactional ID is too long for a record key: %w", kerr.InvalidRequest)
 	}
 	limit := s.log.MaxBatchBytes()
 	producerID, verified := batch.NoProducerID, (*storage.TxnPoint)(nil)

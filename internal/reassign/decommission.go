@@ -239,7 +239,8 @@ func (r *run) checkUnregistered(ctx context.Context, brokers []int32) error {
 		return err
 	}
 	if i := slices.IndexFunc(brokers, st.registered); i >= 0 {
-		return fmt.Errorf("broker %d has registered again. Stop it, then %w", brokers[i], errRunAgain)
+		return fmt.Errorf("broker %d has registered again during decommissioning. Stop that broker, then %w",
+			brokers[i], errRunAgain)
 	}
 	return nil
 }

@@ -211,8 +211,8 @@ func (r *run) await(ctx context.Context, batch []balance.Move) error {
 		if copied > mostCopied {
 			mostCopied, stalledFor = copied, 0
 		} else if stalledFor == stalledWarning {
-			r.printf("Still waiting for %s, such as %s. If producers write faster than the throttle, run the command "+
-				"again with a higher --throttle.\n", text.Counted(len(left), "partition"), idOf(left[0].Partition))
+			r.printf("Still waiting for %s, such as %s. If producers write faster than the throttle rate, run the "+
+				"command again with a higher --throttle.\n", text.Counted(len(left), "partition"), idOf(left[0].Partition))
 		}
 		r.Meter.Set(r.copied+copied, r.total)
 		if !r.sleep(ctx, pollInterval) {
@@ -298,8 +298,8 @@ func (r *run) electLeaders(ctx context.Context) error {
 		case len(pending) == 0:
 			return nil
 		case waited > electionTimeout:
-			return fmt.Errorf("the preferred replica of %s, such as %s, cannot become the leader. When it is in sync, %w",
-				text.Counted(len(pending), "partition"), pending[0], errRunAgain)
+			return fmt.Errorf("the preferred replica of %s, such as %s, cannot become the leader. Wait until that "+
+				"replica is in sync, then %w", text.Counted(len(pending), "partition"), pending[0], errRunAgain)
 		case waited > 0 && !r.sleep(ctx, pollInterval):
 			return ctx.Err()
 		}

@@ -62,8 +62,8 @@ func (st *state) checkHealthy(leaving []int32) error {
 			continue
 		}
 		if st.details[idOf(p)].leader < 0 {
-			return fmt.Errorf("partition %s is offline, so it cannot be moved. Start one of the brokers %v that host it, or "+
-				"delete the topic", idOf(p), p.Replicas)
+			return fmt.Errorf("partition %s is offline, so it cannot be moved. Start one of the brokers that host it "+
+				"(brokers %v), or delete the topic", idOf(p), p.Replicas)
 		}
 		if i := slices.IndexFunc(staying, func(id int32) bool { return !st.registered(id) }); i >= 0 {
 			return fmt.Errorf("%s has a replica on broker %d, which is not registered. Start that broker, or decommission it",

@@ -201,11 +201,11 @@ func (s *spreader) finish(ctx context.Context) error {
 		return fmt.Errorf("replicas of %s are missing because brokers %v are down. Start them, then %w",
 			text.Counted(missing, "partition"), st.fenced, errRunAgain)
 	case missing > 0:
-		return fmt.Errorf("replicas of %s are missing because too few brokers are available. Add one, then %w",
-			text.Counted(missing, "partition"), errRunAgain)
+		return fmt.Errorf("replicas of %s are missing because too few brokers are available. Add a broker, "+
+			"then %w", text.Counted(missing, "partition"), errRunAgain)
 	case len(late) > 0:
 		return fmt.Errorf("min.insync.replicas was not raised for %s, such as %s, because too few replicas are in sync. "+
-			"When they have caught up, %w", text.Counted(len(late), "topic"), late[0], errRunAgain)
+			"Wait until the replicas have caught up, then %w", text.Counted(len(late), "topic"), late[0], errRunAgain)
 	}
 	return nil
 }

@@ -203,7 +203,7 @@ func (c *Codec) length(n int) int {
 		c.Int16(&short)
 		n = int(short)
 	default:
-		c.err = fmt.Errorf("%w: a key field of %d bytes is too long", ErrMalformed, n)
+		c.err = fmt.Errorf("%w: a field in the record key is too long (%d bytes)", ErrMalformed, n)
 	}
 	if c.reading && n > len(c.b) {
 		c.err = fmt.Errorf("%w: length %d exceeds the remaining %d bytes", ErrMalformed, n, len(c.b))

@@ -16,11 +16,11 @@ type NoTargetError struct {
 func (e *NoTargetError) Error() string {
 	p := e.Partition
 	if e.LosesRack {
-		return fmt.Sprintf("the replicas of %s-%d would be concentrated in fewer racks. First add a broker to the rack of "+
-			"the broker that is being removed", p.Topic, p.Partition)
+		return fmt.Sprintf("after the move, the replicas of %s-%d would be concentrated in fewer racks. First add a broker "+
+			"to the rack of the broker that is being removed", p.Topic, p.Partition)
 	}
-	return fmt.Sprintf("partition %s-%d has %d replicas, and too few available brokers would remain. Add a broker first",
-		p.Topic, p.Partition, len(p.Replicas))
+	return fmt.Sprintf("partition %s-%d has %d replicas, and too few available brokers would remain to host them. Add a "+
+		"broker first", p.Topic, p.Partition, len(p.Replicas))
 }
 
 // Evacuate returns the moves that remove all replicas from the leaving brokers, which need not be registered. It moves

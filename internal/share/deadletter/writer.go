@@ -109,7 +109,7 @@ func (w *Writer) run(group string) {
 func (w *Writer) write(group string, all []pendingRange) {
 	topic, err := w.cluster.Topic(w.ctx, group)
 	if err != nil {
-		w.log.Error("dead-letter topic is unavailable; archiving share group records without writing them to it",
+		w.log.Error("dead-letter topic is unavailable; archiving share group records without dead-lettering them",
 			"group", group, "error", err)
 	}
 	byPartition := map[int32][]pendingRange{}

@@ -139,7 +139,7 @@ func (s *Shard) initialize(out *coord.Output, op *Operation, st *state) (Result,
 	} else if len(op.Key.Group) > math.MaxInt16 {
 		return errorResult(kerr.InvalidRequest, "The group ID is too long."), nil // it must fit in a record key
 	} else if len(s.states) >= s.cfg.Limits.PartitionsPerShard {
-		return errorResult(kerr.PolicyViolation, "The share coordinator has too many share partitions."), nil
+		return errorResult(kerr.PolicyViolation, "The share coordinator has reached its limit on share partitions."), nil
 	}
 	return Result{}, new(next.record(op.Key))
 }
@@ -159,7 +159,7 @@ func (s *Shard) write(out *coord.Output, op *Operation, st *state) (Result, *coo
 	limits := &s.cfg.Limits
 	if len(st.batches)+len(op.Batches) > limits.BatchesPerPartition ||
 		s.batches+len(op.Batches) > limits.BatchesPerShard {
-		return errorResult(kerr.PolicyViolation, "The share coordinator has too many state batches."), nil
+		return errorResult(kerr.PolicyViolation, "The share coordinator has reached its limit on state batches."), nil
 	}
 	u := update{leaderEpoch: st.leaderEpoch, startOffset: max(op.StartOffset, st.startOffset),
 		completeCount: op.CompleteCount, batches: op.Batches}
