@@ -94,7 +94,7 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		b.mu.Unlock()
 		had := b.leaseEnd.Swap(leaseEnd)
 		if had != 0 && leaseEnd == 0 && state == quorum.BrokerUnfenced {
-			b.log.Warn("lease expired; rejecting clients until the controller responds")
+			b.log.Warn("broker lease expired; rejecting clients until the controller responds")
 		}
 		// If the lease expired before it was renewed, report a new lease, even though this loop did not observe the expiry.
 		if lost, got := had != 0 && leaseEnd == 0, leaseEnd > had && had <= b.now(); (lost || got) &&

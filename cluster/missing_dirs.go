@@ -73,7 +73,8 @@ func (n *Node) updateAwaited(d metadata.Delta, img *metadata.Image) (recreated [
 	if len(lost) > 0 {
 		n.log.Error("partitions have no leader because their data directory is missing. Restart the broker with that "+
 			"directory. If it is permanently lost, re-create the partitions empty by setting "+
-			"unclean.leader.election.enable=true on their topics, or on a standalone broker for one startup",
+			"unclean.leader.election.enable=true on their topics. On a standalone broker, you can instead start the "+
+			"broker once with that setting",
 			"partitions", len(lost), "first", lost[0].String())
 	}
 	// An empty directory may be the mount point of the missing disk. Mounting the disk would hide any partitions created

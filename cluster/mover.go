@@ -72,7 +72,8 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) 
 		throttle.record(copied)
 		switch {
 		case err != nil && ended:
-			n.log.Error("cannot move partition; it stays in its data directory", "partition", name, "to", to, "error", err)
+			n.log.Error("cannot move partition; it stays in its current data directory",
+				"partition", name, "to", to, "error", err)
 			return
 		case ended && mv.Completed():
 			n.log.Info("moved partition to another data directory", "partition", name, "to", to)

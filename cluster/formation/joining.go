@@ -64,7 +64,7 @@ func (c *core) onJoinResponse(now int64, s pendingRequest, a response, failed bo
 		reason = "no response"
 	}
 	c.logThrottled(now, "joining "+s.to.ClusterID,
-		fmt.Sprintf("sent a join request to the broker at %s for cluster %s: %s",
+		fmt.Sprintf("the broker at %s has not accepted the join request for cluster %s: %s",
 			s.to.Internal, s.to.ClusterID, reason))
 	c.joinTurn++
 	c.joinAt, c.joinBackoff = now+c.joinBackoff, min(2*c.joinBackoff, maxJoinMillis)
@@ -130,7 +130,7 @@ func (c *core) onIdentifyResponse(s pendingRequest, a response, failed bool) {
 		return
 	}
 	c.reject(
-		"node %s of cluster %s is already running at %s with different data. Use an empty data directory and another "+
-			"--node-id, or omit it",
+		"node %s of cluster %s is already running at %s with different data. Use an empty data directory, and either "+
+			"choose another --node-id or omit the flag",
 		strconv.Itoa(int(f.NodeID)), f.ClusterID, s.to.Internal)
 }

@@ -52,7 +52,7 @@ func (c *core) handlePromise(now int64, p *Proposal) response {
 			c.lastHeardAt = min(c.lastHeardAt, now-decisionTimeoutMillis)
 			return response{Result: resultBusy, Held: held, Seen: c.state.Seen}
 		}
-		c.abandonProposal(now, "a candidate with higher priority is also proposing")
+		c.abandonProposal(now, "a broker with higher priority is also proposing a cluster")
 	}
 	c.promise(now, p)
 	return response{Result: resultPromised}

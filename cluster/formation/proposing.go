@@ -14,12 +14,12 @@ func (c *core) joinOrPropose(now int64) {
 	switch {
 	case c.cfg.lostLog:
 		c.logWaiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. "+
-			"Restore its directories or start the other nodes; to form a new cluster, use empty directories")
+			"Restore its data directories or start the other nodes; to form a new cluster, use empty directories")
 	case c.cfg.expect == 0:
 		c.logWaiting(now, "waiting to join an existing cluster")
 	case alive >= 0:
 		c.logWaiting(now, "the broker at %s belongs to cluster %s, so this broker will not bootstrap a new cluster. "+
-			"Use that CLUSTER_ID, or other --join addresses",
+			"Set CLUSTER_ID to that cluster's ID, or change the --join addresses",
 			c.peers[alive].Internal, or(c.peers[alive].ClusterID, "unknown"))
 	default:
 		c.propose(now)
@@ -70,7 +70,8 @@ func (c *core) propose(now int64) {
 		return
 	}
 	if candidates[0].Directory != c.self() {
-		c.logWaiting(now, "waiting for the broker at %s to form a cluster of %d", candidates[0].Internal, c.cfg.expect)
+		c.logWaiting(now, "waiting for the broker at %s to form a cluster of %d nodes",
+			candidates[0].Internal, c.cfg.expect)
 		return
 	}
 	p := c.proposal(now, candidates)
@@ -88,7 +89,8 @@ func (c *core) proposal(now int64, candidates []peer) *Proposal {
 	for _, f := range candidates {
 		if f.ClusterID != "" {
 			if p.ClusterID != "" && p.ClusterID != f.ClusterID {
-				c.logWaiting(now, "the candidates have different cluster IDs, %s and %s; use the same ID on all brokers", p.ClusterID, f.ClusterID)
+				c.logWaiting(now, "the brokers have different cluster IDs, %s and %s; use the same ID on all brokers",
+					p.ClusterID, f.ClusterID)
 				return nil
 			}
 			p.ClusterID = f.ClusterID
@@ -136,12 +138,12 @@ func (c *core) collectPromises(now int64) {
 		return
 	}
 	if now >= c.promisedAt+collectMillis {
-		c.abandonProposal(now, "not all candidates responded")
+		c.abandonProposal(now, "some of the brokers did not respond")
 		c.joinOrPropose(now)
 		return
 	}
 	c.wake(c.promisedAt + collectMillis)
-	c.logWaiting(now, "proposing cluster %s: %d of %d candidates have agreed", p.ClusterID, len(c.promised)+1,
+	c.logWaiting(now, "proposing cluster %s: %d of %d brokers have agreed", p.ClusterID, len(c.promised)+1,
 		len(p.InitialVoters))
 	for _, other := range c.otherInitialVoters(p) {
 		if !c.promised[other.Directory] {
@@ -168,11 +170,11 @@ func (c *core) onProposalResponse(now int64, s pendingRequest, a response) {
 		c.promised[from] = true
 	case s.kind == kindPromise && a.Result == resultBusy:
 		if a.Held != nil && a.Held.Ballot.Proposer < c.self() {
-			c.abandonProposal(now, "a candidate with higher priority is also proposing")
+			c.abandonProposal(now, "a broker with higher priority is also proposing a cluster")
 		}
 	case s.kind == kindPromise && (a.Result == resultNever || a.Result == resultIneligible || a.Result == resultFormed):
 		c.recordBallot(a.Seen)
-		why := "a candidate has received another proposal"
+		why := "one of the brokers has received another proposal"
 		if a.Result == resultFormed {
 			why = "the broker at " + s.to.Internal + " already belongs to a cluster"
 		} else if a.Result == resultIneligible {

@@ -306,7 +306,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 		return
 	}
 	// memberlist doesn't distinguish the two cases.
-	g.log.Info("member left or is unresponsive", "address", m.Gossip, "node", m.NodeID)
+	g.log.Info("gossip member left or is unresponsive", "address", m.Gossip, "node", m.NodeID)
 	wake.Signal(g.changed)
 	wake.Signal(g.memberLeft)
 }

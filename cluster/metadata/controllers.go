@@ -147,7 +147,7 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 	}
 	for range img.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, c.ID) }) {
 		return Decision{}, NewAPIError(kerr.InvalidRegistration,
-			"Node %d was a broker and still has replicas. Set process.roles=broker,controller, or move them with "+
+			"Node %d was a broker and still has replicas. Set process.roles=broker,controller, or move the replicas with "+
 				"kafka-reassign-partitions.", c.ID)
 	}
 	d.Records = append(d.Records, RemoveBrokerRecord{c.ID})

@@ -70,7 +70,8 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	if len(op.Expected) > 0 {
 		if n := len(img.ConfigResources(resourceExpectedTopic)) + len(op.Expected); n > maxExpectedTopics {
 			return Decision{}, NewAPIError(kerr.PolicyViolation,
-				"Groups would have offsets for %d topics that are not imported; the limit is %d.", n, maxExpectedTopics)
+				"Consumer groups would have committed offsets for %d topics that are not imported; the limit is %d.",
+				n, maxExpectedTopics)
 		}
 		for _, name := range sortedKeys(op.Expected) {
 			if img.Topic(name) == nil && !names[name] {

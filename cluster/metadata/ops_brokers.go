@@ -50,7 +50,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	id, old := b.ID, img.Broker(b.ID)
 	if !op.KnowsLinks && img.HasLinks() {
 		return Decision{}, NewAPIError(kerr.InvalidRegistration,
-			"The cluster has cluster links, which the version of broker %d does not support. Upgrade it, or remove the links with 'kbroker "+
+			"The cluster has cluster links, but broker %d runs a version that does not support them. Upgrade it, or remove the links with 'kbroker "+
 				"follow stop'.", id)
 	}
 	if !op.Tiering && img.NumTieredPartitions() > 0 {
@@ -64,7 +64,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	for _, other := range img.Brokers() {
 		if other.ID != id && other.Directory == b.Directory && b.Directory != (TopicID{}) {
 			return Decision{}, NewAPIError(kerr.InvalidRegistration,
-				"Broker %d is already registered with the directory of broker %d.", other.ID, id)
+				"Broker %d is already registered with the data directory that broker %d is using.", other.ID, id)
 		}
 	}
 	b.Epoch, b.Fenced, b.Draining, b.Full = int64(img.Index)+1, true, false, false

@@ -15,7 +15,7 @@ import (
 func checkTopicConfigs(set map[string]string) *APIError {
 	if enablesTiering(set) {
 		return NewAPIError(kerr.InvalidConfig, "%s cannot be copied from another cluster, because this cluster cannot read "+
-			"its remote segments. Set it after the topic has been imported.", RemoteStorageEnable)
+			"that cluster's remote segments. Set the config after the topic has been imported.", RemoteStorageEnable)
 	}
 	return checkReleaseTopicConfigs(config.LatestKafka, nil, set)
 }

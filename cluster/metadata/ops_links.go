@@ -156,7 +156,7 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	for i, t := range op.Topics {
 		key, _ := collisionKey(t.Name)
 		if other, taken := keys[key]; taken && key != "" {
-			rejections[i] = NewAPIError(kerr.InvalidTopicException, "its name collides with that of %s", other)
+			rejections[i] = NewAPIError(kerr.InvalidTopicException, "its name collides with topic %s", other)
 			continue
 		}
 		keys[key] = t.Name
@@ -208,7 +208,7 @@ func (c *topicCreation) updateMirror(link string, t SourceTopic) *APIError {
 	switch {
 	case !followed || f.Link != link:
 		return NewAPIError(kerr.TopicAlreadyExists,
-			"a local topic has the same name. Delete it to mirror the source topic, or exclude it")
+			"a local topic has the same name. Delete it to mirror the source topic, or exclude the topic from the link")
 	case !f.State.IsMirror() || f.SourceID != t.ID:
 		return nil
 	}

@@ -178,7 +178,8 @@ func (e *imageEdit) applyRemoteLog(r RemoteLogRecord) error {
 		next = *old
 	}
 	if r.Version < next.Version || r.Start < next.Start || r.End < next.End || !next.Enabled && len(r.Added) > 0 {
-		return fmt.Errorf("the remote log of %s-%d is disabled, or its version or offsets would decrease", t.Name, r.Partition)
+		return fmt.Errorf("cannot update the remote log of %s-%d: it is disabled, or its version or offsets would decrease",
+			t.Name, r.Partition)
 	}
 	next.Version, next.Start, next.End = r.Version, r.Start, r.End
 	if len(r.Added) > 0 {

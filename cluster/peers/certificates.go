@@ -25,7 +25,7 @@ const (
 )
 
 var (
-	errForeignDomain       = errors.New("the certificate is from a public CA and for a different domain")
+	errForeignDomain       = errors.New("the certificate was issued by a public CA for a different domain")
 	errCertificateRejected = errors.New("the peer rejected this broker's certificate")
 )
 
@@ -113,9 +113,8 @@ func (p *Peers) watchCertificates() {
 			now.Sub(warned) >= certificateWarnInterval {
 			warned = now
 			if left := leaf.NotAfter.Sub(now); left <= 0 {
-				p.log.Error("inter-broker certificate has expired; other brokers will reject connections with this broker", "file",
-					p.cfg.CertFile,
-					"expired", leaf.NotAfter.UTC())
+				p.log.Error("inter-broker certificate has expired; other brokers will reject connections with this broker",
+					"file", p.cfg.CertFile, "expired", leaf.NotAfter.UTC())
 			} else {
 				p.log.Warn("inter-broker certificate expires soon; replace the file, which is reloaded without a restart", "file",
 					p.cfg.CertFile,

@@ -20,7 +20,7 @@ var (
 	errIdle               = errors.New("idle timeout")
 	errUnknownNode        = errors.New("the node is no longer known")
 	errMalformedFrame     = errors.New("the peer sent a malformed frame")
-	errReplaced           = errors.New("superseded by newer connections from the node")
+	errReplaced           = errors.New("replaced by newer connections from the same node")
 	errTooManyConnections = errors.New("too many connections")
 )
 

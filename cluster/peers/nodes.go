@@ -85,7 +85,7 @@ func (p *Peers) recordInstance(id int32, instance uint64) bool {
 		n.instance, n.exited, n.reachedAt = instance, false, ""
 		p.mu.Unlock()
 		if report {
-			p.reportLost(Exit{Node: id, Instance: old, Replaced: true}, "another process has its node ID")
+			p.reportLost(Exit{Node: id, Instance: old, Replaced: true}, "another process now has its node ID")
 		}
 		return true
 	}
@@ -107,7 +107,7 @@ func (p *Peers) onConnectionRefused(id int32, address string) {
 
 // onOtherProcess records that another process responded at a node's address.
 func (p *Peers) onOtherProcess(id int32, address string, instance uint64) {
-	p.maybeReportExit(id, address, instance, "another process is at its address")
+	p.maybeReportExit(id, address, instance, "another process now listens on its address")
 }
 
 // maybeReportExit reports a node's exit because its address refuses connections or now belongs to another process. It

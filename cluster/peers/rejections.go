@@ -39,7 +39,7 @@ func (k rejectionKind) String() string {
 		"the peer does not use kbroker's inter-broker protocol", "malformed handshake",
 		"the peer uses a different version of the inter-broker protocol",
 		"the peer belongs to another cluster", "the peer expects a different node at this address",
-		"the peer has the node ID of another process", "the handshake timed out",
+		"the peer's node ID is in use by another process", "the handshake timed out",
 		"too many connections", "the peer sent a malformed frame",
 	}[k]
 }

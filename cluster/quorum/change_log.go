@@ -85,9 +85,9 @@ func changeReason(op metadata.Operation) string {
 	case metadata.UnregisterBroker:
 		return fmt.Sprintf("broker %d was unregistered", op.BrokerID)
 	case metadata.SetBrokerFull:
-		return fmt.Sprintf("the disk of broker %d is full", op.BrokerID)
+		return fmt.Sprintf("the disk on broker %d is full", op.BrokerID)
 	case metadata.DirectoryFailed:
-		return fmt.Sprintf("a data directory of broker %d failed", op.BrokerID)
+		return fmt.Sprintf("a data directory on broker %d failed", op.BrokerID)
 	case metadata.AlterPartitions:
 		return fmt.Sprintf("requested by the leader, broker %d", op.BrokerID)
 	case metadata.BalanceLeaders:
@@ -119,7 +119,7 @@ func (s *supervisor) logAction(log *slog.Logger, op metadata.Operation, change *
 		if op.Full {
 			log.Warn("moving leaders away from a broker whose disk is full", "broker", op.BrokerID)
 		} else {
-			log.Info("broker has free disk space again and may lead", "broker", op.BrokerID)
+			log.Info("broker has free disk space again and may lead partitions", "broker", op.BrokerID)
 		}
 	case metadata.FormatCluster:
 		log.Info("formatting the cluster")

@@ -264,7 +264,7 @@ func (m *Member) Receive(from int32, b []byte) {
 		return
 	}
 	if raft.IsLocalMsg(message.GetType()) || message.GetType() == raftpb.MsgProp {
-		m.cfg.Logger.Warn("dropping a Raft message of a local type", "node", from, "type",
+		m.cfg.Logger.Warn("dropping a Raft message of a type that other nodes must not send", "node", from, "type",
 			message.GetType().String())
 		return
 	}
@@ -288,7 +288,7 @@ func (m *Member) Receive(from int32, b []byte) {
 	err := m.core.step(message)
 	if errors.Is(err, ErrLogBehind) {
 		m.failed = fmt.Errorf(
-			"%w; its disk lost synced data, or an older copy of the directory was restored. Remove "+
+			"%w; the node's disk lost synced data, or an older copy of the directory was restored. Remove "+
 				"the node with kafka-cluster unregister --id %d, and start it again once kbroker cluster status "+
 				"no longer lists it", err, m.cfg.NodeID)
 		return

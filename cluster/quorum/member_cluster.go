@@ -84,7 +84,7 @@ func (m *Member) applyElectionStep(step electionStep) {
 	m.fastElectionAt = step.WakeAt
 	if step.Forget {
 		if err := m.core.forgetLeader(); err != nil {
-			m.cfg.Logger.Debug("Raft did not forget its leader", "error", err)
+			m.cfg.Logger.Debug("cannot clear the Raft leader for a fast election", "error", err)
 		}
 	}
 	if step.Campaign {

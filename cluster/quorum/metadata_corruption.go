@@ -156,13 +156,13 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	case s.next < s.closed:
 		return s.corruptionError(i, bad, "it had been completely written to disk")
 	case !last:
-		return s.corruptionError(i, bad, "further segments follow")
+		return s.corruptionError(i, bad, "later segments follow it")
 	case neverWritten(b, bad, good):
 		return nil
 	case whole:
 		return s.corruptionError(i, bad, "its offset or term is inconsistent with the previous entry")
 	case good < len(b):
-		return s.corruptionError(i, bad, "valid entries follow")
+		return s.corruptionError(i, bad, "valid entries follow it")
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func neverWritten(b []byte, from, to int) bool {
 // beginAt deletes the log before offset, and checks the remainder. rest holds the batches from offset to the end of
 // their segment, or is nil if a segment starts at offset. If a crash interrupts beginAt, the next startup repeats it.
 func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
-	s.out.Warn("dropping a corrupt part of the metadata log whose entries are in a snapshot", "dir", s.dir,
+	s.out.Warn("dropping a corrupt part of the metadata log; a snapshot contains its entries", "dir", s.dir,
 		"entry", s.next+1)
 	if rest != nil {
 		if err := vfs.ReplaceFile(s.fs, s.dir, path.Base(s.segment(offset)), rest); err != nil {
@@ -215,7 +215,8 @@ func (s *corruptionSearch) corruptionError(i, pos int, why string) error {
 	}
 	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+
 		recoveryAdvice+
-		", or all changes from that entry on can be discarded, which turns later topics into stray directories: %s",
+		". Alternatively, discard that entry and all later ones, which leaves the topics created since then as "+
+		"stray directories: %s",
 		ErrMetadataCorrupt, s.next+1,
 		pos, file, why, s.dir, command)
 }

@@ -211,7 +211,7 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 		return fmt.Errorf("%s: %w: %w", QuorumStateFile, err, errVoteLost)
 	}
 	if !missing { // see maySkipStateFile
-		m.out.Warn("cannot read the quorum state; the only voter continues from its log", "file",
+		m.out.Warn("cannot read the quorum state; this node is the only voter, so it continues from its log", "file",
 			QuorumStateFile, "error", err)
 	}
 	s.term, s.voters = lastTerm, []uint64{self}
