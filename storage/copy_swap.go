@@ -58,7 +58,7 @@ func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 		segment.release() // some systems can't rename a directory with open files
 	}
 	if err := rename(o); err != nil {
-		return f.fail("renaming to the partition's directory", err)
+		return f.fail("renaming the future replica's directory", err)
 	}
 	c.switchDir(name)
 	return nil
@@ -107,7 +107,7 @@ func (c *Copy) complete(now int64) error {
 		err = fsys.SyncDir(f.dir)
 	}
 	if err != nil {
-		return f.fail("completing a moved log", err)
+		return f.fail("completing a move between data directories", err)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 			return nil
 		}
 		if err == nil {
-			return fmt.Errorf("%w: the directory has %s, but the topic has %s", ErrInconsistentTopicID, FormatID(stored),
+			return fmt.Errorf("%w: the directory has ID %s, but the topic has ID %s", ErrInconsistentTopicID, FormatID(stored),
 				FormatID(id))
 		}
 		if !errors.Is(err, ErrBadCheckpoint) {

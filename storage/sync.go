@@ -181,7 +181,7 @@ func (s *segment) sync() error {
 }
 
 // errDropped means that the file system lost records after it had accepted the write.
-var errDropped = errors.New("the file system ran out of space and dropped records that it had accepted")
+var errDropped = errors.New("the file system ran out of space and dropped records that were written but not yet synced")
 
 // rewriteUnconfirmed rewrites the segment's unconfirmed byte range. After a failed sync, the kernel marks pages as
 // clean even though they never reached the disk. They can usually still be read, but a later sync skips them. If the

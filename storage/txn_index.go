@@ -56,7 +56,7 @@ func (s *segment) readTxns() ([]AbortedTxn, error) {
 		return nil, err
 	}
 	if size > maxTxnFile {
-		return nil, fmt.Errorf("%w: its size of %d bytes in segment %d exceeds the limit", errTxnIndexCorrupt, size, s.base)
+		return nil, fmt.Errorf("%w: file size of %d bytes in segment %d exceeds the limit", errTxnIndexCorrupt, size, s.base)
 	}
 	if size%txnEntrySize != 0 {
 		return nil, fmt.Errorf("%w: incomplete entry in segment %d", errTxnIndexCorrupt, s.base)

@@ -52,14 +52,14 @@ func TestClosures_have_their_reason_in_the_log_and_the_list(t *testing.T) {
 		clientID, reason string
 	}{
 		"an old version": {func(c *client) { c.send(2, kmsg.NewPtrFetchRequest()) }, "test",
-			"unsupported request: Fetch version 2, this broker supports versions 4 to 18. Hint for 1/2"},
+			"unsupported request: Fetch version 2; this broker supports versions 4 to 18. Hint for 1/2"},
 		"an API that isn't served": {func(c *client) { c.send(0, kmsg.NewPtrListGroupsRequest()) }, "test",
 			"unsupported request: ListGroups version 0. Hint for 16/0"},
 		"a handler": {func(c *client) { c.send(1, metadata()) }, "test", "the handler's reason"},
 		"TLS":       {func(c *client) { c.write([]byte{0x16, 3, 1, 2, 0}) }, "", errUnexpectedTLS.Error()},
 		"HTTP":      {func(c *client) { c.write([]byte("GET / HTTP/1.1\r\n")) }, "", errUnexpectedHTTP.Error()},
 		"a large request": {func(c *client) { c.write([]byte{0x7f, 0, 0, 0}) }, "",
-			"invalid request size: 2130706432 bytes, socket.request.max.bytes is 104857600"},
+			"invalid request size: 2130706432 bytes; socket.request.max.bytes is 104857600"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, log := startLogging(t, DefaultLimits())

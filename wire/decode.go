@@ -151,7 +151,7 @@ func (s *Server) api(key int16) *servedAPI {
 func (s *Server) unsupportedError(key, version int16) error {
 	err := fmt.Errorf("%w: %s version %d", errUnsupported, apiName(key), version)
 	if a := s.api(key); a != nil {
-		err = fmt.Errorf("%w, this broker supports versions %d to %d", err, a.MinVersion, a.MaxVersion)
+		err = fmt.Errorf("%w; this broker supports versions %d to %d", err, a.MinVersion, a.MaxVersion)
 	}
 	if s.hint == nil {
 		return err

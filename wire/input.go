@@ -264,7 +264,7 @@ func (c *Conn) nextFrame() ([]byte, error) {
 	b := in.buf.b[in.r:in.w]
 	size := int(int32(binary.BigEndian.Uint32(b)))
 	if limit := c.srv.limits.Load().MaxRequestBytes; size < 0 || size > limit {
-		return nil, invalidFrame(b, fmt.Errorf("%w: %d bytes, socket.request.max.bytes is %d", errFrameSize, size, limit))
+		return nil, invalidFrame(b, fmt.Errorf("%w: %d bytes; socket.request.max.bytes is %d", errFrameSize, size, limit))
 	}
 	if have < 4+size {
 		if in.sasl != nil && in.sasl.tooLong(size) {

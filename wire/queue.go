@@ -517,7 +517,7 @@ func checkStrings(resp kmsg.Response, size int) error {
 		return nil
 	}
 	if n := longestString(reflect.ValueOf(resp)); n > maxNonCompactString {
-		return fmt.Errorf("the response has a string of %d bytes, which is too long for version %d", n, resp.GetVersion())
+		return fmt.Errorf("the response has a string of %d bytes, which is too long for API version %d", n, resp.GetVersion())
 	}
 	return nil
 }

@@ -26,7 +26,8 @@ const (
 )
 
 var (
-	errUnauthenticated       = errors.New("the listener requires SASL, but the client sent a request before it authenticated")
+	errUnauthenticated = errors.New("the listener requires SASL, but the client sent a request before it " +
+		"authenticated")
 	errAuthenticationTimeout = errors.New("SASL authentication timed out")
 	errSessionExpired        = errors.New("the SASL session expired, and the client did not re-authenticate")
 	errMechanism             = errors.New("unsupported SASL mechanism")
@@ -77,7 +78,7 @@ func (l *saslSession) tooLong(bytes int) bool {
 }
 
 func (l *saslSession) frameTooLarge(bytes int) error {
-	return fmt.Errorf("%w: %d bytes before SASL authentication, sasl.server.max.receive.size is %d", errFrameSize, bytes,
+	return fmt.Errorf("%w: %d bytes before SASL authentication; sasl.server.max.receive.size is %d", errFrameSize, bytes,
 		l.sasl.MaxFrameBytes)
 }
 
@@ -153,7 +154,7 @@ func (l *saslSession) handshake(r *Request) {
 	m := l.sasl.Mechanism(req.Mechanism)
 	if m == nil {
 		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
-		l.fail(r, resp, fmt.Errorf("%w %.64q, the listener supports %s", errMechanism, req.Mechanism,
+		l.fail(r, resp, fmt.Errorf("%w %.64q; the listener supports %s", errMechanism, req.Mechanism,
 			strings.Join(l.sasl.Names(), ", ")))
 		return
 	}

@@ -110,8 +110,9 @@ func metadataMissing(all []contents) error {
 		ifLost = "run kbroker adopt" + from + " --data-dir NEW_DIR to recover the records"
 	}
 	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
-		"unmounted disk or an omitted directory, and make the directory that has %s the first data directory or "+
-		"metadata.log.dir. If it is permanently lost, %s", ErrMismatch, all[used].path, own.path, metadataDirName, ifLost)
+		"unmounted disk or an omitted directory. The directory that contains %s must be listed first, or set as "+
+		"metadata.log.dir. If the metadata is permanently lost, %s", ErrMismatch, all[used].path, own.path, metadataDirName,
+		ifLost)
 }
 
 // metadataDirMissing prevents a cluster node from rejoining with a new metadata directory, because the cluster would
@@ -124,9 +125,9 @@ func metadataDirMissing(all []contents) error {
 		return nil
 	}
 	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
-		"unmounted disk or an omitted directory, and make the directory that has %s the first data directory or "+
-		"metadata.log.dir. If it is permanently lost, run mkdir -p %s to let this node rejoin its cluster", ErrMismatch,
-		all[used].path, own.path, metadataDirName, path.Join(own.path, metadataDirName))
+		"unmounted disk or an omitted directory. The directory that contains %s must be listed first, or set as "+
+		"metadata.log.dir. If the metadata is permanently lost, run mkdir -p %s to let this node rejoin its cluster",
+		ErrMismatch, all[used].path, own.path, metadataDirName, path.Join(own.path, metadataDirName))
 }
 
 // metadataOlder rejects metadata that is older than the topics in the other directories.
@@ -134,10 +135,10 @@ func metadataOlder(all []contents) error {
 	own := all[0]
 	for _, c := range all[1:] {
 		if own.starts > 0 && c.starts > own.starts {
-			return fmt.Errorf("%w: the metadata in %s is older than %s (startup counts %d and %d); nothing was "+
-				"changed. Restore all directories from the same backup, or remove %s to continue with this metadata, which "+
-				"renames the partitions of newer topics to -stray", ErrMismatch, own.path, c.path, own.starts, c.starts,
-				path.Join(own.path, StartsFile))
+			return fmt.Errorf("%w: the metadata in %s is older than the data in %s (startup counts %d and %d); nothing was "+
+				"changed. Restore all directories from the same backup, or remove %s to continue with the older metadata; the "+
+				"partition directories of newer topics then get the suffix -stray", ErrMismatch, own.path, c.path, own.starts,
+				c.starts, path.Join(own.path, StartsFile))
 		}
 	}
 	return nil
@@ -232,9 +233,9 @@ func checkForeignDir(dirs []DirState, unexpected map[string]DirState, logs []Sto
 			continue
 		}
 		if example, known := findKnownTopics(d.Path, logs, want); example != "" && !known {
-			return fmt.Errorf("%w: %s wasn't a data directory at the previous startup, and the metadata in %s has none of its "+
-				"partitions, such as %s: it belongs to another broker, or its topics were deleted. Remove it from the data "+
-				"directories, or empty it",
+			return fmt.Errorf("%w: %s wasn't a data directory at the previous startup, and the metadata in %s has none of the "+
+				"partitions in that directory, such as %s. The directory belongs to another broker, or its topics were deleted. "+
+				"Remove it from the data directories, or empty it",
 				ErrMismatch, d.Path, want.MetadataDir, example)
 		}
 	}

@@ -45,7 +45,7 @@ func TestCheck(t *testing.T) {
 		{"the log's folder is deleted", "a", "a/own a/unsynced a/t-0/f", missing, fine},
 		{"the log is emptied", "a", "a/own a/log= a/meta/quorum-state a/t-0/f", missing, fine},
 		{"the power was lost in the first run", "a", "a/own a/log= a/t-0/f", fine, fine},
-		{"only the metadata are restored", "a b", "a/log a/starts=3 b/starts=4", "is older than /b", fine},
+		{"only the metadata are restored", "a b", "a/log a/starts=3 b/starts=4", "older than the data in /b", fine},
 		{"the second was away", "a b", "a/log a/starts=4 b/starts=3", fine, fine},
 		{"the metadata were moved by hand", "a b", "a/log b/starts=3", fine, fine},
 		{"a damaged count", "a b", "a/log a/starts=3 b/starts=-x", fine, fine},

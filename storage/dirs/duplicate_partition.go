@@ -51,7 +51,7 @@ func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir
 		from.logs--
 		m.mu.Unlock()
 	} else {
-		m.cfg.Logger.Error("partition is in two data directories; using the newer copy and renaming the other to -stray",
+		m.cfg.Logger.Error("partition is in two data directories; using the newer copy and marking the other as stray",
 			"partition", tp.String(),
 			"taken", winner.Dir(), "set aside", loser.Dir())
 		if err := m.renameDuplicateToStray(tp, from); err != nil {

@@ -197,11 +197,11 @@ func (m *Manager) RenameOrphanedFutures(known func(tp storage.TopicPartition, id
 			delete(d.futures, tp)
 			to := uniqueDirName(tp, straySuffix)
 			if err := m.cfg.FS.Rename(d.path+"/"+f.name, d.path+"/"+to); err != nil {
-				m.cfg.Logger.Error("failed to rename an orphaned future replica to -stray",
+				m.cfg.Logger.Error("failed to mark an orphaned future replica as stray",
 					"dir", d.path, "folder", f.name, "error", err)
 				continue
 			}
-			m.cfg.Logger.Warn("renamed an orphaned future replica to -stray", "dir", d.path, "folder", to)
+			m.cfg.Logger.Warn("marked an orphaned future replica as stray", "dir", d.path, "folder", to)
 		}
 	}
 }

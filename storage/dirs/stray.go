@@ -53,7 +53,7 @@ func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
 	from, to := d.path+"/"+tp.String(), d.path+"/"+uniqueDirName(tp, straySuffix)
 	if err := m.cfg.FS.Rename(from, to); err != nil {
-		return fmt.Errorf("%w: renaming %v to -stray: %w", storage.ErrStorage, tp, err)
+		return fmt.Errorf("%w: marking %v as stray: %w", storage.ErrStorage, tp, err)
 	}
 	m.cfg.Logger.Warn("renamed a stray partition directory", "from", from, "to", to)
 	// The partition's offsets are removed from the checkpoint files at their next write, which happens before a partition

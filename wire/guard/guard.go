@@ -49,7 +49,7 @@ var (
 	errTooLong   = errors.New("a string is longer than 32767 bytes")
 	errTooCostly = errors.New("the decoded request would need too much memory")
 	errTagSize   = errors.New("a tagged field's declared size does not match its contents")
-	errNoSchema  = errors.New("no schema for this request")
+	errNoSchema  = errors.New("unsupported API key or request layout")
 )
 
 type kind uint8

@@ -36,8 +36,8 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	c.mu.Lock()
 	if s := c.shift.Load(); d > maxAhead || s != nil && s.wall > maxAhead-d || c.Elapsed() > maxElapsed-d {
 		c.mu.Unlock()
-		return Due{}, fmt.Errorf("%w: %v is too large; the clock can be at most 100 years ahead, and advance by 290 years "+
-			"in total across resets", ErrMove, d)
+		return Due{}, fmt.Errorf("%w: %v is too large; the clock can be at most 100 years ahead of the system time, and "+
+			"all advances since startup are limited to 290 years in total", ErrMove, d)
 	}
 	c.stop()
 	c.advancing, c.due = true, Due{}
@@ -49,7 +49,7 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if err == nil {
 		c.moveTo(from + d)
 	} else {
-		err = fmt.Errorf("the clock advanced by %v of %v, but a task that became due hasn't completed: %w",
+		err = fmt.Errorf("the clock advanced by %v of the requested %v, because a task that became due hasn't completed: %w",
 			c.Elapsed()-from, d, err)
 	}
 	c.advancing = false

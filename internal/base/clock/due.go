@@ -11,11 +11,11 @@ type Due struct {
 	Rebalances          int `json:"rebalances" jsonschema:"groups that started a rebalance"`
 	TransactionsAborted int `json:"transactionsAborted" jsonschema:"transactions that timed out"`
 	LocksEnded          int `json:"locksEnded" jsonschema:"share partitions in which acquisition locks expired"`
-	SegmentsDeleted     int `json:"segmentsDeleted" jsonschema:"segments that retention deleted, on each broker"`
-	LogsCompacted       int `json:"logsCompacted" jsonschema:"compactions of partitions, on each broker"`
+	SegmentsDeleted     int `json:"segmentsDeleted" jsonschema:"segments deleted by retention, summed over all brokers"`
+	LogsCompacted       int `json:"logsCompacted" jsonschema:"log compactions, summed over all brokers"`
 	OffsetsExpired      int `json:"offsetsExpired" jsonschema:"committed offsets that expired"`
 	GroupsExpired       int `json:"groupsExpired" jsonschema:"empty groups that were removed"`
-	ProducersExpired    int `json:"producersExpired" jsonschema:"producer states that expired, on each broker"`
+	ProducersExpired    int `json:"producersExpired" jsonschema:"producer states that expired, summed over all brokers"`
 	IDsExpired          int `json:"transactionalIdsExpired" jsonschema:"transactional IDs that expired"`
 	TokensExpired       int `json:"tokensExpired" jsonschema:"delegation tokens that expired"`
 }

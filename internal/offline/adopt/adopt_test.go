@@ -162,7 +162,7 @@ func TestRun_fails_before_anything_is_changed(t *testing.T) {
 			"the newer copy cannot be determined"},
 		{"a partition missing", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, fsys.RemoveAll("/kafka/orders-0"))
-		}, nil, "partition 0 is in none of the directories"},
+		}, nil, "partition 0 was not found in any source directory"},
 		{"an old message format", func(t *testing.T, fsys vfs.FS) {
 			b := make([]byte, 100)
 			b[11], b[16] = 88, 1

@@ -59,7 +59,7 @@ func TestRun_a_partition_in_a_directory_that_was_omitted(t *testing.T) {
 	usual(t, fsys, true)
 	_, _, err := adoptAll(t, fsys,
 		func(o *Options) { o.TopicSettings.Partitions = map[string]int32{"orders": 3, "logs": 1} })
-	if err == nil || !strings.Contains(err.Error(), "orders has 3 partitions, and partition 2 is in none") {
+	if err == nil || !strings.Contains(err.Error(), "orders has 3 partitions, but partition 2 was not found") {
 		t.Errorf("%v", err)
 	}
 }

@@ -88,7 +88,7 @@ func TestInPlace_fails_before_anything_is_changed(t *testing.T) {
 	}{
 		{"a partition missing", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, fsys.RemoveAll("/a/orders-0"))
-		}, "partition 0 is in none of the directories"},
+		}, "partition 0 was not found in any source directory"},
 		{"one of them is ours", func(t *testing.T, fsys vfs.FS) {
 			testkit.Check(t, dirs.WriteIdentity(fsys, "/b", dirs.Identity{NodeID: 1, ClusterID: "their-cluster"}))
 		}, "/a is a Kafka directory and /b is not"},

@@ -58,7 +58,7 @@ type openTxn struct {
 
 func (p *partition) sourceDir() string { return p.from.dir + "/" + partitionName(p.tp) }
 
-var errNothing = errors.New("from: the directories contain no topic to import")
+var errNothing = errors.New("the source directories contain no topic to import")
 
 // makePlan decides what to import, and collects all errors that would prevent the import.
 func (r *run) makePlan() error {
@@ -147,7 +147,7 @@ func (r *run) chooseTopics() error {
 		t := found[name]
 		if t.id == (storage.TopicID{}) {
 			t.id = derivedTopicID(r.clusterID, name)
-			r.note("%s has no topic ID (Kafka before 2.8), so one is assigned", name)
+			r.note("%s has no topic ID (Kafka before 2.8 didn't write topic IDs), so one is assigned", name)
 		}
 		r.topics = append(r.topics, t)
 	}
@@ -198,12 +198,13 @@ func (r *run) choosePartitions() error {
 		}
 		if len(missing) > 0 && !r.o.MissingEmpty {
 			return fmt.Errorf(
-				"topic %s has %d partitions, and partition %s is in none of the directories. Pass the remaining log directories "+
-					"with --from, omit the topic with --topic, or pass --missing-as-empty",
+				"topic %s has %d partitions, but partition %s was not found in any source directory. Pass the remaining log "+
+					"directories with --from, select only other topics with --topic, or pass --missing-as-empty",
 				t.name, count, strings.Join(missing, ", "))
 		}
 		if len(missing) > 0 {
-			r.note("%s: partition %s is in none of the directories and starts empty", t.name, strings.Join(missing, ", "))
+			r.note("%s: partition %s was not found in any source directory and starts empty", t.name,
+				strings.Join(missing, ", "))
 		}
 	}
 	return nil
@@ -234,8 +235,8 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 		return nil
 	case 1:
 	default:
-		return fmt.Errorf("partition %v is in both %s and %s, and the newer copy cannot be determined. "+
-			"Pass only one of them", p.tp, has[0].dir, has[1].dir)
+		return fmt.Errorf("partition %v is in both %s and %s, and the newer copy cannot be determined. Pass only one of "+
+			"these directories", p.tp, has[0].dir, has[1].dir)
 	}
 	p.from = has[0]
 	if known != nil && p.from.NodeID >= 0 && !known.hasCommittedRecords(p.from.NodeID) {

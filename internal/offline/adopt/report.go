@@ -65,7 +65,8 @@ func (r *run) printSummary() {
 			ends := "it stays open until its producer commits or aborts it, or it times out"
 			if r.o.NoTransactions {
 				ends =
-					"its transactional ID is not imported, so it blocks read_committed consumers until kafka-transactions aborts it"
+					"its transactional ID is not imported, so it blocks read_committed consumers until you abort it with " +
+						"kafka-transactions"
 			}
 			r.printf("note: %v has an open transaction of producer ID %d starting at offset %d: %s\n", p.tp, txn.producerID,
 				txn.firstOffset, ends)

@@ -64,7 +64,7 @@ func (r *run) preserveRetention() error {
 	}
 	if len(names) > 0 {
 		r.note(
-			"Kafka kept records longer than this broker's default retention (log.retention.*) in: %s. These topics keep "+
+			"Kafka kept records longer than this broker's default retention (log.retention.*) in these topics: %s. They keep "+
 				"their records until you set retention.ms. To use Kafka's retention, pass its server.properties with --config",
 			joinNames(names))
 	}

@@ -296,7 +296,7 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 			return fmt.Errorf("%v cannot be opened in its new directory: %w", p.tp, err)
 		}
 		if end := is.LogEndOffset(); p.from != nil && end != p.log.end {
-			return fmt.Errorf("%v has the log end offset %d in its new directory, expected %d", p.tp, end, p.log.end)
+			return fmt.Errorf("%v: the log end offset is %d after the import, expected %d", p.tp, end, p.log.end)
 		}
 	}
 	return nil

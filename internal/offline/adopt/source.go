@@ -27,31 +27,31 @@ type source struct {
 // openSources locks and reads Kafka's directories.
 func (r *run) openSources() error {
 	if len(r.o.From) == 0 {
-		return errors.New("from: no directory was given. Pass one of the log.dirs of a stopped Kafka broker")
+		return errors.New("no source directory was given. Pass one of the log.dirs of a stopped Kafka broker with --from")
 	}
 	for _, dir := range r.o.From {
 		dir = path.Clean(dir)
 		for _, ours := range r.o.DataDirs {
 			if ours = path.Clean(ours); ours == dir {
-				return fmt.Errorf("from: %s is also the target data directory", dir)
+				return fmt.Errorf("source directory %s is also the target data directory", dir)
 			}
 		}
 		info, err := r.o.FS.Stat(dir)
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
-			return fmt.Errorf("from: %s is not a directory", dir)
+			return fmt.Errorf("the source %s is not a directory", dir)
 		}
 		if err != nil {
-			return fmt.Errorf("from: %w", err)
+			return fmt.Errorf("reading the source directory: %w", err)
 		}
 		s := &source{dir: dir, partitions: map[storage.TopicPartition]storage.TopicID{}}
 		if r.o.LockSource != nil {
 			if s.lock, err = r.o.LockSource(dir); err != nil {
-				return fmt.Errorf("from: %w", err)
+				return fmt.Errorf("reading the source directory: %w", err)
 			}
 		}
 		r.sources = append(r.sources, s)
 		if s.Inventory, err = dirs.ReadInventory(r.o.FS, dir); err != nil {
-			return fmt.Errorf("from: %s: %w", dir, err)
+			return fmt.Errorf("source directory %s: %w", dir, err)
 		}
 		for _, p := range s.Partitions {
 			s.partitions[p.TP] = p.TopicID
@@ -59,12 +59,12 @@ func (r *run) openSources() error {
 		if r.clusterID == "" {
 			r.clusterID = s.ClusterID
 		} else if s.ClusterID != "" && s.ClusterID != r.clusterID {
-			return fmt.Errorf("from: %s belongs to cluster %s, but another source directory belongs to cluster %s", dir,
-				s.ClusterID, r.clusterID)
+			return fmt.Errorf("source directory %s belongs to cluster %s, but another source directory belongs to cluster %s",
+				dir, s.ClusterID, r.clusterID)
 		}
 		metadata, err := readMetadata(r.o.FS, dir)
 		if err != nil {
-			return fmt.Errorf("from: %s: Kafka's metadata cannot be read: %w", dir, err)
+			return fmt.Errorf("source directory %s: Kafka's metadata cannot be read: %w", dir, err)
 		}
 		if metadata != nil && metadata.newer(r.metadata) { // each node of a cluster has a metadata log
 			r.metadata, r.metadataDir = metadata, dir

@@ -86,8 +86,8 @@ func (r *run) assignDirs() error {
 			continue
 		}
 		if _, free := r.o.FS.Usage(existingParent(r.o.FS, dir)); free >= 0 && free < need[i]+minFreeBytes {
-			return fmt.Errorf("data-dir: %s has %s free, but %s would be copied there", dir, progress.Bytes(free),
-				progress.Bytes(need[i]))
+			return fmt.Errorf("data-dir: not enough disk space for the import: %s has %s free, but %s would be copied there",
+				dir, progress.Bytes(free), progress.Bytes(need[i]))
 		}
 	}
 	return nil
@@ -270,7 +270,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	if point := p.from.recoveryPoint(p.tp); p.log.end < point && !r.o.AcceptLoss {
 		return fmt.Errorf(
 			"%w: Kafka had flushed the log up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for "+
-				"details. Pass --accept-loss to import the valid part, or omit the topic with --topic",
+				"details. Pass --accept-loss to import the valid part, or select only other topics with --topic",
 			storage.ErrCorruptMessage, point, p.log.end)
 	}
 	if now, err := readPartitionFiles(fsys, p.sourceDir()); err != nil || now.fingerprint != p.sourceFiles.fingerprint {

@@ -200,7 +200,7 @@ func (d *fileDump) metadataCheckpoint(index uint64) error {
 		return d.bad(-1, err.Error())
 	}
 	if img.Index != index {
-		if err := d.bad(-1, fmt.Sprintf("the snapshot's last entry, %d, doesn't match its file name",
+		if err := d.bad(-1, fmt.Sprintf("the snapshot ends at entry %d, which doesn't match its file name",
 			img.Index)); err != nil {
 			return err
 		}

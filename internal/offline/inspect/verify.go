@@ -97,7 +97,7 @@ func (v *verifier) found(f Finding) error {
 	key := f.File + "\x00" + f.Code
 	switch v.counts[key]++; {
 	case v.counts[key] == maxFindingsPerCode+1:
-		f.Message = "further findings of this kind are only counted"
+		f.Message = "further findings of this kind in this file are counted but not shown"
 		f.Position, f.Offset = -1, -1
 	case v.counts[key] > maxFindingsPerCode:
 		v.count(f.Severity)
@@ -291,7 +291,8 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 			*c.to, err = dirs.ParseOffsetCheckpoint(b)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			if err := report(c.name, Repairable, "checkpoint", "%v; it is re-created, and %s", err, c.missing); err != nil {
+			if err := report(c.name, Repairable, "checkpoint", "%v; the file is re-created, and %s", err,
+				c.missing); err != nil {
 				return err
 			}
 		}

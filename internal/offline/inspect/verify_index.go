@@ -134,7 +134,7 @@ func (x *indexes) abandon(kind storage.FileKind, r **entryReader, format string,
 	}
 	*r = nil
 	return x.report(kind, x.p.auxiliarySeverity(x.p.next, x.active), pos,
-		"entry %s; the file is rebuilt from the log when the broker detects this, or when you remove it",
+		"entry %s; the file is rebuilt from the log when the broker detects the error, or after you delete the file",
 		fmt.Sprintf(format, args...))
 }
 

@@ -204,10 +204,11 @@ func (p *partition) checkTopicID() error {
 	switch {
 	case info == nil:
 		return p.reportFile("", s, "unknown-partition", -1, -1,
-			"the partition isn't in the metadata; startup renames the directory to -stray")
+			"the partition isn't in the metadata; startup renames the directory with the suffix -stray")
 	case id != (storage.TopicID{}) && t.ID != metadata.TopicID(id):
 		return p.reportFile("", s, "other-topic", -1, -1,
-			"the directory belongs to topic ID %s, but the metadata has %s; startup renames the directory to -stray",
+			"the directory belongs to topic ID %s, but the metadata has %s; startup renames the directory with the "+
+				"suffix -stray",
 			storage.FormatID(id), storage.FormatID(storage.TopicID(t.ID)))
 	}
 	return nil
@@ -358,7 +359,7 @@ func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) 
 		if at := epochOf(p.epochs, max(h.BaseOffset, p.logStart)); at != h.LeaderEpoch {
 			file := string(storage.FileLeaderEpochs)
 			if err := p.reportFile(file, p.auxiliarySeverity(h.LastOffset(), active), "leader-epochs", -1, h.BaseOffset,
-				"the file has leader epoch %d for offset %d, but the batch has leader epoch %d", at, h.BaseOffset,
+				"the checkpoint file has leader epoch %d for offset %d, but the batch has leader epoch %d", at, h.BaseOffset,
 				h.LeaderEpoch); err != nil {
 				return err
 			}

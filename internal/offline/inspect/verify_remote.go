@@ -46,7 +46,7 @@ func (p *partition) checkRemoteSegment(key string, s metadata.RemoteSegment) err
 	case errors.Is(err, objectstore.ErrNotFound):
 		f.Code, f.Message = "remote-missing", fmt.Sprintf("the object with offsets %d to %d is missing", s.Base, s.End-1)
 		if p.report.Running {
-			f.Message += ", unless the running broker has just deleted these records"
+			f.Message += "; this is expected if the running broker has just deleted these records"
 		}
 	case errors.Is(err, tierobject.ErrCorrupt):
 		f.Code, f.Message = "remote-corrupt", fmt.Sprintf("offsets %d to %d: %v", s.Base, s.End-1, err)
