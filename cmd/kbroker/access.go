@@ -210,8 +210,8 @@ func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.
 			err = fmt.Errorf("TLS handshake with %s failed: %w", e.address, err)
 		}
 		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-			err = permanentError{fmt.Errorf("%w. To trust its CA, set ssl.truststore.location in --command-config, or "+
-				"SSL_CERT_FILE", err)}
+			err = permanentError{fmt.Errorf("%w. To trust the broker's CA, set ssl.truststore.location in "+
+				"--command-config, or SSL_CERT_FILE", err)}
 		}
 		conn = session
 	}

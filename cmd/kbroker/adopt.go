@@ -33,8 +33,8 @@ func (p program) adoptCommand() *cobra.Command {
 		Use:   "adopt --from DIR [--from DIR2] --data-dir TARGET_DIR",
 		Short: "Import topics from the data directories of stopped Kafka brokers", Args: noArguments,
 		Long: "Copy topics, topic configs and consumer group offsets from the data directories (log.dirs) of stopped Kafka " +
-			"brokers into --data-dir, which must be new or belong to a stopped kbroker. Kafka's directories are not changed. " +
-			"If a run is interrupted, run it again.",
+			"brokers into --data-dir, which must be a new directory or the data directory of a stopped kbroker. Kafka's " +
+			"directories are not changed. If the command is interrupted, run it again to resume the import.",
 		Example: "  kbroker adopt --from /var/lib/kafka/data --data-dir kbroker-data",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return p.adopt(cmd, &f) },
 	}
@@ -49,15 +49,16 @@ func (p program) adoptCommand() *cobra.Command {
 	flags.BoolVar(&f.link, "link", false, "Hard-link inactive segments instead of copying them. Source and target must "+
 		"be on the same file system.")
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil,
-		"A topic config as TOPIC:KEY=VALUE, or a file that contains such lines or the output of kafka-configs --describe "+
-			"--entity-type topics. Overrides the configs in Kafka's metadata. Repeatable.")
+		"A topic config as TOPIC:KEY=VALUE, or the path of a file. The file contains one such config per line, or the "+
+			"output of 'kafka-configs --describe --entity-type topics'. Overrides the configs in Kafka's metadata. "+
+			"Repeatable.")
 	flags.StringVar(&f.clusterID, "cluster-id", "", "Cluster ID for a new --data-dir. The default is the Kafka "+
 		"cluster's ID.")
 	flags.BoolVar(&f.missingEmpty, "missing-as-empty", false,
 		"Create an empty partition for each partition that is not found in any --from directory.")
 	flags.BoolVar(&f.acceptLoss, "accept-loss", false,
-		"Import partitions even if records would be lost because files are corrupt or the records are only in tiered "+
-			"storage.")
+		"Import partitions even if some of their records would be lost, either because files are corrupt or because "+
+			"the records exist only in tiered storage.")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "Print what would be done, and change nothing.")
 	return cmd
 }

@@ -44,25 +44,26 @@ func (p program) backupCommand() *cobra.Command {
 		Use: "backup DIR|-|s3://BUCKET/PATH", Short: "Back up a running broker or cluster", Args: oneLocation,
 		Long: "Take a consistent point-in-time backup of the cluster that the broker at --http belongs to. It includes " +
 			"topics, configs, users, ACLs, quotas, records, committed offsets and schemas. Backups must be enabled on the " +
-			"broker (--backups=on, the default if --user is set).\n\nBackups in one location share files, so only new " +
-			"records are copied. If the location is -, a tar archive is written to standard output. The exit code is 0 only " +
-			"if the backup is complete.\n\n" + s3Help,
+			"broker (--backups=on, the default if --user is set).\n\nBackups in the same directory or S3 path share " +
+			"files, so only new records are copied. If the location is -, a tar archive is written to standard output. " +
+			"The exit code is 0 only if the backup is complete.\n\n" + s3Help,
 		Example: "  kbroker backup /var/backups/kbroker --keep 7\n" +
 			"  kbroker backup s3://my-bucket/kbroker --http broker-1:9644 --user-file users.txt\n" +
 			"  kbroker backup - | gzip > kbroker.tar.gz",
 		RunE: func(cmd *cobra.Command, args []string) error { return p.backup(cmd, args[0], f) },
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&f.options.Keep, "keep", 0, "Afterwards, delete all but the latest `N` backups. By default all are kept.")
+	flags.IntVar(&f.options.Keep, "keep", 0, "After the backup, delete all but the latest `N` backups. By default "+
+		"all are kept.")
 	flags.BoolVar(&f.options.Full, "full", false, "Copy all records, including those that earlier backups already "+
 		"contain.")
 	flags.BoolVar(&f.options.SkipVerify, "skip-verify", false, "Reuse the files of earlier backups without verifying "+
-		"their checksums. Faster, but corruption goes unnoticed until kbroker backup verify runs.")
+		"their checksums. Faster, but corruption goes unnoticed until you run 'kbroker backup verify'.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Store the backup even if some partitions are offline "+
 		"or corrupt.")
 	flags.StringVar(&f.rate, "rate", "", "Maximum read rate from the brokers, as a `SIZE` per second, such as 50MiB.")
-	flags.Var(text.NewDurationFlag(&f.wait, 2*time.Minute), "wait", "How long to wait for a restarting broker or for a "+
-		"partition leader.")
+	flags.Var(text.NewDurationFlag(&f.wait, 2*time.Minute), "wait", "How long to wait for a broker to restart or "+
+		"for a partition to get a leader.")
 	addS3AddressingFlag(flags, &f.s3)
 	flags.StringVar(&f.s3.Encryption, "s3-sse", "", "Server-side encryption `TYPE`: AES256, aws:kms or aws:kms:dsse. "+
 		"The default is the bucket's setting.")

@@ -18,9 +18,9 @@ func (p program) verifyBackupCommand() *cobra.Command {
 	var s3 objectstore.S3Options
 	cmd := &cobra.Command{
 		Use: "verify DIR|-|s3://BUCKET/PATH", Short: "Check that backups are complete and intact", Args: oneLocation,
-		Long: "Verify the checksum of every file of every backup in a location. The command is read-only and needs no " +
-			"broker. The exit code is 1 if a backup is corrupt or incomplete, or if the location has no " +
-			"backups.\n\n" + s3Help,
+		Long: "Verify the checksum of every file of every backup in the given directory, S3 path or archive. The " +
+			"command is read-only and needs no broker. The exit code is 1 if a backup is corrupt or incomplete, or if " +
+			"the location has no backups.\n\n" + s3Help,
 		Example: "  kbroker backup verify /var/backups/kbroker\n  gunzip < kbroker.tar.gz | kbroker backup verify -",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.From, err = openBackups(cmd.Context(), args[0], s3); err != nil {

@@ -64,9 +64,9 @@ func (p program) clusterRebalanceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rebalance [HOST:PORT]", Short: "Balance replicas, disk usage and leaders across brokers and racks",
 		Args: oneAddress,
-		Long: "Move as few replicas as possible to spread each partition across racks and to balance the load of the " +
-			"brokers, then elect the preferred leaders. No partition ends up with fewer replicas or spans fewer racks. All " +
-			"brokers must be running; cordoned brokers are skipped." + reassignHelp,
+		Long: "Spread each partition's replicas across racks and balance the load across brokers, moving as few " +
+			"replicas as possible. Then elect the preferred leaders. No partition ends up with fewer replicas or spans " +
+			"fewer racks. All brokers must be running; cordoned brokers are skipped." + reassignHelp,
 		Example: "  kbroker cluster rebalance --dry-run\n  kbroker cluster rebalance broker-1:9644 --throttle 200MiB",
 	}
 	flags := addReassignFlags(cmd, defaultThrottle())
@@ -79,9 +79,10 @@ func (p program) clusterRebalanceCommand() *cobra.Command {
 func (p program) clusterDecommissionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "decommission ID[,ID]... [HOST:PORT]", Short: "Move all replicas off a broker and unregister it",
-		Long: "Cordon the broker, move its replicas to other brokers, unregister it, and wait until it has left the " +
-			"metadata quorum. You can then shut it down. The command also works for a broker that is already down. If a " +
-			"partition would end up with fewer replicas or span fewer racks, the command changes nothing." + reassignHelp,
+		Long: "Cordon the broker so that it gets no new replicas, move its replicas to other brokers, unregister it, " +
+			"and wait until it has left the metadata quorum. You can then shut it down. The command also works for a " +
+			"broker that is already down. If a partition would end up with fewer replicas or span fewer racks, the " +
+			"command changes nothing." + reassignHelp,
 		Example: "  kbroker cluster decommission 4 --dry-run\n  kbroker cluster decommission 4,5 broker-1:9644",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -132,7 +133,7 @@ func addReassignFlags(cmd *cobra.Command, throttle string) *reassignFlags {
 		"Replication throttle: the maximum `SIZE` that each broker copies per second, such as 50MiB or a number of bytes; "+
 			"0 for no limit.")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
-		"A `FILE` with Kafka client properties, such as security.protocol and sasl.jaas.config.")
+		"Kafka client properties `FILE`, with settings such as security.protocol and sasl.jaas.config.")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "Print the plan and change nothing.")
 	return f
 }

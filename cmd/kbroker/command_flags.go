@@ -57,7 +57,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 	offline := sharedFlags{targetFlagsTitle, map[string]string{
 		"data-dir": "Target data directory. Separate several directories with commas.",
 		"node-id":  "Node ID of the broker that will use the data directory.",
-		"config":   "Configuration file of the kbroker broker that will use the data directory.",
+		"config":   "Configuration file of the broker that will use the data directory.",
 		"set":      "Set a Kafka broker property that the broker will run with. Repeatable.",
 		"profile":  "The profile that the broker will run with.",
 	}}

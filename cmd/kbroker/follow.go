@@ -37,7 +37,8 @@ func (p program) followCommand() *cobra.Command {
 		p.linkCommand("pause", "Pause mirroring; mirror topics remain readable", http.MethodPost, "/pause", nil),
 		p.linkCommand("resume", "Resume a paused link, and retry topics whose mirroring failed", http.MethodPost, "/resume",
 			nil),
-		p.linkCommand("recover", "Copy records produced to the source after the promotion to the promoted topics", http.MethodPost, "/recover",
+		p.linkCommand("recover", "Copy late records (written to the source after promotion) into the promoted "+
+			"topics", http.MethodPost, "/recover",
 			nil),
 		p.followStopCommand())
 	return cmd
@@ -48,8 +49,8 @@ func (p program) followStopCommand() *cobra.Command {
 	cmd := p.linkCommand("stop", "Remove a link; its mirror topics keep their records and become writable",
 		http.MethodDelete, "",
 		func() (any, error) { return a, nil })
-	cmd.Flags().BoolVar(&a.AcceptLoss, "accept-loss", false, "Remove the link even if the source has received records "+
-		"since the promotion that were not recovered.")
+	cmd.Flags().BoolVar(&a.AcceptLoss, "accept-loss", false, "Remove the link even if the source has late records "+
+		"(written after promotion) that 'kbroker follow recover' hasn't copied.")
 	return cmd
 }
 
@@ -61,12 +62,13 @@ type linkFlags struct {
 
 func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f := cmd.Flags()
-	f.StringSliceVar(&a.From, "from", nil, "Bootstrap brokers of the source, as `HOST:PORT`.")
+	f.StringSliceVar(&a.From, "from", nil, "Bootstrap servers of the source cluster, as `HOST:PORT`.")
 	f.StringVar(&a.file, "from-config", "", "Java client properties `FILE` with the TLS and SASL settings for the source.")
 	f.StringVar(&a.Registry, "from-registry", "",
-		"Import schemas from the schema registry at this `URL`, for a source whose _schemas topic cannot be read.")
+		"Import schemas from the schema registry at this `URL`. Use this if the source's _schemas topic cannot be read.")
 	f.StringArrayVar(&a.Topics, "topic", nil,
-		"Mirror topics whose whole name matches `REGEXP`; by default all that do not start with _. Repeatable.")
+		"Mirror topics whose whole name matches `REGEXP`. By default, all topics are mirrored except those whose "+
+			"names start with an underscore. Repeatable.")
 	f.StringArrayVar(&a.Exclude, "exclude", nil, "Do not mirror topics whose whole name matches `REGEXP`. Repeatable.")
 	f.StringVar(&a.Since, "since", "", "Skip records older than `DURATION`, such as 24h or 7d; by default none are skipped.")
 	f.StringVar(&a.Rate, "rate", "", "Mirror at most `SIZE` per second, such as 50MiB; 0 for no limit.")
@@ -123,9 +125,9 @@ func (p program) followUpdateCommand() *cobra.Command {
 			}, a.readProperties()
 		})
 	cmd.Long = "Change the specified settings of a link and keep the others. New addresses and credentials are " +
-		"validated before the change is applied. --topic and --exclude replace all earlier patterns. An empty value " +
-		"restores the default. To disable a boolean option, pass =false, as in --forward=false. --since applies only to " +
-		"mirror partitions that are still empty."
+		"validated before the change is applied. --topic and --exclude replace the link's existing patterns. An empty " +
+		"value restores the default. To disable a boolean option, pass =false, as in --forward=false. --since applies " +
+		"only to mirror partitions that are still empty."
 	cmd.Example = "  kbroker follow update prod --from-config new-password.properties\n" +
 		"  kbroker follow update prod --rate 200MiB"
 	a.register(cmd, "")
@@ -143,12 +145,14 @@ func (p program) followPromoteCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
-	f.StringVar(&a.Quiet, "quiet", "", "Promote only after the source has received no writes for `DURATION`. If the "+
-		"link forwards produce requests, they are paused only during the final second of this period. Default: "+
+	f.StringVar(&a.Quiet, "quiet", "", "Promote only after the source has received no writes for `DURATION`. On a "+
+		"link with --forward, forwarding is paused for DURATION. If this flag is omitted, forwarding is paused for "+
+		"only 1s, and the default applies only to writes sent directly to the source. Default: "+
 		clusterlink.DefaultQuiet.String())
-	f.BoolVar(&a.Force, "force", false, "Promote without waiting for the source, for example if it is down, and list "+
-		"what is missing.")
-	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote despite differences from the source, and list them.")
+	f.BoolVar(&a.Force, "force", false, "Promote without waiting to catch up, for example if the source is down, "+
+		"and list the data that is missing.")
+	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote even if this cluster differs from the source, and list "+
+		"the differences.")
 	return cmd
 }
 

@@ -47,12 +47,12 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 			`command prints one line of JSON: {"bootstrap": ..., "url": ...} when it is ready, or {"error": ...}. With TLS ` +
 			`or SASL, the "security" field contains the CA certificate, its path and the credentials.` +
 			"\n\nAll broker flags are accepted. " +
-			"KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are ignored: they are meant for the " +
-			"service under test, or for a broker with real data.",
+			"KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are ignored, because they are " +
+			"usually intended for the application under test or for a broker with real data.",
 		Example: "  kbroker for-tests --topic orders:3 --security-protocol SASL_SSL",
 	}
-	cmd.Flags().String(securityFlag, "", "Enable TLS, SASL or both with a generated certificate and user: SSL, "+
-		"SASL_PLAINTEXT or SASL_SSL.")
+	cmd.Flags().String(securityFlag, "", "Security protocol: SSL, SASL_PLAINTEXT or SASL_SSL. The TLS certificate "+
+		"and the SASL user are generated.")
 	reject := func(err error) error {
 		if err != nil {
 			_ = json.NewEncoder(p.out).Encode(testBrokerInfo{Error: oneLine(err)}) // also printed to standard error

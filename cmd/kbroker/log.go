@@ -46,7 +46,7 @@ func checkLimits(l inspect.Limits) error {
 // addLimits adds the flags of inspect.Limits.
 func addLimits(cmd *cobra.Command, l *inspect.Limits) {
 	cmd.Flags().IntVar(&l.MaxBatchBytes, "max-batch", inspect.DefaultMaxBatchBytes,
-		"Skip the records of batches that are larger than `BYTES`.")
+		"For batches larger than `BYTES`, read only the header and checksum, not the records.")
 	cmd.Flags().IntVar(&l.MaxDecompressedBytes, "max-decompressed", inspect.DefaultMaxDecompressedBytes,
 		"Maximum size of the decompressed records of a batch, in `BYTES`.")
 }

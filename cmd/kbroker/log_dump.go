@@ -39,7 +39,7 @@ func (p program) logDumpCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVar(&o.JSON, "json", false, "Print one JSON object per line.")
 	f.BoolVar(&o.Records, "records", false, "Print the records of each batch.")
-	f.BoolVar(&o.Indexes, "indexes", false, "Include the index files of directories.")
+	f.BoolVar(&o.Indexes, "indexes", false, "When dumping a directory, also print its index files.")
 	f.StringVar(&key, "key", "",
 		"Print only records with this `KEY`. In internal topics, KEY is matched as a substring of the group ID, topic name "+
 			"or transactional ID.")

@@ -29,9 +29,9 @@ func (p program) logVerifyCommand() *cobra.Command {
 		Long: "Check the batches, records, offsets, epochs, indexes, transactions, snapshots and checkpoints of a data " +
 			"directory or a partition directory for corruption and inconsistencies. Nothing is modified: recovery is " +
 			"simulated in memory, to report what the next startup would truncate.\n\nEach finding has a severity:\n  damage  " +
-			"records are lost or unreadable, or would be after a restart\n  mend    repairable: the file is rebuilt at the " +
-			"next startup or when it is next read\n  note    no action is needed\n\nThe exit code is 1 if there are findings " +
-			"other than notes, and 0 otherwise.",
+			"records are lost or unreadable, or would be after a restart\n  mend    the broker will rebuild the " +
+			"file at startup or when it next reads it\n  note    no action is needed\n\nThe exit code is 1 if " +
+			"there are findings other than notes, and 0 otherwise.",
 		Example: "  kbroker log verify kbroker-data\n  kbroker log verify --quick --json kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkLimits(o.Limits); err != nil {
@@ -72,8 +72,8 @@ func (p program) logVerifyCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&asJSON, "json", false, "Print one JSON object per line.")
 	cmd.Flags().BoolVar(&quick, "quick", false, "Check batches and their checksums, but not their records.")
 	cmd.Flags().BoolVar(&quiet, "quiet", false, "Don't print notes.")
-	cmd.Flags().StringVar(&tiered, "tiered-storage", "", "Also download and check the partitions' objects in this "+
-		"`LOCATION` of tiered storage: s3://BUCKET/PATH or a directory.")
+	cmd.Flags().StringVar(&tiered, "tiered-storage", "", "Also download and check the remote log segments in "+
+		"tiered storage at `LOCATION` (s3://BUCKET/PATH or a directory).")
 	addS3AddressingFlag(cmd.Flags(), &s3)
 	addLimits(cmd, &o.Limits)
 	return cmd

@@ -34,10 +34,11 @@ func (p program) restoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use: "restore DIR|-|s3://BUCKET/PATH", Short: "Create a broker's data directory from a backup", Args: oneLocation,
-		Long: "Restore the latest backup in a location into an empty --data-dir. You can then start a broker with that " +
-			"directory. For a cluster, stop all brokers and restore each one with its --node-id, the same backup and the " +
-			"same options.\n\nIf records would be missing, or would expire when the broker starts, the command lists them, " +
-			"restores nothing and exits with 1. An interrupted restore can be run again.\n\n" + s3Help,
+		Long: "Restore the latest backup from the given directory, S3 path or archive into an empty --data-dir. You " +
+			"can then start a broker with that directory. For a cluster, stop all brokers and restore each one with its " +
+			"--node-id, the same backup and the same options.\n\nIf records would be missing, or would expire when the " +
+			"broker starts, the command lists them, restores nothing and exits with code 1. If the command is " +
+			"interrupted, run it again.\n\n" + s3Help,
 		Example: "  kbroker restore /var/backups/kbroker --list\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir old --alone --only-topic orders --keep-expired\n" +
@@ -51,10 +52,12 @@ func (p program) restoreCommand() *cobra.Command {
 	flags.StringVar(&f.until, "until", "", "Restore the state as of this `TIME`, such as 2026-03-01T14:30:00Z. A time "+
 		"without a time zone is interpreted as local time.")
 	flags.StringSliceVar(&f.options.Topics, "only-topic", nil, "Restore only the topic with this `NAME`. Repeatable.")
-	flags.BoolVar(&f.options.Alone, "alone", false, "Restore all partitions of a cluster's backup to a single broker.")
-	flags.BoolVar(&f.keepExpired, "keep-expired", false, "Keep records that are past retention.ms, by setting it to -1 "+
-		"on the restored topics.")
-	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Let retention delete records that are past retention.ms.")
+	flags.BoolVar(&f.options.Alone, "alone", false, "Restore a backup of a cluster as one standalone broker that "+
+		"holds all partitions.")
+	flags.BoolVar(&f.keepExpired, "keep-expired", false, "Keep records that are older than retention.ms, by "+
+		"setting retention.ms=-1 on the restored topics.")
+	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Restore even though the broker will delete the records "+
+		"that are older than retention.ms when it starts.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Restore even if some of the requested records are "+
 		"missing from the backups.")
 	addS3AddressingFlag(flags, &f.s3)

@@ -33,10 +33,10 @@ func (p program) statusCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "status [HOST:PORT]", Short: "Check a broker's health and suggest fixes", Args: oneAddress,
-		Long: "Print a health summary, of at most ten lines, for the broker at the HTTP address HOST:PORT or --http. It " +
-			"covers client connections, cluster state, disk usage, tiered storage, last backup and certificates. Without " +
-			"flags, the command checks the local kbroker systemd service, if one is installed.\n\nThe exit code is 0 if the " +
-			"broker is healthy, and 1 otherwise.",
+		Long: "Print a health summary of up to ten lines for the broker at the given HTTP address (HOST:PORT or " +
+			"--http). The summary covers client connections, cluster state, disk usage, tiered storage, last backup and " +
+			"certificates. Without flags, the command checks the local kbroker systemd service, if one is " +
+			"installed.\n\nThe exit code is 0 if the broker is healthy, and 1 otherwise.",
 		Example: "  kbroker status\n  kbroker status broker-2:9644",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())
@@ -140,12 +140,13 @@ var clusterAdvice = []struct{ words, advice string }{
 	{"no controller", "start a majority of the voters; kbroker cluster status lists them"},
 	{"not a member", "keep the data of one node, and restart the others with empty directories"},
 	{"stalled", "check its disk; the broker recovers when the disk responds"},
-	{"is fenced", "start it, or check its log if it is running"},
-	{"is missing", "start it, or check its log if it is running"},
-	{"unresponsive", "start it, or check the network"},
+	{"is fenced", "start the node, or check its log if it is running"},
+	{"is missing", "start the node, or check its log if it is running"},
+	{"unresponsive", "start the node, or check the network"},
 	{"disk of", "producers are rejected; free disk space, delete topics or lower their retention.ms"},
 	{"memory budget", "producers are rejected; delete topics, or restart with a larger --memory-budget"},
-	{"offline", "they cannot be read or written; restore one of their brokers or disks, which kbroker cluster status lists"},
+	{"offline", "these partitions cannot be read or written; restore one of their brokers or disks (see kbroker " +
+		"cluster status)"},
 	{"min.insync", "producers with acks=all are rejected until a missing broker is back"},
 	{"under-replicated", "this resolves when all brokers are running and have caught up"},
 }

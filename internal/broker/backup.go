@@ -82,7 +82,7 @@ func (b *state) confirmRestore(ctx context.Context) error {
 		case a.Impossible:
 			wake.Sleep(ctx, restoreQueryTimeout) // give the other brokers time to fetch this one's restore ID
 			return fmt.Errorf("data-dir: this broker was restored from %s, but %s. Restore all brokers from the same backup with the "+
-				"same options. To add this one to a running cluster, start it with empty directories", own.ID, a.Differences)
+				"same options. To add this broker to a running cluster, start it with empty directories", own.ID, a.Differences)
 		case time.Since(warned) >= restoreWarnInterval:
 			m.log.Warn("waiting for a majority of the brokers to start with data restored from the same backup", "restore", own.ID,
 				"unreachable", a.Unknown, "different", a.Differences)

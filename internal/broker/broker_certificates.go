@@ -27,10 +27,11 @@ func brokerCertificates(cfg *config.Config, log *slog.Logger) (func(own, peer *x
 	case len(brokers.Names) > 0:
 	case sharedWithClients(cfg, chain):
 		brokers.Hosts = joinHosts(cfg.Cluster)
-		log.Warn("clients and brokers share a CA, so only certificates for the hosts of --join are accepted as brokers",
+		log.Warn("clients and brokers share a CA, so only certificates for the hosts of --join are accepted as broker "+
+			"certificates",
 			"hosts", strings.Join(brokers.Hosts, ","), "instead", "set --internal-names")
 	default:
-		log.Warn("every server certificate signed by --internal-ca is accepted as a broker", "instead",
+		log.Warn("every server certificate signed by --internal-ca is accepted as a broker certificate", "instead",
 			"set --internal-names")
 	}
 	if err := brokers.CheckOwn(chain[0]); err != nil {

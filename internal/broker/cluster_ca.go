@@ -85,8 +85,8 @@ func (e *encryption) agreeOnCA(ctx context.Context, node *cluster.Node) error {
 		case replaced:
 			e.useClusterCA()
 		case errors.Is(err, tlskeys.ErrSealed) && !e.generated.Has(restored):
-			e.log.Warn("the CA in the backup was encrypted with another cluster key, so the cluster gets a new CA; "+
-				"clients must trust it", "file", e.generated.CAFile)
+			e.log.Warn("the CA in the backup was encrypted with another cluster key, so a new CA is generated; clients "+
+				"must be configured to trust the new CA", "file", e.generated.CAFile)
 			certificate = ""
 		case err != nil && !errors.Is(err, tlskeys.ErrSealed):
 			return err

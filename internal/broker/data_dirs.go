@@ -96,7 +96,7 @@ func (b *state) countStart() {
 		return
 	}
 	if err := b.layout().CountStart(); err != nil {
-		b.log.Warn("failed to record this startup in all data directories", "error", err)
+		b.log.Warn("failed to update the startup counter in one or more data directories", "error", err)
 	}
 }
 

@@ -53,7 +53,8 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 		return fmt.Errorf("adopt: %w", err)
 	}
 	if done {
-		b.log.Info("imported Kafka's data directories; Kafka's own files remain in a subdirectory of each and can be removed",
+		b.log.Info("imported Kafka's data directories; Kafka's own files remain in a subdirectory of each data "+
+			"directory and can be removed",
 			"dirs", b.dirs, "folder", adopt.KeptDir)
 	}
 	return nil

@@ -28,7 +28,8 @@ func (e *encryption) applyConfigs(layers config.Layers) {
 			continue
 		}
 		if err := e.reloaders[listener].Replace(e.settings(listener, e.layers)); err != nil {
-			e.log.Error("new TLS keys are invalid; keeping the current ones", "listener", listener, "error", err)
+			e.log.Error("the new TLS certificate or key is invalid; keeping the current "+
+				"one", "listener", listener, "error", err)
 			continue
 		}
 		e.log.Info("TLS keys replaced", "listener", listener, "subject", e.reloaders[listener].Certificate().Subject)
@@ -80,7 +81,8 @@ func (e *encryption) refresh(now time.Time) {
 		k := all[listener]
 		if changed, err := k.Refresh(); err != nil {
 			if now.Sub(e.warned[listener]) >= time.Minute {
-				e.log.Warn("changed TLS keys are invalid; keeping the current ones", "listener", listener, "error", err)
+				e.log.Warn("the new TLS certificate or key is invalid; keeping the current "+
+					"one", "listener", listener, "error", err)
 				e.warned[listener] = now
 			}
 			continue

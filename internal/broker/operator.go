@@ -170,7 +170,7 @@ func (o *operator) restore() error {
 
 // errDisturbed is the error for a snapshot of a broker that isn't running normally.
 var errDisturbed = &rest.Problem{Status: http.StatusConflict,
-	Text: "can't take a snapshot while the broker is stopped, paused or cut off. Start, resume or connect it first"}
+	Text: "can't take a snapshot while the broker is stopped, paused or cut off. Start, resume or reconnect it first"}
 
 // disturbed reports whether the broker is stopped, paused or isolated.
 func (o *operator) disturbed() bool {

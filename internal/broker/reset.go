@@ -27,8 +27,8 @@ var (
 	errStopped = error(&rest.Problem{Status: http.StatusServiceUnavailable,
 		Text: "the broker isn't ready yet, or is shutting down"})
 	errSeveralProcesses = error(&rest.Problem{Status: http.StatusConflict,
-		Text: "a cluster that runs in several processes can't be reset and has no snapshots. Use a standalone broker, or " +
-			"an in-process cluster (POST /v1/clusters)"})
+		Text: "a cluster that runs in several processes can't be reset and doesn't support snapshots. Use a " +
+			"standalone broker, or an in-process cluster (POST /v1/clusters)"})
 )
 
 // standalone describes the broker to package reset as a single-node cluster. A stopped, paused or disconnected broker
@@ -280,8 +280,8 @@ func (s *swap) removeOldObjects() {
 	switch {
 	case id == "" || b.options.TieredStore == nil:
 	case s.inherited:
-		b.log.Warn("the reset keeps the previous objects in tiered storage, because a copy of the data directory may use "+
-			"them; if none does, delete them manually", "directory", id)
+		b.log.Warn("the reset keeps the previous objects in tiered storage, because a copy of the data directory may "+
+			"still use them; delete them manually if no such copy exists", "directory", id)
 	default:
 		b.components.Go(func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), removeObjectsTimeout)
@@ -295,7 +295,7 @@ func (s *swap) removeOldObjects() {
 }
 
 func (s *swap) Fail(err error) {
-	err = fmt.Errorf("the broker's state can't be replaced: %w", err)
+	err = fmt.Errorf("the reset or restore failed to replace the broker's data: %w", err)
 	reject := func(r *wire.Request) { r.Close(err) }
 	s.b.handler.Store(&reject)
 	s.b.components.Go(func() error { return err })

@@ -25,7 +25,7 @@ func (b *state) checkFreeSpace() error {
 	for _, dir := range slices.Concat([]string{b.metadataDir}, b.dirs) {
 		if total, free := b.fs.Usage(dir); total > 0 && free >= 0 && free < needed {
 			return &rest.Problem{Status: http.StatusInsufficientStorage,
-				Text: fmt.Sprintf("the disk of %s has %d KiB free, and the broker needs %d KiB to replace its data safely. "+
+				Text: fmt.Sprintf("not enough disk space to reset or restore: %s has %d KiB free, but %d KiB is required. "+
 					"Delete topics or other files first", dir, free>>10, needed>>10)}
 		}
 	}

@@ -205,8 +205,8 @@ func (l saslSettings) plain() (sasl.Mechanism, error) {
 	for _, more := range []map[string]config.Secret{l.cfg.ImageUsers(), l.cfg.Users()} {
 		for user, password := range more {
 			if before, ok := users[user]; ok && before != string(password) {
-				l.log.Warn("user is defined with different passwords; --user overrides the container's environment variables, which "+
-					"override the JAAS configuration", "user", user, "listener", l.listener.Name)
+				l.log.Warn("user is defined more than once with different passwords; --user overrides the container's "+
+					"environment variables, which override the JAAS configuration", "user", user, "listener", l.listener.Name)
 			}
 			users[user] = string(password)
 		}

@@ -102,7 +102,8 @@ func (e *encryption) reloadKeys(listeners []string) {
 	defer e.mu.Unlock()
 	for _, listener := range listeners {
 		if err := e.reloaders[listener].Replace(e.settings(listener, e.layers)); err != nil {
-			e.log.Warn("changed TLS keys are invalid; keeping the current ones", "listener", listener, "error", err)
+			e.log.Warn("the new TLS certificate or key is invalid; keeping the current "+
+				"one", "listener", listener, "error", err)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func meaning(code int16) string {
 	case nil:
 		return "No error."
 	case kerr.OffsetOutOfRange:
-		return "The offset is not in the partition: its records were deleted, or the topic was re-created. " +
+		return "The offset is out of range: its records were deleted, or the topic was re-created. " +
 			"The consumer continues according to auto.offset.reset."
 	case kerr.UnknownTopicOrPartition:
 		return "There is no such topic or partition. Check the name, or create the topic."
@@ -51,7 +51,7 @@ func meaning(code int16) string {
 	case kerr.MemberIDRequired:
 		return "The normal first step of joining a group: the client receives a member ID and retries with it."
 	case kerr.InconsistentGroupProtocol:
-		return "This member has no assignor in common with the others, or the group has another protocol type."
+		return "This member has no assignor in common with the others, or the group uses a different protocol type."
 	case kerr.FencedInstanceID:
 		return "Another consumer with the same group.instance.id has replaced this one."
 	case kerr.NonEmptyGroup:

@@ -149,7 +149,8 @@ func (c *call) moveOffsets() (any, error) {
 	switch code {
 	case kerr.UnknownMemberID.Code, kerr.NonEmptyGroup.Code, kerr.IllegalGeneration.Code:
 		return nil, statusErrorf(http.StatusConflict,
-			"no offset was changed: a client joined the group first. Try again, or stop the clients")
+			"no offset was changed: a client joined the group before the offsets were committed. Try again, or stop the "+
+				"clients")
 	}
 	return map[string]int{"absent": absent}, cmp.Or(err, brokerError(code, nil))
 }

@@ -14,7 +14,7 @@ func (c *Control) clockRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/clock", "Returns the brokers' current time.", c.ShowClock),
 		rest.Call("POST", "/clock", "Advances or freezes the clock used for sessions, transactions, retention, expiration and "+
-			"timestamps. Everything that became due has completed when the call returns. Clients' own timers don't move.",
+			"timestamps. The call returns once all tasks that became due have completed. Timers in clients are not affected.",
 			c.MoveClock),
 	}
 }

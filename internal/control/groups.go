@@ -136,7 +136,7 @@ func (c *Control) Rebalance(ctx context.Context, n GroupName) (Group, error) {
 	}
 	if g.Type != "classic" {
 		return Group{}, &rest.Problem{Status: http.StatusConflict, Text: fmt.Sprintf("group %s has type %s, which has no "+
-			"group-wide rebalance. Partitions move when a member joins or leaves, so evict one", g.ID, g.Type)}
+			"group-wide rebalance. Partitions move when a member joins or leaves, so evict one of its members", g.ID, g.Type)}
 	}
 	if err := c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
 		return problemFor("group "+n.Group+" can't rebalance", s.Rebalance(n.Group, "requested through the control API"))

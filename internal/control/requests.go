@@ -17,7 +17,7 @@ func (c *Control) requestRoutes() []rest.Route {
 		rest.Call("GET", "/requests/count", "Counts recent client requests, or waits until the count reaches atLeast.",
 			c.CountRequests),
 		rest.Call("DELETE", "/requests",
-			"Clears the recorded requests. Requests with records are counted only after this call.",
+			"Clears the recorded requests. Requests that carry records are counted only after this call.",
 			c.ClearRequests),
 		rest.Call("GET", "/clients", "Lists the connected clients.", c.listClients),
 	}

@@ -66,13 +66,13 @@ type ResetRequest struct {
 	Keep []string `json:"keep,omitempty" jsonschema:"what to keep: clock, faults, schemas; consumers: long-lived consumers keep their topics and needn't rejoin; data: only the clock, faults and request log are reset"`
 	Comeback
 	Snapshot string     `json:"snapshot,omitempty" jsonschema:"the snapshot to return to, instead of the initial state"`
-	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics to create before clients are served again, with at least these partitions and configs"`
+	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics to create before clients are served again; a topic that exists gets the missing partitions and configs"`
 }
 
 // ResetResult describes what a reset has removed.
 type ResetResult struct {
-	Topics  int           `json:"topics" jsonschema:"how many topics there were, excluding internal ones"`
-	Groups  int           `json:"groups" jsonschema:"how many groups there were"`
+	Topics  int           `json:"topics" jsonschema:"the number of topics before the reset, excluding internal ones"`
+	Groups  int           `json:"groups" jsonschema:"the number of groups before the reset"`
 	Millis  float64       `json:"millis" jsonschema:"the same as tookMillis"`
 	Took    time.Duration `json:"took" jsonschema:"how long it took"`
 	Awaited []Group       `json:"awaited,omitempty" jsonschema:"the groups that were waited for"`

@@ -29,7 +29,7 @@ type RecordFilter struct {
 	Topic     string        `json:"topic"`
 	From      string        `json:"from,omitempty" jsonschema:"start (default), end, an offset, -5 for the last five offsets, or a time such as 2026-01-31T12:00:00Z"`
 	Partition *int32        `json:"partition,omitempty"`
-	Key       *Data         `json:"key,omitempty" jsonschema:"the raw or decoded key. If no record matches exactly, also the same JSON with other white space or escapes, the text inside its quotes, or {\"base64\": ...}"`
+	Key       *Data         `json:"key,omitempty" jsonschema:"the raw or decoded key. If no record matches exactly, the search also tries the same JSON with different white space or escapes, the text without its quotes, and {\"base64\": ...}"`
 	Contains  string        `json:"contains,omitempty" jsonschema:"text that the raw or decoded value contains; JSON escapes match their characters"`
 	Limit     int           `json:"limit,omitempty" jsonschema:"maximum number of records (default 1000, at most 10000); use from and partition for the next page"`
 	Count     int           `json:"count,omitempty" jsonschema:"wait until this many records match"`

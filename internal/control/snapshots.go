@@ -37,7 +37,7 @@ func (c *Control) snapshotRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/snapshots", "Lists the snapshots.", c.listSnapshots),
 		rest.Upload("PUT", "/snapshots/{name}",
-			"Takes a snapshot of all data. With a request body, stores that as the snapshot instead.",
+			"Takes a snapshot of all data. If the request has a body, the body is stored as the snapshot instead.",
 			snapshotMedia, maxSnapshotBytes, c.putSnapshot),
 		rest.Stream("GET", "/snapshots/{name}", "Returns a snapshot as a file, for kbroker --restore.",
 			snapshotMedia, c.sendSnapshot),

@@ -23,7 +23,7 @@ func (c *Control) topicRoutes() []rest.Route {
 			c.CreateTopics),
 		rest.Call("GET", "/topics/{topic}", "Describes a topic.", c.showTopic),
 		rest.Call("DELETE", "/topics/{topic}", "Deletes a topic.", c.DeleteTopic),
-		rest.Call("POST", "/topics/{topic}/empty", "Deletes a topic's records. New records get later offsets.", c.EmptyTopic),
+		rest.Call("POST", "/topics/{topic}/empty", "Deletes a topic's records. Offsets are not reset.", c.EmptyTopic),
 		rest.Call("POST", "/topics/{topic}/compact",
 			"Compacts a topic with cleanup.policy=compact, keeping the latest record of each key.", c.CompactTopic),
 		rest.Call("POST", "/topics/{topic}/retain",

@@ -67,7 +67,7 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 		s.DiskStall.Seconds())
 	if !s.LastBackup.IsZero() {
 		m.gauge("kbroker_backup_last_success_timestamp_seconds",
-			"Point in time of the latest complete backup. Absent if none is recorded.",
+			"Timestamp of the latest complete backup. Absent if none is recorded.",
 			float64(s.LastBackup.UnixMilli())/1000)
 	}
 	voterLag := m.gauges("kbroker_raft_lag",

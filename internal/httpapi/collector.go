@@ -74,7 +74,8 @@ func (s DiskStats) collect(m metricWriter) {
 		"Size of this broker's logs: batches, indexes, and files that are pending deletion.", float64(s.UsedBytes))
 	m.gauge("kbroker_disk_budget_bytes", "Value of --disk-budget; 0 if it is not set.", float64(s.BudgetBytes))
 	m.counter("kbroker_disk_early_dropped_bytes_total",
-		"Bytes that were deleted before their retention time to stay within the budget.", float64(s.EarlyDroppedBytes))
+		"Bytes that were deleted before their retention time had elapsed, to stay within the disk "+
+			"budget.", float64(s.EarlyDroppedBytes))
 	m.counter("kbroker_disk_refused_writes_total", "Writes that were rejected because the disk or its budget was full.",
 		float64(s.RefusedWrites))
 	m.gauge("kbroker_disk_offline_directories",
@@ -92,7 +93,7 @@ func (s CleanerStats) collect(m metricWriter) {
 	m.gauge("kbroker_log_cleaner_max_dirty_ratio", "Dirty ratio of the dirtiest compacted log, from 0 to 1.",
 		s.MaxDirtyRatio)
 	m.gauge("kbroker_log_cleaner_uncleanable_partitions",
-		"Compacted partitions that are corrupt and no longer compacted.", float64(s.UncleanablePartitions))
+		"Partitions whose compaction has stopped because they are corrupt.", float64(s.UncleanablePartitions))
 }
 
 func (s TransactionStats) collect(m metricWriter) {
@@ -239,7 +240,8 @@ func (c *stateCollector) collectGroups(m metricWriter, groups []Group, ends map[
 	offsetSum := m.gauges("kafka_consumergroup_current_offset_sum", "Sum of a group's committed offsets of a topic.",
 		"consumergroup", "topic")
 	lag := m.gauges("kafka_consumergroup_lag",
-		"Records from a group's committed offset, or else the log start offset, to the high watermark; -1 if unknown.",
+		"Records between a group's committed offset (or the log start offset, if it has none) and the high watermark; "+
+			"-1 if unknown.",
 		"consumergroup", "topic", "partition")
 	lagSum := m.gauges("kafka_consumergroup_lag_sum", "Sum of a group's lag in a topic.", "consumergroup", "topic")
 	states, labels := map[string]int{}, map[string]bool{}

@@ -126,7 +126,8 @@ func (h *Host) findOrAdd(r *control.ClusterRequest) (c *hostedCluster, first boo
 	}
 	if len(h.clusters) >= maxClusters {
 		return nil, false, &rest.Problem{Status: http.StatusServiceUnavailable,
-			Text: fmt.Sprintf("there are already %d clusters. DELETE those that you no longer need", maxClusters)}
+			Text: fmt.Sprintf("there are already %d clusters, which is the limit. DELETE those that you no longer "+
+				"need", maxClusters)}
 	}
 	if h.clusters == nil {
 		h.clusters = map[string]*hostedCluster{}

@@ -19,7 +19,7 @@ func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 		case c.Broker(m.id) == nil:
 			return nil, conflict("can't take a snapshot while broker %d is stopped. Start it first", m.id)
 		case m.unreachable():
-			return nil, conflict("can't take a snapshot while broker %d is paused or cut off. Resume or connect it "+
+			return nil, conflict("can't take a snapshot while broker %d is paused or cut off. Resume or reconnect it "+
 				"first", m.id)
 		}
 	}

@@ -81,7 +81,7 @@ func (t Target) read(file []byte) (s snapshot, err error) {
 	}
 	for _, b := range s.brokers {
 		if size := b.Size(); err == nil && t.Config.InMemory() && size > t.MemoryBudget {
-			err = fmt.Errorf("it has %d bytes, and --memory-budget allows %d", size, t.MemoryBudget)
+			err = fmt.Errorf("it has %d bytes, but --memory-budget allows only %d", size, t.MemoryBudget)
 		}
 	}
 	if err != nil {

@@ -21,7 +21,7 @@ func aclsTool() tool {
 		{"topic", "<NAME>", "A topic. Repeatable."}, {"group", "<NAME>", "A group. Repeatable."},
 		{"transactional-id", "<ID>", "A transactional ID. Repeatable."}, {"cluster", "", "The cluster."},
 		{"delegation-token", "<ID>", "A delegation token. Repeatable."},
-		{"user-principal", "<NAME>", "A user principal as the resource, for token operations. Repeatable."},
+		{"user-principal", "<NAME>", "A user principal, as the resource of delegation token operations. Repeatable."},
 		{"resource-pattern-type", "<TYPE>", "Pattern type: literal or prefixed. --list and --remove also accept any and " +
 			"match."},
 		{"allow-principal", "<TYPE:NAME>", "Principal to allow. Repeatable."}, {"deny-principal", "<TYPE:NAME>",

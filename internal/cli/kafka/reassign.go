@@ -22,7 +22,7 @@ func reassignTool() tool {
 			`"partition": 0, "replicas": [1, 2], "log_dirs": ["any", "/disk2"]}]}.`},
 		{"topics-to-move-json-file", "<FILE>", `JSON file with the topics for --generate, such as {"topics": [{"topic": ` +
 			`"orders"}]}.`},
-		{"broker-list", "<ID,...>", "The brokers for --generate."},
+		{"broker-list", "<ID,...>", "The brokers to which --generate assigns replicas."},
 		{"disable-rack-aware", "", "Ignore racks in the proposal."},
 		{"throttle", "<BYTES>", "Limit replication between brokers, in bytes per second."},
 		{"replica-alter-log-dirs-throttle", "<BYTES>", "Limit moves between log directories, in bytes per second."},

@@ -92,8 +92,8 @@ func (c *call) addUsers(flags *pflag.FlagSet, texts []string) error {
 		if c.has("ignore-formatted") || c.has("g") {
 			return nil
 		}
-		return fmt.Errorf("%s has already been used by a broker. Add users with kafka-configs once it runs, or pass "+
-			"--ignore-formatted to skip them", dir)
+		return fmt.Errorf("%s has already been used by a broker. Add users with kafka-configs once the broker is "+
+			"running, or pass --ignore-formatted to skip adding them", dir)
 	}
 	var users []firstusers.User
 	for _, text := range texts {

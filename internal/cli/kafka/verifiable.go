@@ -59,7 +59,7 @@ func verifiableProducerTool() tool {
 			{"throughput", "<N>", "Maximum records per second; -1 for no limit."},
 			{"acks", "<-1|0|1>", "Required acknowledgements (acks)."},
 			{"message-create-time", "<MS>", "Timestamp of the first record, in milliseconds since the epoch."},
-			{"value-prefix", "<N>", "Prefix of each value, separated by a dot."},
+			{"value-prefix", "<N>", "Prefix for each value. A dot is inserted after the prefix."},
 			{"repeating-keys", "<N>", "Keys cycle from 0 up to this number."},
 			{"producer.config", "<FILE>", "Deprecated; use --command-config."},
 		}), (*call).produceVerifiably}

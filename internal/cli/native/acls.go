@@ -28,7 +28,8 @@ func (s *Session) aclCommand() *cobra.Command {
 	const arguments = " USER OPERATION[,OPERATION] RESOURCE"
 	const syntax = "\n\nUSER is a user name or a principal such as User:alice. OPERATION is read, write, create, delete, " +
 		"alter, describe, describe_configs, alter_configs, idempotent_write, cluster_action or all. RESOURCE is " +
-		"topic:NAME, group:NAME, txn:ID, token:ID, user:NAME or cluster. A name that ends with * is a prefix."
+		"topic:NAME, group:NAME, txn:ID, token:ID, user:NAME or cluster. A resource name that ends with * matches by " +
+		"prefix."
 	cmd := &cobra.Command{Use: "acl", Short: "List, create and delete ACLs", Args: cobra.NoArgs,
 		RunE:    s.withClient(s.listACLs),
 		Long:    "List, create and delete ACLs. Without a subcommand, list them. The cluster must have an authorizer.",

@@ -15,7 +15,7 @@ import (
 // configCommands returns kbroker config describe, set and unset, which work on a running cluster.
 func (s *Session) configCommands() []*cobra.Command {
 	const resource = "topic NAME|broker [ID]"
-	const clusterWide = " Omit the broker ID for the cluster-wide defaults."
+	const clusterWide = " To select the cluster-wide broker defaults, omit the broker ID."
 	var all bool
 	describe := &cobra.Command{Use: "describe " + resource, Aliases: []string{"show"}, Args: cobra.RangeArgs(1, 2),
 		Short:   "Show the dynamic configs of a topic or broker",

@@ -49,15 +49,15 @@ func (a *connectionFlags) addFlags(f *pflag.FlagSet) {
 		brokersVariable+" or "+defaultBroker+".")
 	f.StringVar(&a.mechanism, "mechanism", "", "SASL `MECHANISM` for --user: SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. The "+
 		"default is the first SCRAM mechanism that the broker supports.")
-	f.BoolVar(&a.encrypted, "tls", false, "Connect with TLS. The broker's certificate is verified against the system's "+
-		"CAs. It is not verified for loopback addresses.")
+	f.BoolVar(&a.encrypted, "tls", false, "Connect with TLS. The broker's certificate is verified against the "+
+		"system's CAs, unless the broker is at a loopback address.")
 	a.addAuthFlags(f)
 }
 
 // addAuthFlags adds the flags that also apply to a schema registry.
 func (a *connectionFlags) addAuthFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.clientConfig, "client-config", "",
-		"Read security.protocol, sasl.* and ssl.* from this `FILE` of Java client properties.")
+		"Java client properties `FILE` from which to read security.protocol, sasl.* and ssl.* settings.")
 	f.StringVar(&a.user, "user", "", "Authenticate as `NAME:PASSWORD`.")
 	f.StringVar(&a.userFile, "user-file", "",
 		"Authenticate as the first user in this `FILE`, which has one NAME:PASSWORD per line.")

@@ -38,9 +38,9 @@ func (s *Session) consumeCommand() *cobra.Command {
 	var asBytes bool
 	r := &consumeRun{Session: s}
 	cmd := &cobra.Command{Use: "consume TOPIC", Short: "Print the records of a topic", Args: cobra.ExactArgs(1),
-		Long: "Print a topic's records up to the end offsets that it had when the command started, then exit. If the " +
-			"command cannot reach these offsets, the exit code is 1. With --follow, it keeps waiting for new " +
-			"records.\n\nKeys and values that have a schema ID are decoded and printed as JSON.",
+		Long: "Print the records that a topic contains when the command starts, then exit. If the command cannot read " +
+			"all of them, the exit code is 1. With --follow, the command keeps waiting for new records.\n\nKeys and " +
+			"values that have a schema ID are decoded and printed as JSON.",
 		Example: "  kbroker consume orders\n  kbroker consume orders --from 10m --json\n" +
 			"  kbroker consume orders --group billing --follow",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

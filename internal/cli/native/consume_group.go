@@ -23,8 +23,8 @@ func (r *consumeRun) membership() []kgo.Opt {
 		}
 	}
 	remarkOnce := sync.OnceFunc(func() {
-		r.notice("Group %s resumes from its committed offsets; --from applies only to partitions without one. To change "+
-			"them, use kbroker group reset-offsets.", r.group)
+		r.notice("Group %s resumes from its committed offsets; --from applies only to partitions without a committed "+
+			"offset. To change the offsets, use kbroker group reset-offsets.", r.group)
 	})
 	return []kgo.Opt{kgo.ConsumeTopics(r.topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(),
 		kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()), // most clients support one of these

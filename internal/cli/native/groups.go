@@ -63,8 +63,8 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 	var create bool
 	cmd := &cobra.Command{Use: "reset-offsets GROUP TOPIC...", Aliases: []string{"move"}, Args: cobra.MinimumNArgs(2),
 		Short: "Reset the offsets of an inactive consumer group",
-		Long: "Reset a consumer group's offsets in all partitions of the topics. The group must have no active members. " +
-			"Unlike kafka-consumer-groups, this command has no dry run: it commits the new offsets immediately.",
+		Long: "Reset a consumer group's offsets for all partitions of the given topics. The group must have no active " +
+			"members. Unlike kafka-consumer-groups, this command has no dry run: it commits the new offsets immediately.",
 		Example: "  kbroker group reset-offsets billing orders --to start\n" +
 			"  kbroker group reset-offsets billing orders payments --to 2h\n" +
 			"  kbroker group reset-offsets billing orders --to '2026-03-01 14:30'",

@@ -126,7 +126,7 @@ func (c *components) responses(r rest.Route, waits bool) (object, error) {
 	}
 	all["200"] = object{"description": "done", "content": content}
 	if waits {
-		all["504"] = object{"description": "The wait timed out. state has the current state.",
+		all["504"] = object{"description": "The wait timed out. The state field describes the current state.",
 			"content": asJSON(failure)}
 	}
 	return all, nil

@@ -27,7 +27,7 @@ var goMetrics = []struct {
 		[]string{"/gc/heap/frees:objects", "/gc/heap/tiny/allocs:objects"}},
 	{"go_memstats_gc_sys_bytes", "Memory of garbage collection metadata.", false,
 		[]string{"/memory/classes/metadata/other:bytes"}},
-	{"go_memstats_heap_alloc_bytes", "Bytes of heap objects that are in use, as go_memstats_alloc_bytes.", false,
+	{"go_memstats_heap_alloc_bytes", "Bytes of heap objects that are in use. Same as go_memstats_alloc_bytes.", false,
 		[]string{heapObjects}},
 	{"go_memstats_heap_idle_bytes", "Bytes in idle heap spans.", false, []string{heapReleased, heapFree}},
 	{"go_memstats_heap_inuse_bytes", "Bytes in heap spans that are in use.", false, []string{heapObjects, heapUnused}},
