@@ -74,7 +74,8 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f.StringVar(&a.Rate, "rate", "", "Mirror at most `SIZE` per second, such as 50MiB; 0 for no limit.")
 	f.StringVar(&a.Interval, "interval", interval, "Synchronize topics, configs, group offsets and ACLs every `DURATION`.")
 	f.BoolVar(&a.NoGroups, "no-groups", false, "Do not copy consumer group offsets.")
-	f.BoolVar(&a.NoRights, "no-rights", false, "Do not copy ACLs or quotas.")
+	f.BoolVar(&a.NoRights, "no-acls", false, "Do not copy ACLs or quotas.")
+	acceptFormerName(f, "no-rights", "no-acls")
 	f.BoolVar(&a.Forward, "forward", false, "Forward produce requests for mirror topics to the source cluster until the "+
 		"topics are promoted.")
 	f.BoolVar(&a.Writable, "writable", false, "Allow writes to mirror topics. The first write to a topic stops its "+
@@ -120,7 +121,7 @@ func (p program) followUpdateCommand() *cobra.Command {
 				Registry: ifChanged(cmd, "from-registry", &a.Registry), Topics: ifChanged(cmd, "topic", &a.Topics),
 				Exclude: ifChanged(cmd, "exclude", &a.Exclude), Since: ifChanged(cmd, "since", &a.Since),
 				Rate: ifChanged(cmd, "rate", &a.Rate), Interval: ifChanged(cmd, "interval", &a.Interval),
-				NoGroups: ifChanged(cmd, "no-groups", &a.NoGroups), NoRights: ifChanged(cmd, "no-rights", &a.NoRights),
+				NoGroups: ifChanged(cmd, "no-groups", &a.NoGroups), NoRights: ifChanged(cmd, "no-acls", &a.NoRights),
 				Writable: ifChanged(cmd, "writable", &a.Writable), Forward: ifChanged(cmd, "forward", &a.Forward),
 			}, a.readProperties()
 		})

@@ -41,7 +41,7 @@ func (p program) restoreCommand() *cobra.Command {
 			"interrupted, run it again.\n\n" + s3Help,
 		Example: "  kbroker restore /var/backups/kbroker --list\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
-			"  kbroker restore /var/backups/kbroker --data-dir old --alone --only-topic orders --keep-expired\n" +
+			"  kbroker restore /var/backups/kbroker --data-dir old --standalone --only-topic orders --keep-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir before --until '2026-03-01 14:30'",
 		RunE: func(cmd *cobra.Command, args []string) error { return p.restore(cmd, args[0], f) },
 	}
@@ -52,8 +52,9 @@ func (p program) restoreCommand() *cobra.Command {
 	flags.StringVar(&f.until, "until", "", "Restore the state as of this `TIME`, such as 2026-03-01T14:30:00Z. A time "+
 		"without a time zone is interpreted as local time.")
 	flags.StringSliceVar(&f.options.Topics, "only-topic", nil, "Restore only the topic with this `NAME`. Repeatable.")
-	flags.BoolVar(&f.options.Alone, "alone", false, "Restore a backup of a cluster as one standalone broker that "+
-		"holds all partitions.")
+	flags.BoolVar(&f.options.Alone, "standalone", false, "Restore a backup of a cluster as one standalone broker "+
+		"that holds all partitions.")
+	acceptFormerName(flags, "alone", "standalone")
 	flags.BoolVar(&f.keepExpired, "keep-expired", false, "Keep records that are older than retention.ms, by "+
 		"setting retention.ms=-1 on the restored topics.")
 	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Restore even though the broker will delete the records "+
