@@ -28,7 +28,7 @@ type RestoreRequest struct {
 	Expired    ExpiredPolicy
 	// NodeID is the broker to restore, or -1 if the backup has only one broker.
 	NodeID int32
-	// Alone restores all partitions of a cluster to a single broker.
+	// Alone restores all partitions of a cluster to a standalone broker.
 	Alone bool
 	// Static is the configuration of the broker that will be started.
 	Static *config.Static
@@ -122,7 +122,7 @@ func (pl *planner) chooseBrokers() error {
 		pl.brokers = all
 	default:
 		return fmt.Errorf("the backup was taken from a cluster with brokers %v. Restore each broker with its --node-id, or "+
-			"pass --alone to restore all partitions to a single broker", all)
+			"pass --standalone to restore all partitions to a standalone broker", all)
 	}
 	return nil
 }

@@ -265,7 +265,7 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 		for i, sync := range []func(context.Context) error{l.syncACLs, l.syncQuotas} {
 			part, err := []string{"ACLs", "quotas"}[i], sync(ctx)
 			if isPermanent(err) {
-				add(part+" are not copied (--no-rights skips them): ", describe(err))
+				add(part+" are not copied (--no-acls skips them): ", describe(err))
 			} else if err != nil {
 				return differences, fmt.Errorf("%s: %s", part, describe(err))
 			}

@@ -56,7 +56,7 @@ func TestPromote_names_differences_and_needs_accept_loss(t *testing.T) {
 			s.denyCluster, s.denyOtherGroups = true, true
 		},
 		"ACLs are not copied": func(_ *world, s *fakeSource) { s.denyCluster = true },
-		"quotas are not copied (--no-rights skips them): the source cluster does not support": func(_ *world, s *fakeSource) {
+		"quotas are not copied (--no-acls skips them): the source cluster does not support": func(_ *world, s *fakeSource) {
 			s.missing = []kmsg.Key{kmsg.DescribeClientQuotas}
 		},
 		"was rejected by this cluster": func(_ *world, s *fakeSource) { s.quotas = map[string]float64{"unheard_of": 1} },
