@@ -62,9 +62,9 @@ type LeaderAppend struct {
 	NowMillis   int64
 	LeaderEpoch int32
 	Origin      Origin
-	// Verified is the result of Log.TxnPoint from before the transaction was verified, like Kafka's VerificationGuard. A
-	// batch that would open a transaction is rejected if a marker has been written for the producer since then. If it is
-	// nil, the check is skipped.
+	// Verified is the value that Log.TxnPoint returned before the coordinator verified the transaction, like Kafka's
+	// VerificationGuard. A batch that would open a transaction is rejected if a marker has been written for the producer
+	// since then. If Verified is nil, this check is skipped.
 	Verified *TxnPoint
 	// BumpedEpoch applies to markers. It requires the marker's producer epoch to be higher than that of the transaction's
 	// records (transaction.version 2).
@@ -88,7 +88,7 @@ type AppendInfo struct {
 	LeaderEpoch int32
 }
 
-// Appended is the result of one batch of AppendBatches.
+// Appended is the result of appending one of the batches passed to AppendBatches.
 type Appended struct {
 	Info AppendInfo
 	Err  error

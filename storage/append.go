@@ -61,8 +61,8 @@ func (l *Log) flushDue(cfg *LogConfig) bool {
 }
 
 // RecordRejectedBatch records that a client's batch was rejected with a retriable error. A log that has no state for a
-// producer normally accepts any sequence number. After this call, it rejects batches with higher sequence numbers until
-// the producer has retried the rejected one.
+// producer normally accepts any sequence number. After this call, the log rejects that producer's batches with higher
+// sequence numbers until the producer has retried the rejected batch.
 func (l *Log) RecordRejectedBatch(h *batch.Header) {
 	l.mu.Lock()
 	l.recordRejectedBatch(OriginClient, h)
@@ -204,9 +204,9 @@ func (l *Log) appendError(err error) *AppendError {
 }
 
 // AppendAsFollower appends whole batches and keeps their offsets and leader epochs. Followers use it for batches
-// fetched from the leader, and other callers for logs whose offsets are assigned elsewhere. The first offset must not
-// be below the log end offset; gaps are allowed. An incomplete batch at the end of records is ignored, as in Kafka. The
-// slice isn't retained.
+// fetched from the leader; other callers use it for logs whose offsets are assigned elsewhere. The first offset must
+// not be below the log end offset; gaps are allowed. An incomplete batch at the end of records is ignored, as in Kafka.
+// The slice isn't retained.
 func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 	cfg := l.cfg.Load()
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1}

@@ -10,8 +10,9 @@ type Offsets struct {
 	FirstDirty int64
 }
 
-// Checkpointer persists a log's Offsets. It collects most changes periodically with OffsetsToSave. For changes that
-// must be durable immediately, the log calls these methods, possibly with its locks held, and waits for them to return.
+// Checkpointer persists a log's Offsets. It picks up most changes by calling OffsetsToSave periodically. For changes
+// that must be durable immediately, the log calls the methods below, possibly with its locks held, and waits for them
+// to return.
 type Checkpointer interface {
 	// SaveLogStart is called before readers see a new log start offset. Reset and TruncateTo may pass a lower offset.
 	SaveLogStart(offset int64) error
@@ -35,7 +36,7 @@ func (noCheckpoints) LowerHighWatermark(int64) error { return nil }
 // don't see yet. It takes no lock.
 func (l *Log) OffsetsToSave() Offsets {
 	o := Offsets{RecoveryPoint: l.DurableEndOffset(), HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset()}
-	ceiling := l.startCeiling.Load() // load before the view: it is reset only after the view has the new log start offset
+	ceiling := l.startCeiling.Load() // must be loaded before the view, because it is reset only after the view has the new start
 	start := max(l.view.Load().start, l.startFloor.Load())
 	if ceiling != noCeiling {
 		start = min(start, ceiling)

@@ -18,11 +18,11 @@ type CleanRequest struct {
 	NowMillis int64
 	// Keys is the offset map to use. The caller must not use it during the call.
 	Keys *OffsetMap
-	// BufferBytes is the size of each of the read and write buffers; 0 means the default.
+	// BufferBytes is the size of the read buffer and of the write buffer; 0 means the default.
 	BufferBytes int
 	// Throttle, if set, is called before bytes are read or written. It may block, and an error from it aborts the
-	// compaction. Instead of blocking for long, it should return more = true. Clean then checks that the log is still
-	// open, and calls Throttle again with 0 bytes.
+	// compaction. Instead of blocking for a long time, it should return with more set to true. Clean then checks that the
+	// log is still open, and calls Throttle again with 0 bytes.
 	Throttle func(bytes int) (more bool, err error)
 }
 
@@ -83,8 +83,9 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	return c.result, err
 }
 
-// CompactionReach returns an upper bound for compaction: only records below this offset can have caused earlier records
-// to be removed, even by a compaction that is running or was interrupted. It is raised before any record is removed.
+// CompactionReach returns an upper bound on the offsets that compaction has processed. No record at or above this
+// offset has caused an earlier record to be removed, even in a compaction that is still running or was interrupted. The
+// bound is raised before any record is removed.
 func (l *Log) CompactionReach() int64 {
 	return min(l.compactionReach.Load(), l.lastStable(l.view.Load()))
 }
@@ -336,8 +337,8 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 		}
 		if errors.Is(err, errSegmentsGone) && old[len(old)-1].deleted.Load() &&
 			l.truncationSeq.Load() == c.truncationSeq && !l.Moving() {
-			// Retention has deleted the whole group, including its transactions, so skip it. This isn't possible if only some of
-			// the segments were deleted, because the others would remain dirty.
+			// Retention has deleted the whole group, including its transactions, so skip it. A group that was only partly
+			// deleted can't be skipped, because its remaining segments would stay dirty.
 			c.filter.txns = cleanedTxns{}
 			return nil
 		}
@@ -348,8 +349,9 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	return nil
 }
 
-// dropProducerSnapshotsUpTo removes the producer snapshots up to the offset of a marker that is about to be removed. In
-// those snapshots the transaction is still open, so it would hang forever if recovery loaded one of them.
+// dropProducerSnapshotsUpTo removes the producer snapshots up to the offset of a marker that is about to be removed.
+// Those snapshots show the marker's transaction as open, so the transaction would hang forever if recovery loaded one
+// of them.
 func (l *Log) dropProducerSnapshotsUpTo(marker int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -377,7 +379,7 @@ func (c *cleaning) cleanInto(w *cleanedWriter, v *view, first int, old []*segmen
 		}
 		if i == 0 {
 			w.source = h.log
-			defer h.unref() // the writer reads from it until cleanInto returns
+			defer h.unref() // the writer reads from this segment until cleanInto returns
 		}
 		left -= s.size.Load()
 		err = c.cleanSegment(w, h, s, i, lastFull, left)

@@ -202,8 +202,8 @@ func offsetDeltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
 	return min(max(stored, 0), lastDelta)
 }
 
-// encodeRetained encodes the retained records. If inPlace is set, they are copied unchanged, adjacent ones in a single
-// copy. Otherwise shift is added to their timestamp deltas.
+// encodeRetained encodes the retained records. If inPlace is set, their bytes are copied unchanged, and adjacent
+// records are copied together. Otherwise, shift is added to their timestamp deltas.
 func (f *recordFilter) encodeRetained(records []byte, inPlace bool, shift int64) []byte {
 	f.retained = f.retained[:0]
 	for i := 0; i < len(f.kept); {

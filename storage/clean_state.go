@@ -10,7 +10,7 @@ type CleanState struct {
 	// CleanBytes is the size of the clean segments. CleanableBytes is the size of the dirty segments that can be compacted
 	// now.
 	CleanBytes, CleanableBytes int64
-	// OverdueMillis is the time by which the oldest dirty record has exceeded max.compaction.lag.ms, or 0.
+	// OverdueMillis is how long ago the oldest dirty record's age exceeded max.compaction.lag.ms, or 0 if it hasn't.
 	OverdueMillis int64
 }
 

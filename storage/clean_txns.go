@@ -14,7 +14,8 @@ type cleanedTxns struct {
 	pending []AbortedTxn
 	// aborted are the aborted transactions that have begun and whose marker hasn't been read yet, by producer ID.
 	aborted map[int64]*abortedTxnState
-	// committed are the IDs of producers with a batch of a committed transaction whose marker hasn't been read yet.
+	// committed holds the IDs of the producers for which the scan has read a batch of a committed transaction, but not yet
+	// its marker.
 	committed map[int64]struct{}
 	// kept are the aborted transactions that still have at least one batch. They must stay in the transaction index of the
 	// segment that holds their marker, so that consumers can filter out those batches.

@@ -57,8 +57,8 @@ type TieringConfig struct {
 	CopyLagMillis, CopyLagBytes int64
 }
 
-// maxSegmentMillis returns how long a segment stays active. In a compacted topic, its records have to be in a closed
-// segment before max.compaction.lag.ms has elapsed (Kafka's LogConfig.maxSegmentMs).
+// maxSegmentMillis returns the maximum time for which a segment stays active. In a compacted topic, a record must be in
+// a closed segment before max.compaction.lag.ms has elapsed (Kafka's LogConfig.maxSegmentMs).
 func (c *LogConfig) maxSegmentMillis() int64 {
 	if c.Compact && c.MaxCompactionLagMillis > 0 {
 		return min(c.SegmentMillis, c.MaxCompactionLagMillis)

@@ -25,8 +25,8 @@ type Copy struct {
 	source *Log
 	// future is nil while the future log isn't open.
 	future atomic.Pointer[Log]
-	// truncation is the lowest offset to which the source has been truncated and the future log has not, or MaxInt64 if no
-	// truncation is pending.
+	// truncation is the offset to which the future log must still be truncated because the source was. After several
+	// truncations of the source it is the lowest offset, and it is MaxInt64 if no truncation is pending.
 	truncation atomic.Int64
 	// resumed means that the directory may already hold a future log.
 	resumed bool
@@ -42,8 +42,9 @@ func NewCopy(source *Log, resumed bool) *Copy {
 	return c
 }
 
-// Moving reports whether the log is being moved to another data directory. It must not be compacted during the move:
-// that could remove a tombstone from the source before it is copied, while the copy already has the deleted value.
+// Moving reports whether the log is being moved to another data directory. The log must not be compacted during the
+// move: compaction could remove a tombstone from the source before the tombstone is copied, while the future log
+// already has the value that it deletes.
 func (l *Log) Moving() bool { return l.copy.Load() != nil }
 
 // Cancel marks the source as no longer moving. It takes no lock.
@@ -159,8 +160,8 @@ func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 	return end, err
 }
 
-// headers iterates over a log's batch headers, starting with the batch that contains the offset from. It stops silently
-// at the first unreadable header; the error is reported later, when that batch is copied.
+// headers iterates over a log's batch headers, starting with the batch that contains the offset given by from. It stops
+// silently at the first unreadable header; the error is reported later, when that batch is copied.
 func headers(l *Log, v *view, from int64) iter.Seq[batch.Header] {
 	return func(yield func(batch.Header) bool) {
 		_ = l.walk(v, from, func(w *walker) error {
@@ -274,8 +275,8 @@ func (c *Copy) matchLogStart(now, base int64) error {
 	return nil
 }
 
-// readSegment reads about limit bytes of batches, starting with the first batch that ends at or after the offset next.
-// It returns nil if s has no such batch.
+// readSegment reads about limit bytes of batches, starting with the first batch whose last offset is at least next. It
+// returns nil if s has no such batch.
 func (c *Copy) readSegment(s *segment, size, next, limit int64) ([]byte, error) {
 	if size == 0 {
 		return nil, nil

@@ -16,15 +16,15 @@ type DataDir struct {
 	bytes *atomic.Int64
 	// failed is called with errors for which DiskFailed is true. The caller may hold any of a log's locks.
 	failed func(cause error)
-	// lastConfig is the latest configuration that a log was opened with.
+	// lastConfig is the config of the most recently opened log.
 	lastConfig atomic.Pointer[LogConfig]
 
 	// changes counts the directories that were created in dir.
 	changes atomic.Int64
 	// mu is held while dir is synced.
 	mu     sync.Mutex
-	synced int64 // changes up to this one are durable
-	err    error // error of the first failed sync; a retry could succeed without having written anything
+	synced int64 // sequence number of the last change that is durable
+	err    error // error of the first failed sync; kept because a retry could falsely succeed
 }
 
 // NewDataDir returns the shared state for the logs in dir. Several data directories may share the same file cache and

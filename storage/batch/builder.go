@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// Builder builds a batch record by record, for coordinators, control batches and tests. The zero value is not usable;
-// see NewBuilder. A Builder isn't safe for concurrent use.
+// Builder builds a batch record by record. It is used by the coordinators, for control batches, and in tests. The zero
+// value is not usable; see NewBuilder. A Builder isn't safe for concurrent use.
 type Builder struct {
 	h       Header
 	codec   Codec

@@ -75,8 +75,8 @@ func (r *KeyedRecord) Next(records []byte, pos int) error {
 	return nil
 }
 
-// AppendMoved appends the record to dst with new timestamp and offset deltas. records are the bytes that it was read
-// from.
+// AppendMoved appends the record to dst with new timestamp and offset deltas. records must be the slice that Next read
+// the record from.
 func (r *KeyedRecord) AppendMoved(dst, records []byte, timestampDelta int64, offsetDelta int32) []byte {
 	rest := records[r.key:r.End]
 	dst = appendVarint32(dst, int32(1+sizeVarint64(timestampDelta)+sizeVarint32(offsetDelta)+len(rest)))

@@ -13,7 +13,7 @@ const (
 	// Producer is the topic config compression.type=producer, which retains the producer's compression. No batch has this
 	// codec.
 	Producer Codec = -1
-	// None to Zstd are the codecs that a batch can have.
+	// The constants from None to Zstd are the codecs that a batch can have.
 	None   Codec = 0
 	Gzip   Codec = 1
 	Snappy Codec = 2
@@ -24,10 +24,10 @@ const (
 // DefaultLevel selects the default level of each codec.
 const DefaultLevel = -1 << 31
 
-// Valid reports whether a batch can have the codec.
+// Valid reports whether c is one of the codecs that a batch can have.
 func (c Codec) Valid() bool { return c >= None && c <= Zstd }
 
-// String returns the codec's name as in compression.type, but "none" instead of "uncompressed".
+// String returns the codec's name as used in compression.type, except that None is "none" rather than "uncompressed".
 func (c Codec) String() string {
 	switch c {
 	case Producer:
@@ -86,11 +86,11 @@ const (
 	minDecompressedBytes = 64 << 20
 )
 
-// decompressedLimit returns the maximum decompressed size of a batch's records during validation. The limit is
-// maxDecompressedRatio times the batch's size, but at least minDecompressedBytes and at least twice the topic's
+// decompressedLimit returns the maximum decompressed size of a batch's records during validation. The limit is the
+// largest of three values: maxDecompressedRatio times the batch's size, minDecompressedBytes, and twice the topic's
 // max.message.bytes. This accepts legitimate batches regardless of their compression ratio, and still bounds the work
 // per batch. If max.decompressed.message.bytes is set to a higher value, that value is the limit. Kafka has no
-// per-batch limit: its config applies to individual records, and is unlimited by default.
+// per-batch limit: it applies that config to individual records, and the default is unlimited.
 func decompressedLimit(batchBytes, maxMessageBytes, maxDecompressedBytes int) int {
 	limit := max(maxDecompressedRatio*batchBytes, minDecompressedBytes, 2*maxMessageBytes)
 	if maxDecompressedBytes < DefaultMaxDecompressedBytes {
@@ -170,8 +170,8 @@ func compress(dst, src []byte, codec Codec, level int) ([]byte, error) {
 	return out.b, nil
 }
 
-// sink is a writer that collects up to max bytes; -1 means no limit. Beyond that, it sets overflowed and silently
-// discards the rest.
+// sink is a writer that collects up to max bytes, or any number if max is -1. When the limit is exceeded, it sets
+// overflowed and silently discards the rest.
 type sink struct {
 	b          []byte
 	max        int

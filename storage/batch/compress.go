@@ -34,7 +34,7 @@ var (
 	snappyWriters = sync.Pool{New: func() any { return new(snappyWriter) }}
 )
 
-// lz4Levels are the library's levels; the first is its fast one.
+// lz4Levels are the lz4 library's compression levels; the first selects its fast compressor.
 var lz4Levels = [...]lz4.CompressionLevel{lz4.Fast, lz4.Level1, lz4.Level2, lz4.Level3, lz4.Level4, lz4.Level5,
 	lz4.Level6, lz4.Level7,
 	lz4.Level8, lz4.Level9}

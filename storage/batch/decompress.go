@@ -33,7 +33,8 @@ var (
 const maxPooledBytes = 4 << 20
 
 // newDecompressor returns a decompressor for src. limit is the total number of decompressed bytes that the caller
-// accepts. Codecs that decompress a whole block at once reject a larger block; otherwise the caller enforces the limit.
+// accepts. Codecs that decompress a whole block at once reject a block that exceeds the limit. In all other cases, the
+// caller must enforce the limit.
 func newDecompressor(codec Codec, src []byte, limit int) (decompressor, error) {
 	switch codec {
 	case Gzip:
@@ -95,8 +96,8 @@ func (r *gzipReader) release() {
 	gzipReaders.Put(r)
 }
 
-// Java's snappy streams start with an 8-byte magic, the version, and the oldest version that can read the stream. We
-// ignore both versions.
+// Java's snappy streams start with an 8-byte magic, the format version, and the minimum compatible version. Both
+// versions are ignored here.
 const (
 	xerialMagic      = "\x82SNAPPY\x00"
 	xerialHeaderSize = len(xerialMagic) + 8
@@ -180,7 +181,7 @@ func (r *snappyReader) unpack(block []byte) error {
 		return tooManyBytes(r.limit)
 	}
 	r.left -= size
-	// Use the strict decoder: data that only this library can read must not get into a log.
+	// Use the strict decoder, so that data that only this library can decode never gets into a log.
 	out, err := snappy.DecodeStrict(r.buf[:0], block)
 	if err != nil {
 		return err
@@ -198,8 +199,8 @@ func (r *snappyReader) release() {
 }
 
 const (
-	// pooledZstdWindow is the largest window of the pooled zstd decoders, which hold that much memory each. Java,
-	// librdkafka and Go clients stay within it at their usual levels.
+	// pooledZstdWindow is the largest window that the pooled zstd decoders accept; each decoder holds that much memory.
+	// Java, librdkafka and Go clients don't exceed it at their usual compression levels.
 	pooledZstdWindow = 8 << 20
 	// maxZstdWindow is the largest window that the reference decoder accepts by default. Frames with a window above
 	// pooledZstdWindow are decompressed in one step, so that memory grows with their content and not with the declared
@@ -284,8 +285,8 @@ const (
 )
 
 // openLargeZstd decompresses src, a frame with a large window, into a buffer that grows with the actual content. It
-// replaces the frame header with one that declares no content size, so that the decoder can't allocate by the declared
-// size.
+// replaces the frame header with one that declares no content size, so that the decoder can't size an allocation from
+// an untrusted value.
 func openLargeZstd(src []byte, h *zstd.Header, limit int) (decompressor, error) {
 	if h.DictionaryID != 0 {
 		return nil, corrupt(Zstd, zstd.ErrUnknownDictionary)

@@ -2,7 +2,7 @@ package batch
 
 import "iter"
 
-// EachHeader ranges over the headers of the whole batches in records, up to the first one that is incomplete or
+// EachHeader iterates over the headers of the batches in records. It stops at the first batch that is incomplete or
 // malformed.
 func EachHeader(records []byte) iter.Seq[Header] {
 	return func(yield func(Header) bool) {

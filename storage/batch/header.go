@@ -11,7 +11,7 @@ import (
 const (
 	// HeaderSize is the length of a batch's header in bytes; the records follow.
 	HeaderSize = 61
-	// Overhead is the size of the fields base offset and length, which a batch's length doesn't include.
+	// Overhead is the combined size of the base offset and length fields, which a batch's length doesn't include.
 	Overhead = 12
 	// Magic is the only magic value that is accepted and written.
 	Magic = 2
@@ -112,7 +112,7 @@ func ParseHeader(b []byte) (Header, error) {
 	}, nil
 }
 
-// AppendTo appends the header to dst, with the CRC as it is in h (see SetCRC).
+// AppendTo appends the header to dst. It writes the CRC stored in h without recomputing it (see SetCRC).
 func (h Header) AppendTo(dst []byte) []byte {
 	be := binary.BigEndian
 	dst = be.AppendUint64(dst, uint64(h.BaseOffset))
@@ -151,8 +151,9 @@ func (h Header) TimestampType() TimestampType {
 	return CreateTime
 }
 
-// DeleteHorizonMillis returns when the cleaner may remove the batch's tombstones or marker (KIP-534), and false if that
-// isn't set. The horizon is stored as the base timestamp, so the records' timestamp deltas are relative to it.
+// DeleteHorizonMillis returns the time after which the cleaner may remove the batch's tombstones or marker (KIP-534).
+// It returns false if the batch has no delete horizon. The horizon is stored as the base timestamp, so the records'
+// timestamp deltas are relative to it.
 func (h Header) DeleteHorizonMillis() (int64, bool) {
 	return h.BaseTimestamp, h.Attributes&attrDeleteHorizon != 0
 }
@@ -190,11 +191,12 @@ func (h Header) String() string {
 		h.Attributes, h.LeaderEpoch)
 }
 
-// SetBaseOffset sets the base offset of the batch at the beginning of b in place; its checksum doesn't cover it.
+// SetBaseOffset overwrites the base offset of the batch at the beginning of b. The checksum doesn't cover this field,
+// so it stays valid.
 func SetBaseOffset(b []byte, offset int64) { binary.BigEndian.PutUint64(b, uint64(offset)) }
 
-// SetLeaderEpoch sets the partition leader epoch of the batch at the beginning of b in place; its checksum doesn't
-// cover it.
+// SetLeaderEpoch overwrites the partition leader epoch of the batch at the beginning of b. The checksum doesn't cover
+// this field, so it stays valid.
 func SetLeaderEpoch(b []byte, epoch int32) {
 	binary.BigEndian.PutUint32(b[offLeaderEpoch:], uint32(epoch))
 }

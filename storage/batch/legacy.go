@@ -148,7 +148,7 @@ func appendWrapped(builder *Builder, wrapper legacyMessage) error {
 // clients incorrectly compute the checksum from the frame's first byte (KIP-57).
 const lz4DescriptorStart = 4
 
-// setLZ4Checksum recomputes the header checksum of a frame over its header bytes from start on.
+// setLZ4Checksum recomputes a frame's header checksum over the header bytes from position start onward.
 func setLZ4Checksum(frame []byte, start int) {
 	end := lz4DescriptorStart + 2
 	if len(frame) > end && frame[lz4DescriptorStart]&lz4FlagContentSize != 0 {

@@ -9,7 +9,7 @@ type Batch struct {
 	bytes []byte // the encoded batch, starting with the header
 }
 
-// Bytes returns the whole batch. It is part of the slice that was parsed.
+// Bytes returns the whole batch, as a subslice of the bytes passed to Parse.
 func (b Batch) Bytes() []byte { return b.bytes }
 
 // Parse returns the batch in records, which must contain exactly one (Kafka's ProduceRequest.validateRecords). If a

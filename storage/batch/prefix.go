@@ -5,9 +5,10 @@ import "encoding/binary"
 // PrefixSize is the length of the prefix that CommonPrefix compares: a magic byte and a schema ID.
 const PrefixSize = 5
 
-// CommonPrefix returns the first PrefixSize bytes that all values of an uncompressed batch have in common, or all keys
-// if ofKeys is set. Nulls are skipped; if all are null, the prefix is nil. ok is false if the prefixes differ, if a key
-// or value is too short, if a record has a header with the given name, or if the batch is compressed or malformed.
+// CommonPrefix returns the first PrefixSize bytes that all values of an uncompressed batch have in common. If ofKeys is
+// set, it compares the keys instead. Nulls are skipped; if all are null, the prefix is nil. ok is false if the prefixes
+// differ, if a key or value is too short, if a record has a header with the given name, or if the batch is compressed
+// or malformed.
 func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) {
 	if b.Codec() != None {
 		return nil, false

@@ -6,8 +6,8 @@ import (
 	"iter"
 )
 
-// Record is one record of a batch. Key, Value and the headers' values point into the bytes that it was parsed from. A
-// nil key or value is Kafka's null; an empty one is not.
+// Record is one record of a batch. Key, Value and the headers' values point into the bytes that the record was parsed
+// from. A nil key or value represents Kafka's null, which is distinct from an empty key or value.
 type Record struct {
 	Attributes     int8
 	TimestampDelta int64 // ms, from the batch's base timestamp

@@ -5,7 +5,7 @@ import "encoding/binary"
 const (
 	// skimHead is how many bytes of a record skimRecord reads at a time.
 	skimHead = 8
-	// skimLeft is the minimum number of remaining bytes that skimRecord needs.
+	// skimLeft is the minimum number of bytes that must remain in the batch for skimRecord to be used.
 	skimLeft = skimHead + 1
 	// maxSkimTimestamp bounds timestamps so that their sums and differences can't overflow an int64.
 	maxSkimTimestamp = 1 << 61

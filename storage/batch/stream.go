@@ -67,7 +67,8 @@ func (s *recordStream) window(n int) []byte {
 	return s.buf[s.start:min(s.end, s.start+n)]
 }
 
-// cause returns the decompressor's error, or the error missing if the stream ended without one.
+// cause returns the decompressor's error. If the stream ended without an error, it returns the argument missing
+// instead.
 func (s *recordStream) cause(missing error) error {
 	if s.err == nil || errors.Is(s.err, io.EOF) {
 		return missing
@@ -102,8 +103,9 @@ func (s *recordStream) head(maxRecord int, sp *span) (left int, err error) {
 	return n + int(size) - pos, nil
 }
 
-// body reads the rest of a record, which is left bytes long, and writes it to w unless w is nil. It sets the key and
-// value ranges in sp, of which only the lengths are meaningful; a start of -1 means null.
+// body reads the remaining bytes of a record (the parameter left is their number), and writes them to w unless w is
+// nil. It sets the key and value ranges in sp. Only the lengths of these ranges are meaningful; a start of -1 means
+// null.
 func (s *recordStream) body(left int, sp *span, w io.Writer) error {
 	if left <= streamWindow {
 		b := s.window(left)
@@ -151,7 +153,7 @@ func write(w io.Writer, b []byte) error {
 	return err
 }
 
-// bodyCursor reads a record's body that is larger than the window.
+// bodyCursor reads the body of a record that doesn't fit into the window.
 type bodyCursor struct {
 	s    *recordStream
 	left int

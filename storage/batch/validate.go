@@ -23,8 +23,8 @@ type Rules struct {
 	// TargetCodec is the topic's compression.type: Producer, or the codec that every batch is converted to.
 	TargetCodec                    Codec
 	GzipLevel, LZ4Level, ZstdLevel int
-	// MaxMessageBytes is the topic's max.message.bytes. It applies to the batch as sent and as recompressed. 0 means no
-	// limit.
+	// MaxMessageBytes is the topic's max.message.bytes. It applies to the batch both as sent and after recompression. 0
+	// means no limit.
 	MaxMessageBytes int
 	// MaxDecompressedBytes is the topic's max.decompressed.message.bytes. As in Kafka it limits each individual record of
 	// a compressed batch; it can also raise decompressedLimit. 0 means DefaultMaxDecompressedBytes.
@@ -47,7 +47,7 @@ type Validated struct {
 	// MaxTimestamp is the largest timestamp of the records in ms, or NowMillis on a LogAppendTime topic.
 	MaxTimestamp int64
 	// OffsetOfMaxTimestampDelta is the offset that a time index stores for MaxTimestamp, relative to the base offset. As
-	// in Kafka, it is that of the batch's last record.
+	// in Kafka, this is the offset of the batch's last record.
 	OffsetOfMaxTimestampDelta int32
 	NumRecords                int32
 	// Recompressed means that Batch is a new slice.
@@ -65,8 +65,8 @@ type RecordError struct {
 type Error struct {
 	Err     error
 	Message string
-	// RecordErrors describe the rejected records, at most maxRecordErrors. Kafka sends Message to the client only if there
-	// are any.
+	// RecordErrors describes up to maxRecordErrors of the rejected records. Kafka sends Message to the client only if
+	// RecordErrors isn't empty.
 	RecordErrors []RecordError
 	// InRecords means that the batch itself is intact but its records can't be read.
 	InRecords bool
@@ -85,9 +85,9 @@ func rejectBatch(err error, format string, args ...any) error {
 	return &Error{Err: err, Message: fmt.Sprintf(format, args...)}
 }
 
-// Split splits the first batch off records, as Kafka's MemoryRecords does. ok is false if there are too few bytes for a
-// whole batch. ErrCorrupt means that the length or the magic is invalid. The batch may still be shorter than
-// HeaderSize.
+// Split returns the first batch in records and the bytes after it, as Kafka's MemoryRecords does. ok is false if there
+// are too few bytes for a whole batch. ErrCorrupt means that the length or the magic is invalid. Even on success, the
+// batch may be shorter than HeaderSize.
 func Split(records []byte) (batch, rest []byte, ok bool, err error) {
 	if len(records) < Overhead {
 		return nil, nil, false, nil
@@ -111,7 +111,7 @@ func Split(records []byte) (batch, rest []byte, ok bool, err error) {
 	return records[:size:size], records[size:], true, nil
 }
 
-// minLegacyLength is the smallest length that the header of any magic allows.
+// minLegacyLength is the smallest value of the length field that is valid in any message format.
 const minLegacyLength = 14
 
 // Validate applies the same checks to a produced batch as a Kafka partition leader (UnifiedLog and LogValidator), and
@@ -286,7 +286,7 @@ func (c *checker) checkCompressed(payload []byte) error {
 	return nil
 }
 
-// checkStream checks the records in payload, and writes the accepted ones to out unless it is nil.
+// checkStream checks the records in payload. If out isn't nil, it writes the accepted records to out.
 func (c *checker) checkStream(payload []byte, out *rewriter) error {
 	maxDecompressed := c.rules.MaxDecompressedBytes
 	if maxDecompressed <= 0 {
@@ -402,7 +402,7 @@ func (c *checker) rejectRecord(index int32, message string) {
 	}
 }
 
-// result returns the error for the whole batch: one invalid record rejects the batch.
+// result returns the error for the whole batch. A single invalid record causes the batch to be rejected.
 func (c *checker) result() error {
 	switch {
 	case c.rejected == 0:

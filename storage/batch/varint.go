@@ -2,8 +2,8 @@ package batch
 
 import "math/bits"
 
-// uvarint32 reads an unsigned varint of at most five bytes at the beginning of b. n is its length, 0 if there is no
-// valid one. As in Kafka, bits beyond the 32nd are dropped.
+// uvarint32 reads an unsigned varint of at most five bytes at the beginning of b. n is the number of bytes read, or 0
+// if there is no valid varint. As in Kafka, bits beyond the 32nd are dropped.
 func uvarint32(b []byte) (v uint32, n int) {
 	for i := 0; i < len(b) && i < 5; i++ {
 		c := b[i]
@@ -15,14 +15,15 @@ func uvarint32(b []byte) (v uint32, n int) {
 	return 0, 0
 }
 
-// varint32 reads a zig-zag varint of at most five bytes. n is its length, 0 if there is no valid one.
+// varint32 reads a zig-zag varint of at most five bytes. n is the number of bytes read, or 0 if there is no valid
+// varint.
 func varint32(b []byte) (v int32, n int) {
 	u, n := uvarint32(b)
 	return int32(u>>1) ^ -int32(u&1), n
 }
 
-// varint32At reads a varint of a single byte at pos, by far the most frequent case, and gets inlined. n is also 0 if
-// the varint is longer; then varint32 has to read it.
+// varint32At is an inlinable fast path for a single-byte varint at pos, which is by far the most frequent case. It
+// returns n = 0 for anything else, including a longer varint; the caller must then use varint32.
 func varint32At(b []byte, pos int) (v int32, n int) {
 	if uint(pos) < uint(len(b)) && b[pos] < 0x80 {
 		return int32(b[pos]>>1) ^ -int32(b[pos]&1), 1
@@ -30,7 +31,8 @@ func varint32At(b []byte, pos int) (v int32, n int) {
 	return 0, 0
 }
 
-// varint64 reads a zig-zag varint of at most ten bytes. n is its length, 0 if there is no valid one.
+// varint64 reads a zig-zag varint of at most ten bytes. n is the number of bytes read, or 0 if there is no valid
+// varint.
 func varint64(b []byte) (v int64, n int) {
 	var u uint64
 	for i := 0; i < len(b) && i < 10; i++ {

@@ -115,9 +115,9 @@ func metadataMissing(all []contents) error {
 		ifLost)
 }
 
-// metadataDirMissing prevents a cluster node from rejoining with a new metadata directory, because the cluster would
-// reject the original directory from then on. A node that still has the directory, and has only lost the log in it,
-// rejoins automatically.
+// metadataDirMissing rejects the startup of a cluster node whose metadata directory is missing. If the node rejoined
+// with a new directory, the cluster would reject the original directory from then on. A node that still has the
+// directory, and has only lost the log in it, rejoins automatically.
 func metadataDirMissing(all []contents) error {
 	own := all[0]
 	used := slices.IndexFunc(all, contents.used)

@@ -24,7 +24,7 @@ const (
 	firstDirty
 )
 
-// checkpointFiles are the files' names.
+// checkpointFiles holds the name of each checkpoint file.
 var checkpointFiles = [...]string{recoveryPoints: RecoveryPointCheckpoint, logStarts: LogStartCheckpoint,
 	highWatermarks: HighWatermarkCheckpoint, firstDirty: CleanerCheckpoint}
 
@@ -37,7 +37,7 @@ type checkpoints [len(checkpointFiles)]offsets
 const (
 	// maxCheckpointFile limits the size of an offset checkpoint file in bytes.
 	maxCheckpointFile = 256 << 20
-	// maxCheckpointEntries limits the number of its entries.
+	// maxCheckpointEntries limits the number of entries in an offset checkpoint file.
 	maxCheckpointEntries = 4 << 20
 )
 

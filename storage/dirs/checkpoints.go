@@ -104,7 +104,7 @@ func setUnlessZero(file offsets, tp storage.TopicPartition, offset int64) {
 	}
 }
 
-// write writes a checkpoint file if its contents change. The caller holds checkpointMu.
+// write writes a checkpoint file if its contents have changed. The caller holds checkpointMu.
 func (m *Manager) write(d *dataDir, c checkpoint, next offsets) error {
 	held.Check(&m.checkpointMu)
 	if maps.Equal(d.saved[c], next) {
@@ -119,8 +119,8 @@ func (m *Manager) write(d *dataDir, c checkpoint, next offsets) error {
 	return nil
 }
 
-// writeInOrder writes some of a directory's checkpoint files, each durably before the next. The caller holds
-// checkpointMu.
+// writeInOrder writes the given checkpoint files of a directory in order, and makes each file durable before it writes
+// the next. The caller holds checkpointMu.
 func (m *Manager) writeInOrder(d *dataDir, next checkpoints, order ...checkpoint) error {
 	for _, c := range order {
 		if err := m.write(d, c, next[c]); err != nil {

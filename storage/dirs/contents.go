@@ -18,11 +18,11 @@ type StoredFile struct {
 }
 
 // ReadContents returns the partitions and checkpoints of cleanly closed data directories, merged as if they were one
-// directory. The total size of the files is limited to limit bytes.
+// directory. The total size of the files must not exceed limit.
 //
-// Idle producers are omitted from the producer snapshots. A producer that is still running when the copy is restored
-// has advanced its sequence number since, so the log would reject its next batch as out of order. An unknown producer
-// may start with any sequence number.
+// Idle producers are omitted from the producer snapshots. If such a producer is still running when the copy is
+// restored, its sequence number will have advanced since the copy was taken, and the log would reject its next batch as
+// out of order. A producer that the log doesn't know may start with any sequence number.
 func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error) {
 	var files []StoredFile
 	merged := map[string]offsets{}

@@ -19,7 +19,8 @@ type Clock struct {
 	// advancing is true during an advance; due counts the events that it has triggered so far.
 	advancing bool
 	due       Due
-	// changes counts the events that may create work for a periodic task.
+	// changes is incremented by events that may give a periodic task new work, such as those that RecordDue reports. An
+	// advance that sees a new value plans the tasks' rounds again.
 	changes int
 	timers  timerHeap
 	rounds  timerHeap
@@ -36,7 +37,7 @@ type Clock struct {
 
 // shift is a clock's offset from the system clock.
 type shift struct {
-	// wall and elapsed are how far the wall-clock and the monotonic time are ahead.
+	// wall and elapsed are how far this clock's wall-clock time and monotonic time are ahead of the system clock's.
 	wall, elapsed time.Duration
 	// stopped is the system time at which the clock was stopped, or zero if it is running.
 	stopped time.Time
@@ -89,7 +90,7 @@ func (c *Clock) Freeze() {
 	c.stop()
 }
 
-// Resume restarts a frozen clock at its current time.
+// Resume unfreezes the clock, which continues from the time that it shows.
 func (c *Clock) Resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +151,7 @@ func (c *Clock) stop() {
 	c.arm()
 }
 
-// run restarts the clock at its current time. The caller holds mu.
+// run restarts a stopped clock, which continues from the time that it shows. The caller holds mu.
 func (c *Clock) run() {
 	s := c.shift.Load()
 	if s == nil || s.stopped.IsZero() {

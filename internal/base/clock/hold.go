@@ -11,9 +11,9 @@ type Hold struct {
 	wave uint64
 }
 
-// Hold marks the start of work that a timer may have triggered and that an advance must therefore wait for, such as an
-// uncommitted write or a transaction's markers. Release marks its end. If the work continues in another goroutine or
-// component, that must take its own Hold before the first one is released.
+// Hold marks the start of work that an advance must wait for because a timer may have triggered it, such as an
+// uncommitted write or the markers of a transaction. Release marks the end of the work. If the work continues in
+// another goroutine or component, the new owner must take its own Hold before the first one is released.
 func (c *Clock) Hold() Hold { return c.holds.add() }
 
 // Release ends a hold. Call it once.
@@ -89,7 +89,8 @@ func (h *holds) settle(ctx context.Context) error {
 	return nil
 }
 
-// pending returns the number of waves with open holds, in total and up to wave last. ended is closed when that changes.
+// pending returns how many waves have open holds: all counts every such wave, and earlier counts only those numbered
+// last or lower. ended is closed when a wave completes.
 func (h *holds) pending(last uint64) (all, earlier int, ended <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

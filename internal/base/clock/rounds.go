@@ -25,12 +25,12 @@ type Rounds struct {
 	wasIdle bool
 }
 
-// Rounds starts a periodic task. The first round runs after the delay first, and each later round runs interval after
-// the end of the previous one.
+// Rounds starts a periodic task. The parameter first is the delay before the first round, and interval is the delay
+// between the end of a round and the start of the next.
 //
 // An advance skips the rounds that have no work, and ends with one extra round if work has become due since the last
-// one. due reports whether a round would have work at a given wall-clock time. Once it returns true, it must keep doing
-// so until that work is done. It is called with no lock held. If due is nil, no round is skipped.
+// round. due reports whether a round would have work at a given wall-clock time. Once due returns true, it must keep
+// doing so until that work is done. It is called with no lock held. If due is nil, no round is skipped.
 func (c *Clock) Rounds(first, interval time.Duration, due func(wallMillis int64) bool) *Rounds {
 	r := &Rounds{c: make(chan struct{}, 1), interval: max(interval, time.Millisecond), due: due}
 	r.C = r.c

@@ -11,7 +11,7 @@ type Timer struct {
 	c  *Clock
 	f  func()
 	in *timerHeap
-	// at is when it fires, on the clock's monotonic time.
+	// at is the time at which the timer fires, in the clock's monotonic time.
 	at    time.Duration
 	entry timeheap.Entry[*Timer]
 	// rounds is nil for an ordinary timer.
@@ -58,7 +58,7 @@ func (c *Clock) put(t *Timer) {
 	t.in.Put(&t.entry)
 }
 
-// deadline returns when the timer fires, or has fired.
+// deadline returns the time at which the timer fires or fired.
 func (t *Timer) deadline() time.Duration {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()

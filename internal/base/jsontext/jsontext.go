@@ -12,8 +12,8 @@ import (
 
 const escapeLength = len(`\u0000`)
 
-// Unescape replaces unnecessary JSON escapes with the characters that they represent, so valid JSON keeps its meaning.
-// It returns text itself if there is no backslash.
+// Unescape replaces unnecessary JSON escapes with the characters that they represent. Necessary escapes are kept, so
+// valid JSON keeps its meaning. If text has no backslash, it is returned without being copied.
 func Unescape(text []byte) []byte {
 	if bytes.IndexByte(text, '\\') < 0 {
 		return text

@@ -74,7 +74,7 @@ type entry struct {
 	own       bool
 }
 
-// New returns a Set with root at the given level, and with loggers that inherit it.
+// New returns a Set whose root logger has the given level. The other loggers initially inherit that level.
 func New(handler slog.Handler, level slog.Level, names ...string) *Set {
 	s := &Set{handler: handler, loggers: map[string]*entry{}}
 	for _, name := range append(names, Root) {

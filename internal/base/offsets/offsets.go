@@ -8,8 +8,8 @@ import "math"
 // Range is a partition's offset range: from its log start offset up to, but not including, its end offset.
 type Range struct{ Start, End int64 }
 
-// Clamp returns the offset in [Start, End] that is closest to offset. For -1, which means no committed offset, that is
-// Start.
+// Clamp returns the offset in [Start, End] that is closest to offset. An offset of -1, which means that none is
+// committed, becomes Start.
 func (r Range) Clamp(offset int64) int64 { return min(max(offset, r.Start), r.End) }
 
 // Lag returns how many offsets a group with this committed offset still has to consume. Deleted records don't count,

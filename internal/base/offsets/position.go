@@ -47,7 +47,8 @@ func ParsePosition(s string, loc *time.Location) (Position, error) {
 		"the last ten offsets, or a time such as 2026-03-01T14:30:00Z", s)
 }
 
-// ParseRelativePosition is like ParsePosition in now's location, and also accepts a duration before now, such as 10m.
+// ParseRelativePosition is like ParsePosition, but also accepts a duration such as 10m, which it subtracts from now. A
+// time without a zone is interpreted in now.Location().
 func ParseRelativePosition(s string, now time.Time) (Position, error) {
 	p, err := ParsePosition(s, now.Location())
 	if err == nil {
@@ -62,12 +63,13 @@ func ParseRelativePosition(s string, now time.Time) (Position, error) {
 // atTime clamps t to 1970 or later, because ListOffsets gives negative timestamps special meanings.
 func atTime(t time.Time) Position { return Position{atTimestamp, max(0, t.UnixMilli())} }
 
-// Timestamp reports whether the position is a time, and returns it in milliseconds. If it is, the caller must look up
-// the timestamp's offset for Resolve.
+// Timestamp reports whether the position is a time, and returns that time in milliseconds. For such a position, the
+// caller must look up the offset for the timestamp and pass it to Resolve.
 func (p Position) Timestamp() (millis int64, ok bool) { return p.value, p.kind == atTimestamp }
 
-// Resolve returns the position's offset in a partition, clamped to its range. timestampOffset is the first offset at or
-// after Timestamp, or -1 if all records are older. Other positions ignore it.
+// Resolve returns the position's offset in a partition, clamped to the partition's range. timestampOffset is the offset
+// of the first record at or after Timestamp, or -1 if all records are older. It is ignored unless the position is a
+// time.
 func (p Position) Resolve(r Range, timestampOffset int64) int64 {
 	switch {
 	case p.kind == atOffset:

@@ -43,8 +43,8 @@ func isHidden(r rune) bool {
 	return !unicode.IsGraphic(r) && r != nonJoiner && r != joiner
 }
 
-// PrintableJSON replaces the characters that Printable escapes by JSON escapes. JSON encoders do that only for some
-// control characters.
+// PrintableJSON replaces hidden characters (those that Printable would escape) with JSON escapes. JSON encoders escape
+// only some control characters.
 func PrintableJSON(document []byte) []byte {
 	needsEscape := func(r rune) bool { return r != '\n' && isHidden(r) } // keep the newlines between values
 	if bytes.IndexFunc(document, needsEscape) < 0 {

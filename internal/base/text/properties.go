@@ -21,7 +21,7 @@ const blanks = " \t\f"
 
 // ParseProperties parses a properties file as Java does: key=value, key:value or key value, comments with # or !, lines
 // continued with a backslash, and escapes. Unlike Java, which reads Latin-1, it reads UTF-8. Invalid UTF-8 is an error,
-// except in comments. Errors contain only keys, since values may be secret.
+// except in comments. Error messages quote keys but never values, which may be secret.
 func ParseProperties(s string) ([]Property, error) {
 	var all []Property
 	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(s), "\n")

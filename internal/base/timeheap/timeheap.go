@@ -5,7 +5,8 @@ import "container/heap"
 
 // Entry is an item with a deadline, in a unit that its owner chooses. It is in at most one Heap.
 type Entry[T any] struct {
-	// At and Order may change while the entry is in a heap, provided that Put is called afterwards. Order breaks ties.
+	// At is the deadline, and Order breaks ties. Both may change while the entry is in a heap, provided that Put is called
+	// afterwards.
 	At    int64
 	Order uint64
 	Value T

@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	// maxBatchBytes limits the size of a batch of an internal topic or the metadata log, which is read into memory.
+	// maxBatchBytes limits the size of a batch in an internal topic or in the metadata log, because such batches are read
+	// into memory.
 	maxBatchBytes = 128 << 20
 	// maxRecordBytes limits the decompressed size of such a batch.
 	maxRecordBytes = 256 << 20
-	// supportedMagic is the only supported format of batches.
+	// supportedMagic is the only supported record batch format.
 	supportedMagic = 2
 )
 
@@ -98,8 +99,8 @@ func readAt(f vfs.File, b []byte, at int64) error {
 	return nil
 }
 
-// checkMagic checks the message format of the first batch in a .log file. That is enough, because formats are only
-// mixed in the segment that was active during a Kafka upgrade.
+// checkMagic checks the message format of the first batch in a .log file. Checking one batch is enough, because only
+// the segment that was active during a Kafka upgrade mixes formats.
 func checkMagic(fsys vfs.FS, name string, tp storage.TopicPartition) error {
 	f, err := fsys.Open(name, os.O_RDONLY)
 	if err != nil {

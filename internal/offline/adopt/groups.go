@@ -17,7 +17,7 @@ type groupState struct {
 	topics map[string]storage.TopicID
 }
 
-// read adds the contents of a partition of __consumer_offsets.
+// read adds the groups and topics that it finds in one partition of __consumer_offsets to g.
 func (g *groupState) read(fsys vfs.FS, dir string) error {
 	live := map[string]storage.TopicID{} // all keys that have a value, with the topic ID in that value
 	err := eachBatchIn(fsys, dir, func(h batch.Header, b []byte) error {
@@ -61,7 +61,7 @@ func offsetTopicID(r batch.Record) storage.TopicID {
 }
 
 // expectedTopics returns the topics that have committed offsets or share group state, but that this run doesn't import.
-// If a later run imports them, their groups resume from that state.
+// If a later run imports such a topic, the groups that read it resume from that state.
 func (r *run) expectedTopics(offsets map[string]storage.TopicID,
 	shared map[storage.TopicID]bool) map[string]metadata.ExpectedTopic {
 	ids := map[string]storage.TopicID{}

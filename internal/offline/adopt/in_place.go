@@ -133,8 +133,8 @@ func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cl
 	return nil
 }
 
-// plannedDir returns the path that represents dir as the target of a dry run. The path doesn't exist, which simulates
-// the empty directory that Run will find.
+// plannedDir returns the path that a dry run uses as its target in place of dir. The path doesn't exist, which
+// simulates the empty directory that Run will find.
 func plannedDir(dir string) string { return dir + "/" + adoptingDir + "/planned" }
 
 // moveKafkaFiles moves dir's files into its subdirectory kafka-data.adopting, unless that is already done.
@@ -185,7 +185,7 @@ func renameIfExists(fsys vfs.FS, dir, from, to string) error {
 	return fsys.SyncDir(dir)
 }
 
-// keptDirs returns the directories that contain Kafka's files now.
+// keptDirs returns the directories that currently contain Kafka's files.
 func keptDirs(fsys vfs.FS, paths []string) (kept []string, err error) {
 	for _, dir := range paths {
 		for _, name := range []string{adoptingDir, KeptDir} {

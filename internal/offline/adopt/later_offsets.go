@@ -16,9 +16,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Topics can be imported in several runs, while Kafka continues to serve the remaining ones. The groups of the
-// remaining topics then commit further offsets, which the first run's copy of __consumer_offsets doesn't contain. A
-// later run therefore also imports the committed offsets of its topics.
+// Topics can be imported in several runs, while Kafka continues to serve the remaining topics. Groups that read those
+// topics keep committing offsets in Kafka, which the first run's copy of __consumer_offsets doesn't contain. Each later
+// run therefore also imports the committed offsets of the topics that it imports.
 
 // committedOffset is an offset commit record in __consumer_offsets.
 type committedOffset struct {
@@ -26,7 +26,7 @@ type committedOffset struct {
 	offset int64 // offset of the record in __consumer_offsets
 }
 
-// offsetReplay finds the committed offsets in a partition of __consumer_offsets, by the keys of their records.
+// offsetReplay collects the committed offsets in a partition of __consumer_offsets, indexed by record key.
 // Transactional offsets take effect at the commit marker.
 type offsetReplay struct {
 	wanted    func(topic string) bool
@@ -57,8 +57,8 @@ func (r *offsetReplay) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// end commits or aborts a producer's pending offsets. A pending offset doesn't replace one that was committed later,
-// outside the transaction.
+// end commits or aborts a producer's pending offsets. A pending offset doesn't replace an offset that was committed
+// after it outside the transaction.
 func (r *offsetReplay) end(producerID int64, commit bool) {
 	for key, o := range r.pending[producerID] {
 		if commit && r.committed[key].offset <= o.offset {
@@ -72,8 +72,8 @@ func (r *offsetReplay) end(producerID int64, commit bool) {
 const writeBatchBytes = 256 << 10
 
 // adoptLaterOffsets copies the committed offsets of newly imported topics into kbroker's __consumer_offsets, if an
-// earlier run has already imported __consumer_offsets. It runs before the new topics are registered, so that it is
-// repeated after an interruption.
+// earlier run has already imported __consumer_offsets. It runs before the new topics are registered, so that the next
+// run repeats it if this run is interrupted.
 func (r *run) adoptLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	fresh := map[string]bool{}
 	for _, t := range r.topics {

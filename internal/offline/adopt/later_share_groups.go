@@ -19,8 +19,8 @@ const (
 	classicGroup  = 2
 	consumerGroup = 3
 	shareGroup    = 11
-	// sharedTopics is the record that lists the partitions for which a share group has state in __share_group_state. The
-	// group coordinator initializes all other partitions.
+	// sharedTopics is the type of the record that lists the partitions for which a share group has state in
+	// __share_group_state. The group coordinator initializes the state of any partition that isn't listed.
 	sharedTopics = 15
 	streamsGroup = 17
 )
@@ -79,8 +79,9 @@ func (g groupRecords) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// adoptLaterShareGroups updates share groups so that they resume in newly imported topics, if an earlier run has
-// already imported __consumer_offsets. It also imports share groups that were created since that run.
+// adoptLaterShareGroups updates the share groups' metadata so that they resume from their previous position in newly
+// imported topics. It applies if an earlier run has already imported __consumer_offsets. It also imports share groups
+// that were created since that run.
 func (r *run) adoptLaterShareGroups(ctx context.Context, node *cluster.Node) error {
 	fresh := r.newTopicIDs()
 	if len(fresh) == 0 {
@@ -106,8 +107,8 @@ func (r *run) adoptLaterShareGroups(ctx context.Context, node *cluster.Node) err
 	})
 }
 
-// laterShareGroup returns the records that copy a share group's metadata for the newly imported topics from Kafka to
-// kbroker.
+// laterShareGroup returns the records to append so that kbroker's metadata for a share group covers the newly imported
+// topics, as Kafka's does.
 func laterShareGroup(group string, theirs, ours map[int16][]byte, fresh map[storage.TopicID]bool) ([]keyValue, error) {
 	other := ours[classicGroup] != nil || ours[consumerGroup] != nil || ours[streamsGroup] != nil
 	if theirs[shareGroup] == nil || other {

@@ -84,8 +84,8 @@ func (r *shareReplay) batch(h batch.Header, b []byte) error {
 }
 
 // adoptLaterShareStates copies the share group state of newly imported topics into kbroker's __share_group_state, if an
-// earlier run has already imported __share_group_state. It runs before the new topics are registered, so that it is
-// repeated after an interruption.
+// earlier run has already imported __share_group_state. It runs before the new topics are registered, so that the next
+// run repeats it if this run is interrupted.
 func (r *run) adoptLaterShareStates(ctx context.Context, node *cluster.Node) error {
 	fresh := r.newTopicIDs()
 	if len(fresh) == 0 {

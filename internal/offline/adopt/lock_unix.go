@@ -13,9 +13,9 @@ import (
 )
 
 // LockSource prevents Kafka from using a data directory until the lock is closed. It returns ErrRunning if a broker is
-// using the directory: Kafka holds a POSIX lock on .lock, and kbroker an flock. A directory without a .lock file was
-// never used, or is a copy; LockSource then returns nil, and doesn't create the file. If the file is read-only,
-// LockSource can only check Kafka's lock, not take it.
+// using the directory: Kafka holds a POSIX lock on .lock, and kbroker holds an flock. If the directory has no .lock
+// file, it was never used or is a copy; LockSource then returns nil and doesn't create the file. If the file is
+// read-only, LockSource can check whether Kafka holds the lock, but can't take the lock itself.
 func LockSource(dir string) (io.Closer, error) {
 	f, err := os.OpenFile(dir+"/.lock", os.O_RDWR, 0)
 	readOnly := err != nil && !errors.Is(err, fs.ErrNotExist)

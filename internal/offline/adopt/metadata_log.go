@@ -145,7 +145,7 @@ func readMetadataFrom(fsys vfs.FS, logDir, snapshot string, logs []string) (*kaf
 	return m, nil
 }
 
-// newer reports whether this metadata log is newer than that of another node of the same cluster.
+// newer reports whether m is more recent than other, which was read from another node of the same cluster.
 func (m *kafkaMetadata) newer(other *kafkaMetadata) bool {
 	return other == nil || m.epoch > other.epoch || m.epoch == other.epoch && m.end > other.end
 }
@@ -162,7 +162,7 @@ type metadataReplay struct {
 // controlSnapshotFooter is the type of the control record that ends a snapshot.
 const controlSnapshotFooter = 4
 
-// batch applies a batch's records, skipping those below the offset from.
+// batch applies a batch's records, skipping those whose offset is less than from.
 func (r *metadataReplay) batch(h batch.Header, b []byte, from int64) error {
 	return batch.EachRecord(b, maxRecordBytes, func(i int, record batch.Record) error {
 		if h.IsControl() {

@@ -29,7 +29,7 @@ const (
 	kindRemoveToken     = 26
 )
 
-// frameVersion is the version of the header that precedes each record with its type and version.
+// frameVersion is the version of the header that precedes each record and holds the record's type and version.
 const frameVersion = 1
 
 // noLeaderChange is the value of the leader field in a PartitionChangeRecord that doesn't change the leader.

@@ -91,8 +91,8 @@ func readPartitionFiles(fsys vfs.FS, dir string) (partitionFiles, error) {
 	}
 	f.fingerprint = strconv.FormatUint(hash.Sum64(), 16)
 	for base, s := range swapped {
-		// Incomplete output (.cleaned) means that the old segments still exist. The .swap files from that offset on belong to
-		// the same compaction, so they are ignored.
+		// Incomplete compaction output (.cleaned) means that the old segments still exist. The .swap files at or after the
+		// first .cleaned file belong to the same unfinished compaction, so they are ignored.
 		if base < 0 || base >= firstCleaned {
 			continue
 		}
@@ -172,8 +172,8 @@ func epochEntries(fsys vfs.FS, dir string) []string {
 	return lines[min(headerLines, len(lines)):]
 }
 
-// closedBelow reports whether the segment at base is closed and ends at or below offset. Below the recovery point, such
-// a segment is never appended to or truncated.
+// closedBelow reports whether the segment at base is closed and ends at or below offset. A closed segment that ends at
+// or below the recovery point is never appended to or truncated.
 func (f *partitionFiles) closedBelow(base, offset int64) bool {
 	i, found := slices.BinarySearch(f.bases, base)
 	return found && i+1 < len(f.bases) && f.bases[i+1] <= offset

@@ -263,7 +263,7 @@ func (r *run) readPartition(p *partition) (err error) {
 	return nil
 }
 
-// checkConflicts compares the plan with the contents of kbroker's directories. The error contains every conflict.
+// checkConflicts compares the plan with the contents of kbroker's directories. The returned error lists every conflict.
 func (r *run) checkConflicts() error {
 	var err error
 	if r.image, err = quorum.ReadImage(r.o.FS, r.o.MetadataDir, r.o.NodeID); err != nil {

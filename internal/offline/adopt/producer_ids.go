@@ -23,7 +23,7 @@ import (
 const producerIDGap = 1 << 30
 
 // findProducerIDs finds the largest producer ID in Kafka's directories. Kafka's metadata log covers all IDs that were
-// ever assigned. Without it, all partitions are scanned, including those that aren't imported.
+// ever assigned. If there is no metadata log, all partitions are scanned, including those that aren't imported.
 func (r *run) findProducerIDs(ctx context.Context) error {
 	if r.metadata != nil {
 		r.maxProducerID = r.metadata.nextProducerID - 1
@@ -49,8 +49,8 @@ func (r *run) findProducerIDs(ctx context.Context) error {
 	return nil
 }
 
-// producerIDsOf calls visit with the producer IDs in a partition's directory. It skips corrupt files, which are
-// detected later.
+// producerIDsOf calls visit with the producer IDs in a partition's directory. It skips corrupt files; a later step of
+// the import detects them.
 func (r *run) producerIDsOf(ctx context.Context, dir, topic string, visit func(int64)) error {
 	entries, err := r.o.FS.ReadDir(dir)
 	if err != nil {

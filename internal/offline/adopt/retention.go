@@ -21,9 +21,9 @@ var brokerRetention = []string{"log.retention.ms", "log.retention.minutes", "log
 // periodically.
 const retentionSlack = time.Hour
 
-// preserveRetention sets unlimited retention on topics in which kbroker's default would delete records that Kafka still
-// had when it was stopped. Such records show that Kafka's retention was longer. It does nothing if the broker's
-// retention is configured explicitly.
+// preserveRetention sets unlimited retention on a topic if kbroker's default retention would delete records that Kafka
+// still had when it was stopped. Such records show that Kafka was configured with a longer retention. preserveRetention
+// does nothing if the broker's retention is configured explicitly.
 func (r *run) preserveRetention() error {
 	if slices.ContainsFunc(brokerRetention, r.o.Static.IsSet) {
 		return nil

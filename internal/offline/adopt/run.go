@@ -32,7 +32,7 @@ type Options struct {
 	// ClusterID is the cluster ID for new directories; empty uses Kafka's.
 	ClusterID string
 	Static    *config.Static
-	// Topics selects topics by their full name; nil selects all.
+	// Topics selects the topics whose whole name matches; nil selects all.
 	Topics *regexp.Regexp
 	// NoGroups skips __consumer_offsets and __share_group_state. NoTransactions skips __transaction_state.
 	NoGroups, NoTransactions bool
@@ -40,9 +40,9 @@ type Options struct {
 	TopicSettings TopicSettings
 	// Link creates hard links to segments that can't change any more, instead of copying them.
 	Link bool
-	// CopyWithoutLinks copies such segments if the file system has no hard links.
+	// CopyWithoutLinks makes Link fall back to copying if the file system doesn't support hard links.
 	CopyWithoutLinks bool
-	// MissingEmpty creates partitions that are in none of the source directories as empty partitions.
+	// MissingEmpty creates an empty partition for each partition that isn't found in any source directory.
 	MissingEmpty bool
 	// AcceptLoss imports partitions even if records are lost: either because corruption makes the log end before the
 	// offset that Kafka had flushed, or because the oldest records are only in tiered storage.
@@ -100,8 +100,8 @@ func (r *run) note(format string, args ...any) {
 
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.o.Out, format, args...) }
 
-// Run imports partitions. If the plan has problems, Run changes nothing and returns an error that lists all of them.
-// After a later error or a crash, it can be run again and resumes.
+// Run imports partitions. If the plan has problems, Run changes nothing and returns an error that lists all of them. If
+// Run fails after planning, or the process crashes, calling Run again resumes the import.
 func Run(ctx context.Context, o Options) (Summary, error) {
 	r := &run{o: o}
 	for i, dir := range r.o.DataDirs {
@@ -132,7 +132,8 @@ func Run(ctx context.Context, o Options) (Summary, error) {
 	return r.summary, nil
 }
 
-// checkTargetDirs checks that no broker uses kbroker's directories, and that they aren't Kafka's. It changes nothing.
+// checkTargetDirs checks that no broker is using the target directories, and that they aren't Kafka data directories.
+// It changes nothing.
 func (r *run) checkTargetDirs() error {
 	kafkaDirs, err := cluster.FindKafkaDirs(r.o.FS, r.o.DataDirs, path.Clean(r.o.MetadataDir), r.o.NodeID)
 	if err != nil {
@@ -170,7 +171,8 @@ func (r *run) checkTargetDirs() error {
 	return nil
 }
 
-// checkDirectoriesMatch rejects directories that broker startup would reject, unless an earlier run was interrupted.
+// checkDirectoriesMatch rejects target directories that a starting broker would reject. The check is skipped if an
+// earlier run was interrupted.
 func (r *run) checkDirectoriesMatch() error {
 	for _, dir := range r.o.DataDirs {
 		if started, err := exists(r.o.FS, dir+"/"+stagingDir); err != nil || started {

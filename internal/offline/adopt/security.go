@@ -33,7 +33,8 @@ type kafkaQuota struct {
 	change metadata.QuotaChange
 }
 
-// scramUser is a user with one of Kafka's two SCRAM mechanisms. A user can have both.
+// scramUser identifies a credential by its user and SCRAM mechanism. A user can have a credential for each of Kafka's
+// two mechanisms.
 type scramUser struct {
 	mechanism int8
 	name      string

@@ -81,7 +81,7 @@ func (r *run) closeSources() {
 	}
 }
 
-// state describes how Kafka was stopped.
+// state describes whether Kafka was shut down cleanly.
 func (s *source) state() string {
 	if s.Clean {
 		return "stopped cleanly"

@@ -110,8 +110,8 @@ func existingParent(fsys vfs.FS, dir string) string {
 	}
 }
 
-// copiedBytes returns how much of a file an interrupted run has copied. These bytes need no additional space, because
-// they are either reused or removed first.
+// copiedBytes returns how many bytes of a file an interrupted run has already copied. These bytes need no additional
+// space, because they are either reused or removed before the file is copied again.
 func (r *run) copiedBytes(p *partition, f sourceFile) int64 {
 	for _, dir := range []string{p.staged(), p.staged() + partialSuffix} {
 		if info, err := r.o.FS.Stat(dir + "/" + f.targetName); err == nil {
@@ -121,7 +121,8 @@ func (r *run) copiedBytes(p *partition, f sourceFile) int64 {
 	return 0
 }
 
-// isLinked reports whether a file is hard linked. That is the case for segments that can't change any more.
+// isLinked reports whether a file is to be hard linked rather than copied. Only segments that can't change any more are
+// linked.
 func (r *run) isLinked(p *partition, f sourceFile) bool {
 	if !r.o.Link || !strings.HasSuffix(f.targetName, suffixLog) {
 		return false

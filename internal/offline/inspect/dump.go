@@ -25,13 +25,13 @@ type DumpOptions struct {
 	Records bool
 	// FromOffset and ToOffset are the first and the last offset to show. A ToOffset of -1 means no limit.
 	FromOffset, ToOffset int64
-	// Limit is the maximum total number of batches to show, or of records if Records is set. For files that don't contain
-	// batches, it limits the entries per file. 0 means no limit.
+	// Limit is the maximum total number of batches to show, or of records if Records is set. In files that don't contain
+	// batches, it limits the number of entries shown per file. 0 means no limit.
 	Limit int64
 	// Key, if not nil, shows only the records with that key, and no batch headers. In internal topics, it shows the
 	// records whose group, topic or transactional ID contains Key.
 	Key *string
-	// MaxValueBytes is how many bytes of keys, values and headers are shown.
+	// MaxValueBytes is the maximum number of bytes shown of each key, value and header.
 	MaxValueBytes int
 	// Indexes also shows the index files when dumping a directory. An index file that is passed directly is always shown.
 	Indexes bool
@@ -163,8 +163,8 @@ func segmentEnds(entries []fs.DirEntry) map[int64]int64 {
 	return ends
 }
 
-// orderFiles sorts the files that don't belong to a segment first, and then the segments by offset. Each segment's .log
-// comes before its other files.
+// orderFiles sorts a directory's files: first those that don't belong to a segment, then the segments' files by base
+// offset. Each segment's .log comes before its other files.
 func orderFiles(entries []fs.DirEntry) []fs.DirEntry {
 	entries = slices.Clone(entries)
 	rank := func(e fs.DirEntry) (int64, int) {

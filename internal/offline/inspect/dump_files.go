@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// entries calls fn for each entry of an index file, and marks an incomplete one.
+// entries calls fn for each entry of an index file, and prints a problem if the last entry is incomplete.
 func (d *fileDump) entries(size int, fn func(i int64, b []byte) error) error {
 	r := newEntryReader(d.f, d.size, size)
 	i := int64(0)
@@ -36,7 +36,8 @@ func (d *fileDump) inRange(offset int64) bool {
 	return offset >= d.o.FromOffset && offset <= d.o.ToOffset
 }
 
-// show prints an entry if it is in the range and within the limit. If problem isn't empty, it also prints that.
+// show prints an entry if it is in the offset range and Limit hasn't been reached. If problem isn't empty, show prints
+// it too.
 func (d *fileDump) show(it *item, offset, pos int64, problem string) error {
 	if d.inRange(offset) {
 		if err := d.countEntry(); err != nil {

@@ -37,7 +37,7 @@ func (d *fileDump) log() error {
 // errPastEnd ends the dump of a file after the last offset to show.
 var errPastEnd = errors.New("past the last offset")
 
-// badBatch marks a position that has no valid batch, and shows what can be read there.
+// badBatch reports a position that has no valid batch, and prints whatever can be read there.
 func (d *fileDump) badBatch(b *scanned) error {
 	if err := d.begin(); err != nil {
 		return err

@@ -193,9 +193,9 @@ func (m millis) String() string {
 	return time.UnixMilli(int64(m)).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// addBytes appends a record's key, value or header value: as text if it is UTF-8, and otherwise in base64, with the
-// suffix _base64 on the name. nil is shown as null. If b is longer than limit, only its first bytes and its length are
-// shown.
+// addBytes appends a record's key, value or header value. UTF-8 is shown as text. Other data is shown in base64, and
+// the field's name gets the suffix _base64. nil is shown as null. If b is longer than limit, only its first bytes and
+// its length are shown.
 func (it *item) addBytes(name string, b []byte, limit int) *item {
 	if b == nil {
 		return it.add(name, nil, 0)

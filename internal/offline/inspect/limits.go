@@ -16,15 +16,15 @@ const (
 )
 
 const (
-	// maxTypedBytes is the largest key or value of an internal topic that is decoded. Decoding may need several hundred
-	// times that much memory. Kafka's own records don't exceed max.message.bytes.
+	// maxTypedBytes is the size of the largest key or value in an internal topic that is decoded. Decoding may need
+	// several hundred times as much memory as the input. The records that Kafka writes don't exceed max.message.bytes.
 	maxTypedBytes = 1 << 20
-	// maxMetadataValue is the same limit for kbroker's metadata records. Decoding them takes memory linear in their
-	// size.
+	// maxMetadataValue is the equivalent of maxTypedBytes for kbroker's metadata records. The memory needed to decode them
+	// is linear in their size.
 	maxMetadataValue = 40 << 20
 	// maxHeadersShown is how many headers of a record are shown.
 	maxHeadersShown = 256
-	// maxSmallFile limits the size of checkpoint files and others that are read as a whole.
+	// maxSmallFile limits the size of files that are read into memory in full, such as checkpoint files.
 	maxSmallFile = 64 << 20
 	// maxResyncBytes limits how far past a corrupt batch the search for the next valid one goes.
 	maxResyncBytes = 1 << 30

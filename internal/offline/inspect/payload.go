@@ -292,7 +292,8 @@ func decodeClassicGroup(key, value []byte) *decoded {
 	return d
 }
 
-// consumerProtocol decodes a member's subscription and assignment in the "consumer" protocol, as far as they are valid.
+// consumerProtocol decodes a member's subscription and assignment in the "consumer" protocol, omitting whatever is
+// invalid.
 func consumerProtocol(subscription, assignment []byte) object {
 	var o object
 	var s kmsg.ConsumerMemberMetadata
@@ -375,7 +376,8 @@ func topicPartitions(c *schema.Codec) object {
 	return o
 }
 
-// skipTags skips tagged fields. It skips no more fields than there are bytes, regardless of the declared count.
+// skipTags skips tagged fields. Whatever the declared count, the number of iterations is limited by the number of
+// remaining bytes.
 func skipTags(r *kbin.Reader) {
 	for range min(r.Uvarint(), uint32(len(r.Src))) {
 		r.Uvarint()

@@ -95,7 +95,7 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 		}
 		after := b.pos + b.size()
 		if !b.badCRC {
-			// The batch is intact except for its offset, so the following batches are checked against this offset.
+			// The batch is intact except for its offset, so the following batches are expected to continue from its offset.
 			b.resume, b.foundBy = after, "the following batch"
 			if s.base < 0 || h.LastOffset()-s.base <= storage.MaxRelativeOffset {
 				s.next = h.NextOffset()

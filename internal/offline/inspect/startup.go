@@ -98,7 +98,7 @@ func (p *partition) reportTruncation(c storage.Truncation) error {
 		"startup would truncate %d bytes (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
 }
 
-// reportChanges reports the files that startup would change, except for truncations.
+// reportChanges reports the files that startup would change. Truncations are left to reportTruncation.
 func (p *partition) reportChanges(overlay *vfs.Overlay, truncations []storage.Truncation) error {
 	changes, err := overlay.Changes()
 	if err != nil {

@@ -27,7 +27,7 @@ type VerifyOptions struct {
 	Found func(Finding) error
 	// Now is the current time. The simulated startup needs it for logs that start empty.
 	Now time.Time
-	// Records also reads the records in each batch, not only the checksums.
+	// Records makes Verify read the records in each batch, instead of only checking the batch's checksum.
 	Records bool
 	// Store is the broker's tiered storage. If it is nil, remote segments aren't checked.
 	Store tierobject.Store
@@ -126,7 +126,8 @@ func (v *verifier) foundIn(file string, severity Severity, code, format string, 
 		Message: fmt.Sprintf(format, args...)})
 }
 
-// onePartition verifies a partition's directory, using the information in its data directory.
+// onePartition verifies a single partition directory, using the checkpoints and metadata in the enclosing data
+// directory.
 func (v *verifier) onePartition(f directory) error {
 	parent := path.Dir(f.path)
 	entries, err := v.fs.ReadDir(parent)

@@ -50,7 +50,7 @@ func (t *openTxns) apply(h *batch.Header, m *marker) error {
 	return nil
 }
 
-// indexes are the index files of a segment. They are read in parallel with its batches.
+// indexes are the index files of a segment. They are read in step with the segment's batches.
 type indexes struct {
 	p           *partition
 	base, size  int64
@@ -294,7 +294,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 			"receive these records", ended.producer, ended.first, ended.last)
 }
 
-// end reports entries after the last batch, and indexes that couldn't be read to their end.
+// end reports index entries that point past the last batch, and indexes that couldn't be read to their end.
 func (x *indexes) end() error {
 	if x.stopped {
 		return nil

@@ -345,7 +345,7 @@ func (p *partition) badBatch(f vfs.File, name string, b *scanned, active bool, s
 	return p.reportFile(name, Corruption, code, b.pos, p.next, "%v%s", b.bad, how)
 }
 
-// goodBatch compares a batch with the log before it and with the other files.
+// goodBatch checks a valid batch against the preceding batches and against the partition's other files.
 func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) error {
 	h := &b.header
 	if h.LeaderEpoch >= 0 && h.LeaderEpoch < p.epoch {
@@ -375,7 +375,8 @@ func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) 
 	return p.txns.apply(h, m)
 }
 
-// epochOf returns the leader epoch of an offset, according to a checkpoint; -1 if it has none.
+// epochOf returns the leader epoch of an offset according to a leader epoch checkpoint, or -1 if the checkpoint doesn't
+// cover the offset.
 func epochOf(epochs []storage.EpochStart, offset int64) int32 {
 	i, found := slices.BinarySearchFunc(epochs, offset, func(e storage.EpochStart, offset int64) int {
 		switch {
@@ -398,7 +399,7 @@ func epochOf(epochs []storage.EpochStart, offset int64) int32 {
 	return epochs[i-1].Epoch
 }
 
-// marker is the marker that ends a transaction.
+// marker is a control record that commits or aborts a transaction.
 type marker struct{ abort bool }
 
 // records reads the records of a batch with a correct checksum.
