@@ -29,7 +29,7 @@ const (
 
 // access holds the settings with which a command connects to a cluster as a Kafka client.
 type access struct {
-	// listeners are the listeners in the command's own flags and configuration file.
+	// listeners are the listeners that the command's own flags and configuration file define.
 	listeners []config.Listener
 	// listenersUnknown is set if --http was given without --listen, in which case listeners may describe a different
 	// broker.
@@ -110,8 +110,8 @@ type endpoint struct {
 	protocol config.Protocol
 }
 
-// endpoints returns the cluster's listeners that match these settings, starting with the broker that reported the
-// status. A standalone broker doesn't report its address, so the command's own --listen is used for it.
+// endpoints returns the cluster's listeners that match these settings, starting with those of the broker that reported
+// the status. A standalone broker doesn't report its address, so the command's own --listen is used for it.
 func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	var all []endpoint
 	for _, own := range []bool{true, false} {
@@ -153,8 +153,8 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	return nil, errors.New("every listener of the cluster requires authentication. Pass --user or --command-config")
 }
 
-// protocolOf returns the security protocol of a listener. It uses the command's configuration if that defines the
-// listener, and otherwise derives the protocol from the listener's name.
+// protocolOf returns the security protocol of a listener. If the command's configuration defines the listener, the
+// protocol comes from there. Otherwise protocolOf derives the protocol from the listener's name.
 func (a access) protocolOf(listener string) config.Protocol {
 	for _, l := range a.listeners {
 		if l.Name == listener {

@@ -24,7 +24,7 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore/s3store"
 )
 
-// streamLocation stands for standard output or input.
+// streamLocation is the backup location that means standard output or standard input.
 const streamLocation = "-"
 
 const s3Help = "For S3, credentials, region and endpoint are resolved in the same way as in the AWS CLI: from " +

@@ -30,7 +30,7 @@ type sharedFlags struct {
 	usage map[string]string
 }
 
-// with returns s with more flags.
+// with returns a copy of s that also includes the given flags.
 func (s sharedFlags) with(usage map[string]string) sharedFlags {
 	maps.Insert(usage, maps.All(s.usage))
 	return sharedFlags{s.title, usage}
@@ -92,8 +92,8 @@ func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[s
 		if cmd.Flags().Lookup(f.Name) == nil {
 			cmd.Flags().AddFlag(shared.describe(*f))
 		}
-		// Boolean flags must also be registered on the parent command. Otherwise it would parse the subcommand as the flag's
-		// value, as in "cluster --tls status".
+		// Boolean flags must also be registered on the parent command. Otherwise the parent would parse the subcommand as the
+		// flag's value, as in "cluster --tls status".
 		if parent := cmd.Parent().Flags(); f.NoOptDefVal != "" && parent.Lookup(f.Name) == nil {
 			hidden := *f
 			hidden.Hidden = true

@@ -38,7 +38,8 @@ type testBrokerInfo struct {
 }
 
 // forTestsCommand returns the command that runs a broker as a child process of a test run. Every operating system
-// closes a pipe when its writer dies, so EOF on the reader in means that the parent process has exited.
+// closes a pipe when its writer dies, so EOF on the reader (normally standard input) means that the parent process has
+// exited.
 func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "for-tests", Short: "Run a temporary broker for tests until standard input closes",
@@ -171,8 +172,8 @@ func secureTestConfig(cfg *config.Config, flags *pflag.FlagSet) (*config.Config,
 	return cfg, security, nil
 }
 
-// quietHandler drops all warnings except those about closed connections, for which a client sees only EOF. Other
-// warnings would report events that tests cause on purpose, such as killed brokers.
+// quietHandler drops all warnings except those about connections that the broker closed, because the client sees only
+// EOF and not the reason. Other warnings would report events that tests cause on purpose, such as killed brokers.
 type quietHandler struct{ slog.Handler }
 
 func (h quietHandler) Handle(ctx context.Context, r slog.Record) error {
@@ -191,8 +192,8 @@ func (h quietHandler) WithGroup(name string) slog.Handler {
 
 // whileOpen returns a context that is canceled when the reader reaches EOF.
 //
-// Ctrl-C is delivered to a terminal's whole process group. If the reader is a pipe, the signal is ignored and left to
-// the parent process, because its tests still need the broker while they clean up or pause in a debugger.
+// Ctrl-C is delivered to a terminal's whole process group. If the reader is a pipe, the broker ignores the signal and
+// leaves it to the parent process, whose tests still need the broker while they clean up or pause in a debugger.
 func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.CancelFunc) {
 	if file, ok := in.(*os.File); ok {
 		if info, err := file.Stat(); err == nil && info.Mode()&os.ModeCharDevice == 0 {

@@ -19,9 +19,9 @@ import (
 // settingsTimeout is the timeout for fetching the configuration of a running broker.
 const settingsTimeout = 5 * time.Second
 
-// settingsToShow returns the configuration that kbroker config prints. If the command refers to the systemd service,
-// that is the service's configuration. If running is set, it is fetched from the broker at --http. Otherwise it is
-// computed from the command line.
+// settingsToShow returns the configuration that kbroker config prints. If the command refers to the systemd service, it
+// returns the service's configuration. If running is set, the configuration is fetched from the broker at --http.
+// Otherwise the configuration is computed from the command line.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
 	if !targetsService(cmd) {
 		cfg, err := config.Load(cmd.Flags())

@@ -19,7 +19,7 @@ import (
 // serviceDir is the configuration directory of the systemd service. Tests override it.
 var serviceDir = "/etc/kbroker"
 
-// serviceEnvironment holds the variables that packaging/kbroker.service sets before it reads its EnvironmentFile.
+// serviceEnvironment holds the variables that packaging/kbroker.service sets before systemd reads the EnvironmentFile.
 var serviceEnvironment = []string{"KBROKER_PROFILE=production"}
 
 // targetsService reports whether a command refers to the systemd service.

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// duplicateSignalWindow is how long after the first signal further signals count as duplicates. Duplicates are common:
-// timeout(1) signals both the process and its group, and Ctrl-C arrives from both the terminal and make(1). On a busy
-// machine the duplicate may be late.
+// duplicateSignalWindow is the period after the first signal during which further signals count as duplicates.
+// Duplicates are common: timeout(1) signals both the process and its group, and Ctrl-C arrives from both the terminal
+// and make(1). On a busy machine the duplicate may be late.
 const duplicateSignalWindow = time.Second
 
 // signalContext returns a context that is canceled by SIGINT or SIGTERM. A second signal after duplicateSignalWindow

@@ -285,7 +285,7 @@ func (r *report) print(out io.Writer) (verdict error) {
 	return verdict
 }
 
-// roughly formats a duration in the largest unit in which its value is at least 2.
+// roughly formats a duration in the largest unit that gives a value of at least 2, such as 90 minutes or 3 days.
 func roughly(d time.Duration) string {
 	for _, unit := range []struct {
 		size time.Duration

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerSlack is how much the kernel may delay sleeps and timeouts of this process, so that it wakes up less often.
+// timerSlack is how much the kernel may delay sleeps and timeouts of this process, so that the process wakes up less
+// often.
 const timerSlack = 4 * time.Millisecond
 
 // reexecWithTimerSlack re-executes the program with a larger timer slack.
@@ -47,7 +48,7 @@ func reexecWithTimerSlack() {
 	}
 }
 
-// sigaction sets the kernel's action for a signal, and stores the previous one in before.
+// sigaction sets the kernel's action for a signal, and stores the previous action in *before.
 func sigaction(s syscall.Signal, action, before *[64]byte) {
 	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(action)),
 		uintptr(unsafe.Pointer(before)), 8, 0, 0)

@@ -128,8 +128,8 @@ func ownAddress(ctx context.Context, join []string) netip.Addr {
 }
 
 // dialFrom returns a function that connects to other brokers. If this broker's internal port is at a loopback address,
-// connections come from that address, so that a proxy between several brokers on one machine can tell them apart.
-// Otherwise dialFrom returns nil, and the system chooses the address.
+// the function uses that address as the source address, so that a proxy between several brokers on one machine can tell
+// them apart. Otherwise dialFrom returns nil, and the system chooses the address.
 func dialFrom(internal string) func(ctx context.Context, network, address string) (net.Conn, error) {
 	host, _, _ := net.SplitHostPort(internal)
 	a, err := netip.ParseAddr(host)
@@ -139,8 +139,8 @@ func dialFrom(internal string) func(ctx context.Context, network, address string
 	return (&net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0))}).DialContext
 }
 
-// registeredEndpoints returns the addresses at which clients of other brokers can reach this one. For each listener, it
-// uses the advertised address, or else the listen host, or else the inter-broker host.
+// registeredEndpoints returns the addresses that other brokers advertise to their clients for this broker. For each
+// listener, it uses the advertised address, or else the listen host, or else the inter-broker host.
 func (b *state) registeredEndpoints() []metadata.Endpoint {
 	var list []metadata.Endpoint
 	for _, l := range b.cfg.Listeners {
@@ -177,8 +177,8 @@ func (b *Broker) boundPort(l config.Listener) int {
 	return 0
 }
 
-// localListeners returns the names of the listeners that are bound to loopback although this broker's inter-broker host
-// isn't. Other brokers would advertise them to clients that can't reach them.
+// localListeners returns the names of the listeners that are bound to loopback while this broker's inter-broker host is
+// not a loopback address. Other brokers would advertise these listeners to clients that can't reach them.
 func localListeners(listeners []config.Listener, host string) (names []string) {
 	if config.IsLoopback(host) {
 		return nil

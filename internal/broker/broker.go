@@ -9,10 +9,10 @@
 //  5. Lock the data directories and read their checkpoints. After a crash, recover the logs.
 //  6. Start the controller. It loads the cluster's metadata and opens the partitions.
 //  7. Load the coordinators' partitions. In a cluster, wait until the controller unfences this broker. Create the
-//     seeded topics.
+//     topics of --topic.
 //  8. Open the Kafka port. From then on, produce requests succeed.
 //
-// Stop works in the opposite order, so that no response is sent for anything that could still be lost:
+// Stop works in the opposite order, so that no write is acknowledged while it could still be lost:
 //
 //  1. Mark the broker as not ready. In a cluster, transfer partition leadership to other brokers.
 //  2. Stop reading requests, and wait until appended records are committed and acknowledged.
@@ -58,7 +58,8 @@ const (
 )
 
 // Broker is a running broker. It directly owns the resources that last as long as the process: addresses, connections,
-// TLS keys and the HTTP server. Data, metadata and coordinators are in its state.
+// TLS keys and the HTTP server. Data, metadata and coordinators belong to its state (see type state), which a reset
+// replaces.
 type Broker struct {
 	cfg         *config.Config
 	options     Options
@@ -227,7 +228,7 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 		return err
 	}
 	s.newHandlers()
-	// A configured file may have been removed since it was validated.
+	// This can fail if a configured file has been removed since the configuration was validated.
 	if b.saslServers, err = b.newSASLServers(); err != nil {
 		return err
 	}

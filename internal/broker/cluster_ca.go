@@ -15,8 +15,8 @@ import (
 
 const (
 	// controllerCAWait is how long a broker waits for the controller to store its CA before the broker proposes its own.
-	// The controller's CA is preferred because a single broker that grows into a cluster is the controller, and existing
-	// clients already trust its CA.
+	// The controller's CA is preferred because when a standalone broker grows into a cluster, that broker is the
+	// controller, and existing clients already trust its CA.
 	controllerCAWait = 3 * time.Second
 	// shareCATimeout is the timeout for the controller's response.
 	shareCATimeout = 10 * time.Second
@@ -78,7 +78,7 @@ func (e *encryption) agreeOnCA(ctx context.Context, node *cluster.Node) error {
 	}
 	if restored := stored(); node.Image().AuthorityRestored() {
 		// Keep the CA from the backup if this broker can use it. Otherwise the first broker that reaches this point replaces
-		// it.
+		// that CA with its own.
 		certificate := restored.Certificate
 		replaced, err := e.generated.Adopt(restored, clusterKey)
 		switch {

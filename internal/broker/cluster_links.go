@@ -31,7 +31,7 @@ import (
 const (
 	// shadowLink is the name of the link that --follow creates.
 	shadowLink = "shadow"
-	// linkRequestTimeout is how long a broker of this cluster may take to respond to a link.
+	// linkRequestTimeout is how long a broker of this cluster may take to respond to a request from a cluster link.
 	linkRequestTimeout = 10 * time.Second
 	// linkConnections is the number of connections from cluster links to each broker. There are several so that an offset
 	// commit doesn't delay a ListOffsets request.

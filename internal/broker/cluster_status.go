@@ -229,7 +229,7 @@ func (m statusBuilder) nonMembers() []int32 {
 	})
 }
 
-// lastBackup returns the point in time of the latest backup, or the zero time if there is none.
+// lastBackup returns the timestamp of the latest backup, or the zero time if there is none.
 func (m statusBuilder) lastBackup() time.Time {
 	if millis, ok := m.img.LastBackupMillis(); ok {
 		return time.UnixMilli(millis).UTC()
@@ -269,7 +269,7 @@ func (m statusBuilder) role(id int32) string {
 	return httpapi.RoleNone
 }
 
-// members describes the given nodes of the quorum. Their lag is available only from the controller.
+// members describes the given nodes of the metadata quorum. Their lag is available only from the controller.
 func (m statusBuilder) members(ids []int32) []httpapi.QuorumReplica {
 	all := make([]httpapi.QuorumReplica, 0, len(ids))
 	for _, id := range slices.Sorted(slices.Values(ids)) {

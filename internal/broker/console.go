@@ -45,15 +45,15 @@ func (b *Broker) consoleHandler() http.Handler {
 	return console.New(cfg)
 }
 
-// consoleCluster adapts a state to the console's interface.
+// consoleCluster adapts the broker's state to the interface that package console uses.
 type consoleCluster struct{ s *state }
 
 func (c consoleCluster) Image() *metadata.Image   { return c.s.node.Image() }
 func (c consoleCluster) Context() context.Context { return c.s.handlers.Context }
 func (c consoleCluster) NowMillis() int64         { return c.s.options.Clock.NowMillis() }
 
-// Connect returns a dial function for the console. It connects to this broker's handlers in memory, until they stop,
-// and to other brokers at their internal ports.
+// Connect returns a dial function for the console. The function connects to this broker's handlers in memory, for as
+// long as they run, and to other brokers at their internal ports.
 func (c consoleCluster) Connect() func(context.Context, int32) (net.Conn, error) {
 	var network memnet.Network
 	l, err := network.Listen("127.0.0.1:0")

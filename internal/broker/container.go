@@ -74,8 +74,8 @@ func findContainerNetwork() containerNetwork {
 	return n
 }
 
-// hostNetwork reports whether a container uses the host's network. It then sees devices or a bridge, not just one end
-// of a veth pair. dir is where the kernel lists interfaces.
+// hostNetwork reports whether a container uses the host's network. Such a container sees physical devices or a bridge,
+// not just one end of a veth pair. dir is where the kernel lists interfaces.
 func hostNetwork(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

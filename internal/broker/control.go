@@ -22,7 +22,7 @@ func (b *Broker) controlledBrokers() []control.Broker {
 	return nil
 }
 
-// controlledState adapts a state to package control's interface.
+// controlledState adapts the broker's state to the interface that package control uses.
 type controlledState struct{ *state }
 
 func (s controlledState) Node() *cluster.Node              { return s.node }

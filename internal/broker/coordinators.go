@@ -63,8 +63,9 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}
 	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.newPeerClient(interbroker.Config{}))
 	var own txncoord.OwnMarkers
-	// The transaction coordinator can skip writing some state records, but the first released version can't reconstruct
-	// them after a crash. Without fsync, skipping them saves little, so in that case all records are written to disk.
+	// The transaction coordinator can skip writing some transaction state records, but the first kbroker release can't
+	// reconstruct them after a crash. Skipping saves little on a disk without fsync, so in that case all records are
+	// written.
 	if dial == nil && (b.cfg.InMemory() || b.cfg.Durability == config.DurabilityFsync) {
 		own = c.local
 	}
@@ -87,7 +88,7 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 }
 
 // newPeerClient creates a client for requests to other brokers. It is closed with the coordinators. Responses arrive in
-// request order, so requests that wait for a commit need their own client, or they would block the others.
+// request order, so requests that wait for a commit need their own client, or they would block other requests.
 func (b *state) newPeerClient(cfg interbroker.Config) interbroker.Requester {
 	if b.dial == nil {
 		return interbroker.NoPeers{}

@@ -73,7 +73,7 @@ func (b *state) layout() dirs.Layout {
 
 // checkDirs rejects directories that don't match the metadata, before anything is written.
 func (b *state) checkDirs() error {
-	if b.cfg.InMemory() || b.replaces { // a replaced state reuses the directories, possibly emptied
+	if b.cfg.InMemory() || b.replaces { // a reset or restore reuses the directories, possibly emptied
 		return nil
 	}
 	// adoptKafkaDirs resumes an interrupted import, and reports any errors.
@@ -90,7 +90,8 @@ func (b *state) checkDirs() error {
 	return nil
 }
 
-// countStart records this startup in all data directories, so that an outdated copy of one can be detected later.
+// countStart records this startup in all data directories, so that a directory that is an outdated copy can be detected
+// later.
 func (b *state) countStart() {
 	if b.replaces {
 		return

@@ -131,7 +131,7 @@ func (t deadLetterTopics) Append(ctx context.Context, topic string, partition in
 	}
 }
 
-// markRetriable marks errors that are caused by a leader change as retriable.
+// markRetriable marks an error as retriable if it was caused by a leader change.
 func markRetriable(err error) error {
 	if errors.Is(err, replica.ErrNotLeader) || errors.Is(err, kerr.NotLeaderForPartition) ||
 		errors.Is(err, replica.ErrNotEnoughReplicas) || errors.Is(err, kerr.NotEnoughReplicas) {

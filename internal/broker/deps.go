@@ -36,7 +36,7 @@ type Deps struct {
 // ControlledBrokers returns this broker for the control API. The result is empty until the broker is up.
 func (b *Broker) ControlledBrokers() []control.Broker { return b.controlledBrokers() }
 
-// reserve binds every address of every listener, or none.
+// reserve binds every address of every listener. If one of them fails, none remains bound.
 func (d *Deps) reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
 	if d.Listen == nil {
 		return reserve(ctx, specs)
@@ -61,7 +61,7 @@ type Cluster struct {
 	// Founders lists all brokers of the cluster, with their addresses in the network that Listener and Dial use.
 	Founders []formation.InitialVoter
 	// Listener accepts connections from the other brokers. A reset closes it, so reset.Cluster.Reconnect must provide a
-	// new one before the next state starts.
+	// new listener before the broker's new state starts.
 	Listener net.Listener
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 }

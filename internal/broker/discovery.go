@@ -71,7 +71,8 @@ type gossipDiscovery struct {
 	gossip          *gossip.Gossip
 }
 
-// bind binds both the gossip port and the internal port, or neither. The caller must close the internal one.
+// bind binds the gossip port and the internal port. If either fails, neither remains bound. The caller must close the
+// internal listener.
 func (d *gossipDiscovery) bind(ctx context.Context) (internal net.Listener, err error) {
 	if d.sockets, err = gossip.Listen(ctx, d.cfg.Gossip); err != nil {
 		return nil, listenError("gossip", d.cfg.Gossip, err, freeAddressRemedy)

@@ -23,8 +23,9 @@ type hostPort struct {
 // address is the one that the client connected to, or localhost with the listener's port if it came through a
 // container's published port. For other brokers, it is the address that they registered.
 //
-// A broker that has peers advertises its registered address in place of the automatic one. Otherwise a client would get
-// different addresses for it from different brokers, which KafkaJS interprets as a replaced broker.
+// A broker that has peers advertises its registered address in place of the automatic one. Otherwise different brokers
+// would give a client different addresses for this broker, and KafkaJS would conclude that the broker had been
+// replaced.
 type endpoints struct {
 	nodeID int32
 	// container detects the container network. It is first called when a client connects from another machine or

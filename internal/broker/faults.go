@@ -15,7 +15,7 @@ func (b *Broker) injectFaults(ctx context.Context) {
 	}))
 }
 
-// faultTarget adapts a state to package faults' interface.
+// faultTarget adapts the broker's state to the interface that package faults uses.
 type faultTarget struct{ *state }
 
 func (f faultTarget) TopicName(id [16]byte) string {

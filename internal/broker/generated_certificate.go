@@ -55,7 +55,7 @@ func (e *encryption) renew(now time.Time) {
 	}
 }
 
-// hasStore reports whether any listener has a key store. The HTTP listener can then use it too.
+// hasStore reports whether any listener has a key store. If so, the HTTP listener can use that key store too.
 func (e *encryption) hasStore() bool {
 	return slices.ContainsFunc(e.cfg.Listeners, func(l config.Listener) bool {
 		return l.Protocol.TLS() &&

@@ -17,9 +17,9 @@ const jaasSection = "KafkaServer"
 var loginModules = map[string]string{sasl.PLAIN: sasl.PlainModule, sasl.ScramSHA256: sasl.ScramModule,
 	sasl.ScramSHA512: sasl.ScramModule, oauth.Name: sasl.OAuthModule}
 
-// jaas returns the login module of a mechanism. It uses the listener's config if that has one, and otherwise the JAAS
-// file that is specified in the Java options. found is false if neither has one. Errors include the location, but no
-// secrets.
+// jaas returns the login module of a mechanism. It looks in the listener's config first, and then in the JAAS file that
+// is specified in the Java options. found is false if neither defines a login module. Errors include the location, but
+// no secrets.
 func (l saslSettings) jaas(mechanism string) (entry sasl.JAAS, found bool, err error) {
 	module := loginModules[mechanism]
 	if value, set := l.own(mechanism, jaasSetting); set {

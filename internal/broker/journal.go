@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// recordRequests adds client requests to the control API's request log, if that is enabled. It is called for each new
-// state.
+// recordRequests adds client requests to the control API's request log, if the API is enabled. It is called at startup
+// and again after each reset or restore.
 func (b *Broker) recordRequests(node *cluster.Node) {
 	if !b.cfg.Control {
 		return

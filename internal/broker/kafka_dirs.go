@@ -31,7 +31,7 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 	case !unfinished && len(kafkaDirs) == 0:
 		return nil
 	case b.cfg.Adopt && b.cfg.Cluster != nil && b.cfg.Cluster.BootstrapExpect > 0:
-		// Each node would form a cluster from its own directories.
+		// Otherwise each node would form a separate cluster from its own directories.
 		return fmt.Errorf(
 			"adopt: --adopt conflicts with --bootstrap-expect; adopt on one broker, then let the others join it with empty " +
 				"directories")

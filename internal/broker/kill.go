@@ -4,8 +4,8 @@ import "context"
 
 // Kill stops the broker as kill -9 does: its connections break, and it transfers no leadership, sends no more responses
 // and flushes nothing. All acknowledged records are still present after a restart. Kill returns when all components
-// have stopped, with the error of any component that had failed earlier. Only the first call of Kill or Stop has an
-// effect.
+// have stopped, and its result is the error of any component that had failed earlier. Only the first call of Kill or
+// Stop has an effect.
 func (b *Broker) Kill() error {
 	b.stopOnce.Do(func() {
 		if b.failed.Err() != nil {

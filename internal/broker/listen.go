@@ -51,9 +51,10 @@ type reservation struct {
 	listenerSpec
 	address string
 	socket  boundSocket
-	// given is the listener from Deps.Listen, which replaces the socket. Clients that connect early are queued.
+	// given is the listener from Deps.Listen, if any, which is used instead of a socket. Clients that connect early are
+	// queued.
 	given net.Listener
-	// shared, if set, is called when segment files must release descriptors for connections.
+	// shared, if set, is called to close segment files when connections need their file descriptors.
 	shared func()
 }
 
@@ -68,8 +69,8 @@ func (r reservation) port() int {
 	return 0
 }
 
-// reserve binds every address of every listener, or none, so that a port in use is reported before anything else
-// starts.
+// reserve binds every address of every listener, so that a port in use is reported before anything else starts. If one
+// address fails, none remains bound.
 func reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
 	defer func() {
 		if err != nil {
@@ -204,7 +205,7 @@ func bindOnce(addrs []netip.Addr, port int) (sockets []boundSocket, err error) {
 	return sockets, nil
 }
 
-// listenAll listens on all addresses that bindAll binds, or on none.
+// listenAll listens on all addresses that bindAll binds. If one of them fails, it listens on none.
 func listenAll(ctx context.Context, address string) (listeners []net.Listener, err error) {
 	sockets, err := bindAll(ctx, address, false)
 	for i, s := range sockets {

@@ -34,7 +34,7 @@ func bind(a netip.Addr, port int) (boundSocket, error) {
 	return bindFamily(netip.IPv4Unspecified(), port, false)
 }
 
-// bindOnlyIPv6 binds a new socket to all IPv6 addresses, in addition to one for all IPv4 addresses.
+// bindOnlyIPv6 binds a new socket to all IPv6 addresses, to complement a separate socket for all IPv4 addresses.
 func bindOnlyIPv6(port int) (boundSocket, error) {
 	return bindFamily(netip.IPv6Unspecified(), port, false)
 }

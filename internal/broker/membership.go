@@ -28,8 +28,8 @@ const (
 )
 
 // membership manages this broker's cluster membership: discovery, the internal port, and the node's identity. It starts
-// before the data directories are opened, because they record the node ID and cluster ID. It stops after the node:
-// discovery first, then the connections.
+// before the data directories are opened, because they record the node ID and cluster ID. It stops after the node has
+// stopped, ending discovery first and then closing the connections.
 //
 // membership receives requests from other brokers and dispatches them to cluster formation or to the node. Until the
 // node exists, requests for the node get an empty response, and Raft messages wait for up to nodeWait.

@@ -19,10 +19,11 @@ const (
 	unknownMachineBudget = 1 << 30
 	// freeMemoryInterval is the minimum interval between two attempts to free memory.
 	freeMemoryInterval = 50 * time.Millisecond
-	// memoryRecoveryTime is how long there must be no rejected writes before the budget counts as available again.
+	// memoryRecoveryTime is how long the broker must go without rejecting a write before the budget counts as available
+	// again.
 	memoryRecoveryTime = time.Second
-	// recoveryThresholdPercent is the second condition for the budget to count as available again: usage must be below
-	// this percentage of the budget.
+	// recoveryThresholdPercent is the percentage of the budget below which usage must also fall before the budget counts
+	// as available again.
 	recoveryThresholdPercent = 95
 )
 

@@ -63,7 +63,7 @@ func (m topicMetrics) Brokers() []httpapi.Broker {
 }
 
 // address returns the address that a broker is registered with, so that all brokers of a cluster report the same one. A
-// standalone broker registers none, and reports its advertised address.
+// standalone broker registers no address, and reports its advertised address.
 func (m topicMetrics) address(info *metadata.BrokerInfo) string {
 	if len(info.Endpoints) > 0 {
 		e := info.Endpoints[0]

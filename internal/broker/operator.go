@@ -22,7 +22,8 @@ type operator struct {
 	exiting     bool    // the process is exiting
 }
 
-// outage is the period between stopping one state and starting the next. The next state starts when wake is signaled.
+// outage is a period during which the broker is down: its old state has stopped, and the new one hasn't started. The
+// new state starts when wake is signaled.
 type outage struct {
 	wake      chan struct{}
 	restarted chan error
@@ -65,7 +66,7 @@ func (o *operator) States() []control.BrokerState {
 	return []control.BrokerState{s}
 }
 
-// change applies a change, and updates the server to match.
+// change calls do to change the broker's run state, and then updates the broker's server to match.
 func (o *operator) change(do func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -110,7 +111,7 @@ func (o *operator) Kill(int) error {
 	return o.change(func() error { return o.end(&reset.Cluster{SkipCommitWait: true, Crash: true}) })
 }
 
-// end stops the broker's state. The next state doesn't start until start is called.
+// end takes the broker down by stopping its state. The broker stays down until start is called.
 func (o *operator) end(c *reset.Cluster) error {
 	if o.down != nil {
 		return nil

@@ -20,8 +20,8 @@ import (
 
 // schemaRegistry is the broker's schema registry. It survives resets, and detects when a reset has replaced its topic.
 type schemaRegistry struct {
-	// service exists even if the registry is disabled, because this broker may be the leader of the schemas topic and then
-	// serves the registries of other brokers.
+	// service exists even if the registry is disabled, because this broker may be the leader of the schemas topic and must
+	// then serve requests from the registries of other brokers.
 	service *registry.Registry
 	topic   string
 	cors    httpapi.CORS

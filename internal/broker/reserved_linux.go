@@ -9,10 +9,11 @@ import (
 
 // keepAddresses prevents other programs from taking reserved addresses. On Linux, a program that sets SO_REUSEADDR, as
 // most servers do, can bind an address that is already bound, as long as no socket listens on it. The first socket to
-// listen gets the address. This is no longer possible once a socket has listened and has cleared SO_REUSEADDR.
+// listen gets the address. Another program can no longer bind the address once a socket has listened and has cleared
+// SO_REUSEADDR.
 //
 // Each reserved socket therefore listens briefly. During that time a socket filter drops all packets. A client's TCP
-// stack retransmits them, and its connection is then refused.
+// stack retransmits the dropped packets, and its connection is then refused.
 func keepAddresses(reserved []reservation) error {
 	for _, r := range reserved {
 		if _, port, err := net.SplitHostPort(r.address); err != nil || port == "0" || r.given != nil {

@@ -152,7 +152,7 @@ type swap struct {
 	pause      *wire.Pause
 	old, next  *state
 	endOffsets map[storage.TopicPartition]int64
-	stash      reset.Stash // holds the old state's files while the new one starts in empty directories
+	stash      reset.Stash // holds the old state's files while the new state starts in empty directories
 	// inherited is the old state's reset.History.Inherited. emptied is set if the new state starts without the old state's
 	// data.
 	inherited, emptied bool

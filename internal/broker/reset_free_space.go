@@ -9,14 +9,15 @@ import (
 )
 
 const (
-	// bytesToStart is the free space that a state needs in each directory for metadata and checkpoints.
+	// bytesToStart is the free space that the broker needs in each directory to start, for metadata and checkpoints.
 	bytesToStart = 256 << 10
 	// bytesPerLog is the number of bytes that closing and reopening a log may write: one block each for its indexes,
 	// leader epochs, producer snapshot, and a temporary file.
 	bytesPerLog = 24 << 10
 )
 
-// checkFreeSpace rejects a reset or restore if the disk is so full that a rollback could not restart the old state.
+// checkFreeSpace rejects a reset or restore if there would be too little disk space to reopen the old data after a
+// rollback.
 func (b *state) checkFreeSpace() error {
 	if b.cfg.InMemory() {
 		return nil

@@ -31,8 +31,8 @@ var (
 		"OAuthBearerUnsecuredValidatorCallbackHandler"
 )
 
-// oauth creates the OAUTHBEARER mechanism. Signatures are verified if the configuration has the provider's keys, or
-// names Kafka's validating class.
+// oauth creates the OAUTHBEARER mechanism. Signatures are verified if the configuration specifies the OAuth provider's
+// keys, or names Kafka's validating callback handler.
 func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	entry, _, err := l.jaas(oauth.Name)
 	if err != nil {
@@ -57,8 +57,8 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	return unsignedTokens(entry.Options)
 }
 
-// signedTokens accepts tokens that the provider has signed. As in Kafka, their audience and issuer must match, unless
-// the configuration disables that check.
+// signedTokens accepts tokens that the OAuth provider has signed. As in Kafka, their audience and issuer must match,
+// unless the configuration disables that check.
 func (l saslSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *slog.Logger) (sasl.Mechanism, error) {
 	name := l.listener.Name
 	s := &oauth.Signed{

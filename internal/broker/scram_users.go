@@ -28,8 +28,8 @@ func (u scramUsers) User(mechanism, name string) (sasl.Credential, bool) {
 		Iterations: int(c.Iterations)}, ok
 }
 
-// Token returns the credentials of a delegation token. As in Kafka, an expired token authenticates until it is removed,
-// but its session expires immediately.
+// Token returns the credentials of a delegation token. As in Kafka, a client can authenticate with an expired token
+// until the token is removed, but the session then expires immediately.
 func (u scramUsers) Token(mechanism, id string) (c sasl.Credential, l sasl.Login, ok bool) {
 	secrets := u.state().tokens
 	if secrets == nil {

@@ -49,7 +49,7 @@ func (b *state) newShareStates() {
 	s.Requests = sharecoord.Requests{Do: s.router.Do}
 }
 
-// served returns the handler for other brokers' requests for the share partitions that this broker coordinates.
+// served returns the handler for requests from other brokers about the share partitions that this broker coordinates.
 func (s *shareStates) served() sharecoord.Requests {
 	return sharecoord.Requests{Do: sharecoord.WithTimeout(sharecoord.RemoteTimeout, coord.Host{}, s.coordinator.Do)}
 }

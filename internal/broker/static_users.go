@@ -66,7 +66,8 @@ func (o *staticUsers) hash(key []byte) error {
 }
 
 // current returns the credentials and their salt key. If the key has changed, new credentials are derived in the
-// background. Until then the old ones and the old key apply, so that salts don't reveal which users exist.
+// background. Until they are ready, the old credentials and the old key are used, so that salts don't reveal which
+// users exist.
 func (o *staticUsers) current(img *metadata.Image) *hashedUsers {
 	h := o.hashed.Load()
 	if key := saltKey(img); !bytes.Equal(key, h.key) && o.hashing.CompareAndSwap(false, true) {

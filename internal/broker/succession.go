@@ -19,7 +19,7 @@ import (
 
 var errClusterRestore = errors.New("a member of a cluster can't start from a snapshot. Use a standalone broker")
 
-// succession is what a state inherits from the states that it replaces.
+// succession is what a new state inherits from the earlier states of the same broker, for example after a reset.
 type succession struct {
 	carryover     *reset.Carryover     // nil before the first reset
 	clientHandler *reset.ClientHandler // nil before the first reset
@@ -34,14 +34,14 @@ type succession struct {
 	retired atomic.Bool
 }
 
-// failsBroker reports whether the error that stopped the state's components should fail the broker. Errors of a retired
-// state don't, because the next state either recovers the logs or discards them.
+// failsBroker reports whether the error that stopped the state's components should fail the broker. Errors of a state
+// that is being replaced don't fail the broker, because the next state either recovers the logs or discards them.
 func (b *state) failsBroker(cause error) bool {
 	// Canceled means that all components exited without an error.
 	return !errors.Is(cause, context.Canceled) && !b.retired.Load()
 }
 
-// continueFrom makes the state continue with the data of a stopped state.
+// continueFrom makes this state take over the data of old, which must have stopped.
 func (b *state) continueFrom(old *state) {
 	b.memory, b.metadataFS, b.resumes = old.memory, old.metadataFS, true
 	b.takeIncarnation(old.node.Image())
@@ -78,7 +78,7 @@ func (b *state) requestHandler() func(*wire.Request) {
 	if b.clientHandler != nil {
 		handle = b.clientHandler.Handler()
 	}
-	if b.cfg.Control || b.options.Control != nil { // otherwise resets are not possible
+	if b.cfg.Control || b.options.Control != nil { // without the control API, there are no resets
 		handle = b.options.History.Track(handle)
 	}
 	return handle
@@ -90,7 +90,7 @@ func (b *state) newStash(sync bool) reset.Stash {
 	return reset.Stash{FS: b.fs, Dirs: b.layout().All(), Sync: sync}
 }
 
-// recoverStash completes or rolls back a reset that a crash of the previous process interrupted.
+// recoverStash completes or rolls back a reset that was interrupted by a crash of the previous process.
 func (b *state) recoverStash() error {
 	if b.cfg.InMemory() || b.replaces { // within a running process, swap handles this
 		return nil
@@ -109,7 +109,7 @@ func (b *state) recoverStash() error {
 	return errors.Join(s.Recover(), lock.Close())
 }
 
-// putContents writes the snapshot that the state starts with, if any, into its directories.
+// putContents writes the state's initial snapshot, if it has one, into the data directories.
 func (b *state) putContents() error {
 	c := b.carryover.Take(b.cfg.NodeID)
 	if c != nil {

@@ -44,7 +44,7 @@ func (b *state) removeExpiredTokens(ctx context.Context) error {
 					b.log.Warn("failed to remove expired delegation tokens", "error", err)
 				}
 			}
-			if b.node.Quorum().LeaderID == b.cfg.NodeID { // only the controller counts them, so they are counted once
+			if b.node.Quorum().LeaderID == b.cfg.NodeID { // only the controller counts tokens, to avoid duplicates
 				b.options.Clock.RecordDue(clock.Due{TokensExpired: expired})
 			}
 			rounds.EndRound(expired > 0)

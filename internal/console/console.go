@@ -1,6 +1,6 @@
 // Package console serves the web console at /ui and its API under /ui/api. The page consists of plain ES modules in
-// page/, which need no build step. index.html is sent with the style sheet and the first view's modules and responses
-// inlined. The API is private to the page and changes with it.
+// page/, which need no build step. index.html is sent with the style sheet inlined, along with the modules and API
+// responses that the first view needs. The API is private to the page and changes with it.
 //
 // The console reads its broker's metadata, and requests everything else through the Kafka protocol, over inter-broker
 // connections. It therefore sees the whole cluster from any broker, and its requests bypass faults, quotas and the
@@ -24,11 +24,11 @@ import (
 	"github.com/kbroker/kbroker/internal/registry"
 )
 
-// Cluster is one broker's view of the cluster, valid until that broker stops or is reset. Values that represent the
-// same view compare equal.
+// Cluster is one broker's view of the cluster, valid until that broker stops or is reset. Two Cluster values that
+// represent the same view are equal under ==.
 type Cluster interface {
 	Image() *metadata.Image
-	// Connect returns a dialer for Kafka connections to any broker, including this one. It is called once. The
+	// Connect returns a dialer for Kafka connections to any broker, including this one. Connect is called only once. The
 	// connections have all permissions.
 	Connect() func(ctx context.Context, node int32) (net.Conn, error)
 	// Context is canceled when this Cluster is no longer valid.

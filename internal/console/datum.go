@@ -44,7 +44,7 @@ type schemaRef struct {
 	Name string `json:"name,omitempty"`
 }
 
-// content is bytes with their decoded form.
+// content holds the raw bytes of a key or value, together with their decoded form.
 type content struct {
 	raw []byte
 	// decoded is nil if there is no schema. The other fields are as in datum.

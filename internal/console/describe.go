@@ -28,7 +28,8 @@ const (
 // larger than its encoded size, which happens with many short names.
 const groupsPerRequest = 100
 
-// maxUnreadPartitions limits how many partitions without a committed offset or an owner are added per group listing.
+// maxUnreadPartitions limits how many unread partitions are added to one listing of groups. A partition is unread if it
+// has neither a committed offset nor an assigned member.
 const maxUnreadPartitions = 100_000
 
 // group is a group of any type, as its coordinator describes it.
@@ -373,8 +374,8 @@ func (g *group) addAssigned(img *metadata.Image) {
 	g.Progress = slices.DeleteFunc(g.Progress, func(p progress) bool { return img.Partition(p.Topic, p.Partition) == nil })
 }
 
-// addUnreadPartitions adds the remaining partitions of the group's topics, up to a limit, as unread from the log start
-// offset. It returns the number of partitions added.
+// addUnreadPartitions adds the partitions of the group's topics that its progress doesn't include yet, up to a limit.
+// Their lag is measured from the log start offset. It returns the number of partitions added.
 func (g *group) addUnreadPartitions(img *metadata.Image, most int) (added int) {
 	if g.Type == shareGroup {
 		return 0 // the start offset depends on share.auto.offset.reset

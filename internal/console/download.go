@@ -152,8 +152,8 @@ func appendString(b, s []byte) []byte {
 	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
 }
 
-// appendWithoutFormulas appends equivalent JSON that is safe from formula injection: if a spreadsheet splits it at
-// commas, semicolons or quotes, no cell starts a formula.
+// appendWithoutFormulas appends a JSON document, escaped to prevent formula injection: if a spreadsheet splits the
+// output at commas, semicolons or quotes, no cell starts with a formula.
 func appendWithoutFormulas(dst, document []byte) []byte {
 	inString, escaped, cellBegins := false, false, false
 	for _, c := range document {

@@ -19,7 +19,7 @@ func explain(name string) errorDescription {
 	return errorDescription{name, meaning(code), code != 0 && kerr.TypedErrorForCode(code).Retriable}
 }
 
-// meaning explains an error: with a custom text for common errors, and otherwise with Kafka's.
+// meaning explains an error: common errors have the console's own explanation, and the others have Kafka's description.
 func meaning(code int16) string {
 	switch e := kerr.TypedErrorForCode(code); e {
 	case nil:

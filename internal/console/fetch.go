@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	// A scan fetches firstFetchBytes, then doubles that up to maxFetchBytes. A larger batch is returned whole.
+	// A scan first fetches firstFetchBytes, and doubles the fetch size each time, up to maxFetchBytes. A larger batch is
+	// returned whole.
 	firstFetchBytes = 16 << 10
 	maxFetchBytes   = 1 << 20
-	// maxBatchBytes bounds a batch once it is decompressed.
+	// maxBatchBytes limits the decompressed size of a batch.
 	maxBatchBytes = 128 << 20
 )
 

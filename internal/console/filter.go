@@ -12,7 +12,7 @@ import (
 // searchTerm is a case-insensitive search text. A hexadecimal text such as "0x00ff" also matches the corresponding
 // bytes.
 type searchTerm struct {
-	// forms are the text in lower case, with and without a space after the colons of JSON.
+	// forms are the variants of the text to search for: in lower case, with and without a space after each JSON colon.
 	forms  [][]byte
 	binary []byte
 }

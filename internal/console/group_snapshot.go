@@ -38,7 +38,7 @@ type groupSnapshot struct {
 // sample is a time in milliseconds and a group's lag at that time.
 type sample [2]int64
 
-// groupPartition is a partition of a group.
+// groupPartition identifies a partition that a group consumes.
 type groupPartition struct {
 	group string
 	partitionID
@@ -50,8 +50,8 @@ type stall struct {
 	// firstEnd is the partition's end offset when the stall started.
 	firstEnd int64
 	since    time.Time
-	// peeked is set once the offsets from next to end have been inspected. noVisibleRecords is set if none of them is
-	// visible to consumers.
+	// peeked is set once the offsets from next to end have been inspected. noVisibleRecords is set if none of those
+	// offsets has a record that is visible to consumers.
 	peeked, noVisibleRecords bool
 }
 
@@ -170,7 +170,8 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			if !known || w.next != p.Next || w.noVisibleRecords && w.end != p.End {
 				w = stall{next: p.Next, firstEnd: p.End, since: now}
 			}
-			// A consumer that has never committed may have started at the end. Only new records reveal a stall.
+			// A consumer that has never committed may have started at the end. It counts as stalled only if new records arrive
+			// and it still doesn't commit.
 			if len(g.Members) == 0 || p.Committed == unknown && p.End == w.firstEnd {
 				w.since = now
 			}

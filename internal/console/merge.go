@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// A lane first reads a window of firstWindow offsets. The window doubles as long as it holds less than windowBytes.
+	// A lane (one partition of a merge) first reads a window of firstWindow offsets. The window doubles as long as it
+	// holds less than windowBytes.
 	firstWindow = 4
 	windowBytes = 4 << 20
 	// recordOverhead is added to the size of each record's key and value when a window's size is computed.
@@ -54,8 +55,8 @@ func newLane(id partitionID, s span) *lane {
 	return &lane{id: id, left: s, unread: s, window: firstWindow}
 }
 
-// run returns the next rows. It stops at the deadline, provided that it has made some progress. The lanes record the
-// offsets that remain.
+// run returns the next rows. It stops at the deadline, but only after it has made some progress. Afterwards, each lane
+// holds the offsets that remain to be read.
 func (m *merge) run(ctx context.Context, deadline time.Time) ([]*recordRow, error) {
 	var first errgroup.Group
 	first.SetLimit(laneReaders)

@@ -13,8 +13,8 @@ import (
 // are supported. Renaming ("a as b") and import cycles are not.
 type joinedModules struct {
 	script string
-	// stubs are stub modules that are served in place of the bundled files, so that other modules share the page's
-	// instance of each.
+	// stubs are stub modules that are served in place of the bundled files, so that modules that are loaded later use the
+	// bundled instance instead of loading a second copy.
 	stubs map[string]string
 }
 

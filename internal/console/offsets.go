@@ -223,8 +223,8 @@ func (c *call) evictMembers() (any, error) {
 	return done{}, c.evict(g, g.Members[i:i+1])
 }
 
-// evictionConcurrency is the number of members that are evicted concurrently. The last one should be removed before the
-// first one rejoins.
+// evictionConcurrency is the number of members that are evicted concurrently. It is high so that the last member is
+// removed before the first one rejoins.
 const evictionConcurrency = 64
 
 // evict removes members by sending leave requests on their behalf.

@@ -101,7 +101,8 @@ func (c *Console) initialResponses(r *http.Request) map[string]any {
 	return responses
 }
 
-// serveFile serves a static file. It also accepts the tag of another version, whose page may be open during an upgrade.
+// serveFile serves a static file. It also accepts the tag of another kbroker version, because a browser may still have
+// that version's page open during an upgrade.
 func (p *page) serveFile(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	content, err := files.ReadFile("page/" + name)

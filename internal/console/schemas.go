@@ -79,7 +79,7 @@ type subjectRow struct {
 }
 
 // listSubjects lists subjects with their latest versions, which every authenticated caller may see. The page requests
-// the rest from the registry itself.
+// all other schema information directly from the registry.
 func (c *call) listSubjects() (any, error) {
 	if c.cfg.Registry == nil {
 		return nil, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)

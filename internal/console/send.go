@@ -62,7 +62,8 @@ type newRecord struct {
 		// Before is the index of the original header in the record that is being resent.
 		Before *int
 	}
-	// Again identifies the record that is being resent. Its bytes do not pass through the page, so they are unchanged.
+	// Again identifies the record that is being resent. Its bytes are copied on the broker and never pass through the
+	// browser, so they stay unchanged.
 	Again *struct {
 		partitionID
 		Offset int64

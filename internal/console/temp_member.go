@@ -27,9 +27,9 @@ func (g *group) cooperative() bool {
 // tempMember is a temporary member with which the console joins a cooperative group after evicting its members.
 //
 // An evicted member may rejoin as if it still owned its partitions. If it gets the same partitions again, it never
-// fetches the committed offsets, and overwrites them with its own position. franz-go does this if a commit detects the
-// eviction before a heartbeat does. The temporary member therefore becomes the group leader, and assigns no partitions
-// until all members have released theirs.
+// fetches the new committed offsets, and its next commit overwrites them with its old position. franz-go does this if a
+// commit detects the eviction before a heartbeat does. The temporary member therefore becomes the group leader, and
+// assigns no partitions until all members have revoked their partitions.
 type tempMember struct {
 	*call
 	group *group

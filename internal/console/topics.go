@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// groupsWait is how long the topic list waits for the first snapshot of groups. If it takes longer, the groups appear
-// at the list's next refresh.
+// groupsWait is how long the topic list waits for the first snapshot of groups. If the snapshot takes longer, the
+// groups appear at the list's next refresh.
 const groupsWait = 10 * time.Millisecond
 
 // maxNameBytes is Kafka's limit for the name of a topic.
@@ -147,8 +147,8 @@ func (c *call) internal(topic string) bool {
 	return metadata.IsInternalTopic(topic) || c.cfg.Registry != nil && topic == c.cfg.SchemaTopic
 }
 
-// listTopics fetches offsets and sizes only for the topics on the requested page, unless the list is sorted by one of
-// them.
+// listTopics fetches offsets and sizes only for the topics on the requested page, unless the list is sorted by record
+// count or size.
 func (c *call) listTopics() (any, error) {
 	img := c.Image()
 	names := c.findTopics(img)

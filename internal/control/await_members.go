@@ -19,8 +19,8 @@ const (
 	// positionTimeout limits the wait for members that have rejoined but neither fetch nor list offsets, for example
 	// because they have paused their partitions.
 	positionTimeout = 2 * time.Second
-	// shareRejoinTimeout limits the wait for share groups that the caller didn't list. It exceeds their default heartbeat
-	// interval.
+	// shareRejoinTimeout limits the wait for share groups that the caller didn't list. It is longer than the default
+	// heartbeat interval of share groups.
 	shareRejoinTimeout = 7 * time.Second
 )
 
@@ -46,8 +46,9 @@ func (b Comeback) check() error {
 // BrokerDisconnected records that a broker's connections were closed. Its clients may still be running.
 func (c *Control) BrokerDisconnected() { c.disconnected.Store(true) }
 
-// expectedMembers returns the expected number of members of each awaited group, and separately of each other share
-// group. Members whose clients are no longer connected are assumed to have been killed, and aren't counted.
+// expectedMembers returns the expected member counts in two maps: one for the awaited groups, and one for the share
+// groups that are not awaited. Members whose clients are no longer connected are assumed to have been killed, and
+// aren't counted.
 func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 	connected := c.cfg.Journal.ClientIDs()
 	if c.disconnected.Swap(false) {
@@ -72,8 +73,8 @@ func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 }
 
 // replaceAndAwait calls replace and then waits for the groups that b specifies. If shareGroups is set, it also gives
-// all share groups time to rejoin, because they start at the end of a partition. done describes the replacement, for
-// error messages.
+// all share groups time to rejoin, because a share group starts at the end of a partition and would miss records
+// produced before it rejoins. done describes the replacement, for error messages.
 func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups bool, done string,
 	replace func() error) ([]Group, error) {
 	var positions *journal.Positions
@@ -137,8 +138,8 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 	return now.Groups, nil
 }
 
-// havePositions reports whether every assigned partition either has a committed offset, or has been fetched or had its
-// offsets listed by its member since the member joined.
+// havePositions reports whether every assigned partition has a known position: either it has a committed offset, or its
+// member has sent a Fetch or ListOffsets request for it since joining.
 func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Image,
 	positions *journal.Positions) bool {
 	readers, open := map[journal.ClientPartition][]time.Time{}, map[journal.ClientPartition]bool{}

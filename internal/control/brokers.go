@@ -41,7 +41,7 @@ const (
 	BrokerCutOff  = "cutOff"
 )
 
-// BrokerState is a broker's state according to an Operator.
+// BrokerState is a broker's run state, as reported by an Operator.
 type BrokerState struct {
 	ID      int
 	Address string

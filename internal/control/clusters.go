@@ -11,7 +11,7 @@ import (
 
 // Clusters manages additional clusters in this process, each with its own Control.
 type Clusters interface {
-	// Make starts a cluster, unless one with its ID exists.
+	// Make starts a cluster, unless a cluster with the same ID exists.
 	Make(ctx context.Context, r ClusterRequest) (ClusterInfo, error)
 	// List lists the clusters, ordered by ID.
 	List() []ClusterInfo
@@ -128,7 +128,7 @@ func (c *Control) holdCluster(w http.ResponseWriter, r *http.Request, in Cluster
 	return nil
 }
 
-// withClusters routes calls below /clusters/{id} to that cluster, and all others to own.
+// withClusters routes calls under /clusters/{id} to that cluster, and all other calls to the given handler.
 func (c *Control) withClusters(own http.Handler) http.Handler {
 	if c.cfg.Clusters == nil {
 		return own

@@ -8,7 +8,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// declareTopics creates missing topics, and gives existing ones at least the declared partitions and configs.
+// declareTopics creates missing topics. For an existing topic, it adds any missing partitions and sets the declared
+// configs.
 func (c *Control) declareTopics(ctx context.Context, topics []NewTopic) error {
 	if len(topics) == 0 {
 		return nil

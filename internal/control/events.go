@@ -141,8 +141,8 @@ func (e *events) watchBrokers(brokers []Broker) {
 	}
 }
 
-// await calls holds immediately and after each change, until holds returns true or an error, or ctx is done. It reports
-// whether holds returned true.
+// await evaluates the holds function immediately and again after each change, until the function returns true or an
+// error, or ctx is done. It reports whether the function returned true.
 func (c *Control) await(ctx context.Context, holds func(w *waiter, brokers []Broker) (bool, error)) (bool, error) {
 	w := c.events.join()
 	defer c.events.leave(w)

@@ -207,9 +207,9 @@ func taskPartitions(img *metadata.Image, topology *kmsg.StreamsGroupDescribeResp
 // countedLag is the lag up to which a group's unread records are counted exactly.
 const countedLag = 1000
 
-// addPartitions adds all partitions of the topics that a group consumes. A lag is exact if it doesn't exceed the
-// argument enough. If w is not nil, it is woken when a partition gets new records. If topic is not empty, it is
-// included even if the group hasn't consumed it yet.
+// addPartitions adds all partitions of the topics that a group consumes. The parameter enough is a threshold: a lag up
+// to that value is exact, and a larger lag may be overestimated. If w is not nil, it is woken when a partition gets new
+// records. If topic is not empty, it is included even if the group hasn't consumed it yet.
 func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset,
 	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {

@@ -90,7 +90,7 @@ func (c *Control) coordinatorOf(ctx context.Context, group string) (Group, Broke
 	return g, b, err
 }
 
-// onCoordinator calls do with a group's coordinator. During a coordinator change, it waits for the new one.
+// onCoordinator calls do with a group's coordinator. During a coordinator change, it waits for the new coordinator.
 func (c *Control) onCoordinator(ctx context.Context, group string, do func(*groupcoord.Service) error) error {
 	return c.retryTransient(ctx, func(brokers []Broker) error {
 		if _, _, b := describeGroup(brokers, group); b != nil {
@@ -127,8 +127,8 @@ func groupNotEmpty(g *Group) error {
 		Text: fmt.Sprintf("group %s has %s: stop its clients, or evict them", g.ID, text.Counted(len(g.Members), "member"))}
 }
 
-// Rebalance makes all members of a classic group rejoin. It returns when the rebalance has started; wait for the state
-// Stable to see the result.
+// Rebalance makes all members of a classic group rejoin. It returns when the rebalance has started; to see the result,
+// wait until the group is Stable.
 func (c *Control) Rebalance(ctx context.Context, n GroupName) (Group, error) {
 	g, _, err := c.coordinatorOf(ctx, n.Group)
 	if err != nil {

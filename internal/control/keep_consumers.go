@@ -13,18 +13,18 @@ import (
 )
 
 // A member of a classic group detects a reset only at its next heartbeat, by default after up to 3 seconds, and the
-// broker can't make it send one sooner. With KeepConsumers, the member doesn't need to detect the reset at all. Its
-// group keeps its generation, and its partitions are emptied but continue at their old end offsets. Everything that the
-// client has cached (assignment, positions, committed offsets) therefore stays valid.
+// broker can't make it send a heartbeat sooner. With KeepConsumers, the member doesn't need to detect the reset at all.
+// Its group keeps its generation, and its partitions are emptied but continue at their old end offsets. Everything that
+// the client has cached (assignment, positions, committed offsets) therefore stays valid.
 
-// EndedState describes the state that a reset has replaced.
+// EndedState describes the cluster as it was just before a reset.
 type EndedState struct {
 	Image      *metadata.Image
 	EndOffsets map[storage.TopicPartition]int64
 	Groups     []EndedGroup
 }
 
-// EndedGroup is a group that had members when its state was replaced.
+// EndedGroup is a group that had members at the time of a reset.
 type EndedGroup struct {
 	Group
 	Offsets []groupcoord.CommittedOffset
@@ -51,8 +51,8 @@ func (g *EndedGroup) topics(img *metadata.Image) []string {
 }
 
 // keepConsumers carries long-lived groups over to the new state, and returns the IDs of those that need not rejoin. The
-// groups in awaited do rejoin, and expect offsets to start at 0, so groups that share a topic with them must rejoin
-// too.
+// awaited groups always rejoin, and expect offsets to start at 0, so any group that shares a topic with an awaited
+// group must rejoin too.
 func (c *Control) keepConsumers(ctx context.Context, ended EndedState, awaited []string) (kept []string, err error) {
 	var rewound []string
 	for _, g := range ended.Groups {

@@ -70,8 +70,8 @@ type CountQuery struct {
 	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait; 10s by default, 0 doesn't wait"`
 }
 
-// CountRequests counts the matching requests, and waits until there are as many as q requires. After a timeout, the
-// error is a *rest.Problem with status 504, whose State is a RequestCount.
+// CountRequests counts the matching requests, and waits until the count reaches q.AtLeast. After a timeout, the error
+// is a *rest.Problem with status 504, whose State is a RequestCount.
 func (c *Control) CountRequests(ctx context.Context, q CountQuery) (RequestCount, error) {
 	counter, err := c.cfg.Journal.Counter(q.Filter, c.journalView(0))
 	if err != nil {

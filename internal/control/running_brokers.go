@@ -101,7 +101,7 @@ func (c *Control) retryTransient(ctx context.Context, do func([]Broker) error) (
 	return err
 }
 
-// onLeader calls do with the leader replica of a partition. During a leader change, it waits for the new one.
+// onLeader calls do with the leader replica of a partition. During a leader change, it waits for the new leader.
 func (c *Control) onLeader(ctx context.Context, topic string, partition int32,
 	do func(*replica.Partition) error) error {
 	return c.retryTransient(ctx, func(brokers []Broker) error {

@@ -44,7 +44,7 @@ func (d *Decoded) document() []byte {
 	return d.JSON
 }
 
-// is reports whether the JSON equals the wanted text, or is a string with that content.
+// is reports whether the decoded JSON equals the wanted text, or is a string with that content.
 func (d *Decoded) is(wanted Data) bool {
 	if d.document() == nil {
 		return false

@@ -50,7 +50,8 @@ type Record struct {
 }
 
 // Records returns committed records, in offset order within a partition and otherwise in timestamp order. If Count is
-// set, it waits for that many, and may return more. A topic that does not exist yet has no records.
+// set, it waits until at least that many records match, and may return more. A topic that does not exist yet has no
+// records.
 func (c *Control) Records(ctx context.Context, f RecordFilter) ([]Record, error) {
 	return c.find(ctx, f, nil)
 }
@@ -67,8 +68,8 @@ func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, e
 	})
 }
 
-// find implements Records. If similar is not nil, it selects the keys that count as matches as long as no record has
-// the exact key.
+// find implements Records. If similar is not nil, it selects fallback keys, which count as matches only if no record
+// has the exact key.
 func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []byte) bool) ([]Record, error) {
 	s, err := newSearch(f)
 	if err != nil {

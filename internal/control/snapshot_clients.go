@@ -44,8 +44,8 @@ func (c *Control) ClearClientState(ctx context.Context, inUse func(transactional
 	return nil
 }
 
-// eachShard waits until each shard of a coordinator is loaded and calls look with it. It then calls the function that
-// look returned.
+// eachShard waits until each shard of a coordinator is loaded, and passes the shard to the look function. It then calls
+// the function that look returned, with the shard's broker.
 func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.TopicInfo,
 	runtimeOf func(Broker) *coord.Runtime[M], look func(M) (then func(Broker) error)) error {
 	if t == nil {
@@ -111,8 +111,9 @@ func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, inUse func
 		})
 }
 
-// expireProducers expires the producer state in a broker's logs, so that they accept any sequence number. Otherwise
-// they would reject the sequence gap since the snapshot, which is fatal for librdkafka and KafkaJS producers.
+// expireProducers expires the producer state in a broker's logs, so that the logs accept any sequence number. Otherwise
+// they would reject a producer whose sequence numbers have advanced since the snapshot, and that error is fatal for
+// librdkafka and KafkaJS producers.
 func expireProducers(b Broker, img *metadata.Image) {
 	for t := range img.Topics() {
 		if metadata.IsInternalTopic(t.Name) {

@@ -104,8 +104,8 @@ type recordCount struct {
 	start, next, records int64
 }
 
-// count returns the number of readable records in a partition. It may stop counting once the count reaches the argument
-// enough.
+// count returns the number of readable records in a partition. The parameter enough is a threshold at which it may stop
+// counting.
 func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) (int64, error) {
 	start, _, _ := p.Offsets()
 	c := w.counts[p]
@@ -127,8 +127,8 @@ func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) 
 }
 
 // unread returns the number of records that a group with a committed offset has yet to read in a partition. Transaction
-// markers and aborted records don't count, but records of open transactions do. If the count exceeds the argument
-// enough, it returns the offset difference instead, which may be larger.
+// markers and aborted records don't count, but records of open transactions do. The parameter enough is a threshold:
+// above it, unread returns the offset difference instead of the count, which may be larger.
 func unread(ctx context.Context, p *replica.Partition, committed, enough int64) (int64, error) {
 	start, end, stable := p.Offsets()
 	lag := offsets.Range{Start: start, End: end}.Lag(committed)

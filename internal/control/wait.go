@@ -30,7 +30,7 @@ const defaultTimeout, maxTimeout = 10 * time.Second, time.Hour
 // maxConditions is how many conditions one call may have.
 const maxConditions = 100
 
-// Condition is something that a caller waits for. All of its fields that are set must hold at the same time.
+// Condition is a condition that a caller waits for. All of its fields that are set must hold at the same time.
 type Condition struct {
 	Topic     string `json:"topic,omitempty"`
 	Partition *int32 `json:"partition,omitempty" jsonschema:"by default the sum over all partitions of the topic"`
@@ -56,7 +56,7 @@ type Awaited struct {
 	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"10s by default; 0 checks once without waiting"`
 }
 
-// Reached is the state when a wait completes.
+// Reached describes the topics and groups of a wait at the time when the wait ends.
 type Reached struct {
 	Topics []TopicState   `json:"topics,omitempty"`
 	Groups []Group        `json:"groups,omitempty"`
@@ -142,7 +142,7 @@ var groupStates = []string{"Stable", "Empty", "Dead", "PreparingRebalance", "Com
 
 func negative[N int | int64](n *N) bool { return n != nil && *n < 0 }
 
-// evaluate evaluates a condition, and adds the result to the state in the last argument.
+// evaluate evaluates a condition, and adds the result to the Reached value that is passed as the last argument.
 func (c *Control) evaluate(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) error {
 	if m.Topic != "" && m.Group == "" || m.Records != nil || m.EndOffset != nil {
 		if err := m.evaluateTopic(ctx, brokers, w, now); err != nil {

@@ -47,8 +47,8 @@ func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, document, err)
 }
 
-// advertise returns the handler of PUT /advertised. Clients send their passwords to the advertised address, so it needs
-// the same permission as the control API.
+// advertise returns the handler of PUT /advertised. Clients send their passwords to the advertised address, so changing
+// the address requires the same permission as the control API.
 func (s *Server) advertise() http.Handler {
 	if s.deps.Advertised == nil || !s.deps.AdvertisedAtRunTime {
 		return off("the advertised address can be changed at run time only in the dev profile with the control API " +

@@ -41,7 +41,7 @@ type ClusterStatus struct {
 	UnhealthyOmitted int `json:"troubledPartitionsLeftOut"`
 	// Warnings are risks that do not make the cluster unhealthy.
 	Warnings []string `json:"warnings,omitempty"`
-	// LastBackup is the point in time of the latest complete backup. It is absent if none is recorded.
+	// LastBackup is the timestamp of the latest complete backup. It is absent if none is recorded.
 	LastBackup time.Time `json:"lastBackup,omitzero"`
 }
 
@@ -59,8 +59,8 @@ type QuorumStatus struct {
 // QuorumReplica is a node that has a copy of the metadata log.
 type QuorumReplica struct {
 	ID int32 `json:"id"`
-	// Lag is how many entries the node is behind. It is absent if the controller can't be reached, because only the
-	// controller knows it.
+	// Lag is the node's lag in the metadata log, in entries. It is absent if the controller can't be reached, because only
+	// the controller knows the lag.
 	Lag *int64 `json:"lag,omitempty"`
 	// SilentMillis is the time since the controller last heard from the node. It is absent if unknown.
 	SilentMillis *int64 `json:"silentMillis,omitempty"`
@@ -136,11 +136,11 @@ type ClusterStats struct {
 	Offline, Fenced, Active int
 	// ActiveController is true if this broker is the controller.
 	ActiveController bool
-	// ISRShrinks and ISRExpands count changes of the ISR in partitions that this broker leads. Elections counts
-	// elections of partition leaders in the cluster; UncleanElections are those that chose a leader outside the ISR.
-	// All count since the start of the process.
+	// ISRShrinks and ISRExpands count changes of the ISR in partitions that this broker leads. Elections counts elections
+	// of partition leaders in the cluster; UncleanElections are those that chose a leader outside the ISR. All of these
+	// counters start at 0 when the process starts.
 	ISRShrinks, ISRExpands, Elections, UncleanElections uint64
-	// ControllerElections is how often a controller was elected, including reelections.
+	// ControllerElections is the number of controller elections, including reelections.
 	ControllerElections uint64
 	// Lag is how far each follower is behind in the partitions that this broker leads, by broker ID.
 	Lag map[int32]FollowerLag

@@ -163,8 +163,8 @@ func (c *call) commit() error {
 	return c.client.CommitMarkedOffsets(ctx)
 }
 
-// writeSize is the size of each write to standard output. It is small so that the committed offsets stay accurate if
-// the output is closed.
+// writeSize is the size of each write to standard output. It is small so that, if the output is closed, the committed
+// offsets stay close to the records that were actually printed.
 const writeSize = 4 << 10
 
 // writeRecords prints up to limit records, or all if limit is negative, and marks the printed ones for commit. It

@@ -126,7 +126,7 @@ func (c *call) measureConsumer() error {
 	return nil
 }
 
-// since formats the totals, and the rates since the given earlier sample.
+// since formats the totals, together with the rates for the period since an earlier sample.
 func (a consumerStats) since(before consumerStats, now time.Time) string {
 	took := max(now.Sub(before.start), time.Millisecond)
 	fetching := max(took-before.joining, time.Millisecond)

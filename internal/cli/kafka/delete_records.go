@@ -15,7 +15,7 @@ func deleteRecordsTool() tool {
 		(*call).deleteRecords}
 }
 
-// deletions is the content of --offset-json-file. Records below its offsets are deleted.
+// deletions is the content of --offset-json-file. Records before the given offsets are deleted.
 type deletions struct {
 	Partitions []struct {
 		Topic     *string `json:"topic"`

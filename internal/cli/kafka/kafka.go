@@ -201,7 +201,7 @@ var connection = []option{
 }
 
 // clientProperties returns the client's properties. files lists the options whose value is a properties file. lines
-// lists the options that set a single property, which take precedence.
+// lists the options that set a single property; these override the files.
 func (c *call) clientProperties(files, lines []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, name := range files {

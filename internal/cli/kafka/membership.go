@@ -43,7 +43,7 @@ func memberSettings(props map[string]string) []kgo.Opt {
 }
 
 // initPositions sets the position of partitions that have no committed offset, so that the next commit includes them
-// even if they deliver no records. Java's consumer does the same, so the lag of all partitions is visible.
+// even if they deliver no records. Java's consumer does the same, and it makes the lag of all partitions visible.
 func (c *call) initPositions(ctx context.Context, client *kgo.Client, group string, added map[string][]int32,
 	fromStart bool) {
 	admin, topics := kadm.NewClient(client), []string{}

@@ -69,12 +69,13 @@ func (c *call) replicaDirs(brokers []int32, topics []string) (map[replica]replic
 }
 
 const (
-	// defaultMoveMillis is how long a broker may take to create a replica that is assigned to one of its directories.
+	// defaultMoveMillis is how long to wait by default for a broker to create a replica that is assigned to one of its
+	// directories.
 	defaultMoveMillis = 10_000
 	movePause         = 100 * time.Millisecond
 )
 
-// moveToDirs moves replicas to log directories. It retries for a replica that the broker does not have yet.
+// moveToDirs moves replicas to log directories. It retries if a broker does not have the replica yet.
 func (c *call) moveToDirs(wanted map[replica]string) error {
 	millis, err := c.number("timeout", defaultMoveMillis)
 	if err != nil {

@@ -111,7 +111,7 @@ func (c *call) alterBrokers(ids []int32, added map[string]string, removed []stri
 	return nil
 }
 
-// clearThrottles removes the throttles of all brokers and of a plan's topics, unless they are to be preserved.
+// clearThrottles removes the throttles of all brokers and of a plan's topics, unless --preserve-throttles is set.
 func (c *call) clearThrottles(p plan) error {
 	if c.has("preserve-throttles") {
 		return nil

@@ -7,8 +7,8 @@ import (
 )
 
 // watchSignals returns a function that maps a tool's exit code as the JVM does: to 130 after Ctrl-C and 143 after
-// SIGTERM, so that a script stops with its tool. A closed pipe, as in "kafka-topics --list | grep -q orders", is not a
-// failure.
+// SIGTERM, so that interrupting the tool also stops the calling script. A closed pipe, as in "kafka-topics --list |
+// grep -q orders", is not a failure.
 func watchSignals() (exitCode func(int) int) {
 	signal.Ignore(syscall.SIGPIPE)
 	signals := make(chan os.Signal, 1)

@@ -124,7 +124,7 @@ func (c *call) ensureNoMembers(name string) error {
 }
 
 // checkInactive returns an error if the group is active although no members were found, which is the case for streams
-// groups. Otherwise the internal topics of a running application would be deleted.
+// groups. Without this check, the internal topics of a running application would be deleted.
 func (c *call) checkInactive(name string) error {
 	groups, err := c.admin.ListGroups(c.ctx)
 	if g, there := groups[name]; there && !slices.Contains([]string{"", "Empty", "Dead"}, g.State) {

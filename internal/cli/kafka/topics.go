@@ -219,8 +219,8 @@ func (c *call) matchingTopics() ([]kadm.TopicDetail, error) {
 	return found, nil
 }
 
-// pattern compiles a list of topic names or regular expressions that must match the whole name. Surrounding quotes are
-// ignored.
+// pattern compiles a list of topic names or regular expressions. Each expression must match the whole topic name.
+// Surrounding quotes are ignored.
 func pattern(s string) (*regexp.Regexp, error) {
 	s = strings.Trim(strings.ReplaceAll(strings.ReplaceAll(s, ",", "|"), " ", ""), `"'`)
 	if s == "" {

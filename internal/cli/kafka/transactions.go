@@ -263,8 +263,8 @@ func (c *call) findHanging() error {
 	return nil
 }
 
-// producersByPartition returns, for each partition, the producers whose transaction includes it according to the
-// transaction coordinator.
+// producersByPartition returns, for each partition, the producers whose transaction includes that partition, according
+// to the transaction coordinator.
 func (c *call) producersByPartition(producers []int64) (map[topicPartition][]int64, error) {
 	known := map[topicPartition][]int64{}
 	if len(producers) == 0 {

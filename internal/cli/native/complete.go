@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completionTimeout is how long shell completion waits for a broker. After that, it offers no names.
+// completionTimeout is how long shell completion waits for a broker. After the timeout, no names are suggested.
 var completionTimeout = 500 * time.Millisecond
 
 // complete registers shell completion of topic, group and subject names for a command and its subcommands. The kind of

@@ -28,8 +28,8 @@ const (
 	outputBuffer = 64 << 10
 	// idleTime is how long the command waits for a record before it checks whether any records remain.
 	idleTime = 250 * time.Millisecond
-	// defaultTimeout is how long the command waits for records below the end offsets. It exceeds the default session
-	// timeout of 45 seconds, after which a group evicts a killed member.
+	// defaultTimeout is how long the command waits for records below the end offsets. It is longer than the default
+	// session timeout of 45 seconds, so that the group has time to evict a member that was killed.
 	defaultTimeout = time.Minute
 )
 
@@ -210,7 +210,8 @@ func (r *consumeRun) read(ctx context.Context) error {
 	return nil
 }
 
-// print prints the fetched records that are within the requested range. They count as consumed once flushed.
+// print prints the fetched records that are within the requested range. They count as consumed once the output has been
+// flushed.
 func (r *consumeRun) print(ctx context.Context, out *bufio.Writer, fetches kgo.Fetches) error {
 	_, open := r.remaining()
 	reached := map[int32]int64{}

@@ -37,7 +37,7 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 		return nil, fmt.Errorf("client-config: %w", err)
 	}
 	url := cmp.Or(s.registryURL, os.Getenv(registryVariable), settings.Properties["schema.registry.url"])
-	// The brokers' password must not be sent to another registry.
+	// The password for the brokers must not be sent to a registry that doesn't belong to them.
 	if credentials, err := settings.Password(); err == nil && o.User == "" && (url == "" || s.admin == nil) {
 		o.User, o.Password = credentials.User, credentials.Password
 	}
@@ -75,7 +75,7 @@ func (s *Session) newDecoder() *recordDecoder {
 	return d
 }
 
-// source returns the registry. If there is none, it reports that once, and records are shown undecoded from then on.
+// source returns the registry. If there is none, it prints a notice once, and records are shown undecoded from then on.
 func (d *recordDecoder) source(ctx context.Context) (_ *client.Client, err error) {
 	if d.found == nil {
 		if d.found, err = d.session.registry(ctx); err != nil {

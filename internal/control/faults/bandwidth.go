@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// sharedBandwidth simulates the bandwidth limit that all requests hit by a fault share. They are transferred one at a
-// time.
+// sharedBandwidth simulates a bandwidth limit that is shared by all requests that a fault hits. The requests are
+// transferred one at a time.
 type sharedBandwidth struct {
 	bytesPerSecond int64
 

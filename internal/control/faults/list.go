@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// maxFaults is the maximum number of faults in a List. Exhausted faults are evicted to make space for new ones.
+	// maxFaults is the maximum number of faults in a List. Faults with no hits left are evicted to make space for new
+	// ones.
 	maxFaults = 500
 	// maxHits is the number of requests that are retained for each fault.
 	maxHits = 20

@@ -81,7 +81,7 @@ func (c *Chance) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Moment is when a connection is closed.
+// Moment specifies when a fault closes the connection: before or after the request is processed.
 type Moment string
 
 const (

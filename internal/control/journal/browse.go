@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// Entry is a request in the journal. Its bodies are decoded only by its methods.
+// Entry is a request in the journal. The request and response bodies are decoded lazily, by its methods.
 type Entry struct {
 	Number uint64
 	Key    int16

@@ -9,7 +9,8 @@
 // buffer, so that they can't evict less frequent requests.
 //
 // Most APIs are always logged, so that a test can query them afterwards. APIs that carry record batches are logged only
-// after the first query, because logging slows them down. Counting their requests fails if some were not logged.
+// after the first query, because logging slows them down. An attempt to count requests of these APIs fails if some of
+// them were not logged.
 package journal
 
 import (
@@ -32,7 +33,8 @@ const (
 	maxMessageBytes = 64 << 10
 	// keptRecordBytes is the size up to which record batches are kept unchanged.
 	keptRecordBytes = 4 << 10
-	// outlineBytes is the maximum size of a response's batches for which the batch headers are read to get their offsets.
+	// outlineBytes limits the cost of recording a response: the batch headers are read, to get the offsets, only if the
+	// batches total at most this size.
 	outlineBytes = 64 << 10
 )
 

@@ -38,8 +38,8 @@ type shown struct {
 	fetch, sessionless bool
 }
 
-// WatchPositions records positions until stop is called, and wakes the watchers. It returns nil if no broker records
-// requests.
+// WatchPositions records positions until stop is called, and wakes the watchers when it records one. It returns nil if
+// no broker records requests.
 func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	if !j.attached.Load() {
 		return nil, func() {}
@@ -49,9 +49,9 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	return p, func() { j.positions.CompareAndSwap(p, nil) }
 }
 
-// Shown reports whether all members that have the same client ID and are assigned the partition have determined their
-// positions since they joined. Such members can be distinguished only by their connections, so each must have a
-// connection that fetches.
+// Shown reports whether the members that are assigned the partition and have q's client ID have all determined their
+// positions since they joined. Members with the same client ID can be told apart only by their connections, so each
+// member must have its own connection that fetches.
 func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	byName, byID := q, q
 	byName.TopicID, byID.Topic = [16]byte{}, ""

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Merge adds the rejected rows to the response for the rest of the request. They replace existing rows for the same
-// resources.
+// Merge adds the rejected rows to response, which is the handler's response to the rest of the request. A rejected row
+// replaces an existing row for the same resource.
 func Merge(response, rejected kmsg.Response) {
 	merge(reflect.ValueOf(response).Elem(), reflect.ValueOf(rejected).Elem())
 }
@@ -50,8 +50,8 @@ func find(rows, row reflect.Value) int {
 	return -1
 }
 
-// same reports whether two rows refer to the same resource. One row may have both a name and an ID while the other has
-// only one of them.
+// same reports whether two rows refer to the same resource. One row may have both a name and an ID while the other row
+// has only the name or only the ID.
 func same(a, b reflect.Value) bool {
 	equal := false
 	for _, f := range fieldsOf(a.Type()) {

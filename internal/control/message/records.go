@@ -27,8 +27,8 @@ type summary struct {
 	FirstOffset, LastOffset int64
 }
 
-// summaryMark is the prefix of a field that holds a summary instead of batches. It would be a negative base offset, so
-// no batch starts with it.
+// summaryMark is the prefix of a field that holds a summary instead of batches. Read as a batch header, it would be a
+// negative base offset, so it can't be confused with a real batch.
 var summaryMark int64 = -0x73756d6d61727900
 
 // summarize reads the headers of record batches. The last batch of a response may be truncated.

@@ -64,9 +64,8 @@ type division struct {
 	requestFields, responseFields versionFields // the fields of this request and response version
 }
 
-// part splits one struct of the request, which is nested in the row given as the last argument. resp is the
-// corresponding struct of the response. hit reports whether any part of the struct is rejected, and rest whether any
-// part is not.
+// part splits one struct of the request. The last argument is the enclosing row. resp is the corresponding struct of
+// the response. hit reports whether any part of the struct is rejected, and rest whether any part is not.
 func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 	for _, f := range fieldsOf(req.Type()) {
 		if f.role != noRole {

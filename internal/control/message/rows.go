@@ -19,8 +19,8 @@ type Row struct {
 	ErrorCode *int16
 }
 
-// Rows lists the rows of a message, in order: every struct that has its own error code or no nested rows. A message
-// that names no resource has one row.
+// Rows lists the rows of a message, in order: a row is any struct that either has its own error code or has no nested
+// rows. A message that names no resource has one row.
 func Rows(m Message) []Row {
 	var rows []Row
 	collect(reflect.ValueOf(m).Elem(), Row{Partition: -1}, &rows)

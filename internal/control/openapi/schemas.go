@@ -41,8 +41,8 @@ var simple = map[reflect.Type]*jsonschema.Schema{
 	reflect.TypeFor[control.Side]():    ref("Side"),
 }
 
-// renamed gives schema names to the types whose Go names are unclear without their packages, or reserved in other
-// languages.
+// renamed gives schema names to the types whose Go names are either unclear without the package name or reserved words
+// in other languages.
 var renamed = map[reflect.Type]string{
 	reflect.TypeFor[faults.Rule]():     "FaultRule",
 	reflect.TypeFor[faults.Hit]():      "FaultHit",

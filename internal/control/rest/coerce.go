@@ -39,8 +39,8 @@ func fromText(f field, values []string) (json.RawMessage, error) {
 }
 
 // coerce checks field names and types, and converts durations to numbers. It also converts unambiguous input: a single
-// value to a list, a number or boolean to a string and vice versa, and Unix milliseconds to a time. The argument at is
-// the value's path, for error messages; "" means the whole body.
+// value to a list, a number or boolean to a string and vice versa, and Unix milliseconds to a time. The last parameter
+// is the value's path, for error messages; "" means the whole body.
 func coerce(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -118,7 +118,8 @@ func coerceList(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	return fitting, nil
 }
 
-// coerceText parses a value of a simple type. Only errors of type Problem have a message that is meant for users.
+// coerceText parses a value of a simple type. If it returns an error that is not a Problem, the message is not meant
+// for users.
 func coerceText(s string, t reflect.Type, at string) (any, error) {
 	switch {
 	case t == durationType:

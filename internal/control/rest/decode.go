@@ -42,8 +42,8 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 	return in, nil
 }
 
-// withParameters merges the path and query parameters into a body. If the call takes a list, they form a single
-// element.
+// withParameters merges the path and query parameters into a body. If the call takes a list, the parameters form a
+// single element of that list.
 func withParameters(given json.RawMessage, t reflect.Type, r *http.Request) (json.RawMessage, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil { // unparsable parameters would be dropped

@@ -9,7 +9,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// AtOnce stands for an explicit duration of 0 in a request, because in Go, a zero duration selects the call's default.
+// AtOnce stands for an explicit duration of 0 in a request, because a zero time.Duration in the request struct selects
+// the call's default.
 const AtOnce = time.Nanosecond
 
 // The suffixes of the two fields that accompany each duration in a response.

@@ -21,7 +21,8 @@ const (
 type Send func(name string, data any) error
 
 // WithEvents returns a Route that responds with server-sent events if the client accepts text/event-stream, and
-// otherwise behaves like route. follow must send events until its context is done, which isn't an error.
+// otherwise behaves like route. follow must send events until its context is done, and must not treat the cancellation
+// as an error.
 func WithEvents[In any](route Route, follow func(ctx context.Context, in In, send Send) error) Route {
 	once := route.serve
 	route.Events = true

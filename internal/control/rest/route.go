@@ -91,7 +91,7 @@ func Upload[In, Out any](method, path, summary, media string, maxBytes int64,
 		}}
 }
 
-// Nothing is the argument of calls that need none, and the result of those that have none.
+// Nothing is the argument type of calls without an argument, and the result type of calls without a result.
 type Nothing struct{}
 
 // Problem is an error with an HTTP status. Its text tells the user what to do.
