@@ -29,7 +29,10 @@ func (k *kit) largeLog(blocks int64) (*Log, [][]byte) {
 
 func TestDownloadsReuseTheBuffersOfEvictedBlocks(t *testing.T) {
 	inBubble(t, largeBlocksPerCache, func(t *testing.T, k *kit) {
-		l, batches := k.largeLog(12)
+		s := defaults
+		s.Downloads = 1 // with read-ahead, the number of buffers would depend on the scheduler
+		k.Configure(s)
+		l, batches := k.largeLog(8)
 		buffers := map[*Buffer]bool{}
 		for offset, want := range batches {
 			r := testkit.Must(k.readWait(l, from(int64(offset))))
@@ -48,7 +51,7 @@ func TestDownloadsReuseTheBuffersOfEvictedBlocks(t *testing.T) {
 			}
 			k.mu.Unlock()
 		}
-		if len(buffers) > 3+maxSpareBuffers {
+		if len(buffers) != 3 {
 			t.Errorf("%d buffers were allocated for a cache of 3 blocks", len(buffers))
 		}
 		time.Sleep(2*maxIdle + time.Second)
