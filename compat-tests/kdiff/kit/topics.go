@@ -51,7 +51,11 @@ func SettledTopic(t *diff.T, c *diff.Conn, name string, partitions int32, config
 // AwaitTopic waits until every partition of a topic has a leader and the leader
 // knows: Kafka's metadata is a little ahead of its replica manager.
 func AwaitTopic(t *diff.T, c *diff.Conn, name string) {
-	t.Until("topic ready", 10*time.Second, func() bool {
+	timeout := 10 * time.Second
+	if t.StoreDir() != "" { // Kafka starts its remote log metadata manager with the first tiered topic
+		timeout = time.Minute
+	}
+	t.Until("topic ready", timeout, func() bool {
 		partitions, ok := led(diff.Do(c, "metadata", 9, Metadata(name)))
 		if !ok {
 			return false
