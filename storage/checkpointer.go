@@ -36,7 +36,7 @@ func (noCheckpoints) LowerHighWatermark(int64) error { return nil }
 // don't see yet. It takes no lock.
 func (l *Log) OffsetsToSave() Offsets {
 	o := Offsets{RecoveryPoint: l.DurableEndOffset(), HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset()}
-	ceiling := l.startCeiling.Load() // must be loaded before the view, because it is reset only after the view has the new start
+	ceiling := l.startCeiling.Load() // load before the view: startCeiling is reset after the view is updated
 	start := max(l.view.Load().start, l.startFloor.Load())
 	if ceiling != noCeiling {
 		start = min(start, ceiling)

@@ -4,9 +4,9 @@
 //
 // # Files
 //
-// All formats are Kafka's, byte for byte; kafka-dump-log.sh reads and verifies them. A partition is the directory
-// <topic>-<partition>/ in a data directory. The files of a segment are named after its base offset, in 20 digits, and a
-// producer snapshot after the offset that it was taken at:
+// All formats are Kafka's, byte for byte; kafka-dump-log.sh reads and verifies them. A partition is stored in the
+// directory <topic>-<partition>/ in a data directory. The files of a segment are named after the segment's base offset,
+// padded to 20 digits. A producer snapshot is named after the offset at which it was taken:
 //
 //	.log        record batches of magic 2, back to back. A new segment begins when an append would make it larger than
 //	            segment.bytes
@@ -31,12 +31,13 @@
 // # Ownership and locks
 //
 // The .log files are the source of truth. All other files are derived from them, and are rebuilt if they are missing,
-// truncated or invalid. There are two exceptions: a log start offset that DeleteRecords advanced is stored only in its
-// checkpoint, and a missing .txnindex can't be distinguished from a segment without aborted transactions.
+// truncated or invalid. There are two exceptions: a log start offset that DeleteRecords advanced is stored only in
+// log-start-offset-checkpoint, and a missing .txnindex can't be distinguished from a segment without aborted
+// transactions.
 //
 // A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu serializes appends and all
 // other changes to the log. The mutex syncMu, which is taken before mu, serializes syncs and truncations. A Sync holds
-// only syncMu during its fsync, so appends continue. A truncation holds both, because it must be durable before
+// only syncMu during its fsync, so appends continue. A truncation holds both mutexes, because it must be durable before
 // anything is appended. Readers load an immutable view and take no lock; they only wait for a concurrent truncation of
 // the data that they read.
 //
@@ -51,13 +52,13 @@
 // kept in memory, a few hundred at most, and are written in bulk.
 //
 // The first failed write or sync takes the log offline until the next startup (ErrStorage), because only log recovery
-// can determine whether the data reached the disk. A lack of space is different. An exhausted memory budget
+// can determine whether the data reached the disk. A lack of space is handled differently. An exhausted memory budget
 // (ErrMemoryBudget), a full disk or an exceeded quota (ErrNoSpace) leaves the log online and unchanged. The bytes of a
-// partial write are truncated, durably, before the next append; until that succeeds, appends fail.
+// partial write are truncated, durably, before the next append; appends fail until that truncation succeeds.
 //
-// Some file systems, such as NFS, report a lack of space only when a file is synced. They may then have discarded the
-// unwritten data, so the log rejects appends until that data has been reread, verified, rewritten and synced. Any other
-// failed sync is fatal, and so is a truncation that failed halfway.
+// Some file systems, such as NFS, report a lack of space only when a file is synced. By then they may have discarded
+// the unwritten data, so the log rejects appends until that data has been reread, verified, rewritten and synced. Any
+// other failed sync is fatal, and so is a truncation that failed halfway.
 //
 // Syncing a file that has grown also writes its new size, which costs a second write and often a journal commit. A log
 // that is synced after each small append therefore pads its active segment with zeros, about 64 KiB at a time, so that
@@ -75,67 +76,68 @@
 //   - DeleteRecords writes log-start-offset-checkpoint first. The offset stays in that file until the names of the
 //     segments in the directory durably imply the same offset.
 //
-// The leader epochs are trimmed to the log start offset. The exception is a tiered log, whose log start offset is the
-// local one: it keeps the epochs of its remote records (tiering.go). The mutex startMu serializes all changes of the
-// log start offset, and is taken before syncMu and mu.
+// The leader epochs are trimmed to the log start offset. The exception is a tiered log: this package tracks only its
+// local log start offset, so the log also keeps the epochs of its remote records (tiering.go). The mutex startMu
+// serializes all changes of the log start offset, and is taken before syncMu and mu.
 //
 // # Startup
 //
-// After a clean shutdown, a log reads its directory listing, the leader epochs, the last producer snapshot, and in the
-// active segment the last index entry and the few batch headers after it.
+// After a clean shutdown, a log reads its directory listing, the leader epochs, and the last producer snapshot. From
+// the active segment, it reads only the last index entry and the few batch headers after that entry.
 //
 // After a crash, it reads all batches after the recovery point and verifies their checksums, starting at the last
 // indexed batch before that point. The log is truncated at the first bad batch; a warning reports whether that batch is
 // torn (the file ends within it), zeroed or invalid. Segments after a bad batch or after a gap are removed, so a prefix
 // of the log remains. Snapshots, index entries and aborted transactions from after the recovery point are rebuilt. If
-// the log doesn't start at offset 0, its directory is synced. Readers will see the first remaining segment as the log
+// the log doesn't start at offset 0, its directory is synced: readers will see the first remaining segment as the log
 // start offset, so deleted segments must not reappear after another crash.
 //
-// The segment that holds the recovery point may be truncated below that point if its last durable batches are corrupt,
-// as Kafka does. Earlier segments are never truncated, because everything after them would be lost, too: a startup or a
+// As in Kafka, the segment that holds the recovery point may be truncated below that point if its last durable batches
+// are corrupt. Earlier segments are never truncated, because everything after them would be lost, too: a startup or a
 // read that finds corruption in them fails with ErrCorruptMessage.
 //
-// The bytes that recovery has read are rewritten in place before the next sync of their file. A sync by the previous
-// process may have failed, in which case the kernel considers pages clean that never reached the disk.
+// The bytes that recovery has read are rewritten in place before the next sync of their file. This is necessary because
+// a sync by the previous process may have failed, in which case the kernel has marked pages as clean although they
+// never reached the disk.
 //
 // A sync makes leader epochs and transaction indexes durable before it advances the recovery point, so they are
 // complete up to that point. A leader epoch without records needn't be durable, because after a crash the leader
-// assigns the same or a higher epoch again. The directory of a log isn't synced until its first batch is, and is
-// re-created if it is lost in a crash. A standalone broker with one data directory creates the directory only when the
-// first batch is written. In a cluster it is created immediately, because there a missing directory means that the
-// replica has lost its data. Shutdown has nothing to do for partitions without writes.
+// assigns the same or a higher epoch again. A log's directory isn't synced until the log's first batch is synced; if a
+// crash loses the directory before then, it is re-created. A standalone broker with one data directory creates the
+// directory only when the first batch is written. A cluster node creates it immediately, because in a cluster a missing
+// directory means that the replica has lost its data. Shutdown has nothing to do for partitions without writes.
 //
 // # Moving
 //
 // A Copy copies a log into another directory while appends and reads continue, then switches the log to that directory
-// while holding all its locks; the Log object stays the same. The locks, in the order in which they are taken: cleanMu,
-// startMu, syncMu, mu, then those of the Checkpointer. An empty file move-complete marks a directory as a complete
-// copy.
+// while holding all its locks; the Log object stays the same. The locks are taken in this order: cleanMu, startMu,
+// syncMu, mu, then those of the Checkpointer. An empty file named move-complete marks a directory as a complete copy.
 //
 // # Compacting
 //
 // Clean works on closed segments that are durable and entirely below the last stable offset. The rest of the log isn't
 // touched, and appends and reads continue. Clean first reads the dirty section, from FirstDirtyOffset on, and puts the
-// latest offset of each key into an OffsetMap of bounded memory. If the map is full, this compaction ends at that
-// offset and the next one continues there. Then Clean reads all segments below that offset and retains the following,
-// by Kafka's rules (see recordFilter):
+// latest offset of each key into an OffsetMap, whose memory is bounded. If the map fills up, this compaction ends at
+// the first record that didn't fit, and the next compaction continues there. Then Clean reads all segments below the
+// offset that the map reached, and retains the following, by Kafka's rules (see recordFilter):
 //
 //   - the latest record of each key
 //   - tombstones, and markers of transactions without records, until the delete horizon stamped into their batch
 //   - no records of aborted transactions
 //   - the last batch of each active producer, emptied if none of its records are retained
 //
-// Batches keep their offsets, so there are gaps: a read at a missing offset returns the next existing batch, even if
-// that is in a later segment. Adjacent segments that fit into one are merged, and a segment in which nothing changes
-// isn't rewritten.
+// Batches keep their offsets, so compaction leaves gaps: a read at a missing offset returns the next existing batch,
+// even if that is in a later segment. Adjacent segments that fit into one are merged, and a segment in which nothing
+// changes isn't rewritten.
 //
 // The comment at the top of segment_swap.go explains how a new segment replaces the old ones so that a crash leaves
-// either the new one or the old ones. The new segment always ends with the last batch of the old ones, without its
-// records if necessary. There are therefore no gaps between segments, and recovery can treat a gap as data loss.
+// either the new segment or the old segments. The new segment always ends with the last batch of the old segments, as
+// an empty batch if all its records were removed. There are therefore no gaps between segments, and recovery can treat
+// a gap as data loss.
 //
 // cleaner-offset-checkpoint holds the offset up to which each log is clean. That offset is lowered, durably, before a
 // truncation. Truncating, moving or closing the log aborts a compaction before its next read or write. Segments that
-// retention deletes in the meantime are skipped if possible; if not, the compaction is aborted.
+// retention deletes in the meantime are skipped if possible; otherwise the compaction is aborted.
 //
 // # Not supported
 //

@@ -1,6 +1,6 @@
 package storage
 
-// ClosedSegment returns the largest timestamp and the size in bytes, including indexes, of segment i, where 0 is the
+// ClosedSegment returns the largest timestamp of segment i and its size in bytes, including indexes. Segment 0 is the
 // oldest. ok is false if the segment doesn't exist, is the active segment, or isn't entirely below the high watermark.
 func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int64, ok bool, err error) {
 	v := l.view.Load()
@@ -35,8 +35,8 @@ func (l *Log) DropOldest(now, highWatermark int64, n int) (segments int, bytes i
 	return l.dropOldest(n, now)
 }
 
-// RollActive rolls the active segment if it has at least minBytes, so that it can be deleted later. It reports whether
-// the segment was rolled.
+// RollActive rolls the active segment if it has at least minBytes, so that the segment can be deleted later. It reports
+// whether the segment was rolled.
 func (l *Log) RollActive(now, minBytes int64) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

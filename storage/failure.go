@@ -19,8 +19,9 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// DiskFailed reports whether err indicates a disk failure. The following don't: a lack of space, memory or file
-// descriptors, a file that another program has open, corrupt data that was read without an I/O error, and a closed log.
+// DiskFailed reports whether err indicates a disk failure. These errors aren't disk failures: a lack of space, memory
+// or file descriptors, a file that another program has open, corrupt data that was read without an I/O error, and a
+// closed log.
 func DiskFailed(err error) bool {
 	return err != nil && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
 		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) &&
@@ -30,7 +31,7 @@ func DiskFailed(err error) bool {
 }
 
 // fail takes the log offline after a failed operation, and returns the error to report. If the cause was a lack of
-// space, the log stays online; the failed operation must then have left it unchanged.
+// space, the log stays online; in that case the failed operation must have left the log unchanged.
 func (l *Log) fail(op string, err error) error {
 	switch {
 	case errors.Is(err, ErrNoSpace):
@@ -68,10 +69,10 @@ func (l *Log) writable() error {
 	return l.Err()
 }
 
-// repairBeforeAppend must be called before each append, which may proceed only if it succeeds. It creates the directory
-// of a new log, retries a sync that ran out of space, and truncates the bytes that a failed append left after the log
-// end. It doesn't run concurrently with a sync, because the operating system would report a lack of space to only one
-// of the two. The caller holds mu.
+// repairBeforeAppend must be called before each append, and must succeed for the append to proceed. It creates the
+// directory of a new log, retries a sync that ran out of space, and truncates the bytes that a failed append left after
+// the log end. It doesn't run concurrently with a sync, because the operating system would report a lack of space to
+// only one of the two. The caller holds mu.
 func (l *Log) repairBeforeAppend() error {
 	held.Check(&l.mu)
 	if err := l.createDir(); err != nil {
@@ -93,8 +94,8 @@ func (l *Log) repairBeforeAppend() error {
 	return l.truncateFailedAppend()
 }
 
-// truncateFailedAppend durably truncates the bytes that a failed append left after the log end. Otherwise they could
-// reappear after the next batch following a crash. The caller holds syncMu and mu.
+// truncateFailedAppend durably truncates the bytes that a failed append left after the log end. Without a sync, a crash
+// could make those bytes reappear behind the next batch. The caller holds syncMu and mu.
 func (l *Log) truncateFailedAppend() error {
 	if !l.needsTruncation {
 		return nil

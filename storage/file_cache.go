@@ -12,8 +12,8 @@ type FileCache struct {
 	mu                   sync.Mutex
 	open                 []*segment
 	hand                 int
-	// skipEvictions is the number of opens that skip the eviction search, because the last search found only files with
-	// unsynced bytes.
+	// skipEvictions is the number of upcoming opens that will skip the eviction search, because the last search found only
+	// files with unsynced bytes.
 	skipEvictions int
 }
 
@@ -35,10 +35,10 @@ func NewFileCache(softLimit, hardLimit int) *FileCache {
 	return &FileCache{softLimit: softLimit, hardLimit: max(softLimit, hardLimit)}
 }
 
-// add registers a segment that was just opened, and closes others if too many are open. If all are in use, the limit is
-// exceeded. descriptor is the new file's descriptor number. Because the operating system assigns the lowest free
-// number, the process has at least that many files and connections open. If descriptor is at least hardLimit, add
-// closes two files for each new one, to free descriptors for the rest of the process.
+// add registers a segment that was just opened, and closes other segments if too many are open. If all open segments
+// are in use, the limit is exceeded. descriptor is the new file's descriptor number. Because the operating system
+// assigns the lowest free number, the process has at least that many files and connections open. If descriptor is at
+// least hardLimit, add closes two files for each new one, to free descriptors for the rest of the process.
 func (c *FileCache) add(s *segment, descriptor int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -19,8 +19,8 @@ func syncFile(fsys vfs.FS, path string) error {
 	return err
 }
 
-// truncateDurably truncates a file and syncs it. Without the sync, the truncated bytes could reappear after the next
-// write following a crash.
+// truncateDurably truncates a file and syncs it. Without the sync, a crash could make the truncated bytes reappear
+// behind the data that is written next.
 func truncateDurably(f vfs.File, size int64) error {
 	if err := f.Truncate(size); err != nil {
 		return err

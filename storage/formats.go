@@ -310,7 +310,7 @@ func ParseLeaderEpochs(b []byte) ([]EpochStart, error) {
 	return entries, nil
 }
 
-// Truncation describes one removal during log recovery: either the tail of a segment, or all segments after a segment.
+// Truncation describes data that log recovery removed: either the tail of one segment, or all segments that follow it.
 type Truncation struct {
 	// Segment is the base offset of the last remaining segment, Position is the size of its .log file in bytes, and Offset
 	// is the log end offset after the truncation.

@@ -17,8 +17,8 @@ type epochEntry struct {
 
 // leaderEpochs is a log's leader epoch cache (KIP-101). Both epochs and offsets increase from entry to entry. Writers
 // hold the log's mu and replace the slice; readers load it without a lock. The checkpoint file is synced before the
-// recovery point passes an epoch's first record, so recovery finds any epoch that a crash removed from the file in the
-// batches that it reads.
+// recovery point passes an epoch's first record, so if a crash removes an epoch from the file, recovery finds that
+// epoch again in the batches that it reads.
 type leaderEpochs struct {
 	entries atomic.Pointer[[]epochEntry]
 	path    string
@@ -26,8 +26,8 @@ type leaderEpochs struct {
 	// was last synced.
 	unsaved, unsynced bool
 	// idle is true if the only unsaved or unsynced entry is an epoch without records at the log end. Every new leader adds
-	// such an entry. It doesn't have to be durable, because after a crash the leader assigns the same or a higher epoch
-	// again. A log that receives no writes therefore needs no sync.
+	// such an entry. The entry doesn't have to be durable, because after a crash the leader assigns the same or a higher
+	// epoch again. A log that receives no writes therefore needs no sync.
 	idle bool
 	// stored has the entries that are in the file, or nil if there is no file.
 	stored []epochEntry
@@ -75,7 +75,7 @@ func (c *leaderEpochs) assignIdle(epoch int32, end int64) {
 const (
 	// maxEpochFile limits the size of leader-epoch-checkpoint in bytes.
 	maxEpochFile = 16 << 20
-	// maxEpochs limits the number of its entries.
+	// maxEpochs limits the number of entries in leader-epoch-checkpoint.
 	maxEpochs = 1 << 18
 )
 
@@ -152,7 +152,7 @@ func (c *leaderEpochs) assign(epoch int32, start int64) bool {
 	for keep > 0 && (entries[keep-1].epoch > epoch || entries[keep-1].start >= start) {
 		keep--
 	}
-	if keep > 0 && entries[keep-1].epoch == epoch { // the removed epochs had no records, so this one continues
+	if keep > 0 && entries[keep-1].epoch == epoch { // the removed epochs had no records, so this epoch continues
 		c.set(slices.Clone(entries[:keep]))
 		return true
 	}

@@ -48,7 +48,7 @@ type Log struct {
 	hasAborted atomic.Bool
 	// shutDown prevents files from being opened once the log is closed.
 	shutDown atomic.Bool
-	// copy is the Copy that will replace the log's directory, or nil.
+	// copy is the Copy that is moving the log to another data directory, or nil.
 	copy atomic.Pointer[Copy]
 
 	// canceled is OpenOptions.Canceled while the log is being opened, nil afterwards.
@@ -94,8 +94,8 @@ type Log struct {
 	dirUnsynced bool
 	// dirMissing means that the partition's directory doesn't exist yet. Changed with mu held.
 	dirMissing atomic.Bool
-	// dirCreatedChange is the sequence number of the creation of the log's directory, to be passed to DataDir.sync. It is
-	// 0 once the directory is durable.
+	// dirCreatedChange is the sequence number that DataDir.changed returned when the log's directory was created. It must
+	// be passed to DataDir.sync, and is 0 once the directory is durable.
 	dirCreatedChange int64
 	// views, maxTimes and indexes are slab allocators for the values that each append publishes.
 	views    slab[view]
@@ -165,7 +165,8 @@ type OpenOptions struct {
 	Gaps bool
 	// ProducerExpiryMillis is producer.id.expiration.ms; 0 means the default.
 	ProducerExpiryMillis int64
-	// MaxProducers is the number of idle producers above which some are evicted before they expire; 0 means the default.
+	// MaxProducers is the number of idle producers that the log keeps. Beyond that number, idle producers can be evicted
+	// before they expire. 0 means the default.
 	MaxProducers int
 	// FirstDirty is the offset up to which the log is clean, or 0 if unknown.
 	FirstDirty int64
@@ -289,9 +290,9 @@ func (l *Log) Producers() []ProducerInfo {
 // TxnPoint reports whether the producer has an open transaction with that epoch in this log. The caller must pass the
 // returned point as LeaderAppend.Verified when it appends the transactional batch.
 //
-// sequence is the batch's base sequence, or batch.NoSequence. If the log has no state for the producer, it records the
-// lowest sequence that it has seen. If that batch is then rejected with a retriable error, the producer's later batches
-// can't be appended before it.
+// sequence is the batch's base sequence, or batch.NoSequence. If the log has no state for the producer, the log records
+// the lowest sequence that it has seen. If the batch with that sequence is then rejected with a retriable error, the
+// producer's later batches can't be appended ahead of it.
 func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point TxnPoint, ongoing bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -335,8 +336,8 @@ func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64,
 		min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
 }
 
-// age returns a segment's age in milliseconds, for rolling by time: the difference between the timestamps of its first
-// batch and of the new one, or, if one of them has no timestamp, the time since the segment was created.
+// age returns a segment's age in milliseconds, for time-based rolling. The age is the new batch's timestamp minus that
+// of the segment's first batch. If either batch has no timestamp, it is the time since the segment was created.
 func (l *Log) age(s *segment, now, timestamp int64) int64 {
 	if s.firstMillis == noTimestamp {
 		s.readFirstMillis()

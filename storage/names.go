@@ -40,7 +40,8 @@ func offsetFile(base int64, suffix string) string {
 	return string(append(b, suffix...))
 }
 
-// SplitFileName splits the name of a file that begins with an offset. The suffix begins with a dot and may be any text.
+// SplitFileName splits a file name into its leading offset and its suffix. The suffix begins with a dot and may be any
+// text.
 func SplitFileName(name string) (base int64, suffix string, ok bool) {
 	if len(name) <= offsetDigits || name[offsetDigits] != '.' {
 		return 0, "", false

@@ -42,8 +42,8 @@ const (
 	maxMapSpan = offsetMask - 1
 )
 
-// NewOffsetMap returns a map that takes at most maxBytes and is full when loadFactor of its slots are used. It holds at
-// least a few hundred keys.
+// NewOffsetMap returns a map that uses at most maxBytes of memory, and is full when the fraction of used slots reaches
+// loadFactor. It holds at least a few hundred keys.
 func NewOffsetMap(maxBytes int64, loadFactor float64) *OffsetMap {
 	slots := max(maxBytes/offsetMapSlotBytes*2/3, offsetMapMinSlots)
 	first, doublings := slots, 0
@@ -60,7 +60,7 @@ func NewOffsetMap(maxBytes int64, loadFactor float64) *OffsetMap {
 		max: max(int(float64(slots)*loadFactor), 1)}
 }
 
-// Reset empties the map, for offsets from base on, and shrinks it to its initial size.
+// Reset empties the map and shrinks it to its initial size. The map then accepts offsets from base on.
 func (m *OffsetMap) Reset(base int64) {
 	m.base, m.n = base, 0
 	if len(m.slots) == m.minSlots {

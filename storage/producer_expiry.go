@@ -1,9 +1,9 @@
 package storage
 
 // A log retains a producer's state for producer.id.expiration.ms after its last batch (IDEM-11). If there are many
-// producers, for example a new one for each record, the log evicts the least recently active ones sooner, because their
-// state is only needed while they may still retry a batch. Eviction never causes a producer to be rejected, on the
-// leader or on a follower. Leaders and followers both evict in log order.
+// producers, for example because an application creates a new producer for each record, the log evicts the least
+// recently active ones sooner, because their state is only needed while they may still retry a batch. Eviction never
+// causes a producer to be rejected, on the leader or on a follower. Leaders and followers both evict in log order.
 
 const (
 	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in the Java client and 5 in
@@ -83,7 +83,7 @@ func (s *producerState) expires(now int64) bool {
 	return idleMillis >= s.expiryMillis || many && (idleMillis >= retryMillis || s.atHardLimit(len(s.producers)-1))
 }
 
-// atHardLimit reports whether n producers reach the hard limit.
+// atHardLimit reports whether a count of n producers is at or above the hard limit.
 func (s *producerState) atHardLimit(n int) bool { return n/hardLimitFactor >= s.maxProducers }
 
 // ExpireProducers evicts producers that have been idle for producer.id.expiration.ms, or for a shorter time if the log

@@ -48,7 +48,7 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 	return err
 }
 
-// replayProducers applies the batches from the end of the producer state to the end of the log.
+// replayProducers applies the batches from the offset that the producer state has reached up to the log end offset.
 func (l *Log) replayProducers(v *view, now int64, aborted func(s *segment, t AbortedTxn)) error {
 	p := &l.producers
 	if p.end >= v.leo {

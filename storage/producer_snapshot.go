@@ -27,8 +27,8 @@ var errBadSnapshot = errors.New("malformed producer snapshot")
 
 // encode returns a snapshot in Kafka's format: version int16, CRC-32C uint32 of the rest, and an array of entries.
 // Kafka writes only a producer's last batch. kbroker also writes the older batches of the deduplication window, as
-// separate entries before it. Kafka's reader uses the last entry of a producer. kbroker uses all of them, so the window
-// survives a restart.
+// separate entries before that of the last batch. Kafka's reader uses the last entry of a producer. kbroker uses all of
+// them, so the window survives a restart.
 func (s *producerState) encode() []byte {
 	n := 0
 	for _, p := range s.producers {
@@ -189,7 +189,7 @@ func (s *producerState) dropSnapshotsAbove(fsys vfs.FS, dir string, end int64) e
 }
 
 // load restores the latest usable snapshot at or below end. If there is none, it resets the state to empty at offset
-// start. It removes unusable snapshots and calls bad for each.
+// start. It removes unusable snapshots, and calls bad for each one.
 func (s *producerState) load(fsys vfs.FS, dir string, start, end, now int64, bad func(offset int64, err error)) {
 	for i := len(s.snapshots) - 1; i >= 0; i-- {
 		offset := s.snapshots[i]
@@ -211,7 +211,8 @@ func (s *producerState) load(fsys vfs.FS, dir string, start, end, now int64, bad
 	s.reset(start)
 }
 
-// WithoutIdleProducers returns a producer snapshot that only has the producers with an open transaction.
+// WithoutIdleProducers returns a version of the producer snapshot b that contains only the producers with an open
+// transaction.
 func WithoutIdleProducers(b []byte) []byte {
 	if len(b) < snapshotHeaderSize {
 		return b

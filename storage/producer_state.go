@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// dedupWindow is the number of batches whose metadata is cached for each producer. If a producer retries one of them,
-// it is acknowledged but not appended (IDEM-03). Clients have at most this many batches in flight.
+// dedupWindow is the number of batches whose metadata is cached for each producer. If a producer retries one of these
+// batches, the retry is acknowledged but not appended (IDEM-03). Clients have at most this many batches in flight.
 const dedupWindow = 5
 
 // batchMetadata is the cached metadata of a producer's batch (Kafka's BatchMetadata).
@@ -152,7 +152,8 @@ func (s *producerState) publish() {
 	s.hasUnstable.Store(len(s.unreplicated) > 0)
 }
 
-// expectedSequence is the lowest sequence seen in a producer's epoch before any of its batches was appended.
+// expectedSequence is the lowest sequence that a producer has sent in a given epoch, while none of its batches has been
+// appended yet.
 type expectedSequence struct {
 	epoch    int16
 	sequence int32
@@ -255,14 +256,14 @@ func (s *producerState) checkSequence(p *producer, h *batch.Header, offset int64
 		ErrOutOfOrderSequence, h.ProducerID, offset, s.tp, h.BaseSequence, last.lastSequence)
 }
 
-// isNextSequence reports whether a batch that begins with sequence next comes right after one that ends with last.
+// isNextSequence reports whether next is the sequence number that directly follows last.
 func isNextSequence(last, next int32) bool {
 	return int64(next) == int64(last)+1 || next == 0 && last == math.MaxInt32
 }
 
 // apply updates the state for a batch that is in the log. m is the batch's transaction marker, or nil. If the batch
-// completed a transaction, ok is true, done is that transaction, and lastStable is the last stable offset for its
-// transaction index entry.
+// completed a transaction, ok is true, done is that transaction, and lastStable is the last stable offset to store in
+// its transaction index entry.
 func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done completedTxn, lastStable int64, ok bool) {
 	s.end = h.NextOffset()
 	if !h.HasProducerID() || h.IsControl() && m == nil {
@@ -276,7 +277,7 @@ func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done compl
 		p = &producer{id: h.ProducerID, epoch: h.ProducerEpoch, coordinatorEpoch: -1, txnFirstOffset: -1}
 		s.producers[h.ProducerID] = p
 		delete(s.expected, h.ProducerID)
-		s.expire(now, 2) // evict up to two per new producer, so that they can't accumulate
+		s.expire(now, 2) // evict up to two idle producers per new one, so that they can't accumulate
 	}
 	defer s.touch(p, now)
 	if p.epoch != h.ProducerEpoch {
@@ -320,7 +321,7 @@ func (s *producerState) complete(t openTxn) (lastStable int64) {
 	return t.last + 1
 }
 
-// replicatedTo removes the transactions whose marker is below the high watermark from unreplicated.
+// replicatedTo removes from unreplicated the transactions whose marker is below the high watermark.
 func (s *producerState) replicatedTo(highWatermark int64) {
 	s.unreplicated = slices.DeleteFunc(s.unreplicated, func(t openTxn) bool { return t.last < highWatermark })
 	s.publish()

@@ -189,9 +189,9 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 	return found, err
 }
 
-// lastWithin finds the last batch that ends within maxBytes of pos and at or before the position limit. end is the
-// position after that batch. next is the offset at which to continue: it is after that batch, and at most the base
-// offset of the following one.
+// lastWithin finds the last batch that ends within maxBytes of pos, and not beyond the file position given by limit.
+// end is the file position after that batch. next is the offset at which to continue reading: it is greater than that
+// batch's last offset, and at most the base offset of the following batch.
 func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeastOne bool) (end, next int64,
 	err error) {
 	bound := min(pos+maxBytes, limit)
@@ -252,8 +252,8 @@ func mayBeIndexError(err error) bool {
 		errors.Is(err, vfs.ErrShortRead)
 }
 
-// reindex rebuilds x, the index of a closed segment, because it doesn't match the .log file. It never rebuilds the
-// active segment's index, which is guarded by Log.mu and was checked at startup.
+// reindex rebuilds x, the index of a closed segment, after x was found not to match the .log file. It never rebuilds
+// the active segment's index, which is guarded by Log.mu and was checked at startup.
 func (s *segment) reindex(h *handle, x *segmentIndex, cause error) (*segmentIndex, error) {
 	s.openMu.Lock()
 	defer s.openMu.Unlock()

@@ -11,8 +11,8 @@ import (
 const recoverBuffer = 256 << 10
 
 // recoverSegment verifies a segment's batches from the recovery point on, or all of them if the indexes can't locate
-// the recovery point. first is the offset at which it started reading, and next is the offset after the last valid
-// batch. truncated is true if it removed bytes from the segment.
+// the recovery point. first is the offset at which reading started, and next is the offset after the last valid batch.
+// truncated is true if bytes were removed from the segment.
 func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, truncated bool,
 	err error) {
 	h, err := s.acquire()
@@ -96,9 +96,10 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 // MaxRelativeOffset is the largest distance of an offset from its segment's base offset.
 const MaxRelativeOffset = 1<<31 - 1
 
-// trustedStart returns the byte position where recovery of a segment begins: the last indexed batch below the recovery
-// point, if the indexes are intact and the batch is at the indexed position. It copies the index entries before that
-// batch into b. lastTrusted is the batch's base offset, or -1 if recovery begins at the start of the segment.
+// trustedStart returns the byte position where recovery of a segment begins. That is the position of the last indexed
+// batch below the recovery point, provided that the indexes are intact and the batch is at the indexed position.
+// trustedStart copies the index entries before that batch into b. lastTrusted is the batch's base offset, or -1 if
+// recovery begins at the start of the segment.
 func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *indexBuilder) (from,
 	lastTrusted int64) {
 	if recoveryPoint <= s.base || size == 0 {

@@ -208,8 +208,9 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		if replayFrom, err = l.recover(v, recoveryPoint, f.indexed, o.Gaps); err != nil {
 			return err
 		}
-		// The previous process may have deleted segments without syncing the directory. Readers are about to see the first
-		// remaining one as the log start offset, so the deleted ones must not reappear after a crash.
+		// The previous process may have deleted segments without syncing the directory. Readers are about to see the base
+		// offset of the first remaining segment as the log start offset, so the deleted segments must not reappear after a
+		// crash.
 		if base := v.segments[0].base; base > 0 {
 			if err := l.dataDir.Load().sync(l.dirCreatedChange); err != nil {
 				return err
@@ -226,7 +227,8 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	v.size = v.active().size.Load()
 	v.start = max(o.LogStart, v.segments[0].base)
 	if v.start > v.leo {
-		// The log start offset was durable, but the records before it weren't. Their offsets must not be reused.
+		// The log start offset was durable, but the records before it weren't. The offsets of those records must not be
+		// reused.
 		l.logger.Warn("log end offset is below the log start offset; resetting the log", "partition", l.name, "end", v.leo,
 			"start",
 			v.start)
@@ -381,8 +383,9 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 	return from, nil
 }
 
-// fitsRelativeOffsets reports whether a segment with the given base offset could hold the batches of s. If so, s would
-// have been created with that base offset (see prepareAppend), so a gap before s means that records were lost.
+// fitsRelativeOffsets reports whether a segment that begins at offset could hold the batches of s without overflowing a
+// relative offset. If it could, prepareAppend would have created s with that base offset, so a gap before s means that
+// records were lost.
 func (l *Log) fitsRelativeOffsets(offset int64, s *segment) (bool, error) {
 	end, err := l.endOfFile(s.path(suffixLog), s.base)
 	if err != nil && !isInvalidBatch(err) {
@@ -408,8 +411,9 @@ func (l *Log) removeFiles(s *segment) error {
 	return nil
 }
 
-// loadEpochs reads the leader epoch checkpoint, and adds the epochs of the batches from the offset from on, unless from
-// is -1. If the checkpoint is unusable, it rebuilds the epochs from all batches.
+// loadEpochs reads the leader epoch checkpoint, and then adds the epochs of the batches at or after the offset given by
+// from. That step is skipped if from is -1. If the checkpoint is unusable, loadEpochs rebuilds the epochs from all
+// batches.
 func (l *Log) loadEpochs(has bool, from int64) error {
 	v := l.view.Load()
 	err := fs.ErrNotExist
@@ -460,8 +464,8 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	})
 }
 
-// walk calls fn for each batch, beginning with the one that contains offset from. fn accesses the batch through the
-// walker.
+// walk calls fn for each batch, beginning with the batch that contains the offset given by from. fn accesses the batch
+// through the walker.
 func (l *Log) walk(v *view, from int64, fn func(w *walker) error) error {
 	for i := v.floor(from); i < len(v.segments); i++ {
 		if err := l.walkSegment(v, i, from, fn); err != nil {

@@ -64,7 +64,7 @@ func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 }
 
 // segmentsBeyond returns how many of the oldest segments exceed an age or size limit, or lie below the log start
-// offset. A negative value means no limit.
+// offset. A negative limit is disabled.
 func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int, error) {
 	v := l.view.Load()
 	n := 0
@@ -199,8 +199,8 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	return segments, bytes, nil
 }
 
-// publishStart makes a durable log start offset visible to readers, and removes the segments that are entirely below
-// the offset kept from the log. The caller holds mu.
+// publishStart makes a durable log start offset visible to readers. It also removes from the log all segments that lie
+// entirely below the offset given by kept. The caller holds mu.
 func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes int64, err error) {
 	held.Check(&l.mu)
 	v := l.view.Load()
@@ -246,7 +246,7 @@ func (l *Log) renameForDeletion(s *segment) error {
 	return nil
 }
 
-// scheduleDeletion schedules the files of a segment that is no longer in the log's view for removal.
+// scheduleDeletion schedules the removal of a segment's files. The segment must no longer be in the log's view.
 func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err error) {
 	if !s.renamingForDeletion.Load() {
 		if err := l.renameForDeletion(s); err != nil {
@@ -264,7 +264,7 @@ func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err er
 	return d.bytes, nil
 }
 
-// removeScheduled removes deleted segments' files whose delay has elapsed and that have no readers.
+// removeScheduled removes the files of each deleted segment whose delay has elapsed and that has no readers.
 func (l *Log) removeScheduled(now int64) error {
 	kept := l.pendingDeletions[:0]
 	for _, d := range l.pendingDeletions {

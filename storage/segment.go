@@ -31,9 +31,9 @@ type segment struct {
 	maxTime atomic.Pointer[timeEntry]
 	// dirty is true if the .log file has unsynced bytes.
 	dirty atomic.Bool
-	// unconfirmedRange is a byte range that must be rewritten before the next sync, because the kernel may consider it
-	// clean although it never reached the disk. This can happen if an earlier process wrote it, or if a sync ran out of
-	// space. Guarded by syncMu.
+	// unconfirmedRange is a byte range that must be rewritten before the next sync, because the kernel may have marked its
+	// pages as clean although they never reached the disk. This can happen if an earlier process wrote the range, or if a
+	// sync ran out of space. Guarded by syncMu.
 	unconfirmedRange [2]int64
 	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
 	synced int64
@@ -59,7 +59,7 @@ type segment struct {
 	// The fields below are guarded by Log.mu.
 
 	// firstMillis is the largest timestamp of the first batch, from which the segment's age is counted. It is noTimestamp
-	// if it wasn't read yet or the batch has none.
+	// if the batch hasn't been read yet or has no timestamp.
 	firstMillis int64
 	// createdMillis is the segment's creation time or, after a restart, the modification time of its .log file. It
 	// determines the segment's age if there is no firstMillis.
@@ -94,7 +94,7 @@ type handle struct {
 	index, times vfs.File
 }
 
-// ref adds a reference. It returns false if the files are closed already.
+// ref adds a reference. It returns false if the files have already been closed.
 func (h *handle) ref() bool {
 	for {
 		n := h.refs.Load()
@@ -235,9 +235,9 @@ type hints struct {
 	next atomic.Uint32
 }
 
-// hint records one read. The first batch at or after offset starts at pos. The read of at most maxBytes ended at the
-// position end, which is the start of the first batch at or after nextOffset. bounded is true if the read was limited
-// by maxBytes and not by the available data.
+// hint records the result of one read. pos is the position of the first batch at or after offset. The read was limited
+// to maxBytes and stopped at position end, where the first batch at or after nextOffset starts. bounded is true if the
+// read stopped because of maxBytes, and false if it ran out of data.
 type hint struct {
 	offset, pos     int64
 	nextOffset, end int64

@@ -19,8 +19,8 @@ import (
 //  3. The old segments' files get the suffix .deleted, and the directory is synced.
 //  4. The indexes get their final names, and the directory is synced; then the .log does.
 //
-// A .swap file replaces all segments whose base offset is at or after its own and before its end. So the new segment
-// has to end where the old ones did: the last batch of the old segments is always kept, empty if necessary.
+// A .swap file replaces all segments whose base offset lies within the file's offset range. The new segment must
+// therefore end where the old segments did: the last batch of the old segments is always kept, empty if necessary.
 
 // errSegmentsGone means that segments were deleted or truncated while they were being cleaned.
 var errSegmentsGone = fmt.Errorf("%w: segments were deleted or truncated during compaction", ErrCleaningAborted)
@@ -28,8 +28,8 @@ var errSegmentsGone = fmt.Errorf("%w: segments were deleted or truncated during 
 var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 
 // swapIn replaces the old segments with the cleaned segment s, whose files are open and have the suffix .cleaned. If
-// Log.truncationSeq no longer equals truncationSeq, it does nothing and returns errSegmentsGone. Other errors also
-// leave the log unchanged if they occur before step 2 is complete. Later errors take the log offline.
+// Log.truncationSeq no longer equals truncationSeq, it does nothing and returns errSegmentsGone. Any other error leaves
+// the log unchanged if it occurs before step 2 is complete, and takes the log offline if it occurs after that.
 func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncationSeq int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

@@ -112,7 +112,7 @@ func takeDirty(segments []*segment) (dirty []*segment) {
 	return dirty
 }
 
-// syncSegments syncs the segments in turn. After an error it returns those that aren't synced.
+// syncSegments syncs the segments in turn. After an error it returns the segments that haven't been synced.
 func syncSegments(dirty []*segment) (rest []*segment, err error) {
 	for i, s := range dirty {
 		if err := s.sync(); err != nil {
@@ -184,8 +184,8 @@ func (s *segment) sync() error {
 var errDropped = errors.New("the file system ran out of space and dropped records that were written but not yet synced")
 
 // rewriteUnconfirmed rewrites the segment's unconfirmed byte range. After a failed sync, the kernel marks pages as
-// clean even though they never reached the disk. They can usually still be read, but a later sync skips them. If the
-// kernel may have discarded some (s.dropped), all batches in the range are verified first.
+// clean even though they never reached the disk. These pages can usually still be read, but a later sync skips them. If
+// the kernel may have discarded some of them (s.dropped), all batches in the range are verified first.
 func (s *segment) rewriteUnconfirmed(h *handle) error {
 	from, end := s.unconfirmedRange[0], min(s.unconfirmedRange[1], s.size.Load())
 	if from >= end {

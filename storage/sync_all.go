@@ -94,7 +94,8 @@ func (p *pendingSync) write() bool {
 	return true
 }
 
-// end marks everything as durable or, if done is false, as still unsynced.
+// end finishes the sync. If done is true, it marks the pending data as durable; otherwise the data stays marked as
+// unsynced.
 func (p *pendingSync) end(done bool) {
 	l := p.log
 	defer l.syncMu.Unlock()

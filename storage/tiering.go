@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the operations on the local log that tiered storage needs. The log doesn't track which segments have
-// been copied to remote storage; callers pass in that offset.
+// been copied to remote storage; callers pass in the offset up to which they have.
 
 // SegmentInfo describes a segment, or the part of a segment from a given offset on.
 type SegmentInfo struct {
@@ -64,9 +64,9 @@ func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err err
 }
 
 // RetainLocal is the equivalent of ApplyRetention for a tiered log. It applies local.retention.ms and
-// local.retention.bytes, but deletes only segments that end at or below the offset copied or the log start offset. If
-// all closed segments can be deleted and the active segment also exceeds the local retention, it is rolled so that it
-// can be copied.
+// local.retention.bytes, but deletes a segment only if it ends at or below the log start offset, or at or below copied,
+// the offset up to which the log is in remote storage. If all closed segments can be deleted and the active segment
+// also exceeds the local retention, RetainLocal rolls the active segment so that it can be copied.
 func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -129,7 +129,8 @@ func (l *Log) trimEpochs(start int64) {
 	}
 }
 
-// ForgetEpochsBefore removes the leader epochs of a tiered log below start, the log start offset over both tiers.
+// ForgetEpochsBefore removes the leader epochs of a tiered log below start, which is the log start offset including the
+// remote segments.
 func (l *Log) ForgetEpochsBefore(start int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,7 +179,7 @@ func (s ResumeState) Encode() []byte {
 	return append(b, s.Producers...)
 }
 
-// DecodeResumeState is the inverse of Encode. The result refers to b.
+// DecodeResumeState is the inverse of Encode. The result shares memory with b.
 func DecodeResumeState(b []byte) (ResumeState, error) {
 	var s ResumeState
 	if len(b) < 5 || b[0] != resumeStateVersion ||
@@ -271,9 +272,9 @@ func (l *Log) keepSnapshot(offset int64, snapshot []byte, truncationSeq int64) {
 	}
 }
 
-// ResetTo is like Reset, for a log whose earlier records are in remote storage. It restores their state, which is
-// durable when ResetTo returns. The leader epochs are written last, so if they are missing after a crash, the producer
-// state may also be missing.
+// ResetTo is like Reset, for a log whose earlier records are in remote storage. It restores the leader epochs and
+// producer state of those records, and makes both durable before it returns. The leader epochs are written last, so if
+// they are missing after a crash, the producer state may also be missing.
 func (l *Log) ResetTo(offset int64, state ResumeState) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

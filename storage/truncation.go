@@ -120,7 +120,7 @@ func (l *Log) lowerHighWatermark(offset int64) error {
 const noCeiling = -1
 
 // saveResetOffset durably records the new log start offset before the log is emptied. It sets startCeiling or
-// startFloor, so that a concurrent checkpoint writes the same offset.
+// startFloor, so that a checkpoint that is written concurrently contains the same offset.
 func (l *Log) saveResetOffset(offset int64) error {
 	start := l.view.Load().start
 	if offset == 0 && start == 0 {
@@ -231,7 +231,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 		next.closed += c.size.Load()
 	}
 	l.view.Store(next)
-	// This must follow the store of the new view. Otherwise a Copy could read from the old view again.
+	// This must come after the new view is published. Otherwise a Copy could read from the old view again.
 	l.copy.Load().truncatedTo(offset)
 	l.dirUnsynced = true
 	l.epochs.truncateEnd(leo)

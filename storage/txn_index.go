@@ -101,9 +101,9 @@ func (s *segment) flushTxns() error {
 }
 
 // AbortedTxns lists the aborted transactions that overlap the offset range [from, upTo), in the order of their markers,
-// like Kafka's UnifiedLog.collectAbortedTransactions. ErrOffsetOutOfRange means that the segment that held the offset
-// from has been deleted, along with its transaction index. A caller that has read records from that segment must not
-// deliver them.
+// like Kafka's UnifiedLog.collectAbortedTransactions. ErrOffsetOutOfRange means that the segment that held the start of
+// the range has been deleted, along with its transaction index. A caller that has read records from that segment must
+// not deliver them.
 func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 	txns, err := l.abortedTxns(from, upTo)
 	if errors.Is(err, errTxnIndexCorrupt) {

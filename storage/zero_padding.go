@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// paddingStep is the alignment of the end of the zero padding.
+	// paddingStep is the granularity of the zero padding: the padding ends at a multiple of it.
 	paddingStep = 64 << 10
 	// maxZeroPadding is the maximum number of zero bytes after a file's last batch.
 	maxZeroPadding = 2 * paddingStep
@@ -101,8 +101,8 @@ func (l *Log) truncateZeroPadding(s *segment) error {
 }
 
 // EndsWithZeroPadding reports whether a .log file of size bytes contains only zero padding from pos on. The caller must
-// have found zeros at pos. If a broker is running, it may since have overwritten some of the padding with batches,
-// which is tolerated.
+// have found zeros at pos. A running broker may have overwritten some of the padding with batches since then; the
+// result is still true in that case.
 func EndsWithZeroPadding(f vfs.File, pos, size int64) (bool, error) {
 	if size%diskPage != 0 || size-pos > maxZeroPadding {
 		return false, nil

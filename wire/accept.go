@@ -111,9 +111,9 @@ func (s *Server) sleep(d time.Duration) bool {
 	}
 }
 
-// register adds a connection to the server. If its IP address is at the per-IP limit, register closes it and returns
-// nil. It waits while the broker-wide limit is reached, which happens if the limit was lowered or another listener took
-// the last slot.
+// register adds a connection to the server. If the client's IP address is at the per-IP limit, register closes the
+// connection and returns nil. register waits while the broker-wide limit is reached, which happens if the limit was
+// lowered or another listener took the last slot.
 func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	c := &Conn{srv: s, nc: nc, listener: l.Name, internal: l.Internal}
 	if !l.Internal {
@@ -179,8 +179,8 @@ func addressOf(nc net.Conn) netip.Addr {
 	return netip.Addr{}
 }
 
-// maxDelayedRejections limits the connections that are waiting to be closed because their address has exceeded its
-// connection rate quota. Further connections are closed immediately.
+// maxDelayedRejections limits the number of connections that are waiting to be closed because their address has
+// exceeded its connection rate quota. Further connections are closed immediately.
 const maxDelayedRejections = 1000
 
 // rejectAfter closes a connection after a delay, without responding, to slow down a client that keeps reconnecting.

@@ -6,10 +6,11 @@ import (
 )
 
 // budget is a memory limit that all connections share. When it is exhausted, allocations wait in a FIFO queue, so that
-// small frames can't starve a large one. Holders that already have memory take priority over new ones. A partially read
-// frame therefore completes or times out before other frames start, and doesn't go to the back of the queue each time
-// it grows. One holder at a time may exceed the budget (the overdraft). Otherwise, partially read frames that are all
-// waiting for more memory would deadlock.
+// small frames can't starve a large one. A holder is a user of the memory, such as a read buffer. Holders that already
+// have memory take priority over those that have none yet. A partially read frame therefore completes or times out
+// before other frames start, and doesn't go to the back of the queue each time it grows. One holder at a time may
+// exceed the budget (the overdraft). Otherwise, partially read frames that are all waiting for more memory would
+// deadlock.
 type budget struct {
 	mu        sync.Mutex
 	max       int64
@@ -101,8 +102,8 @@ func (w *budgetWaiter) cancel() {
 	}
 }
 
-// charge adds n bytes that have already been allocated to s, even if they exceed the budget. Other holders then wait
-// until memory is free again. now is in Server.nanos.
+// charge adds n bytes to s for memory that has already been allocated, even if that exceeds the budget. Other holders
+// then wait until memory is free again. now is in Server.nanos.
 func (b *budget) charge(s *reservation, n, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -181,8 +182,8 @@ func (b *budget) setMax(n int64) {
 	b.grantWaiters()
 }
 
-// longestWait returns how long the first waiter has waited or the budget has been exceeded, whichever is longer. ok is
-// false if there are no waiters and the budget isn't exceeded.
+// longestWait returns the longer of two durations: how long the first waiter has waited, and how long the budget has
+// been exceeded. ok is false if there are no waiters and the budget isn't exceeded.
 func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -31,7 +31,8 @@ type Closure struct {
 	Listener string
 	// ClientID is the client ID of the connection's last request, or empty.
 	ClientID string
-	// Reason is the reason for the most recent close. The reasons for earlier closes may differ in their numbers.
+	// Reason is the reason for the most recent close. The reasons for earlier closes have the same text, but may contain
+	// different numbers.
 	Reason string
 	// Count is the number of connections.
 	Count int

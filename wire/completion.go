@@ -109,8 +109,8 @@ func (a *Completion) version() int16 {
 	return a.r.Version
 }
 
-// outlineMark is the prefix of a placeholder that replaces the records of a field with their size. No record batch
-// starts with these bytes, because its base offset would be negative.
+// outlineMark is the prefix of a placeholder that stands in for the contents of a records field and holds only their
+// size. No record batch starts with these bytes, because its base offset would be negative.
 const outlineMark = -0x6f75746c696e6500
 
 // RecordBytes returns the size of a records field of a request or response. For a placeholder from Outline, it returns

@@ -139,8 +139,8 @@ func (c *Conn) OnClose(f func()) (cancel func()) {
 	}
 }
 
-// run reads until the connection closes. After an idle period it continues in a new goroutine, to release the large
-// stack that handlers have grown.
+// run reads until the connection closes. After an idle period it continues in a new goroutine, to release the old
+// goroutine's stack, which handlers may have made large.
 func (c *Conn) run() {
 	err := c.resume()
 	switch {
@@ -203,7 +203,8 @@ func (c *Conn) readPlain() error {
 }
 
 // onBytesRead is called after n bytes were read. It handles all complete frames, and sends the ready responses. full
-// indicates that the read filled its buffer. It returns false if reading must stop, with the reason in readErr.
+// indicates that the read filled its buffer. onBytesRead returns false if reading must stop, with the reason in
+// readErr.
 func (c *Conn) onBytesRead(n int, full bool) bool {
 	in := &c.in
 	in.w += n
@@ -299,7 +300,7 @@ func (c *Conn) isDead() bool {
 	return c.dead
 }
 
-// kill marks the connection as dead and returns immediately. The reader then closes it.
+// kill marks the connection as dead and returns immediately. The reader then closes the connection.
 func (c *Conn) kill(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -357,7 +358,7 @@ func (c *Conn) closeIfDone() {
 
 // abort closes a connection with a TCP reset, as if it had never been accepted. Clients interpret an orderly close
 // before the first response (other than ApiVersions) as an authentication or TLS failure, and some then fail their
-// requests instead of retrying. A shutdown must not look like such a failure.
+// requests instead of retrying. A broker shutdown must not look like an authentication or TLS failure.
 func abort(nc net.Conn) {
 	tcp := nc
 	if t, ok := nc.(interface{ NetConn() net.Conn }); ok {

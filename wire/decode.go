@@ -29,7 +29,7 @@ type servedAPI struct {
 	API
 	requestFlexibleFrom, responseFlexibleFrom int16
 	bodies                                    sync.Pool // pool of kmsg.Request, used if ReusesBody is set
-	// hasBytes is true if the request type has byte slices. They reference the frame, which may therefore have to be
+	// hasBytes is true if the request type has byte slices. Such slices point into the frame, so the frame may have to be
 	// retained.
 	hasBytes      bool
 	responseBytes atomic.Int64 // estimated size of recently queued responses
@@ -308,8 +308,8 @@ func (c *Conn) retainRequest(r *Request, a *servedAPI, frame, body []byte, size 
 	return body, nil
 }
 
-// reserveWorkMemory waits for the memory that is needed to handle a large request. Until it has called
-// releaseWorkMemory, the reader must not block on the peer.
+// reserveWorkMemory waits for the memory that is needed to handle a large request. The reader must not block on the
+// peer until it has called releaseWorkMemory.
 func (c *Conn) reserveWorkMemory(a *servedAPI, bytes int64) error {
 	c.flush()
 	c.mu.Lock()

@@ -20,7 +20,8 @@ const (
 	busyBufferBytes = 64 << 10
 )
 
-// freeRetainedBytes is the number of bytes of parked requests per connection that don't count towards the budget.
+// freeRetainedBytes is how many bytes of parked requests each connection may hold without counting towards the budget.
+// A request is parked if its handler has returned but it has no response yet.
 const freeRetainedBytes = 64 << 10
 
 // buffers are pools of read buffers, one per class.
@@ -60,7 +61,8 @@ func classFor(n int) int {
 // input is the read side of a connection: the bytes that have arrived but haven't been handled yet. Only the reader
 // uses it.
 type input struct {
-	// buf is nil while there is no unhandled input, except on connections that are read through net.Conn.
+	// buf is nil while there is no unhandled input, except on connections that are read through net.Conn, which keep their
+	// buffer.
 	buf  *buffer
 	r, w int // buf.b[r:w] is the unhandled input
 	// need is the size of the frame at r, including its size prefix, if that size is known and the frame isn't
@@ -162,7 +164,8 @@ func (c *Conn) growBuffer() error {
 	return nil
 }
 
-// awaitMemory reserves n bytes of budget b for s. If it has to wait, it first sends the ready responses.
+// awaitMemory reserves n bytes of budget b for the reservation s. If it has to wait for the memory, it first sends the
+// responses that are ready.
 func (c *Conn) awaitMemory(b *budget, s *reservation, n int64) error {
 	w := b.reserveOrWait(s, n, c.srv.nanos())
 	if w != nil {
@@ -292,9 +295,9 @@ func (s *Server) cannotBeRequest(b []byte) bool {
 	return len(b) >= 6 && (s.api(int16(binary.BigEndian.Uint16(b[4:]))) == nil || b[0] == 22 && b[1] == 3 && b[5] == 1)
 }
 
-// retainFrame returns a version of the frame last returned by nextFrame that the handler may retain. If the frame is
-// large and fills most of the buffer, the buffer and its reservation are handed over. Otherwise the frame is copied. A
-// connection's retained bytes beyond freeRetainedBytes count towards the budget.
+// retainFrame makes the frame that nextFrame last returned safe for the handler to retain, and returns it. If the frame
+// is large and fills most of the buffer, the buffer and its reservation are handed over to the request. Otherwise the
+// frame is copied. A connection's retained bytes beyond freeRetainedBytes count towards the budget.
 func (c *Conn) retainFrame(frame []byte) (kept []byte, s reservation, err error) {
 	in := &c.in
 	if len(frame) < retainFrameBytes || 2*len(frame) < len(in.buf.b) {

@@ -99,7 +99,7 @@ type interception struct {
 	released   bool // the response must not be held back, even if interceptors request it
 }
 
-// OnCompletion calls f once, on the responding goroutine, before the response is encoded. It is also called if the
+// OnCompletion calls f once, on the responding goroutine, before the response is encoded. f is also called if the
 // connection closes first (Disconnected). Functions are called in reverse order of registration. f must not block. Only
 // interceptors may call OnCompletion, before they call handle.
 func (r *Request) OnCompletion(f func(*Completion)) {
@@ -181,7 +181,8 @@ func (r *Request) intercept(a *Completion) {
 	c.mu.Unlock()
 }
 
-// stopWaiting cancels the timer and the context that would release the response. Conn.mu must be held.
+// stopWaiting stops the timer and unregisters the context callback, either of which would release the response. Conn.mu
+// must be held.
 func (ic *interception) stopWaiting() {
 	if ic.timer != nil {
 		ic.timer.Stop()
@@ -191,8 +192,8 @@ func (ic *interception) stopWaiting() {
 	}
 }
 
-// runHooks calls the functions registered with OnCompletion. It then releases them, because the response may stay
-// queued behind earlier ones for a long time.
+// runHooks calls the functions registered with OnCompletion. It then drops its references to them, because the response
+// may stay queued behind earlier ones for a long time.
 func (a *Completion) runHooks(ic *interception) {
 	hooks := ic.hooks
 	ic.hooks = nil

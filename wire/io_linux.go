@@ -24,10 +24,10 @@ func (c *Conn) attachSocket() {
 }
 
 // readable reads and handles the available input, and reports whether reading has stopped. RawConn.Read calls it
-// whenever there is input, and never misses a readiness event. After a short read it is therefore unnecessary to read
-// again until EAGAIN, and skipping that read saves a tenth of the cost of a small request. The drawback is that a close
-// right after those bytes is only noticed when the sweeper wakes the reader, so the read is only skipped on busy
-// connections.
+// whenever there is input, and never misses a readiness event. After a short read there is therefore no need for
+// another read that would only return EAGAIN, and skipping that read saves a tenth of the cost of a small request. The
+// drawback is that if the peer closes the connection right after sending those bytes, this isn't noticed until the
+// sweeper wakes the reader, so the read is only skipped on busy connections.
 func (c *Conn) readable(fd uintptr) bool {
 	for {
 		space, err := c.readSpace()

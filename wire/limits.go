@@ -8,7 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// None is the value of a connection limit that allows no connections, because 0 means unlimited.
+// None is the value for a connection limit that allows no connections at all. 0 can't be used for this, because it
+// means unlimited.
 const None = -1
 
 // Limits bounds the resources that peers can use. SetLimits changes them at run time. Zero or less means unlimited,
@@ -26,9 +27,9 @@ type Limits struct {
 	// waiting for the memory that the frame holds, the whole frame must arrive within this time. Time spent waiting for
 	// memory doesn't count.
 	FrameTimeout time.Duration
-	// IdleTimeout closes connections that send no requests (connections.max.idle.ms).
+	// IdleTimeout is how long a connection may go without a request before it is closed (connections.max.idle.ms).
 	IdleTimeout time.Duration
-	// WriteTimeout closes a connection whose peer hasn't read any pending response bytes for this long.
+	// WriteTimeout is how long a peer may go without reading any pending response bytes before its connection is closed.
 	WriteTimeout time.Duration
 	// MaxConnections is max.connections. When it is reached, the server stops accepting connections. If it is lowered, the
 	// connections that have been idle the longest are closed.
@@ -137,11 +138,12 @@ const (
 	// shrinkAfterIdle is how long a connection must be idle before it releases its stack and the unused part of its
 	// buffer. It is also the longest delay in noticing that a peer closed right after its last bytes (see readable).
 	shrinkAfterIdle = time.Second
-	// busyReads is the number of reads without an idle period after which a connection counts as busy.
+	// busyReads is the number of consecutive reads, with no idle period between them, after which a connection counts as
+	// busy.
 	busyReads = 8
-	// stalledAfter is how long a frame that holds memory may stall while other connections wait for memory. It is reduced
-	// by the time that they have already waited, but not below minStallTime, because a TCP retransmission or an overloaded
-	// machine can cause a stall of that length.
+	// stalledAfter is how long a frame that holds memory may stall while other connections wait for memory. The limit is
+	// reduced by the time that those connections have already waited. It never drops below minStallTime, because a TCP
+	// retransmission or an overloaded machine can stall a frame for that long.
 	stalledAfter = 2 * time.Second
 	minStallTime = time.Second
 	// minProgressBytes is the number of bytes of a frame that must arrive within each FrameTimeout. Any usable network is
@@ -173,7 +175,7 @@ const (
 	// flushAfter is the maximum time that ready responses are held back while further requests in the read buffer are
 	// handled. It is checked between requests.
 	flushAfter = 500 * time.Microsecond
-	// retainFrameBytes is the frame size from which a retained frame keeps its read buffer instead of being copied.
+	// retainFrameBytes is the size at or above which a retained frame keeps its read buffer instead of being copied.
 	retainFrameBytes = 32 << 10
 	// smallFileBytes is the size up to which a file range is read into memory, so that it can be sent in one system call
 	// with the adjacent chunks.

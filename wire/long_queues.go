@@ -10,11 +10,11 @@ import (
 )
 
 // longQueues tracks the total memory of all long request queues, which are those that exceed shortQueueBytes. Small
-// requests that are queued behind a parked one can use many times their own size, because their responses are ready but
-// can't be sent yet. When the total exceeds Limits.queueMemory, the server stops reading from each connection whose
-// queue is long, or would become long with the next response, until that queue is short or empty. This hardly affects
-// clients, because further responses would have to wait for the earlier ones anyway. Kafka itself reads only one
-// request at a time.
+// requests that are queued behind a parked one can use many times their own size in memory, because their responses are
+// ready but can't be sent yet. When the total exceeds Limits.queueMemory, the server stops reading from each connection
+// whose queue is long, or would become long with the next response, until that queue is short or empty. This hardly
+// affects clients, because further responses would have to wait for the earlier ones anyway. Kafka itself reads only
+// one request at a time.
 type longQueues struct {
 	mu     sync.Mutex
 	total  int64
@@ -90,14 +90,14 @@ func (c *Conn) awaitQueueMemory(frame []byte) {
 	c.lastRead.Store(c.srv.nanos())
 }
 
-// mayQueue reports whether the queue stays short with the next response, or all long queues fit their limit. c.mu must
-// be held.
+// mayQueue reports whether another request may be queued: either the queue would stay short with the next response, or
+// the long queues are within their total limit. c.mu must be held.
 func (c *Conn) mayQueue(more int64) bool {
 	bytes := c.longQueue(more)
 	return c.srv.budget.queues.set(c, bytes) <= c.srv.limits.Load().queueMemory() || bytes == 0
 }
 
-// expectedResponseBytes estimates the size of a request's response from the API's recent ones.
+// expectedResponseBytes estimates the size of a request's response from recent responses of the same API.
 func (s *Server) expectedResponseBytes(frame []byte) int64 {
 	if len(frame) < 2 {
 		return 0

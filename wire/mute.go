@@ -15,7 +15,7 @@ import (
 // during which the connection is muted and its requests aren't handled. A client that honors the throttle time uses no
 // resources. If a client sends requests anyway, the reader keeps the buffered input and waits in a new goroutine, which
 // has a small stack. The sweeper checks that the peer is still connected, and unmutes the connection early if other
-// connections are waiting for its memory. Requests that are handled early still count towards the quota.
+// connections are waiting for the memory that it holds. Requests that are handled early still count towards the quota.
 
 var errMuted = errors.New("the client is throttled")
 
@@ -30,11 +30,12 @@ const NoResponse = -1
 // Throttle throttles the client for at least d after the response to this request. It must be called before responding.
 func (r *Request) Throttle(d time.Duration) { r.state.throttle = max(r.state.throttle, d) }
 
-// Charged indicates that the handler has already recorded the request's quota usage, so the Quota function isn't
+// Charged tells the server that the handler has already recorded the request's quota usage, so the Quota function isn't
 // called.
 func (r *Request) Charged() { r.state.quota = nil }
 
-// Charge calls handle to handle the request, and measures its duration. q determines the throttle time of the response.
+// Charge calls handle to handle the request, and measures how long the call takes. q determines the throttle time of
+// the response.
 func (r *Request) Charge(q Quota, handle func()) {
 	s := r.Conn.srv
 	r.state.quota = q
@@ -54,7 +55,7 @@ func (r *Request) HandlerTime() time.Duration {
 }
 
 // applyThrottle mutes the connection if the client is throttled, and sets the throttle time in resp or in the encoded
-// body. Both are nil if there is no response. c.mu must be held.
+// body. resp and the body are both nil if there is no response. c.mu must be held.
 func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 	held.Check(&r.Conn.mu)
 	c, wait := r.Conn, r.state.throttle

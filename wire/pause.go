@@ -52,7 +52,7 @@ func (p *Pause) AwaitHandlers(ctx context.Context) {
 }
 
 // AwaitResponses waits until the responses to all requests except the held ones are passed to the kernel. If ctx is
-// done first, it closes the remaining connections, so that no earlier request gets a response later.
+// done first, it closes the remaining connections, so that no request from before the pause gets a response after it.
 func (p *Pause) AwaitResponses(ctx context.Context) {
 	completed := func(c *Conn) bool {
 		if c.writing || c.out != nil {

@@ -7,8 +7,9 @@ import (
 )
 
 // NextPipelined returns the connection's next request if it has already arrived, is for the same API as r, and can be
-// handled immediately. Otherwise it returns nil. A handler that can batch requests calls it on the latest request that
-// it has, and must then also respond to the returned request. It works only for APIs with ReusesBody.
+// handled immediately. Otherwise it returns nil. A handler that can batch requests calls NextPipelined on the last
+// request that it received, and must then also respond to the returned request. NextPipelined works only for APIs with
+// ReusesBody.
 func (r *Request) NextPipelined() *Request {
 	c, in := r.Conn, &r.Conn.in
 	if in.sasl != nil || r.state.quota != nil || c.discardInput.Load() || c.muted() || c.interceptor(r.Key) != nil {
@@ -27,7 +28,7 @@ func (r *Request) NextPipelined() *Request {
 	return nil
 }
 
-// decodePipelined returns the request in a frame, or nil if it can't be batched with r.
+// decodePipelined returns the request in a frame, or nil if that request can't be batched with r.
 func (r *Request) decodePipelined(frame []byte) *Request {
 	if len(frame) < 2 || int16(binary.BigEndian.Uint16(frame)) != r.Key {
 		return nil

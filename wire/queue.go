@@ -36,8 +36,8 @@ type replyState struct {
 	interception *interception
 	// throttle is the throttle time that the handler has requested.
 	throttle time.Duration
-	// handling is the time (Server.nanos) at which the handler was called. After the handler returns, it is the negated
-	// duration of the call. It is 0 if the request isn't measured.
+	// handling is the time (Server.nanos) at which the handler was called. After the handler returns, the field holds the
+	// negated duration of the call. It is 0 if the request isn't measured.
 	handling atomic.Int64
 }
 
@@ -134,7 +134,8 @@ func (r *Request) OnDisconnect(f func()) {
 	c.mu.Unlock()
 }
 
-// markCompleted marks the request as completed. It returns false if it already was. Conn.mu must be held.
+// markCompleted marks the request as completed. It returns false if the request was already completed. Conn.mu must be
+// held.
 func (r *Request) markCompleted() bool {
 	held.Check(&r.Conn.mu)
 	if r.state.completed {
@@ -209,7 +210,8 @@ func (r *Request) trackResponse(bytes int) {
 	}
 }
 
-// chargeOutput charges the responses that are waiting for the peer to the budget, if they are large. c.mu must be held.
+// chargeOutput counts the responses that are waiting for the peer towards the budget, if they are large. c.mu must be
+// held.
 func (c *Conn) chargeOutput() {
 	held.Check(&c.mu)
 	if c.out == nil {
@@ -430,7 +432,7 @@ func (c *Conn) flush() {
 }
 
 // send sends the output until there is none left. c.mu is held; send unlocks it. If wait is false and the write would
-// block, a new goroutine finishes it.
+// block, a new goroutine finishes the write.
 func (c *Conn) send(wait bool) {
 	held.Check(&c.mu)
 	c.writing = true

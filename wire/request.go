@@ -27,7 +27,7 @@ type API struct {
 	// BytesPerElement is the maximum memory that the handler and its response need for each element of the request's
 	// arrays, in addition to the decoded body. A large request isn't decoded until that memory is available.
 	BytesPerElement int
-	// MayBlock indicates that the handler may block. Ready responses are therefore sent before it is called.
+	// MayBlock indicates that the handler may block. Ready responses are therefore sent before the handler is called.
 	MayBlock bool
 }
 

@@ -35,8 +35,8 @@ var (
 )
 
 // saslSession handles the frames of a connection whose client still has to authenticate or re-authenticate. The
-// connection's reader owns it. It is nil if the listener needs no authentication, or once the client has authenticated
-// and never has to re-authenticate. Its states are:
+// connection's reader owns it. A connection has no saslSession if the listener needs no authentication, or once the
+// client has authenticated and never has to re-authenticate. The states are:
 //
 //	awaitingHandshake ── SaslHandshake ─► awaitingToken ── last token ─► authenticated
 //	authenticated ── SaslHandshake ─► awaitingToken (re-authentication)
@@ -44,7 +44,8 @@ type saslSession struct {
 	conn  *Conn
 	sasl  *sasl.Server
 	state saslState
-	// hasVersions is set after a successful ApiVersions request. Only one is allowed before authentication (SASL-01).
+	// hasVersions is set after a successful ApiVersions request. Only one such request is allowed before authentication
+	// (SASL-01).
 	hasVersions bool
 	// rawTokens is set if tokens aren't wrapped in SaslAuthenticate requests, which is the case after SaslHandshake
 	// version 0.
@@ -202,7 +203,7 @@ func (l *saslSession) rawToken(token []byte, now time.Time) error {
 }
 
 // token passes the next token to the exchange. If that completes authentication, lifetime is the session's lifetime, or
-// 0 if it doesn't expire.
+// 0 if the session doesn't expire.
 func (l *saslSession) token(token []byte, now time.Time) (challenge []byte, lifetime time.Duration, err error) {
 	c := l.conn
 	challenge, done, err := l.exchange.Next(token, now)

@@ -1,6 +1,6 @@
 // Package wire implements Kafka's framing. It accepts connections, reads frames, decodes requests with kmsg, passes
-// them to a single handler, and sends the responses in request order. It interprets only the request header, with one
-// exception: it passes on ApiVersions requests of unknown versions.
+// them to a single handler, and sends the responses in request order. It interprets only the request header, and
+// rejects unsupported versions, except that ApiVersions requests of unknown versions are passed to the handler.
 //
 // # Reading
 //
@@ -203,7 +203,8 @@ func (s *Server) ConnectionsOf(listener string) int {
 }
 
 // Serve accepts and serves connections until Shutdown is called, or until ctx is done, which closes all connections
-// immediately. It closes the listeners. It returns nil or a listener's error after all its goroutines have exited.
+// immediately. It closes the listeners. It returns once all of the server's goroutines have exited, with nil or a
+// listener's error.
 func (s *Server) Serve(ctx context.Context, listeners []Listener) error {
 	s.mu.Lock()
 	if s.served || s.stopping {

@@ -66,8 +66,8 @@ func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 }
 
 // stallLimitFor returns how long a frame that holds memory may stall, given how long another connection has been
-// waiting for memory. The limit shrinks as the wait grows. With a fixed limit, each successive group of stalled frames
-// would get the full time, and the last waiter would have to wait for all of these groups.
+// waiting for memory. The limit shrinks as the wait grows. With a fixed limit, stalled frames would be granted memory
+// one group after another, each group would get the full time, and the last waiter would have to wait for the sum.
 func stallLimitFor(waited time.Duration) time.Duration {
 	return max(stalledAfter-waited, minStallTime)
 }

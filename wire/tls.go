@@ -19,8 +19,8 @@ import (
 const (
 	// defaultHandshakeTimeout is the default timeout of a TLS handshake.
 	defaultHandshakeTimeout = 10 * time.Second
-	// alertLinger is how long a connection stays half open after a failed handshake. Closing it immediately with unread
-	// input would make the kernel discard the alert that gives the client the reason.
+	// alertLinger is how long a connection stays half open after a failed handshake. Closing the connection immediately,
+	// with unread input, would make the kernel discard the TLS alert that tells the client why the handshake failed.
 	alertLinger = time.Second
 	// alertInput is the maximum number of input bytes to discard during alertLinger.
 	alertInput = 64 << 10
@@ -287,8 +287,8 @@ func (r *recordCoalescer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// SetWriteDeadline shortens the deadline that tls.Conn sets before it sends close_notify, because its timeout of five
-// seconds would delay the server's shutdown.
+// SetWriteDeadline shortens the deadline that tls.Conn sets before it sends close_notify, because tls.Conn's timeout of
+// five seconds would delay the server's shutdown.
 func (r *recordCoalescer) SetWriteDeadline(t time.Time) error {
 	if soon := time.Now().Add(closeNotifyTimeout); t.After(soon) {
 		t = soon

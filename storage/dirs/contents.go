@@ -137,8 +137,8 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 	return nil
 }
 
-// IsContent reports whether an entry of a data directory belongs to the stored data. That includes partitions and
-// checkpoints, but not meta.properties or the lock file.
+// IsContent reports whether an entry of a data directory is part of the broker's stored data. That includes partitions
+// and checkpoints, but not meta.properties or the lock file.
 func IsContent(e fs.DirEntry) bool {
 	name := e.Name()
 	if e.IsDir() {

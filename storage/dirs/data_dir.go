@@ -25,15 +25,15 @@ type dataDir struct {
 	// saved has the contents of the checkpoint files. Its maps are immutable. They are replaced with both checkpointMu and
 	// mu held, so either lock is enough to read them.
 	saved checkpoints
-	// stored are the partitions in the directory and their topics' IDs.
+	// stored maps each partition in the directory to its topic ID.
 	stored map[storage.TopicPartition]storage.TopicID
 	// logs is the partition count that is used to balance new partitions across directories.
 	logs int
 	// futures are the future replica directories of moves that were unfinished at startup.
 	futures map[storage.TopicPartition]futureDir
 
-	// backgroundDone is closed when the latest runInBackground task has finished. It is nil if there was none. The
-	// Manager's mu guards it.
+	// backgroundDone is closed when the latest runInBackground task has finished. It is nil if no task has been started.
+	// Guarded by Manager.mu.
 	backgroundDone chan struct{}
 	// shared is the state that the logs in the directory share.
 	shared *storage.DataDir
@@ -177,7 +177,8 @@ func readTopicID(fsys vfs.FS, dir string) (storage.TopicID, error) {
 	return id, err
 }
 
-// syncDir syncs a directory, and warns if its file system can't do that, as is the case for some network file systems.
+// syncDir syncs a directory, and logs a warning if the file system doesn't support syncing directories, as some network
+// file systems don't.
 func (m *Manager) syncDir(dir string) error {
 	ok, err := vfs.SyncsDir(m.cfg.FS, dir)
 	if err == nil && !ok {

@@ -13,8 +13,8 @@
 //	*-offset-checkpoint   recovery-point-, log-start-, replication- and cleaner-: a line with the version, 0, one with
 //	                      the number of entries, then topic, partition and offset of each
 //
-// Directories whose names end with -delete are scheduled for removal, those with -stray are quarantined for the
-// operator, and those with -future are being filled by a Move.
+// Directories whose names end with -delete are scheduled for removal, those that end with -stray are quarantined for
+// the operator, and those that end with -future are being filled by a Move.
 //
 // # Locks
 //
@@ -24,9 +24,9 @@
 //
 // # Several directories
 //
-// A partition is in one data directory. The first I/O error of a log or of a directory's checkpoint files takes the
-// whole directory, with all its logs, offline until the next startup (Manager.failDir). Running out of space or file
-// descriptors doesn't count as such an error, and neither does corrupt data that was read successfully
+// Each partition is stored in exactly one data directory. The first I/O error on a log or on a directory's checkpoint
+// files takes the whole directory, with all its logs, offline until the next startup (Manager.failDir). Running out of
+// space or file descriptors doesn't count as such an error, and neither does corrupt data that was read successfully
 // (storage.DiskFailed).
 //
 // A Move transfers a partition to another directory while appends and reads continue. If a crash leaves both partition
@@ -38,12 +38,12 @@
 // steps:
 //
 //  1. Check looks at the directories before anything is locked or written.
-//  2. Compare checks them against the metadata, after it is read and before the broker registers.
+//  2. Compare checks the directories against the metadata, after the metadata is read and before the broker registers.
 //
 // A directory is identified by the directory.id in its meta.properties, not by its path. The broker's registration in
 // the metadata has the directory IDs from its previous startup.
 //
-// A node with more than one directory also counts its startups, in the file kbroker-starts of each directory: a decimal
-// number and a newline. The metadata directory is updated first, so no other directory has a larger count unless the
-// metadata was replaced with an older copy. Older kbroker versions ignore the file.
+// A node with more than one directory also counts its startups. Each directory stores the count in the file
+// kbroker-starts, as a decimal number and a newline. The metadata directory is updated first, so no other directory has
+// a larger count unless the metadata was replaced with an older copy. Older kbroker versions ignore the file.
 package dirs

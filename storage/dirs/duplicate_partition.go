@@ -23,7 +23,8 @@ func (m *Manager) otherDirsWith(tp storage.TopicPartition, d *dataDir) []*dataDi
 //
 //   - A crash at the end of a move left two directories with the same records. The new one, which has the move marker,
 //     is used, and the old one is removed.
-//   - The old directory of a move has more records, because it was used while the new one was offline. It is kept.
+//   - The old directory of a move has more records, because it was used while the new one was offline. The old
+//     directory is kept.
 //   - The partition was re-created while its data directory was missing. The re-created log is kept, because its leader
 //     epoch is higher.
 //
@@ -72,8 +73,8 @@ func compareProgress(a, b openedLog) int {
 	return cmp.Or(cmp.Compare(a.LatestEpoch(), b.LatestEpoch()), ends)
 }
 
-// unmark removes the marker file of a completed move, unless a data directory is offline, since that one could still
-// hold the partition's old directory.
+// unmark removes the marker file of a completed move. It keeps the marker if any data directory is offline, because the
+// offline directory could still hold the partition's old directory.
 func (m *Manager) unmark(l openedLog) error {
 	m.mu.Lock()
 	offline := m.anyOffline() != nil

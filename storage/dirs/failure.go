@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// ErrDirOffline means that a data directory is offline until the next startup. It is always wrapped together with
-// ErrStorage.
+// ErrDirOffline means that a data directory is offline until the next startup. An error that wraps it always wraps
+// ErrStorage too.
 var ErrDirOffline = errors.New("the data directory is offline")
 
 // fatalAtStart reports whether startup must fail instead of continuing without the directory. That is the case if the
@@ -76,8 +76,8 @@ func (m *Manager) anyOffline() error {
 	return nil
 }
 
-// OnDirFailure registers fn to be called for each directory that fails, and calls it immediately for those that have
-// already failed. fn must not block or call the Manager, because its caller may hold a log's locks.
+// OnDirFailure registers fn to be called for each directory that fails, and calls fn immediately for those that have
+// already failed. fn must not block or call the Manager, because it may be called with a log's locks held.
 func (m *Manager) OnDirFailure(fn func(path string, cause error)) {
 	m.mu.Lock()
 	m.dirFailed = fn
@@ -93,8 +93,8 @@ func (m *Manager) OnDirFailure(fn func(path string, cause error)) {
 	}
 }
 
-// AbandonDir closes the files of a failed directory without writing, and releases its lock, so that the disk can be
-// removed.
+// AbandonDir closes the files of a failed directory without writing anything, and releases the directory's lock, so
+// that the disk can be removed.
 func (m *Manager) AbandonDir(dir string) {
 	m.mu.Lock()
 	var d *dataDir

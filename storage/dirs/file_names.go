@@ -24,8 +24,8 @@ const (
 // cluster/formation).
 const FormationFile = "cluster-formation"
 
-// UnsyncedFile is the file in the metadata directory that records whether a power failure could have cost a cluster
-// node acknowledged records (see package cluster). The node writes it once it has a metadata log.
+// UnsyncedFile is the file in the metadata directory that records whether a cluster node could have lost acknowledged
+// records in a power failure (see package cluster). The node writes the file once it has a metadata log.
 const UnsyncedFile = "unsynced"
 
 // Types of the files at the top level of a data directory.

@@ -16,15 +16,16 @@ import (
 
 var errBadMeta = errors.New("malformed meta.properties")
 
-// Identity is the contents of a data directory's meta.properties (Kafka's version 1): which cluster and node it belongs
-// to.
+// Identity is the contents of a data directory's meta.properties (Kafka's version 1), which says which cluster and node
+// the directory belongs to.
 type Identity struct {
 	ClusterID   string          // empty if not set yet
 	NodeID      int32           // -1 if not set
 	DirectoryID storage.TopicID // zero if not set
 }
 
-// ReadIdentity reads a directory's meta.properties. If there is none, the result is empty and NodeID -1.
+// ReadIdentity reads a directory's meta.properties. If the file doesn't exist, NodeID is -1 and the other fields are
+// empty.
 func ReadIdentity(fsys vfs.FS, dir string) (Identity, error) {
 	b, err := vfs.ReadFile(fsys, dir+"/"+metaFile, maxMetaFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -161,7 +162,7 @@ func (m *Manager) writeIdentity(d *dataDir) error {
 // dash.
 func NewDirectoryID() (id storage.TopicID) {
 	for {
-		_, _ = rand.Read(id[:]) // it never fails
+		_, _ = rand.Read(id[:]) // rand.Read never fails
 		id[6] = id[6]&0x0f | 0x40
 		id[8] = id[8]&0x3f | 0x80
 		if storage.FormatID(id)[0] != '-' {

@@ -11,8 +11,8 @@ import (
 type ImportedLog struct {
 	TP      storage.TopicPartition
 	TopicID storage.TopicID
-	// Dir is the data directory. Path is the current path of the log's directory in it. The log must be complete, closed
-	// and durable.
+	// Dir is the data directory. Path is the current path of the log's directory, which is inside Dir. The log must be
+	// complete, closed and durable.
 	Dir, Path string
 	// RecoveryPoint is the log end offset, and LogStart the log start offset.
 	RecoveryPoint, LogStart int64

@@ -24,9 +24,9 @@ type Inventory struct {
 	RecoveryPoints, LogStarts, HighWatermarks map[storage.TopicPartition]int64
 }
 
-// ReadInventory reads the contents of a data directory. A missing directory is treated as empty. So is a corrupt
-// checkpoint file, if its loss only makes recovery slower. A corrupt log-start-offset-checkpoint is an error, because
-// deleted records would become readable again without it.
+// ReadInventory reads the contents of a data directory. A missing directory is treated as empty. A corrupt checkpoint
+// file is also treated as empty if losing it only makes recovery slower. A corrupt log-start-offset-checkpoint is an
+// error, because deleted records would become readable again without it.
 func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 	inv := Inventory{NodeID: -1}
 	entries, err := fsys.ReadDir(dir)

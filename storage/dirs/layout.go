@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// StartsFile counts the startups that have used a directory.
+	// StartsFile is the file that stores the number of startups that have used a directory.
 	StartsFile = "kbroker-starts"
 	// metadataDirName is the directory of the metadata log. Package quorum defines its formats.
 	metadataDirName = metadataTopic + "-0"
@@ -26,7 +26,7 @@ const (
 	maxSmallFile = 1 << 16
 )
 
-// Layout lists a node's configured directories, with clean paths.
+// Layout lists a node's configured directories. The paths are in the form that path.Clean returns.
 type Layout struct {
 	FS   vfs.FS
 	Data []string
@@ -88,7 +88,7 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 type contents struct {
 	path string
 	log  metadataLog
-	// partitions is the number of partition directories. It is 0 unless kbroker has used the data directory.
+	// partitions is the number of partition directories. It is 0 if kbroker has never used the data directory.
 	partitions int
 	// starts is the number in StartsFile, or 0 if there is none.
 	starts int64

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Errors of a data directory.
+// Errors that prevent the use of a data directory.
 var (
 	ErrDirLocked      = errors.New("data directory is in use by another process")
 	ErrForeignCluster = errors.New("data directory belongs to another cluster")
@@ -53,17 +53,17 @@ type ManagerConfig struct {
 	RecoveryThreads int
 	// MaxOpenFiles limits the number of idle .log files that are kept open.
 	MaxOpenFiles int
-	// MaxUnsyncedFiles is the higher limit that also applies to files with unsynced bytes. Segment files are also closed
-	// while the process as a whole has more than this many descriptors open. The limit can be exceeded if all files are in
-	// use.
+	// MaxUnsyncedFiles is a second, higher limit, above which files with unsynced bytes are closed too. Segment files are
+	// also closed while the process as a whole has more than this many descriptors open. The limit can be exceeded if all
+	// files are in use.
 	MaxUnsyncedFiles int
-	// LazyDirs defers creating a new partition's directory until the first write. A cluster node can't use it, because
-	// there a missing directory means that the replica has lost its data. It has no effect with several data directories,
-	// where the partition directory records the partition's placement.
+	// LazyDirs defers creating a new partition's directory until the first write. A cluster node can't use it, because in
+	// a cluster a missing directory means that the replica has lost its data. LazyDirs has no effect with several data
+	// directories, because the location of the partition directory is what records the partition's placement.
 	LazyDirs bool
-	// ProducerExpiryMillis is producer.id.expiration.ms; 0 is the default.
+	// ProducerExpiryMillis is producer.id.expiration.ms; 0 selects the default.
 	ProducerExpiryMillis int64
-	// MaxProducers limits the producer IDs in one log; 0 is the default.
+	// MaxProducers limits the number of producer IDs in one log; 0 selects the default.
 	MaxProducers int
 }
 
@@ -80,9 +80,9 @@ type Manager struct {
 	mu           sync.Mutex
 	clusterID    string
 	logs         map[storage.TopicPartition]*managedLog
-	// moves are the partitions that are being moved to another directory.
+	// moves holds the partitions that are being moved to another directory.
 	moves map[storage.TopicPartition]*Move
-	// preferred has the data directory in which to create a partition that doesn't exist yet.
+	// preferred maps partitions that don't exist yet to the data directory in which to create them.
 	preferred map[storage.TopicPartition]*dataDir
 	// cordoned directories get no new partitions.
 	cordoned map[*dataDir]bool
@@ -233,7 +233,7 @@ func (m *Manager) CheckpointedHighWatermark(tp storage.TopicPartition) (int64, b
 	return 0, false
 }
 
-// Logs lists the open logs by partition.
+// Logs lists the open logs, sorted by partition.
 func (m *Manager) Logs() []*storage.Log {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -294,8 +294,8 @@ func (m *Manager) Abandon() {
 	m.unlock()
 }
 
-// stopOpening prevents the Manager from opening further logs, and returns the open ones. first is false if it has been
-// called before.
+// stopOpening prevents the Manager from opening further logs, and returns the open ones. first is false if stopOpening
+// has been called before.
 func (m *Manager) stopOpening() (logs []*storage.Log, first bool) {
 	m.mu.Lock()
 	if m.closed {

@@ -10,8 +10,9 @@ import (
 const maxReportedPartitions = 10
 
 // warnAboutMissingLogs logs a warning for partitions that had records at the last clean shutdown and have no directory
-// now. As in Kafka, they are re-created empty, and can only be restored from other replicas. Directories that weren't
-// shut down cleanly are skipped, because their checkpoints may still list partitions that were deleted deliberately.
+// now. As in Kafka, they are re-created empty, and their records can only be restored from other replicas. Directories
+// that weren't shut down cleanly are skipped, because their checkpoints may still list partitions that were deleted
+// deliberately.
 func (m *Manager) warnAboutMissingLogs() {
 	var names []string
 	for _, d := range m.dirs {

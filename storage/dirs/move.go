@@ -23,7 +23,7 @@ type Move struct {
 
 	// state is guarded by the Manager's mu.
 	state moveState
-	// cancelRequested cancels the move if the swap that is in progress fails. Guarded by the Manager's mu.
+	// cancelRequested means that the move is to be cancelled if the swap in progress fails. Guarded by the Manager's mu.
 	cancelRequested bool
 	// swapped is closed when the swap of the partition directories has succeeded or failed.
 	swapped chan struct{}
@@ -60,7 +60,8 @@ func (mv *Move) Completed() bool {
 
 // Step copies up to about maxBytes and, once the future log has caught up, swaps the partition directories. It returns
 // the number of bytes copied, whether the move has ended, and whether there is currently nothing to do. After an error,
-// the next Step retries. If the log is corrupt or a directory has failed, ended is true instead.
+// the next Step retries, unless the log is corrupt or a directory has failed: in those cases the move ends, and ended
+// is true.
 func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error) {
 	mv.stepMu.Lock()
 	defer mv.stepMu.Unlock()

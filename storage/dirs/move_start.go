@@ -43,8 +43,8 @@ func (m *Manager) CheckMove(tp storage.TopicPartition, dir string) error {
 	return d.err
 }
 
-// Move registers a move of an open partition to dir. The copying is done by the caller, which calls Step on each of
-// Moves. If the partition is already being moved to another directory, that move is cancelled; if dir is the
+// Move registers a move of an open partition to dir. The caller does the copying, by calling Step on each move that
+// Moves returns. If the partition is already being moved to another directory, that move is cancelled; if dir is the
 // partition's current directory, no new move starts (Kafka's ReplicaManager.alterReplicaLogDirs). Move returns
 // CheckMove's errors, ErrStorage if any directory is offline, and ErrClosed if the partition isn't open.
 func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
@@ -160,8 +160,8 @@ func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) 
 	m.mu.Unlock()
 }
 
-// discardExtraFutures discards future directories until each partition has at most one, and none in the data directory
-// that already has the partition.
+// discardExtraFutures discards future directories until each partition has at most one. It also discards a future
+// directory that is in the same data directory as the partition's current log.
 func (m *Manager) discardExtraFutures() {
 	seen := map[storage.TopicPartition]bool{}
 	for _, d := range m.dirs {
@@ -179,8 +179,8 @@ func (m *Manager) discardExtraFutures() {
 	}
 }
 
-// RenameOrphanedFutures renames future directories to -stray if their partition isn't in the metadata. Unless a data
-// directory is offline, it also renames those whose partition has no current log.
+// RenameOrphanedFutures adds the suffix -stray to future directories whose partition isn't in the metadata. If all data
+// directories are online, it does the same to those whose partition has no current log.
 func (m *Manager) RenameOrphanedFutures(known func(tp storage.TopicPartition, id storage.TopicID) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

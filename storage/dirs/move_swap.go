@@ -3,7 +3,7 @@ package dirs
 import "github.com/kbroker/kbroker/storage"
 
 // swap replaces the partition's directory with that of the future log, unless the move was cancelled. The source is
-// locked during the swap. A crash at any point leaves at least one complete log, because of the order:
+// locked during the swap. A crash at any point leaves at least one complete log, because the steps run in this order:
 //
 //  1. The future directory is synced, with all of the source's state and the move marker.
 //  2. The partition's offsets are written to the new data directory's checkpoints.

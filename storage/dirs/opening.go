@@ -21,7 +21,8 @@ type managedLog struct {
 }
 
 // Open returns a partition's log. If necessary it opens the log, or creates it in the directory with the fewest
-// partitions. Concurrent callers get the same log; calls for other partitions don't wait for it.
+// partitions. Concurrent calls for the same partition get the same log. Calls for different partitions don't wait for
+// each other.
 func (m *Manager) Open(tp storage.TopicPartition, id storage.TopicID, cfg storage.LogConfig) (*storage.Log, error) {
 	return m.OpenAs(tp, id, cfg, Opening{New: true})
 }

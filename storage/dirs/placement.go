@@ -16,7 +16,7 @@ var ErrDirNotFound = errors.New("no such data directory")
 // ErrDirCordoned means that a data directory doesn't accept new partitions (KIP-1066).
 var ErrDirCordoned = errors.New("the data directory is cordoned")
 
-// AllDirs selects all data directories in the argument of Cordon.
+// AllDirs can be passed to Cordon to select all data directories.
 const AllDirs = "*"
 
 // maxPreferred limits the number of preferred directories that are remembered for partitions that don't exist yet.
@@ -49,7 +49,7 @@ func (m *Manager) Holds(tp storage.TopicPartition) bool {
 }
 
 // HoldsIn reports whether a partition is known to be in the data directory dir. It returns false for a partition that
-// is still being created, because that would be created elsewhere if dir failed.
+// is still being created, because such a partition would be created in another directory if dir failed.
 func (m *Manager) HoldsIn(tp storage.TopicPartition, dir string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,7 +65,8 @@ func (m *Manager) HoldsIn(tp storage.TopicPartition, dir string) bool {
 	return false
 }
 
-// Prefer makes Open create the partition in dir, if it doesn't exist on this broker yet. It returns CheckMove's errors.
+// Prefer makes Open create the partition in dir, if the partition doesn't exist on this broker yet. It returns the same
+// errors as CheckMove.
 func (m *Manager) Prefer(tp storage.TopicPartition, dir string) error {
 	if err := m.CheckMove(tp, dir); err != nil {
 		return err

@@ -2,13 +2,13 @@ package dirs
 
 import "github.com/kbroker/kbroker/storage/vfs"
 
-// Startup's changes to a data directory, such as removing the clean shutdown marker, must be durable before any log in
-// it is opened, because the next startup relies on them to decide whether the logs need recovery. On a disk these
-// changes take several syncs, so they run concurrently with the rest of startup.
+// The changes that startup makes to a data directory, such as removing the clean shutdown marker, must be durable
+// before any log in that directory is opened, because the next startup relies on these changes to decide whether the
+// logs need recovery. On a disk these changes take several syncs, so they run concurrently with the rest of startup.
 
-// runInBackground runs a task for a directory, after all of its earlier tasks. If the file system is on a disk, it
-// returns immediately, and an error from the task takes the directory offline. Otherwise it runs the task synchronously
-// and returns its error. The caller has exclusive access to d or holds mu.
+// runInBackground runs a task for a directory, after all earlier tasks for that directory. If the file system is on a
+// disk, runInBackground returns immediately, and an error from the task takes the directory offline. Otherwise it runs
+// the task synchronously and returns its error. The caller has exclusive access to d or holds mu.
 func (m *Manager) runInBackground(d *dataDir, work func() error) error {
 	if !vfs.OnDisk(m.cfg.FS) {
 		return work()

@@ -23,9 +23,9 @@ func (m *Manager) CleanStart() bool {
 	return true
 }
 
-// RenameToStray renames a partition's directory in dir with the suffix -stray. The broker neither opens nor deletes
-// such a directory, and can re-create the partition. Kafka does the same with logs that aren't in the metadata. The
-// partition must not be open.
+// RenameToStray adds the suffix -stray to the name of a partition's directory in dir. The broker neither opens nor
+// deletes such a directory, and is then free to re-create the partition. Kafka does the same with logs that aren't in
+// the metadata. The partition must not be open.
 func (m *Manager) RenameToStray(tp storage.TopicPartition, dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 const defaultSyncFSThreshold = 1000
 
 // syncFileSystems syncs the whole file system of each directory that has many unsynced logs, if the operating system
-// supports that. Otherwise Close syncs each log separately.
+// supports that. In all other cases, Close syncs each log separately.
 func (m *Manager) syncFileSystems() {
 	for _, d := range m.dirs {
 		m.mu.Lock()

@@ -17,7 +17,8 @@ func (u *Usage) Bytes() int64 { return u.bytes.Load() }
 func (m *Manager) Usage() *Usage { return &m.usage }
 
 // DiskBytes returns the total size of the open logs' files, including indexes and deleted files that are still on disk.
-// It also corrects Usage. It takes a few nanoseconds per segment, because the sizes of closed segments are cached.
+// It also replaces the estimate in Usage with this value. It takes a few nanoseconds per segment, because the sizes of
+// closed segments are cached.
 func (m *Manager) DiskBytes() int64 {
 	before := m.usage.bytes.Load()
 	total := int64(0)

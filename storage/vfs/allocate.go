@@ -1,7 +1,7 @@
 package vfs
 
 // Allocate reserves space for the first n bytes of a new file without writing them, and sets the file's size to n. ok
-// is false if the file system can't do that, so the caller has to write the bytes.
+// is false if the file system doesn't support this; the caller must then write the bytes itself.
 func Allocate(f File, n int64) (ok bool, err error) {
 	m, inMemory := f.(*memFile)
 	if !inMemory || m.fs.opts.TrackSync { // with TrackSync, Mem simulates a disk

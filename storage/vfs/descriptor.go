@@ -2,8 +2,8 @@ package vfs
 
 import "runtime"
 
-// Descriptor returns the file descriptor number of an open file. It returns -1 if the file has none, or if the
-// operating system doesn't assign them in ascending order.
+// Descriptor returns the file descriptor number of an open file. It returns -1 if the file has no descriptor, or if the
+// operating system doesn't assign descriptor numbers in ascending order.
 func Descriptor(f File) int {
 	o, ok := f.(osFile)
 	if !ok || runtime.GOOS == "windows" {

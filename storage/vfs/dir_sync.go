@@ -6,7 +6,8 @@ import "errors"
 // alternative; SyncsDir detects them. On such a file system, a machine crash may undo creations, renames and removals,
 // and may lose a new file with all its contents.
 
-// SyncsDir reports whether the directory's file system can make directory changes durable. It returns SyncDir's errors.
+// SyncsDir reports whether the directory's file system can make directory changes durable. It can fail with the same
+// errors as SyncDir.
 func SyncsDir(fsys FS, name string) (bool, error) {
 	s, ok := fsys.(interface{ trySyncDir(name string) error })
 	if !ok {

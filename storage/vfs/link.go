@@ -6,7 +6,8 @@ import (
 	"os"
 )
 
-// ErrNoLinks means that the file system doesn't support hard links, or that HasOtherNames couldn't detect them.
+// ErrNoLinks means that the file system doesn't support hard links, or that HasOtherNames would be unable to detect
+// links on it.
 var ErrNoLinks = errors.New("hard links are not supported")
 
 // Link creates a hard link on the same file system. It returns ErrNoLinks if fsys doesn't support hard links, and

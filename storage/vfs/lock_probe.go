@@ -7,7 +7,7 @@ import (
 )
 
 // Locked reports whether a process holds the Lock on name. It changes nothing and creates no file. It returns false if
-// the file system can't determine that.
+// the file system can't tell whether the lock is held.
 func Locked(fsys FS, name string) (bool, error) {
 	if p, ok := fsys.(interface {
 		locked(name string) (bool, error)

@@ -126,7 +126,7 @@ func clean(name string) string { return path.Clean("/" + name) }
 
 func pathError(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }
 
-// find returns the node at a name that clean has returned. The caller holds mu.
+// find returns the node for a name, which must be a result of clean. The caller holds mu.
 func (m *Mem) find(name string) (*memNode, error) {
 	held.Check(&m.mu)
 	n := m.root
@@ -282,8 +282,8 @@ func (m *Mem) remove(key string) error {
 	return nil
 }
 
-// RemoveAll removes name and everything below it, one by one in lexical order. After a failure or crash, the remaining
-// entries still exist.
+// RemoveAll removes name and everything below it, one by one in lexical order. After a failure or crash, the entries
+// that it hadn't reached yet still exist.
 func (m *Mem) RemoveAll(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

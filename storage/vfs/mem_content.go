@@ -27,8 +27,8 @@ type memBlock struct{ b []byte }
 
 type memTable = []atomic.Pointer[memBlock]
 
-// memContent holds a file's bytes. Readers take no lock: they load the size first and then the table, and writers
-// publish the table before a size that needs it. The caller must serialize writes.
+// memContent holds a file's bytes. Readers take no lock: they load the size first and then the table, and a writer
+// publishes a grown table before it publishes the larger size. The caller must serialize writes.
 type memContent struct {
 	size  atomic.Int64
 	table atomic.Pointer[memTable] // nil entries are holes

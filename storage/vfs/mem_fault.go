@@ -98,8 +98,8 @@ func failAt(n int64, err error) Fault {
 // CrashAt returns a Fault that crashes the file system before operation n.
 func CrashAt(n int64) Fault { return failAt(n, ErrCrashed) }
 
-// CrashWithin returns a Fault that crashes the file system in operation n. If that is a write, its first bytes are
-// written.
+// CrashWithin returns a Fault that crashes the file system during operation n. If that operation is a write, the given
+// number of bytes are written before the crash.
 func CrashWithin(n int64, bytes int) Fault {
 	return failAt(n, &PartialWrite{N: bytes, Err: ErrCrashed})
 }
@@ -168,7 +168,7 @@ func (m *Mem) checkFault(op Op) error {
 type Survival int8
 
 const (
-	// LoseUnsynced keeps none.
+	// LoseUnsynced discards all unsynced changes.
 	LoseUnsynced Survival = iota
 	// KeepPrefix keeps a random-length prefix of each file's writes, and of the directory changes.
 	KeepPrefix
@@ -182,7 +182,7 @@ const (
 // CrashOptions select what survives a crash.
 type CrashOptions struct {
 	Unsynced Survival
-	// Tear truncates the last surviving unsynced write of each file at a random byte.
+	// Tear cuts off the last surviving unsynced write of each file at a random byte.
 	Tear bool
 	// Seed determines the random choices. The same operations and options give the same result.
 	Seed uint64
@@ -291,8 +291,8 @@ func (w memWrite) apply(c *memContent) {
 	}
 }
 
-// persistDir makes the changes of a directory durable, along with the changes of other directories that they depend on.
-// The caller holds mu.
+// persistDir makes the changes of a directory durable, along with any changes in other directories on which those
+// changes depend. The caller holds mu.
 func (m *Mem) persistDir(dir *memNode) {
 	held.Check(&m.mu)
 	touched := map[*memNode]bool{dir: true}

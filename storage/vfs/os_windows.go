@@ -52,8 +52,8 @@ func openFile(name string, flag int) (*os.File, error) {
 // maxInUseBackoff caps the backoff while another program has a file open. The backoff doubles with each attempt.
 const maxInUseBackoff = 512 * time.Millisecond
 
-// retryWhileInUse retries do for about a second while another program, for example a virus scanner, has the file open
-// without sharing it.
+// retryWhileInUse calls do, and retries for about a second while another program, such as a virus scanner, has the file
+// open without sharing it.
 func retryWhileInUse(do func() error) error {
 	for wait := time.Millisecond; ; wait *= 2 {
 		err := do()
@@ -146,8 +146,8 @@ type renameInfo struct {
 	name       [windows.MAX_LONG_PATH]uint16
 }
 
-// rename renames a file, and can replace a target that is open, which MoveFileEx can't. It falls back to MoveFileEx on
-// file systems that don't support this, such as FAT.
+// rename renames a file, and, unlike MoveFileEx, can replace a target that is open. It falls back to MoveFileEx on file
+// systems that don't support such a rename, such as FAT.
 func rename(from, to string) error {
 	err := retryWhileInUse(func() error { return renameOpen(from, to) })
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) || errors.Is(err, windows.ERROR_NOT_SUPPORTED) ||
@@ -192,8 +192,8 @@ func renameOpen(from, to string) error {
 	return err
 }
 
-// inUse reports whether err is what Windows returns if a directory can't be renamed because of open files in it, or if
-// another program has a file open without sharing it.
+// inUse reports whether err means that a file is in use: either open files prevent a directory from being renamed, or
+// another program has the file open without sharing it.
 func inUse(err error) bool {
 	return errors.Is(err, windows.ERROR_ACCESS_DENIED) || errors.Is(err, windows.ERROR_SHARING_VIOLATION) ||
 		errors.Is(err, windows.ERROR_USER_MAPPED_FILE)

@@ -275,7 +275,7 @@ func (o *Overlay) commonPrefixLen(key string, n *overlayNode) (int64, error) {
 	return n.size, nil
 }
 
-// read fills p with the bytes from off on. They must lie within the file.
+// read fills p with the bytes that start at off. The range must lie within the file.
 func (n *overlayNode) read(base File, p []byte, off int64) error {
 	for len(p) > 0 {
 		at := off % overlayPage
@@ -385,7 +385,7 @@ func (o *Overlay) Lock(string) (io.Closer, error) { return io.NopCloser(nil), ni
 // Usage returns the usage of the base.
 func (o *Overlay) Usage(name string) (total, free int64) { return o.base.Usage(name) }
 
-// Changes lists the files that now differ from the base, by path.
+// Changes lists the files that now differ from the base, sorted by path.
 func (o *Overlay) Changes() ([]Change, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

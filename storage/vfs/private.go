@@ -8,11 +8,11 @@ import (
 	"runtime"
 )
 
-// MakePrivate removes other users' permissions from a directory and its files. The group keeps its permissions if it
-// has write access, because that is configured deliberately, for example by Kubernetes for a volume's fsGroup.
-// MakePrivate returns a version of fsys that also creates new files as private; the result is usable even after an
-// error. It does nothing on an in-memory file system, or on Windows, where permissions are inherited from the parent
-// directory.
+// MakePrivate clears the permission bits for group and others on a directory and its files. The group bits are kept if
+// the group has write access, because such access is granted deliberately, for example by Kubernetes for a volume's
+// fsGroup. MakePrivate returns a version of fsys that also creates new files as private; the result is usable even
+// after an error. It does nothing on an in-memory file system, or on Windows, where permissions are inherited from the
+// parent directory.
 func MakePrivate(fsys FS, dir string) (FS, error) {
 	if fsys != OS() && fsys != (privateFS{}) || runtime.GOOS == "windows" {
 		return fsys, nil
@@ -20,7 +20,7 @@ func MakePrivate(fsys FS, dir string) (FS, error) {
 	files, err := os.ReadDir(dir)
 	err = errors.Join(err, restrict(dir))
 	for _, f := range files {
-		_ = restrict(path.Join(dir, f.Name())) // on failure, the directory's permissions still protect it
+		_ = restrict(path.Join(dir, f.Name())) // on failure, the directory's permissions still protect the file
 	}
 	return privateFS{}, err
 }
@@ -31,7 +31,7 @@ type privateFS struct{ osFS }
 func (p privateFS) Open(name string, flag int) (File, error) {
 	f, err := p.osFS.Open(name, flag)
 	if err == nil && flag&os.O_CREATE != 0 {
-		_ = restrict(name) // until then, or on failure, the directory's permissions protect it
+		_ = restrict(name) // until this succeeds, the directory's permissions protect the file
 	}
 	return f, err
 }

@@ -47,12 +47,13 @@ type File interface {
 	Sync() error
 	Size() (int64, error)
 	Name() string
-	// Chunks appends the n bytes from off on to dst, as file ranges or as the memory that holds them, without a copy. They
-	// must lie within the file, and stay valid until the file is closed.
+	// Chunks appends to dst the n bytes that start at off, without copying them: each chunk is either a file range or the
+	// memory that holds the bytes. The range must lie within the file. The chunks stay valid until the file is closed.
 	Chunks(dst []Chunk, off, n int64) ([]Chunk, error)
 }
 
-// Chunk is a range of bytes to be sent. They are either in Bytes or, if Bytes is nil, the N bytes of File at Off.
+// Chunk is a range of bytes to be sent. The bytes are in Bytes or, if Bytes is nil, are the N bytes of File that start
+// at Off.
 type Chunk struct {
 	Bytes []byte
 	File  *os.File
@@ -68,7 +69,7 @@ func (c Chunk) Len() int64 {
 	return c.N
 }
 
-// OnDisk reports whether syncs have to wait for a disk, so that it is worth doing other work concurrently.
+// OnDisk reports whether syncs have to wait for a disk, in which case it is worth doing other work concurrently.
 func OnDisk(fsys FS) bool {
 	d, ok := fsys.(interface{ OnDisk() bool })
 	return ok && d.OnDisk()

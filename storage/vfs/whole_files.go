@@ -36,7 +36,7 @@ func ReadFile(fsys FS, name string, limit int64) ([]byte, error) {
 // ErrShortRead means that a file ends earlier than expected.
 var ErrShortRead = errors.New("file is shorter than expected")
 
-// ReadFull fills b with the file's bytes from off on.
+// ReadFull fills b with the file's bytes, starting at position off.
 func ReadFull(f File, b []byte, off int64) error {
 	n, err := f.ReadAt(b, off)
 	switch {
@@ -53,8 +53,8 @@ func ReadFull(f File, b []byte, off int64) error {
 const TempSuffix = ".tmp"
 
 // WriteFile atomically replaces a file by renaming a temporary file over it, so readers see either the old or the new
-// contents. If sync is set, the contents are made durable before the rename, and the same then holds after a crash. The
-// caller must sync the directory.
+// contents. If sync is set, the contents are made durable before the rename, so a crash also leaves either the old or
+// the new contents. The caller must sync the directory.
 func WriteFile(fsys FS, name string, b []byte, sync bool) error {
 	temp := name + TempSuffix
 	f, err := fsys.Open(temp, os.O_RDWR|os.O_CREATE|os.O_TRUNC)

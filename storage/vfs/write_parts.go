@@ -1,7 +1,7 @@
 package vfs
 
-// WriteParts writes slices consecutively from off on, with one system call if the operating system supports vectored
-// writes. It returns how many bytes were written.
+// WriteParts writes the slices one after another, starting at position off. It uses a single system call if the
+// operating system supports vectored writes. It returns how many bytes were written.
 func WriteParts(f File, parts [][]byte, off int64) (n int, err error) {
 	if file, ok := f.(osFile); ok && len(parts) > 1 {
 		if n, err = file.writeParts(parts, off); err != nil {

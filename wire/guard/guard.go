@@ -9,8 +9,8 @@
 //   - a body that would take more memory, once decoded, than Factor times its size plus FreeBytes.
 //
 // The check takes time linear in the size of the body, and keeps no state. It allocates only if the body has unknown
-// tagged fields. Those are never read, but kmsg would allocate a map for them, so the guard returns a copy of the body
-// without them where possible.
+// tagged fields. The broker never reads such fields, but kmsg would allocate a map for them, so where possible the
+// guard returns a copy of the body that omits them.
 //
 // The guard doesn't inspect byte fields (records, group metadata). Code that decodes them must apply its own limits.
 package guard
@@ -253,8 +253,9 @@ func (w *walker) array(f *field) error {
 	return nil
 }
 
-// tags walks through a section of tagged fields. Unknown fields are dropped from the body. If they are nested in
-// another tagged field, whose size must not change, they are kept and their memory is added to the cost.
+// tags walks through a section of tagged fields. Unknown fields are dropped from the body. The exception is an unknown
+// field inside another tagged field: the outer field's size must not change, so the unknown field is kept and its
+// memory is added to the cost.
 func (w *walker) tags(o *object) error {
 	start := w.at
 	count, err := w.uvarint()
@@ -326,8 +327,8 @@ func (w *walker) tags(o *object) error {
 	return nil
 }
 
-// length reads the length of a string, byte field or array, or -1 for null. It is compact in flexible versions, and
-// otherwise has the given size of 2 or 4 bytes.
+// length reads the length of a string, byte field or array, and returns -1 for null. Flexible versions use the compact
+// encoding. In other versions, the length field has the given size of 2 or 4 bytes.
 func (w *walker) length(bytes int) (int, error) {
 	if w.flexible {
 		n, err := w.uvarint()
