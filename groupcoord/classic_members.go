@@ -8,15 +8,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// consumerGroup returns the consumer group with that ID; nil if there is none.
+// consumerGroup returns the consumer group with the given ID, or nil if there is none.
 func (s *Shard) consumerGroup(id string) *consumer.Group {
 	g, _ := s.modernGroup(id).(*consumer.Group)
 	return g
 }
 
 // joinModern handles a JoinGroup request whose group ID belongs to a consumer, share or streams group. It returns false
-// if the caller must handle the request as one for a classic group: there is no such group, or it is empty and may be
-// replaced (MIGR-01).
+// if no such group exists, or if the group is empty and may be replaced. The caller must then treat the request as
+// joining a classic group (rule MIGR-01 in kafka-rules.md).
 func (s *Shard) joinModern(out *coord.Output, id string, j *joinContext) bool {
 	g := s.modernGroup(id)
 	switch {

@@ -73,8 +73,8 @@ func DefaultConfig() Config {
 }
 
 const (
-	// newMemberJoinTimeoutMillis is how long a new member may wait for its first join to complete. It sends no
-	// heartbeats in that time, so the coordinator can't notice that its client is gone.
+	// newMemberJoinTimeoutMillis is how long a new member may wait for its first join to complete. The member sends no
+	// heartbeats while it waits, so without this timeout the coordinator would not notice that the client has died.
 	newMemberJoinTimeoutMillis = 5 * 60 * 1000
 
 	// shortInitialDelayMillis is the minimum initial rebalance delay, measured from the arrival of the latest member. It
@@ -82,7 +82,7 @@ const (
 	// generation. Otherwise the first member would form a generation alone, and would learn of the others only from its
 	// next heartbeat, seconds later.
 	shortInitialDelayMillis = 20
-	// maxShortInitialDelayMillis limits the total duration of the shortInitialDelayMillis delay, which each new member
-	// extends.
+	// maxShortInitialDelayMillis caps the total initial delay. Each new member restarts the shortInitialDelayMillis delay,
+	// so it could otherwise last indefinitely.
 	maxShortInitialDelayMillis = 60
 )

@@ -42,7 +42,8 @@ func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbea
 	}
 }
 
-// validateConsumerHeartbeat validates a request independently of its group (NGRP-01, NGRP-02, NGRP-16).
+// validateConsumerHeartbeat runs the checks that need no group state (rules NGRP-01, NGRP-02, NGRP-16 in
+// kafka-rules.md).
 func (s *Service) validateConsumerHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) (
 	kafkaErr *kerr.Error, message string) {
 	message = modern.ValidateHeartbeat(r.Group, r.InstanceID, r.RackID, r.MemberEpoch, r.RebalanceTimeoutMillis)

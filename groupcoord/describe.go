@@ -11,8 +11,8 @@ import (
 // typeClassic is the type of a classic group in ListGroups.
 const typeClassic = "classic"
 
-// Describe describes a classic group. The protocol and the member metadata are returned only for a stable group
-// (CGRP-43). The assignments are the group's most recent ones.
+// Describe describes a classic group. The protocol and the member metadata are returned only for a stable group (rule
+// CGRP-43 in kafka-rules.md). The assignments are the group's most recent ones.
 func (s *Shard) Describe(id string, version int16) kmsg.DescribeGroupsResponseGroup {
 	d := kmsg.NewDescribeGroupsResponseGroup()
 	d.Group = id
@@ -86,7 +86,7 @@ func matchesFilter(filter []string, value string) bool {
 	return len(filter) == 0
 }
 
-// delete deletes empty groups with their offsets (CGRP-44).
+// delete deletes empty groups and their offsets (CGRP-44).
 func (s *Shard) delete(out *coord.Output, ids []string, done func([]kmsg.DeleteGroupsResponseGroup)) {
 	results := make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
 	var records []coord.Record

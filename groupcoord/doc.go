@@ -1,7 +1,7 @@
 // Package groupcoord is the group coordinator. It implements classic groups (JoinGroup and SyncGroup) and committed
 // offsets, and hosts consumer, share and streams groups, which use server-side assignment. As in Kafka, these three
-// types are called modern groups. They have their own packages (go doc ./groupcoord/modern). IDs such as CGRP-13 refer
-// to the rules in docs/contributing/kafka-rules.md.
+// types are called modern groups. Each of them has its own package; see groupcoord/modern for an overview. IDs such as
+// CGRP-13 refer to the rules in docs/contributing/kafka-rules.md.
 //
 // Each group belongs to one shard, which corresponds to the __consumer_offsets partition that the group ID hashes to.
 // Shard is the deterministic state machine (a coord.Machine): it has no goroutines, clock or I/O. It receives requests
@@ -26,9 +26,10 @@
 //
 //   - A group's generation is never lower than a generation whose assignment was sent to a member, even after a
 //     restart, because the assignment is committed before any SyncGroup response is sent.
-//   - Offsets are returned only once they and all earlier writes are committed, and only if no other broker can have
-//     accepted newer offsets before the request arrived (Service.SetReadBarrier). Other read-only responses may be
-//     stale until the broker notices that it has lost its session with the controller (Service.LeaseEnded).
+//   - Offsets are returned only once their records and all earlier writes are committed in the log, and only if no
+//     other broker can have accepted newer offsets before the request arrived (Service.SetReadBarrier). Other read-only
+//     responses may be stale until the broker notices that it has lost its session with the controller
+//     (Service.LeaseEnded).
 //   - A delayed JoinGroup or SyncGroup request gets exactly one response: when it completes, when a newer request
 //     replaces it, or when the shard is unloaded. The member's session timeout is suspended until then. For a new
 //     member, newMemberJoinTimeoutMillis applies instead.

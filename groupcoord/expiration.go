@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// expire deletes offsets that have expired or whose topic is deleted, and empty groups without offsets (OFFS-13 to
-// OFFS-16). It runs every offsets.retention.check.interval.ms while the shard has groups.
+// expire deletes expired offsets, offsets of deleted topics, and empty groups that have no offsets (rules OFFS-13 to
+// OFFS-16 in kafka-rules.md). It runs every offsets.retention.check.interval.ms while the shard has groups.
 func (s *Shard) expire(out *coord.Output) {
 	s.deleteMissedTopics(out)
 	var records []coord.Record
@@ -30,7 +30,8 @@ func (s *Shard) expire(out *coord.Output) {
 	}
 	for _, id := range s.modernIDs() {
 		g := s.modern[id]
-		// As in Kafka, only offsets of topics that the group doesn't subscribe to expire, by their commit time.
+		// As in Kafka, an offset expires only if the group doesn't subscribe to its topic. The retention period starts at the
+		// commit time.
 		expired, all := s.expiredOffsetsOf(id, out.Wall, g.Subscribes, func(o *offset) int64 { return o.commitWall })
 		records, offsets = append(records, expired...), offsets+len(expired)
 		if all && g.NumMembers() == 0 && g.Type() != modern.Share { // a share group remains until it is deleted
@@ -111,8 +112,8 @@ func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
 }
 
 // deleteMissedTopics deletes the offsets of deleted topics that deleteTopics missed, because the shard wasn't loaded at
-// the time or the coordinator stopped or failed first. It keeps the offsets of topics that are about to be created
-// (metadata.ExpectedTopic).
+// the time or the coordinator stopped or failed first. It keeps the offsets of topics that don't exist yet but are
+// about to be imported (metadata.ExpectedTopic).
 func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	type topicStatus struct {
 		id               [16]byte

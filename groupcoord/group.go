@@ -67,7 +67,8 @@ type group struct {
 
 	// newMemberAdded is set if a member joined during a new group's initial rebalance delay.
 	newMemberAdded bool
-	// initialDelayLimit is the time (Output.Real) beyond which the shortInitialDelayMillis delay is not extended.
+	// initialDelayLimit is the latest time (Output.Real) to which new members can extend the initial delay (see
+	// shortInitialDelayMillis).
 	initialDelayLimit int64
 
 	joinTimer, syncTimer *coord.Timer
@@ -168,8 +169,8 @@ func (g *group) setSyncPending(m *member, pending bool) {
 	}
 }
 
-// delayJoin holds a JoinGroup request until the join phase completes. It fails the member's previous delayed request,
-// which the client has abandoned.
+// delayJoin holds a JoinGroup request until the join phase completes. If the member already has a delayed JoinGroup
+// request, the client has abandoned it, so that request gets an error.
 func (g *group) delayJoin(out *coord.Output, m *member, j *delayedJoin) {
 	if m.join != nil {
 		m.join.fail(out, m.id, kerr.RebalanceInProgress)
@@ -237,7 +238,8 @@ func (g *group) supports(protocolType string, protocols []protocol) bool {
 	return slices.ContainsFunc(protocols, func(p protocol) bool { return g.supported[p.name] == len(g.members) })
 }
 
-// validate returns the member identified by a request, or an error if the IDs are invalid (CGRP-32).
+// validate returns the member identified by a request, or an error if the IDs are invalid (rule CGRP-32 in
+// kafka-rules.md).
 func (g *group) validate(memberID string, instanceID *string) (*member, *kerr.Error) {
 	if instanceID != nil {
 		switch holder := g.static[*instanceID]; {

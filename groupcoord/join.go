@@ -25,7 +25,7 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 	}
 	rebalanceTimeoutMillis := r.RebalanceTimeoutMillis
 	if r.Version == 0 {
-		rebalanceTimeoutMillis = r.SessionTimeoutMillis // CGRP-10
+		rebalanceTimeoutMillis = r.SessionTimeoutMillis // rule CGRP-10 in kafka-rules.md
 	}
 	j := &joinContext{
 		caller: c, response: delayed, memberID: r.MemberID, instanceID: r.InstanceID, protocolType: r.ProtocolType,
@@ -63,8 +63,8 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 	}
 }
 
-// maxIDPrefix is the maximum length of a client ID or instance ID, so that the member ID fits into a record after "-"
-// and a UUID are appended.
+// maxIDPrefix is the maximum length of the client ID or instance ID with which a member ID starts. It ensures that the
+// member ID still fits into a record after "-" and a UUID are appended.
 const maxIDPrefix = math.MaxInt16 - 37
 
 // joinContext holds the state of a JoinGroup request while it is being processed.
@@ -88,7 +88,7 @@ func hasDuplicateProtocol(protocols []protocol) bool {
 }
 
 // canAccept reports whether the group has capacity for the member (CGRP-33). During a rebalance, only members that have
-// rejoined count. So if the limit was lowered, the last ones to rejoin are rejected.
+// rejoined count. If the size limit was lowered, the members that rejoin last are therefore rejected.
 func (s *Shard) canAccept(g *group, j *joinContext) bool {
 	m := g.byID[j.memberID]
 	switch g.state {

@@ -15,7 +15,7 @@ func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMill
 				return
 			}
 			if !m.isNew && (m.join != nil || m.sync != nil) {
-				return // the timer is restarted when the delayed request completes (CGRP-23)
+				return // the timer is restarted when the delayed request completes (rule CGRP-23 in kafka-rules.md)
 			}
 			s.log.Info("removing group member because its session timeout expired", "group", g.id, "member", m.id,
 				"generation", g.generation)
@@ -87,8 +87,8 @@ func (s *Shard) renewSession(out *coord.Output, g *group, m *member) {
 	s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
 }
 
-// Leave handles a LeaveGroup request. The response identifies each member by the same ID as the request, because admin
-// clients match results by that ID (CGRP-26, CGRP-27).
+// Leave handles a LeaveGroup request. The response identifies each member by the ID that the request used, because
+// admin clients match results by that ID (CGRP-26, CGRP-27).
 func (s *Shard) Leave(out *coord.Output, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = r.Version

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Groups migrate online between the classic and the consumer protocol (MIGR-01 to MIGR-07). A single write deletes the
-// group of one type and creates a group of the other type, with the same members and assignments. Committed offsets are
-// stored separately and are unaffected.
+// Groups migrate online between the classic and the consumer protocol (rules MIGR-01 to MIGR-07 in kafka-rules.md). A
+// single write deletes the group of one type and creates a group of the other type, with the same members and
+// assignments. Committed offsets are stored separately and are unaffected.
 
 // checkUpgrade returns an error if a classic group can't be upgraded to a consumer group (MIGR-02).
 func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (kafkaErr *kerr.Error, message string) {
@@ -32,7 +32,7 @@ func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (k
 	return nil, ""
 }
 
-// upgrade converts an active classic group to a consumer group, then calls joined.
+// upgrade converts an active classic group to a consumer group, and then calls the callback joined.
 func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartbeatRequest,
 	fail func(out *coord.Output, code int16, message string), joined func(*coord.Output, *consumer.Group)) {
 	if kafkaErr, message := s.checkUpgrade(g, r); kafkaErr != nil {
@@ -68,7 +68,7 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 		Appended: func(out *coord.Output) {
 			appended = true
 			s.log.Info("upgraded a classic group to a consumer group", "group", g.id, "members", len(g.members))
-			for _, m := range g.members { // force them to rejoin
+			for _, m := range g.members { // force the members to rejoin
 				g.failDelayed(out, m, m.id, kerr.RebalanceInProgress)
 			}
 			upgraded := s.modern[g.id].(*consumer.Group)

@@ -36,7 +36,7 @@ func (s *Shard) modernGroup(id string) modern.Group {
 }
 
 // getOrCreateModern returns the group with this ID and type. If create is set, it creates the group if the ID is unused
-// or belongs to an empty classic group (MIGR-01). A new group is persisted by its first record.
+// or belongs to an empty classic group (rule MIGR-01 in kafka-rules.md). A new group is persisted by its first record.
 func (s *Shard) getOrCreateModern(out *coord.Output, groupType, id string, create bool) (modern.Group, *kerr.Error) {
 	if g := s.modernGroup(id); g != nil {
 		if g.Type() != groupType {
@@ -108,7 +108,8 @@ func (s *Shard) replayModern(key, value []byte) error {
 		return err
 	}
 	if !g.IsDeleted() {
-		// A tombstone must not drop the classic group, which may be the result of downgrading this group.
+		// An empty classic group with this ID is dropped, unless the record is a tombstone: tombstones are written during a
+		// downgrade, and the classic group may be the result of that downgrade.
 		if c := s.groups[id]; c != nil && c.hasNoMembers() && value != nil {
 			s.drop(c)
 		}

@@ -15,7 +15,8 @@ type partitionCommit struct {
 	partition kmsg.OffsetCommitRequestTopicPartition
 }
 
-// validateCommit checks whether the client may commit (OFFS-02, OFFS-03). The group is nil if it doesn't exist yet.
+// validateCommit checks whether the client may commit (rules OFFS-02, OFFS-03 in kafka-rules.md). The group is nil if
+// it doesn't exist yet.
 func (s *Shard) validateCommit(r *kmsg.OffsetCommitRequest) (*group, *kerr.Error) {
 	g := s.groups[r.Group]
 	switch {
@@ -173,8 +174,8 @@ func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr
 }
 
 // commitTxnOffsets writes offsets that take effect once their transaction commits (OFFS-12). verified is the producer's
-// state in the shard's log at the time of the verification with the transaction coordinator, or nil if none was
-// required. done receives one error code per element of rows, in the same order.
+// state in the shard's log at the time of the verification with the transaction coordinator, or nil if no verification
+// was required. done receives one error code per element of rows, in the same order.
 func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, rows []partitionCommit,
 	verified *storage.TxnPoint, done func(codes []int16)) {
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}

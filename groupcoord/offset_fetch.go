@@ -40,8 +40,8 @@ func noOffset(partition int32, code int16) partitionOffset {
 }
 
 // fetchOffsets handles one group of an OffsetFetch request. If topics is nil, it returns the offsets of all topics
-// (OFFS-07 to OFFS-09). It responds only once all offsets in the result are committed, so that no client sees an offset
-// that could still be lost.
+// (rules OFFS-07 to OFFS-09 in kafka-rules.md). It responds only once the records of all offsets in the result are
+// committed in the log, so that no client sees an offset that could still be lost.
 func (s *Shard) fetchOffsets(out *coord.Output, group string, topics []fetchTopic, requireStable bool,
 	by fetchingMember, done func([]topicOffsets, int16)) {
 	if m := s.modernGroup(group); m != nil && (by.memberID != nil || by.epoch >= 0) {

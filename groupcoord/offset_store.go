@@ -54,8 +54,8 @@ func (o offsetsByGroup) remove(group, topic string, partition int32) {
 	}
 }
 
-// offsetStore holds a shard's offsets: committed ones, and those of open transactions, which take effect when their
-// transaction commits (OFFS-12).
+// offsetStore holds a shard's committed offsets, and the pending offsets of open transactions, which take effect when
+// their transaction commits (rule OFFS-12 in kafka-rules.md).
 type offsetStore struct {
 	committed offsetsByGroup
 	// pending is keyed by producer ID.

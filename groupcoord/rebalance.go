@@ -40,9 +40,10 @@ func (s *Shard) completeJoinAt(g *group, at int64) {
 	s.timers.Set(g.joinTimer, at)
 }
 
-// awaitFirstJoins applies the initial rebalance delay of a new group (CGRP-08). It waits for
+// awaitFirstJoins applies the initial rebalance delay of a new group (rule CGRP-08 in kafka-rules.md). It waits for
 // group.initial.rebalance.delay.ms, and repeats the wait if a member joined in the meantime, up to the rebalance
-// timeout. It uses the system clock, because otherwise no member could join while a test has stopped the clock.
+// timeout. It uses the system clock, because otherwise no member could join while a test has stopped the broker's
+// clock.
 func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	g.newMemberAdded = false
 	s.timers.Cancel(g.joinTimer)

@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// Membership is the generation, members and assignment of a stable classic group. When a test broker is reset, it is
-// carried over to the new coordinator, so that the members need not rejoin.
+// Membership is the generation, members and assignment of a stable classic group. When a test broker is reset, the
+// Membership is carried over to the new coordinator, so that the members need not rejoin.
 type Membership struct {
 	group  string
 	record coord.Record

@@ -96,7 +96,8 @@ func newUUID() string {
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// PartitionFor returns the partition of __consumer_offsets that is responsible for a group (CGRP-38).
+// PartitionFor returns the partition of __consumer_offsets that is responsible for a group (rule CGRP-38 in
+// kafka-rules.md).
 func (s *Service) PartitionFor(group string) int32 {
 	n := s.cfg.NumPartitions
 	if _, has, ok := s.topics.TopicByName(OffsetsTopic); ok && has > 0 {
@@ -241,7 +242,8 @@ func (s *Service) DescribeGroups(_ Caller, r *kmsg.DescribeGroupsRequest, done f
 	done(resp)
 }
 
-// describeEach describes groups in the given order. failed builds the result for groups whose shard is unavailable.
+// describeEach describes groups in the given order. The function failed builds the result for groups whose shard is
+// unavailable.
 func describeEach[D any](s *Service, ids []string, describe func(m *Shard, id string) D,
 	failed func(id string, code int16) D) []D {
 	all := make([]D, len(ids))
@@ -335,8 +337,8 @@ func (s *Service) DeletedTopics(names []string) {
 }
 
 // deleteMissedTopics deletes the offsets of topics that were deleted while the shard wasn't loaded. The metadata image
-// is at least as recent as the leader epoch in which the shard was loaded, so it covers every topic in the replayed
-// offset commits.
+// is at least as recent as the leader epoch in which the shard was loaded, so a topic that appears in a replayed offset
+// commit but not in the image has really been deleted.
 func (s *Service) deleteMissedTopics(partition int32) {
 	_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.deleteMissedTopics(out) })
 }

@@ -43,7 +43,8 @@ func (a *commitResponse) add(topic string, id [16]byte, partition int32, code in
 	a.resp.Topics[i].Partitions = append(a.resp.Topics[i].Partitions, p)
 }
 
-// OffsetCommit handles an OffsetCommit request, and responds once the records are committed (OFFS-01).
+// OffsetCommit handles an OffsetCommit request, and responds once the records are committed (rule OFFS-01 in
+// kafka-rules.md).
 func (s *Service) OffsetCommit(_ Caller, r *kmsg.OffsetCommitRequest, done func(*kmsg.OffsetCommitResponse)) {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = r.Version
@@ -205,8 +206,8 @@ func (s *Service) groupsOf(r *kmsg.OffsetFetchRequest) []fetchGroup {
 	return groups
 }
 
-// OffsetFetch returns the committed offsets of one or more groups (OFFS-10). They must not be stale: a consumer that
-// resumed from an old offset would process records twice.
+// OffsetFetch returns the committed offsets of one or more groups (OFFS-10). The offsets must not be stale: a consumer
+// that resumed from an old offset would process records twice.
 func (s *Service) OffsetFetch(_ Caller, r *kmsg.OffsetFetchRequest, done func(*kmsg.OffsetFetchResponse)) {
 	groups := s.groupsOf(r)
 	if s.readBarrier == nil {

@@ -88,7 +88,8 @@ func (s *Shard) scheduleCleanup(out *coord.Output) {
 	}
 }
 
-// dropUnused removes groups without members and without records in the log. Failed joins leave them behind.
+// dropUnused removes groups that have neither members nor records in the log. A failed join can leave such a group
+// behind.
 func (s *Shard) dropUnused() {
 	for id, g := range s.groups {
 		if g.state == empty && !g.inLog && len(g.pending) == 0 {
@@ -153,8 +154,8 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	return nil
 }
 
-// replayGroup restores a group from its metadata record. An active shard applies changes before it writes them, so it
-// replays only tombstones.
+// replayGroup restores a group from its metadata record. Once loaded, a shard applies changes to classic groups before
+// it writes them, so from then on only tombstones are replayed.
 func (s *Shard) replayGroup(r *replayedGroup) {
 	if r.value == nil {
 		if g := s.groups[r.group]; g != nil {
@@ -163,7 +164,7 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 		return
 	}
 	v := r.value
-	if m := s.modern[r.group]; m != nil { // an older kbroker without modern groups reused the ID
+	if m := s.modern[r.group]; m != nil { // the ID was reused by an older kbroker that had no modern groups
 		m.Close()
 		delete(s.modern, r.group)
 	}
@@ -203,7 +204,8 @@ func (s *Shard) EndTransaction(producerID int64, committed bool) {
 	s.offsets.endTransaction(producerID, committed)
 }
 
-// Loaded implements coord.Machine. It restarts the session timeouts of all loaded members (CGRP-40).
+// Loaded implements coord.Machine. It restarts the session timeouts of all loaded members (rule CGRP-40 in
+// kafka-rules.md).
 func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.groups)+len(s.modern) == 0 {
 		return

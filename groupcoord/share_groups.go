@@ -15,11 +15,12 @@ import (
 const shareMemberIDMaxChars = 36
 
 // firstAssignmentTimeout is how long the response to a joining member may be delayed while its first partitions are
-// initialized. Without this delay, the member would receive them only with its next heartbeat, seconds later.
+// initialized. Without this delay, the member would receive those partitions only with its next heartbeat, seconds
+// later.
 const firstAssignmentTimeout = time.Second
 
-// ShareStates is the share coordinator, which stores the progress of share groups. done is called exactly once, from
-// any goroutine, possibly before the method returns.
+// ShareStates is the share coordinator, which stores the progress of share groups. Each method calls done exactly once,
+// from any goroutine, possibly before the method returns.
 type ShareStates interface {
 	Initialize(r *kmsg.InitializeShareGroupStateRequest, done func(*kmsg.InitializeShareGroupStateResponse))
 	Delete(r *kmsg.DeleteShareGroupStateRequest, done func(*kmsg.DeleteShareGroupStateResponse))
@@ -70,8 +71,8 @@ func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatReque
 	})
 }
 
-// validateShareHeartbeat validates a request independently of its group (SHARE-01). As in Kafka, there is no message
-// for a member ID that is too long or missing.
+// validateShareHeartbeat validates a request independently of its group (rule SHARE-01 in kafka-rules.md). As in Kafka,
+// the error for a member ID that is too long or missing has no message.
 func validateShareHeartbeat(r *kmsg.ShareGroupHeartbeatRequest) (message string, invalid bool) {
 	switch {
 	case r.MemberID == "", utf16Len(r.MemberID) > shareMemberIDMaxChars:
@@ -149,8 +150,8 @@ func (s *Service) onShareGroup(id string, g *share.Group, op func(out *coord.Out
 	return err
 }
 
-// initializeShare sends a group's request to the share coordinator, and passes the result to the group. done is called
-// after that.
+// initializeShare sends a group's request to the share coordinator, and passes the result to the group. It then calls
+// done.
 func (s *Service) initializeShare(g *share.Group, r *kmsg.InitializeShareGroupStateRequest,
 	done func(*kmsg.InitializeShareGroupStateResponse, error)) {
 	s.share.States.Initialize(r, func(result *kmsg.InitializeShareGroupStateResponse) {

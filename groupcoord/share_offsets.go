@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeShareGroupOffsets returns the start offsets of share groups (SHARE-22). A group that doesn't exist has no
-// offsets, which is not an error.
+// DescribeShareGroupOffsets returns the start offsets of share groups (rule SHARE-22 in kafka-rules.md). A group that
+// doesn't exist has no offsets, which is not an error.
 func (s *Service) DescribeShareGroupOffsets(r *kmsg.DescribeShareGroupOffsetsRequest,
 	done func(*kmsg.DescribeShareGroupOffsetsResponse)) {
 	resp := kmsg.NewPtrDescribeShareGroupOffsetsResponse()
@@ -303,8 +303,8 @@ func (s *Service) deleteShareState(g *share.Group, r *kmsg.DeleteShareGroupState
 	})
 }
 
-// deleteGroups deletes the share coordinator's state for any share groups in ids, and then calls Shard.delete. A group
-// whose state can't be deleted is kept.
+// deleteGroups first asks the share coordinator to delete the state of any share groups in ids, and then calls
+// Shard.delete. A group whose state can't be deleted is kept.
 func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.DeleteGroupsResponseGroup)) error {
 	return s.runtime.Do(partition, func(m *Shard, out *coord.Output) {
 		groups := map[string]*share.Group{}

@@ -12,7 +12,7 @@ func addSubscription(topics map[string]struct{}, metadata []byte) bool {
 	}
 	n := int32(binary.BigEndian.Uint32(b[2:]))
 	b = b[6:]
-	if n < 0 || int64(n)*2 > int64(len(b)) { // each name needs at least the 2 bytes of its length
+	if n < 0 || int64(n)*2 > int64(len(b)) { // each name takes at least 2 bytes, for its length prefix
 		return false
 	}
 	names := make([]string, 0, n)

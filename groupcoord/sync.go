@@ -8,7 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sync handles a SyncGroup. It responds immediately or once the leader's assignment is committed (CGRP-18 to CGRP-20).
+// sync handles a SyncGroup. It responds immediately or once the leader's assignment is committed (rules CGRP-18 to
+// CGRP-20 in kafka-rules.md).
 func (s *Shard) sync(out *coord.Output, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
 	delayed := &delayedSync{r.Version, done}
 	if g := s.consumerGroup(r.Group); g != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Produce, v3 to v13. Versions 0 to 2 are advertised, but accepted only under --kafka-version before 4.0 (AV-03).
+// Produce, v3 to v13. Versions 0 to 2 are advertised, but accepted only if --kafka-version is older than 4.0 (rule
+// AV-03 in kafka-rules.md).
 //
 // The request has one batch for each partition. Batches are appended immediately, in arrival order. With acks=-1, the
 // response waits until the high watermark has passed all of them. With acks=0 there is no response, and an error closes
@@ -78,8 +79,7 @@ func (h *Handlers) produce(r *wire.Request) {
 	}
 }
 
-// prepare creates the response entries and validates the batches. It adds the valid batches to appends and returns the
-// result.
+// prepare creates the response entries and validates the batches. It returns appends with the valid batches added.
 func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, r, req := p.h, p.r, p.r.Body.(*kmsg.ProduceRequest)
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
@@ -184,8 +184,8 @@ func (p *produceCall) firstError() error {
 	return nil
 }
 
-// rejectsTransaction reports whether the request has transactional batches although its transactional ID is missing, or
-// the client isn't authorized to use that ID (TXN-18).
+// rejectsTransaction reports whether the request must be rejected because it has transactional batches, and its
+// transactional ID is either missing or not authorized for this client (TXN-18).
 func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest, batches []parsedBatch) bool {
 	if req.TransactionID == nil {
 		return transactional(batches)
@@ -211,7 +211,7 @@ func (p *produceCall) rejectUnauthorizedTopics(req *kmsg.ProduceRequest, nameOf 
 	}
 }
 
-// check returns the partition to append a batch to, or the reason for rejecting the batch.
+// check returns the partition to which a batch must be appended, or the reason for rejecting the batch.
 func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, sent *parsedBatch,
 	verification *batchVerification) (Partition, *storage.TxnPoint, error) {
 	part, err := p.h.Partitions.Partition(topic, req.Topics[i].Partitions[j].Partition)
@@ -343,7 +343,7 @@ func (p *produceCall) respond() {
 	p.r.Reply(resp)
 }
 
-// partitionOf finds a partition by the topic's name or, if that is empty, by its ID.
+// partitionOf finds a partition by topic name or, if the name is empty, by topic ID.
 func partitionOf(img *metadata.Image, name string, id metadata.TopicID, partition int32) *metadata.PartitionInfo {
 	if name == "" {
 		t := img.TopicByID(id)

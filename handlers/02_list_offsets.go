@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ListOffsets, v1 to v11, and v0 under --kafka-version before 4.0. v2 added the isolation level, v4 leader epochs, and
-// v6 is flexible. minVersionOfTimestamp has the version that introduced each special timestamp. v10 added a timeout,
-// which applies only to lookups in tiered storage (list_offsets_parked.go).
+// ListOffsets, v1 to v11, and v0 if --kafka-version is older than 4.0. v2 added the isolation level, v4 leader epochs,
+// and v6 is flexible. minVersionOfTimestamp returns the version that introduced each special timestamp. v10 added a
+// timeout, which applies only to lookups in tiered storage (list_offsets_parked.go).
 
 // The special timestamps.
 const (
@@ -31,7 +31,7 @@ const listOffsetsTimeoutSince = 10
 // consumerReplica is the replica ID of a consumer. Clients with other replica IDs see offsets up to the log end offset.
 const consumerReplica = -1
 
-// minVersionOfTimestamp returns the first version that supports a special timestamp (LOFF-07).
+// minVersionOfTimestamp returns the first version that supports a special timestamp (rule LOFF-07 in kafka-rules.md).
 func minVersionOfTimestamp(timestamp int64) int16 {
 	switch timestamp {
 	case timestampMax:
@@ -119,8 +119,8 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 	lookups.respond(req.TimeoutMillis)
 }
 
-// unauthorizedListOffsets returns the entry of a topic that the client isn't authorized to describe. As in Kafka, it
-// has an entry for each occurrence of a partition.
+// unauthorizedListOffsets returns the entry of a topic that the client isn't authorized to describe. As in Kafka, a
+// partition that the request lists more than once is repeated in the response.
 func unauthorizedListOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsResponseTopic {
 	topic := kmsg.NewListOffsetsResponseTopic()
 	topic.Topic = t.Topic

@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Metadata (key 3) returns the brokers, the topics and their leaders, with addresses for the listener of the request.
+// Metadata (key 3) returns the brokers, the topics and their leaders, with the addresses of the listener on which the
+// request arrived.
 //
 //	v1   a null list means all topics and an empty list means none (in v0, an empty list means all);
 //	     controller ID, racks, is_internal
@@ -57,8 +58,8 @@ func (h *Handlers) metadata(r *wire.Request) {
 }
 
 // metadataStatus reports whether the partition leaders in this broker's metadata image can be assumed to be up to date.
-// They may be stale if the broker is disconnected from the controller or its disk is stalled, because it then doesn't
-// learn that it has been fenced.
+// They may be stale if the broker is disconnected from the controller or its disk is stalled, because the broker may
+// then have been fenced without knowing it.
 func (h *Handlers) metadataStatus() quorum.Standing {
 	if node, ok := h.Metadata.(interface{ Standing() quorum.Standing }); ok {
 		return node.Standing()
@@ -154,7 +155,8 @@ func (v *metadataView) byID(topics []kmsg.MetadataRequestTopic) {
 }
 
 // byNames describes topics by name. It auto-creates missing topics if create is set and the client is authorized. A
-// client that isn't authorized to describe a topic can't find out whether it exists (META-19).
+// client that isn't authorized to describe a topic can't find out whether the topic exists (rule META-19 in
+// kafka-rules.md).
 func (v *metadataView) byNames(names []string, create bool) {
 	described := names
 	if v.h.Authorizer != nil {
@@ -320,8 +322,8 @@ func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []stri
 	return h.Metadata.Image()
 }
 
-// newTopic returns the definition of an auto-created topic. As in Kafka, this broker's defaults apply to it. The
-// controller's defaults, which may differ, apply to topics that are created with CreateTopics.
+// newTopic returns the definition of an auto-created topic. As in Kafka, auto-created topics use this broker's
+// defaults, whereas topics created with CreateTopics use the controller's defaults, which may differ.
 func (h *Handlers) newTopic(name string, img *metadata.Image) metadata.NewTopic {
 	if t, internal := metadata.InternalTopic(name, h.Static, img); internal {
 		return t

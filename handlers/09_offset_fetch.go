@@ -32,7 +32,7 @@ func (h *Handlers) offsetFetch(r *wire.Request) {
 	h.Groups.OffsetFetch(groupCaller(r), req, reply)
 }
 
-// rejectOffsetFetch responds with an error to a request before version 8.
+// rejectOffsetFetch sends an error response for request versions before 8.
 func rejectOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest, code int16) {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	resp.ErrorCode = code
@@ -57,9 +57,9 @@ func offsetFetchErrors(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg
 	return rows
 }
 
-// visibleGroupOffsets removes the topics that the client isn't authorized to describe from a request before version 8.
-// It returns the callback that sends the response. If the client requested all topics, the callback omits the
-// unauthorized ones. Otherwise it adds error entries for them.
+// visibleGroupOffsets filters a request of a version before 8: it removes the topics that the client isn't authorized
+// to describe. It returns the callback that sends the response. If the client requested all topics, the callback omits
+// the unauthorized ones. Otherwise it adds error entries for them.
 func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 ) func(*kmsg.OffsetFetchResponse) {
 	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.OffsetFetchRequestTopic) bool {

@@ -11,8 +11,9 @@ import (
 )
 
 // ApiVersions, v0 to v5. A client may send it as its first request, and may repeat it later. A request with an
-// unsupported version gets a v0 response that lists the supported versions (AV-01). v3 added the client software name
-// and version, and the features. v5 added the cluster ID and node ID that the client expects (KIP-1242).
+// unsupported version gets a v0 response that lists the supported versions (rule AV-01 in kafka-rules.md). v3 added the
+// client software name and version, and the features. v5 added the cluster ID and node ID that the client expects
+// (KIP-1242).
 
 // featuresWithMinZero is the first version in which clients accept a feature whose minimum level is 0 (KAFKA-17492).
 const featuresWithMinZero = 4
@@ -99,7 +100,8 @@ func (h *Handlers) checkApiVersions(r *wire.Request, req *kmsg.ApiVersionsReques
 	return 0
 }
 
-// validSoftware reports whether s consists of letters and digits, with dashes and dots only between them.
+// validSoftware reports whether s is a valid client software name or version: it consists of letters, digits, dashes
+// and dots, and starts and ends with a letter or digit.
 func validSoftware(s string) bool {
 	alphanumeric := func(c byte) bool { return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' }
 	if s == "" || !alphanumeric(s[0]) || !alphanumeric(s[len(s)-1]) {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DeleteTopics (key 20). When the response is sent, the topic is deleted and its name can be reused.
+// DeleteTopics (key 20). By the time the response is sent, the topic has been deleted and its name can be reused.
 //
 //	v3  TOPIC_DELETION_DISABLED   v5  error messages   v6  topics may be identified by ID
 func (h *Handlers) deleteTopics(r *wire.Request) {
@@ -59,8 +59,9 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// deletable splits topics into those that the client may delete and error entries for the others. A client that isn't
-// authorized to describe a topic can neither learn whether it exists nor resolve its ID to a name (ACL-08).
+// deletable returns the topics that the client may delete, and error entries for the others. A client that isn't
+// authorized to describe a topic can neither learn whether the topic exists nor resolve the topic's ID to a name (rule
+// ACL-08 in kafka-rules.md).
 func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, timeoutMillis int32) (
 	allowed []metadata.TopicRef, rejected []metadata.DeletedTopic, err error) {
 	if h.Authorizer == nil || h.mayCluster(r, kmsg.ACLOperationDelete) {
@@ -101,7 +102,8 @@ func keyOf(t metadata.TopicRef) topicKey {
 }
 
 // checkDeleteTopic returns an error entry if the client isn't authorized to delete a topic. It also rejects an unknown
-// topic that it can't authorize, because the topic could be created before the controller processes the request.
+// topic ID, and an unknown name that the client may not delete. Neither can be left to the controller to reject,
+// because the topic could be created before the controller processes the request.
 func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t metadata.TopicRef) metadata.DeletedTopic {
 	row := metadata.DeletedTopic{Name: t.Name, ID: t.ID}
 	var topic *metadata.TopicInfo

@@ -11,7 +11,7 @@ import (
 )
 
 // InitProducerId (key 22), versions 0 to 5. Without a transactional ID, any broker allocates a new producer ID with
-// epoch 0 (IDEM-01). With one, the transaction coordinator handles the request.
+// epoch 0 (rule IDEM-01 in kafka-rules.md). With one, the transaction coordinator handles the request.
 //
 //	v2  flexible           v3  the producer's previous ID and epoch (KIP-360)
 //	v4  PRODUCER_FENCED    v5  TRANSACTION_ABORTABLE

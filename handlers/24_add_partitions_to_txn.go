@@ -16,7 +16,7 @@ type txnPartitions struct {
 	rejected   bool
 }
 
-// add adds partitions of a topic. allowed is set if the client is authorized to write to it.
+// add adds partitions of a topic. allowed is set if the client is authorized to write to the topic.
 func (t *txnPartitions) add(img *metadata.Image, topic string, partitions []int32, allowed bool) {
 	for _, n := range partitions {
 		code := checkTxnPartition(img, topic, n, allowed)
@@ -27,7 +27,7 @@ func (t *txnPartitions) add(img *metadata.Image, topic string, partitions []int3
 }
 
 // markNotAttempted sets OPERATION_NOT_ATTEMPTED on the partitions without an error, because other partitions were
-// rejected (TXN-09).
+// rejected (rule TXN-09 in kafka-rules.md).
 func (t *txnPartitions) markNotAttempted() {
 	for i, code := range t.codes {
 		if code == 0 {
@@ -59,7 +59,7 @@ func (h *Handlers) addPartitionsToTxn(r *wire.Request) {
 	img := h.Metadata.Image()
 	mayWrite := h.mayTransaction(r, kmsg.ACLOperationWrite, req.TransactionalID)
 	for _, t := range req.Topics {
-		// Only brokers add partitions of internal topics.
+		// Only brokers may add partitions of internal topics to a transaction.
 		requested.add(img, t.Topic, t.Partitions,
 			mayWrite && !metadata.IsInternalTopic(t.Topic) && h.mayTopic(r, kmsg.ACLOperationWrite, t.Topic))
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 // WriteTxnMarkers (key 27), versions 1 and 2. A transaction coordinator sends it to the leaders of a transaction's
-// partitions, and an operator sends it to abort a hanging transaction (TXN-32). A partition's entry is complete when
-// its marker is committed.
+// partitions, and an operator sends it to abort a hanging transaction (rule TXN-32 in kafka-rules.md). A partition's
+// entry is complete when its marker is committed.
 //
 //	v2  the transaction version (KIP-1228)
 func (h *Handlers) writeTxnMarkers(r *wire.Request) {
@@ -59,8 +59,8 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 }
 
 // writeMarkers appends the markers and records their results in resp. It stops early if a timeout has already sent the
-// response, because the coordinator retries the remaining markers. Otherwise, after a long disk stall, many requests
-// would write the same markers.
+// response, because the coordinator retries the remaining markers. If it continued, many retried requests would all
+// write the same markers after a long disk stall.
 func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse,
 	response *markersResponse) {
 	for i, m := range req.Markers {

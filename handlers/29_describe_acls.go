@@ -11,7 +11,7 @@ import (
 )
 
 // errUnknownACL is the reason for closing a connection whose request has the value 0 (UNKNOWN) in an ACL field. Kafka
-// can't parse such a request (ACL-14).
+// can't parse such a request (rule ACL-14 in kafka-rules.md).
 var errUnknownACL = errors.New("the ACL request contains UNKNOWN elements")
 
 func unknownACL(resource kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternType, operation kmsg.ACLOperation,

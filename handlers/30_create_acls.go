@@ -25,7 +25,8 @@ func (h *Handlers) authorizeAlterACLs(r *wire.Request) error {
 	return nil
 }
 
-// CreateACLs (key 30) adds ACLs independently of each other. Adding an existing one is not an error.
+// CreateACLs (key 30) adds ACLs. Each ACL succeeds or fails on its own. Adding an ACL that already exists is not an
+// error.
 func (h *Handlers) createACLs(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateACLsRequest)
 	op := metadata.CreateACLs{ACLs: make([]metadata.ACL, 0, len(req.Creations))}

@@ -206,7 +206,7 @@ func (d *configDescription) broker(name string, want keyFilter) ([]configRow, er
 }
 
 // defaultReplication returns the broker's static configuration. If default.replication.factor isn't set, it adds the
-// value derived from the number of brokers, because Kafka's tools assume 1 otherwise.
+// value derived from the number of brokers, because Kafka's tools would otherwise assume 1.
 func (d *configDescription) defaultReplication() (*config.Static, error) {
 	const name = "default.replication.factor"
 	static := d.img.WithOverrides(d.h.Static)
@@ -277,8 +277,8 @@ func (d *configDescription) loggers(name string, want keyFilter) ([]configRow, e
 	return rows, nil
 }
 
-// onlyCompacted reports whether a cleanup.policy has compact but not delete. Such a topic keeps the latest record of
-// every key forever, so DeleteRecords is not allowed.
+// onlyCompacted reports whether a cleanup.policy includes "compact" but not "delete". Such a topic keeps the latest
+// record of every key forever, so DeleteRecords is not allowed.
 func onlyCompacted(policy string) bool {
 	policies := config.SplitList(policy)
 	return slices.Contains(policies, "compact") && !slices.Contains(policies, "delete")

@@ -15,8 +15,8 @@ import (
 )
 
 // AlterReplicaLogDirs (key 34, KIP-113) starts moving replicas to other log directories of this broker. It doesn't wait
-// for the moves; DescribeLogDirs shows their progress. If a partition is listed more than once, the last directory
-// applies.
+// for the moves; DescribeLogDirs shows their progress. If a partition is listed more than once, the directory in its
+// last entry is used.
 func (h *Handlers) alterReplicaLogDirs(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ElectLeaders (key 43). A null topic list means all topics, in which case the response lists every topic, with the
+// ElectLeaders (key 43). A null topic list means all topics, in which case the response lists every topic, but only the
 // partitions that needed an election.
 //
 //	v1  election type, top-level error

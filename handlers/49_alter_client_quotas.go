@@ -50,7 +50,7 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// entityName returns a key that is equal for entities with the same components in any order.
+// entityName returns a key that identifies a quota entity, regardless of the order of its components.
 func entityName(entity []kmsg.AlterClientQuotasRequestEntryEntity) string {
 	parts := make([]string, len(entity))
 	for i, part := range entity {

@@ -68,7 +68,7 @@ type topicPages struct {
 }
 
 // rejectTopics adds error entries for topics that the client isn't authorized to describe. As in Kafka, every page
-// repeats those that are not before the cursor.
+// repeats the entries for all such topics at or after the cursor.
 func (v *topicPages) rejectTopics(names []string) {
 	for _, name := range names {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()
@@ -86,7 +86,7 @@ func (v *topicPages) addError(topics []kmsg.DescribeTopicPartitionsRequestTopic)
 	v.r.Reply(v.resp)
 }
 
-// topic adds a topic, starting with partition first. It returns false if the page is full.
+// topic adds a topic to the page, starting at the given partition number. It returns false if the page is full.
 func (v *topicPages) topic(name string, first int32, all bool) bool {
 	if v.remaining == 0 {
 		v.cursor(name, 0)

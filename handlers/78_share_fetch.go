@@ -120,7 +120,8 @@ func (f *shareFetchCall) partitions(req *kmsg.ShareFetchRequest) (requested []sh
 	return requested, acknowledges
 }
 
-// session opens or continues the member's session, and returns the partitions to read (SHARE-10, SHARE-11).
+// session opens or continues the member's session, and returns the partitions to read (rules SHARE-10, SHARE-11 in
+// kafka-rules.md).
 func (f *shareFetchCall) session(req *kmsg.ShareFetchRequest, requested []share.Key, acknowledges bool) (
 	[]share.SessionPartition, *kerr.Error) {
 	s := f.h.SharePartitions
@@ -180,8 +181,8 @@ func (f *shareFetchCall) find(row *shareRow, img *metadata.Image) int16 {
 	return 0
 }
 
-// poll acquires records. It reports whether the fetch can complete: there are records, every partition has an error, or
-// last is set.
+// poll acquires records. It reports whether the fetch can complete, which is the case if records were acquired, if
+// every partition has an error, or if this is the last attempt (the parameter last).
 func (f *shareFetchCall) poll(last bool) bool {
 	if !last && f.minBytes > 1 && !f.hasMinBytes() {
 		return false

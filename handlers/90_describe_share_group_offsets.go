@@ -28,9 +28,9 @@ func (h *Handlers) describeShareGroupOffsets(r *wire.Request) {
 	h.ShareGroups.DescribeShareGroupOffsets(req, reply)
 }
 
-// visibleShareOffsets removes the groups and topics that the client isn't authorized to describe from a request. It
-// returns the callback that sends the response. If the client requested all topics, the callback omits the unauthorized
-// ones. Otherwise it adds error entries for them.
+// visibleShareOffsets filters a request: it removes the groups and topics that the client isn't authorized to describe.
+// It returns the callback that sends the response. If the client requested all topics, the callback omits the
+// unauthorized ones. Otherwise it adds error entries for them.
 func (h *Handlers) visibleShareOffsets(r *wire.Request, req *kmsg.DescribeShareGroupOffsetsRequest,
 ) func(*kmsg.DescribeShareGroupOffsetsResponse) {
 	groups, rejectedGroups := permitted(h, req.Groups, func(g *kmsg.DescribeShareGroupOffsetsRequestGroup) bool {

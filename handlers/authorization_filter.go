@@ -22,8 +22,8 @@ func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, re
 	return allowed, rejected
 }
 
-// mayTopicOrID is like mayTopic, for a topic that newer versions identify by ID. It returns true for an unknown ID:
-// that reveals nothing, and the ID is rejected later.
+// mayTopicOrID is like mayTopic, for a topic that newer versions identify by ID. It returns true for an unknown ID.
+// This reveals nothing to the client, and the unknown ID is rejected later.
 func (h *Handlers) mayTopicOrID(r *wire.Request, op kmsg.ACLOperation, topic string, id [16]byte) bool {
 	if topic == "" {
 		info := h.Metadata.Image().TopicByID(id)

@@ -16,9 +16,9 @@ func (h *Handlers) autoCreateFor(client quota.Client, timeout time.Duration, op 
 	return h.createWithinQuota(client, timeout, op)
 }
 
-// createWithinQuota auto-creates topics on behalf of a client, within the client's controller mutation quota
-// (QUOTA-09). A topic that exceeds the quota is rejected. As in Kafka, the client is not throttled, since it retries
-// anyway.
+// createWithinQuota auto-creates topics on behalf of a client, within the client's controller mutation quota (rule
+// QUOTA-09 in kafka-rules.md). A topic that exceeds the quota is rejected. As in Kafka, the client is not throttled,
+// since it retries anyway.
 func (h *Handlers) createWithinQuota(client quota.Client, timeout time.Duration,
 	op metadata.CreateTopics) (any, error) {
 	do := func(op metadata.CreateTopics) (any, error) { return h.submitWithin(timeout, op) }

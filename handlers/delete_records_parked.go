@@ -20,7 +20,8 @@ type pendingDeletion struct {
 // parkedDeletion is a DeleteRecords request that is waiting for followers. An entry is complete when its low watermark
 // has reached the requested offset, or this broker no longer leads the partition. The response is sent once: when all
 // entries are complete, the timeout expires, or the broker stops. Incomplete entries then get REQUEST_TIMED_OUT,
-// although the leader has deleted the records and the followers will. If the connection closes, the request is dropped.
+// although the leader has deleted the records and the followers will eventually do so too. If the connection closes,
+// the request is dropped.
 type parkedDeletion struct {
 	h    *Handlers
 	r    *wire.Request
@@ -32,8 +33,8 @@ type parkedDeletion struct {
 	pending []pendingDeletion
 }
 
-// park parks the request. It polls the partitions again after registering as their watcher, so that it can't miss a
-// change that happens in between.
+// park parks the request. It polls the partitions again after registering as their watcher, so that a change between
+// the first check and the registration is not missed.
 func (p *parkedDeletion) park(timeout time.Duration) {
 	p.mu.Lock()
 	p.woken.Store(true)
@@ -56,7 +57,7 @@ func (p *parkedDeletion) Wake(int64, bool) {
 
 func (p *parkedDeletion) expire() { p.poll(true) }
 
-// poll responds if all entries are complete, or if last is set.
+// poll sends the response if all entries are complete, or if this is the last attempt (the parameter last).
 func (p *parkedDeletion) poll(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 type Metadata interface {
 	Image() *metadata.Image
 	// Subscribe registers fn to be called with every metadata change, in order. fn sees a change before the Do call that
-	// caused it returns. The first call has the complete state.
+	// caused it returns. The first call of fn receives the complete metadata.
 	Subscribe(fn func(metadata.Delta, *metadata.Image))
 	// Do submits an operation to the controller. It returns once this node has applied the resulting changes, so any
 	// partitions that the operation created are already open.
@@ -45,7 +45,7 @@ type Partition interface {
 	// Read, OffsetForTimestamp and MaxTimestamp never wait for tiered storage. They return ErrRemotePending, and the
 	// partition wakes its watchers when the call should be retried.
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
-	// SyncFollowers lists the followers from which a consumer may read, starting at offset.
+	// SyncFollowers lists the followers that can serve a consumer's fetch at the given offset.
 	SyncFollowers(offset int64) []replica.SyncFollower
 	// ReadAsReplica records a follower's fetch position and reads the records from there on. In the result, EndSegment is
 	// the log end offset.
@@ -61,8 +61,8 @@ type Partition interface {
 	// WatchEnd registers w to be woken whenever there may be new data for a follower. UnwatchEnd unregisters it.
 	WatchEnd(w replica.Watcher)
 	UnwatchEnd(w replica.Watcher)
-	// Offsets returns a consistent snapshot of the three offsets. A record that was acknowledged before the call is either
-	// below the high watermark or still being replicated.
+	// Offsets returns a consistent snapshot of the log start offset, the high watermark and the last stable offset. A
+	// record that was acknowledged before the call is either below the high watermark or still being replicated.
 	Offsets() (logStart, highWatermark, lastStable int64)
 	LogEndOffset() int64
 	// LocalLogStartOffset is the first offset on this broker's disk.
@@ -74,8 +74,8 @@ type Partition interface {
 	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if the argument differs from the partition's leader
 	// epoch. Negative epochs aren't checked.
 	CheckEpoch(currentLeaderEpoch int32) error
-	// OffsetForTimestamp returns the first record at or after the time. Its Offset is -1 if no such record is visible at
-	// isolation level iso.
+	// OffsetForTimestamp returns the first record at or after the given timestamp. Its Offset is -1 if no such record is
+	// visible at isolation level iso.
 	OffsetForTimestamp(timestampMillis int64, iso replica.Isolation) (storage.TimestampOffset, error)
 	MaxTimestamp() (storage.TimestampOffset, error)
 	// EpochOf returns the leader epoch of the record at offset, or -1 if it is unknown. For the log end offset, it returns
@@ -89,7 +89,7 @@ type Partition interface {
 	// offset yet. It returns the same errors as Serving.
 	LowWatermark() (int64, error)
 	// WatchStarts registers w to be woken when the low watermark may have moved, or when this broker can no longer
-	// determine it. UnwatchStarts unregisters it.
+	// determine the low watermark. UnwatchStarts unregisters it.
 	WatchStarts(w replica.Watcher)
 	UnwatchStarts(w replica.Watcher)
 	Producers() []storage.ProducerInfo
@@ -110,12 +110,12 @@ type Loggers interface {
 	Unset(name string)
 }
 
-// Replicas moves this broker's replicas between log directories, and records which brokers fetch from it
+// Replicas moves this broker's replicas between log directories, and records which brokers fetch from this broker
 // (*cluster.Node).
 type Replicas interface {
 	// MoveReplica starts moving a replica to another log directory.
 	MoveReplica(topic string, partition int32, dir string) error
-	// RecordReplicaFetch records that another registered broker has fetched from partitions that this one leads.
+	// RecordReplicaFetch records that another registered broker has fetched from partitions that this broker leads.
 	RecordReplicaFetch(broker int32)
 }
 
@@ -127,8 +127,8 @@ type ProducerIDs interface {
 // GroupCaller identifies the client of a request to the group coordinator.
 type GroupCaller = groupcoord.Caller
 
-// Groups is the group coordinator. done is called exactly once, from any goroutine, possibly before the method returns.
-// Groups may retain byte slices of requests.
+// Groups is the group coordinator. Each method calls done exactly once, from any goroutine, possibly before the method
+// returns. Groups may retain byte slices of requests.
 type Groups interface {
 	// PartitionFor returns the partition of __consumer_offsets that is responsible for a group.
 	PartitionFor(group string) int32

@@ -33,8 +33,8 @@ var errorCodes = []struct {
 	{storage.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber},
 	{storage.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},
 	{storage.ErrInvalidTxnState, kerr.InvalidTxnState},
-	// Use the same error as when the transaction coordinator isn't ready (TXN-17), so that the client retries and the
-	// transaction is verified again.
+	// Use the same error as when the transaction coordinator isn't ready (rule TXN-17 in kafka-rules.md), so that the
+	// client retries and the transaction is verified again.
 	{storage.ErrStaleVerification, kerr.NotEnoughReplicas},
 	{storage.ErrCoordinatorFenced, kerr.TransactionCoordinatorFenced},
 	{storage.ErrTooManyProducers, kerr.PolicyViolation},

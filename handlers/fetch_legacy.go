@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Fetch v0 to v3 are served only under --kafka-version before 4.0. Records are down-converted to message sets: magic 0
-// for Fetch v0 and v1, and magic 1 for Fetch v2 and v3.
+// Fetch v0 to v3 are served only if --kafka-version is older than 4.0. Records are down-converted to message sets:
+// magic 0 for Fetch v0 and v1, and magic 1 for Fetch v2 and v3.
 
 const (
 	fetchTimestampsSince = 2
@@ -31,8 +31,8 @@ const (
 	maxSkippedReads = 100
 )
 
-// rejectsZstdTopic reports whether a topic uses zstd and must be rejected, as releases before 4.0 do for clients that
-// don't support that codec (KIP-110).
+// rejectsZstdTopic reports whether a fetch must be rejected because the topic uses zstd and the client doesn't support
+// that codec. Kafka releases before 4.0 reject such fetches (KIP-110).
 func (f *fetchCall) rejectsZstdTopic(topic string) bool {
 	return f.h.release(f.r) < config.Kafka40 &&
 		f.h.layers(f.h.Metadata.Image(), topic).Effective(config.Topic, "compression.type") == "zstd"
@@ -66,7 +66,8 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 		if truncate && stored.Bytes > readReq.MaxBytes && int64(len(set)) > int64(row.request.maxBytes) {
 			set = set[:row.request.maxBytes]
 		}
-		// A client only advances its position after a message, so it would fetch the same markers forever.
+		// The batches contained no messages. A client advances its position only when it receives a message, so without
+		// skipping them it would fetch the same transaction markers forever.
 		if len(set) == 0 && skipped < maxSkippedReads {
 			readReq.Offset = next
 			continue
@@ -79,8 +80,8 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 	}
 }
 
-// toLegacy down-converts records to a message set and releases them. It stops before the batch that makes the set
-// exceed maxBytes, unless the set is still empty. next is the offset after the last batch that it has converted.
+// toLegacy down-converts records to a message set, and releases the records. It stops before the batch that would make
+// the set exceed maxBytes, unless the set is still empty. next is the offset after the last converted batch.
 func (h *Handlers) toLegacy(records storage.Records, magic int8, offset, maxBytes int64) (set []byte, next int64,
 	err error) {
 	defer records.Release()

@@ -2,10 +2,11 @@ package handlers
 
 import "github.com/kbroker/kbroker/storage"
 
-// packedFetch is a compact, immutable copy of the entries of a parked fetch with many partitions. It uses less than a
-// third of their memory. The entries are rebuilt from it for each poll.
+// packedFetch is a compact, immutable copy of the entries of a parked fetch with many partitions. It needs less than a
+// third of the memory of the original entries, which are rebuilt from it for each poll.
 type packedFetch struct {
-	// topics has one element for each sequence of consecutive partitions of the same topic: the first of those partitions.
+	// topics has one element for each run of consecutive partitions of the same topic. The element is the first partition
+	// of the run.
 	topics []fetchPartition
 	rows   []packedRow
 	found  int // number of leading rows whose partition exists and is authorized
@@ -23,8 +24,9 @@ type packedRow struct {
 	code               int16 // error code of an unknown or unauthorized partition
 }
 
-// pack frees the entries after a poll that found too little data, when the packed form is enough to rebuild them. A
-// fetch with few partitions isn't packed, because it uses little memory and must be fast.
+// pack replaces the entries with a packedFetch after a poll that found too little data, provided that they can be
+// rebuilt from the packed form. A fetch with few partitions isn't packed, because it uses little memory and must be
+// fast.
 func (p *parkedFetch) pack() {
 	if len(p.all) <= maxLinearSearch {
 		return

@@ -18,8 +18,8 @@ type parkedFetch struct {
 	packed *packedFetch // replaces the entries between polls, if there are many
 }
 
-// park parks the fetch. It reads the partitions again after registering as their watcher, so that it can't miss records
-// that arrive in between.
+// park parks the fetch. It reads the partitions again after registering as their watcher, so that records that arrive
+// between the first read and the registration are not missed.
 func (f *fetchCall) park() {
 	p := &parkedFetch{fetchCall: f}
 	p.mu.Lock()
@@ -52,10 +52,11 @@ func (p *parkedFetch) Wake(more int64, mayServe bool) {
 	p.h.Host.Go(func() { p.poll(false) })
 }
 
-// expire ends the wait and responds with the available data (FETCH-08).
+// expire ends the wait and responds with the available data (rule FETCH-08 in kafka-rules.md).
 func (p *parkedFetch) expire() { p.poll(true) }
 
-// poll reads the partitions again. It responds if they have enough data, or if last is set.
+// poll reads the partitions again. It responds if they have enough data, or if this is the last attempt (the parameter
+// last).
 func (p *parkedFetch) poll(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

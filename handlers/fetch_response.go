@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Approximate encoded sizes of a partition, of a topic without its name, and of the current leader field.
+// Approximate encoded sizes of a partition entry, a topic entry (excluding the topic name), and the current leader
+// field.
 const encodedFetchRow, encodedFetchTopic, encodedLeader = 48, 24, 16
 
 // body encodes the response to a fetch. Records aren't copied: they remain ranges of the log's files or memory, and are
@@ -60,7 +61,7 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 		out.arrayLen(n)
 		for j := i; j < i+n; j++ {
 			var leader *metadata.PartitionInfo
-			if v >= 16 { // FETCH-25
+			if v >= 16 { // rule FETCH-25 in kafka-rules.md
 				if fp := rows[j].request; f.replicaID >= 0 && rows[j].code == kerr.NotLeaderForPartition.Code {
 					// As in Kafka, the current leader is always included if the request has a replica ID.
 					leader = partitionOf(img, fp.topic, fp.id, fp.partition)
@@ -155,8 +156,8 @@ func (e *fetchEncoder) aborted(row *fetchRow) {
 	}
 }
 
-// rowTags encodes a partition's tagged fields: 0 is the diverging epoch, 1 the current leader (from v16 on, as in
-// KIP-951).
+// rowTags encodes a partition's tagged fields. Tag 0 is the diverging epoch, and tag 1 is the current leader (from v16
+// on, as in KIP-951).
 func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 	tags := 0
 	if row.read.Diverging != nil {

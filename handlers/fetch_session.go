@@ -14,14 +14,14 @@ import (
 )
 
 // Fetch sessions (KIP-227): the broker caches the partitions that a client fetches. A request then lists only the
-// partitions that changed, and the response only those with updates. Sessions belong to the broker, not to a connection
-// (SESS-14).
+// partitions that changed, and the response lists only the partitions that have updates. Sessions belong to the broker,
+// not to a connection (rule SESS-14 in kafka-rules.md).
 
 const (
 	finalEpoch   int32 = -1 // the request has no session, or closes it
 	initialEpoch int32 = 0  // the request opens a session
 
-	// sessionEvictionAge is how long a session must be idle before a new one may evict it (SESS-11).
+	// sessionEvictionAge is how long a session must be idle before a new session may evict it (SESS-11).
 	sessionEvictionAge = 2 * time.Minute
 	// maxSessionPartitions limits the total number of partitions in all sessions. A fetch that would exceed the limit is
 	// still served, but without a session.
@@ -55,7 +55,7 @@ type fetchSession struct {
 	size      int // the partition count that is included in fetchSessionCache.partitions
 	lastUsed  time.Time
 	used      *list.Element
-	evictable bool // older than sessionEvictionAge at its last use, so a larger session may evict it
+	evictable bool // the session was older than sessionEvictionAge when last used, so a larger session may evict it
 
 	mu    sync.Mutex
 	epoch int32 // expected epoch of the next request
@@ -137,8 +137,8 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested
 	return requested, 0
 }
 
-// fullFetch lists the partitions in a request. If one is listed more than once, the last occurrence applies, at the
-// position of the first.
+// fullFetch lists the partitions in a request. If a partition is listed more than once, it keeps the position of its
+// first occurrence and gets the values of its last.
 func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	n := 0
 	for i := range req.Topics {
@@ -190,8 +190,8 @@ func requestedPartition(t *kmsg.FetchRequestTopic, p *kmsg.FetchRequestTopicPart
 
 func (p *fetchPartition) key() sessionKey { return sessionKey{p.topic, p.id, p.partition} }
 
-// update adds, changes and removes the partitions of the request (SESS-04). It returns false if a topic name is too
-// long. The session's mutex must be held.
+// update applies a request to the session: it adds, changes and removes partitions (SESS-04). It returns false if a
+// topic name is too long. The session's mutex must be held.
 func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -356,9 +356,9 @@ func (c *fetchSessionCache) create(ctx *fetchContext, rows []fetchRow) int32 {
 	return s.id
 }
 
-// evict frees a slot for session s (SESS-11). It removes the least recently used session if that was idle for two
-// minutes, and otherwise the smallest session that is more than two minutes old and smaller than s. It returns false if
-// no session can be evicted.
+// evict frees a slot for session s (SESS-11). It removes the least recently used session if that session has been idle
+// for two minutes. Otherwise it removes the smallest session that is more than two minutes old and smaller than s. It
+// returns false if no session can be evicted.
 func (c *fetchSessionCache) evict(s *fetchSession) bool {
 	first := c.byUse.Front()
 	if first == nil {

@@ -2,10 +2,12 @@ package handlers
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
-// sessionPartitions has the partitions of a session. A fetch session can hold thousands of partitions for the client's
-// lifetime, so entries use slice indexes instead of pointers and topic names, which more than halves the memory.
+// sessionPartitions holds the partitions of a session. A fetch session can hold thousands of partitions for the
+// client's lifetime, so entries use slice indexes instead of pointers and topic names, which more than halves the
+// memory.
 type sessionPartitions struct {
-	// order has the partitions in the order in which they are read. Removed ones stay in it until compact is called.
+	// order lists the partitions in the order in which they are read. Removed partitions stay in the list until compact is
+	// called.
 	order      []sessionPartition
 	partitions map[sessionPartitionKey]int32 // indexes into order
 
@@ -65,7 +67,7 @@ func (s *sessionPartitions) find(topic string, id metadata.TopicID, partition in
 	return -1
 }
 
-// add adds a partition that the session doesn't have. The result is valid until the next call.
+// add adds a partition that is not in the session yet. The returned pointer is valid until the next call.
 func (s *sessionPartitions) add(fp *fetchPartition) *sessionPartition {
 	key := topicKey{fp.topic, fp.id}
 	t, ok := s.findTopic(key)
@@ -139,7 +141,8 @@ func (p *sessionPartition) toFetchPartition(t *sessionTopic) fetchPartition {
 	}
 }
 
-// recordSent stores the state that is sent to the client, and reports whether it has changed (SESS-08, SESS-09).
+// recordSent stores the state that is sent to the client, and reports whether it has changed (rules SESS-08, SESS-09 in
+// kafka-rules.md).
 func (p *sessionPartition) recordSent(row *fetchRow) bool {
 	if row.code != 0 {
 		p.highWatermark = -1 // so that the next response without an error counts as a change

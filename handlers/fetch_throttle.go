@@ -8,7 +8,7 @@ import (
 )
 
 // maxFetchBytes caps maxBytes at the total that the client's quota allows over all quota windows. A larger response
-// would always cause the client to be throttled (QUOTA-06).
+// would always cause the client to be throttled (rule QUOTA-06 in kafka-rules.md).
 func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	if !h.quotas.Limits(quota.Fetched) || r.Internal() {
 		return maxBytes
@@ -23,8 +23,8 @@ func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 // returns true. The records that were read aren't charged to the quota (QUOTA-04), because the client fetches them
 // again later.
 //
-// A batch that is larger than the quota allows over all windows could never be fetched that way. Such a batch is sent
-// if the client is currently within its quota, and is charged afterwards.
+// Under this rule, a batch that is larger than the quota allows over all windows could never be fetched. Such a batch
+// is therefore sent if the client is currently within its quota, and is charged afterwards.
 func (f *fetchCall) throttled() bool {
 	if !f.h.quotas.Limits(quota.Fetched, quota.Time) || f.r.Internal() {
 		return false
@@ -59,8 +59,8 @@ func (f *fetchCall) throttled() bool {
 	return true
 }
 
-// finishEmpty returns the session ID for a response without partitions, which leaves the session unchanged. A nonzero
-// code is a top-level error.
+// finishEmpty returns the session ID for a response without partitions. Such a response leaves the session unchanged. A
+// nonzero code is a top-level error.
 func (c *fetchContext) finishEmpty() (id int32, code int16) {
 	s := c.session
 	if s == nil {

@@ -134,8 +134,8 @@ type FutureReplica struct {
 	Size, Lag int64
 }
 
-// Endpoints resolves the address that a broker advertises to a client. It depends on the listener of the client's
-// connection.
+// Endpoints resolves the address that a broker advertises to a client. The address depends on the listener to which the
+// client is connected.
 type Endpoints interface {
 	Endpoint(c *wire.Conn, broker *metadata.BrokerInfo) (host string, port int32, ok bool)
 }
@@ -159,7 +159,7 @@ func (h *Handlers) Handle(r *wire.Request) {
 	r.Close(nil)
 }
 
-// layers returns the config layers of the broker and, unless topic is empty, of a topic.
+// layers returns the broker's config layers, plus those of the given topic if topic is not empty.
 func (h *Handlers) layers(img *metadata.Image, topic string) config.Layers {
 	return img.Layers(h.Static, h.NodeID, topic)
 }

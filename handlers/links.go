@@ -14,14 +14,14 @@ import (
 
 // Links is what handlers need from cluster links (*clusterlink.Service).
 type Links interface {
-	// Route reports whether a write to a topic must be forwarded to the source cluster, or returns an error if the write
+	// Route reports whether a write to a topic must be forwarded to the source cluster. It returns an error if the write
 	// is rejected. It may block until a promotion of the topic completes; the write itself can trigger that promotion.
 	Route(ctx context.Context, topic string) (forward bool, err error)
 	// Forward sends one batch per partition to the source cluster, in order with earlier batches of the same client. It
 	// doesn't retain the bytes, and calls done once for each batch, possibly before it returns.
 	Forward(ctx context.Context, client any, partitions []storage.TopicPartition, batches [][]byte,
 		done func(i int, info storage.AppendInfo, err error))
-	// ClaimTopics starts mirroring those of the given topics that exist in a source cluster, and returns the names that
+	// ClaimTopics starts mirroring each of the given topics that exists in a source cluster, and returns the names that
 	// may be used for local topics.
 	ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string)
 	// HoldsJoin reports whether a new member has to wait because its group is still migrating from a source cluster.
@@ -39,8 +39,8 @@ func (h *Handlers) hasLinks() bool { return h.Links != nil && h.Metadata.Image()
 
 func (h *Handlers) holdsJoin(group string) bool { return h.hasLinks() && h.Links.HoldsJoin(group) }
 
-// withoutLinkedTopics returns the topics that may be auto-created. Names that a cluster link selects are reserved for
-// it.
+// withoutLinkedTopics returns the topics that may be auto-created. A name that matches a cluster link's topic selection
+// is reserved for that link.
 func (h *Handlers) withoutLinkedTopics(topics []metadata.NewTopic) []metadata.NewTopic {
 	if !h.hasLinks() {
 		return topics
@@ -49,8 +49,8 @@ func (h *Handlers) withoutLinkedTopics(topics []metadata.NewTopic) []metadata.Ne
 	return slices.DeleteFunc(topics, func(t metadata.NewTopic) bool { return !slices.Contains(free, t.Name) })
 }
 
-// mirrorBeforeCreating starts mirroring the given topics that exist in a source cluster, so that creating them fails as
-// it would on the source.
+// mirrorBeforeCreating starts mirroring each of the given topics that exists in a source cluster. Creating such a topic
+// then fails because it already exists, as it would on the source.
 func (h *Handlers) mirrorBeforeCreating(topics []metadata.NewTopic) {
 	if h.hasLinks() {
 		h.Links.ClaimTopics(h.Context, newTopicNames(topics), false)
@@ -105,8 +105,9 @@ func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 }
 
 // refreshOffsets refreshes the requested groups' offsets from the source, for consumers that never join because they
-// use assign(). If that fails and the client requires stable offsets, as consumers do, it responds with a retriable
-// error and returns false. Monitoring tools get the local offsets.
+// use assign(). If the refresh fails and the client requires stable offsets, as consumers do, refreshOffsets responds
+// with a retriable error and returns false. Clients that don't require stable offsets, such as monitoring tools, get
+// the local offsets.
 func (h *Handlers) refreshOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 	reply func(*kmsg.OffsetFetchResponse)) bool {
 	var groups []string

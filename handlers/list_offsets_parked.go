@@ -16,7 +16,8 @@ import (
 type offsetLookup struct {
 	topic     string
 	partition int32
-	// row has the indexes of the topic and the partition in the response, and find fills in that entry.
+	// row locates the partition's response entry by topic index and partition index. The function find fills in that
+	// entry.
 	row  [2]int
 	find func(*kmsg.ListOffsetsResponseTopicPartition) error
 }
@@ -65,7 +66,7 @@ func (c *offsetLookups) start(l offsetLookup) {
 }
 
 // respond sends the response when all lookups are done. timeoutMillis is the request's timeout, or 0 if it has none
-// (LOFF-12).
+// (rule LOFF-12 in kafka-rules.md).
 func (c *offsetLookups) respond(timeoutMillis int32) {
 	if len(c.pending) == 0 {
 		c.r.Reply(c.resp)
@@ -96,7 +97,7 @@ func (c *offsetLookups) Wake(more int64, _ bool) {
 	}
 }
 
-// poll repeats the pending lookups. It responds if none is left, or if last is set.
+// poll repeats the pending lookups. It responds if none is left, or if this is the last attempt (the parameter last).
 func (c *offsetLookups) poll(last bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

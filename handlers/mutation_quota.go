@@ -16,8 +16,8 @@ import (
 // older versions are executed, and their clients are throttled afterwards.
 var strictQuotaSince = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreatePartitions: 3, kmsg.DeleteTopics: 5}
 
-// submitWithQuota is like submit, but also enforces the controller mutation quota (QUOTA-09) on operations that create
-// or delete partitions. Topics that exceed the quota are rejected, and the others proceed.
+// submitWithQuota is like submit, but also enforces the controller mutation quota (rule QUOTA-09 in kafka-rules.md) on
+// operations that create or delete partitions. Topics that exceed the quota are rejected, and the others proceed.
 func (h *Handlers) submitWithQuota(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
 	if !h.quotas.Limits(quota.Mutations) || r.Internal() || timeoutMillis <= 0 {
 		return h.submit(timeoutMillis, op)
@@ -147,7 +147,7 @@ func (m *mutationQuota) remove(op metadata.DeleteTopics, do func(metadata.Delete
 }
 
 // executeRemaining executes an operation for the topics that are within the quota, and merges their results with the
-// entries of the rejected topics. left is the number of topics that are within the quota.
+// entries of the rejected topics. The parameter left is the number of topics that are within the quota.
 func executeRemaining[R any](rows []R, rejected func(R) bool, left int, do func() (any, error)) (any, error) {
 	if left == 0 {
 		return rows, nil

@@ -26,7 +26,7 @@ func (p *parking) startWait(h *Handlers, timeout time.Duration, onExpire func())
 	p.timer = h.Host.AfterFunc(timeout, onExpire)
 }
 
-// endWait ends the wait. It returns false if it had already ended. mu must be held.
+// endWait ends the wait. It returns false if the wait had already ended. mu must be held.
 func (p *parking) endWait() bool {
 	if p.waitEnded {
 		return false

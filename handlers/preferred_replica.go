@@ -6,7 +6,8 @@ import (
 )
 
 // Fetching from followers (KIP-392). With replica.selector.class, a leader directs a consumer to a replica in the
-// consumer's rack. A follower serves any consumer whose Fetch version supports this, up to its own high watermark.
+// consumer's rack. A follower serves records up to its own high watermark, to any consumer whose Fetch version supports
+// follower fetching.
 
 // followerFetchSince is the first version in which consumers read from followers.
 const followerFetchSince = 11
@@ -18,9 +19,9 @@ func (f *fetchCall) selectsReplica() bool {
 }
 
 // preferred chooses the replica from which the consumer should read a partition, like Kafka's RackAwareReplicaSelector.
-// ok is false if the consumer should keep reading from the leader, because the leader is in the consumer's rack or no
-// replica is. Otherwise the result is the replica in that rack with the highest log end offset, among those that are in
-// sync, have the requested offset, and are reachable by the consumer.
+// ok is false if the consumer should keep reading from the leader, either because the leader is in the consumer's rack
+// or because no replica is in that rack. Otherwise the result is the replica in that rack with the highest log end
+// offset, among those that are in sync, have the requested offset, and are reachable by the consumer.
 func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok bool) {
 	rackOf := func(id int32) string {
 		if b := img.Broker(id); b != nil && b.Rack != nil {

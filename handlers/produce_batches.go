@@ -28,7 +28,7 @@ func (h *Handlers) parseBatches(batches []parsedBatch, req *kmsg.ProduceRequest)
 				err = malformed(err)
 			}
 			if b.Codec() == batch.Zstd && req.Version < produceZstdSince {
-				err = storage.ErrUnsupportedCodec // PROD-11
+				err = storage.ErrUnsupportedCodec // rule PROD-11 in kafka-rules.md
 			}
 			batches = append(batches, parsedBatch{b, err})
 		}
@@ -36,7 +36,8 @@ func (h *Handlers) parseBatches(batches []parsedBatch, req *kmsg.ProduceRequest)
 	return batches
 }
 
-// produceBatchesSince is the first version that can't carry message sets of magic 0 or 1.
+// produceBatchesSince is the first version that requires record batches. Earlier versions may carry message sets of
+// magic 0 or 1.
 const produceBatchesSince = 3
 
 // parseBatch parses the records of one partition. A legacy message set is up-converted to a record batch.
@@ -52,7 +53,8 @@ func (h *Handlers) parseBatch(version int16, records []byte) (batch.Batch, error
 	return batch.Parse(converted)
 }
 
-// malformed wraps a parse error so that its message, if it has one, is sent to the client along with the error code.
+// malformed wraps a parse error so that the error message, if there is one, is sent to the client along with the error
+// code.
 func malformed(err error) error {
 	var rejected *batch.Error
 	if errors.As(err, &rejected) && rejected.Message != "" {

@@ -6,13 +6,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxLinearSearch is the number of topics or partitions in a request up to which duplicates are found by linear search
-// instead of a map.
+// maxLinearSearch is the threshold for finding duplicates: a request with at most this many topics or partitions is
+// searched linearly, and a larger one with a map.
 const maxLinearSearch = 16
 
 // dedupPartitions normalizes a request as Kafka does, so that each topic and partition occurs once. A repeated
 // partition keeps the position of its first occurrence and the records of its last. Topics without partitions are
-// removed. changed is false in the usual case that there was nothing to do.
+// removed. changed is false if the request was already normalized, which is the usual case.
 func dedupPartitions(req *kmsg.ProduceRequest) (changed bool) {
 	if !hasDuplicates(req.Topics) {
 		return false

@@ -75,7 +75,8 @@ func (p *parkedProduce) timedOut() {
 func (p *parkedProduce) onDisconnect() { p.complete(nil) }
 
 // complete ends the wait. If err isn't nil, it becomes the error of every append that isn't committed yet. An append
-// whose commit just hasn't been reported yet still succeeds. complete reports whether this call ended the wait.
+// that is committed, but whose commit notification hasn't arrived yet, still succeeds. complete reports whether this
+// call ended the wait.
 func (p *parkedProduce) complete(err error) bool {
 	var withdraw []func()
 	if !p.abortWait(func() { withdraw, p.withdraw = p.withdraw, nil }) { // afterwards, no callback touches the entries

@@ -24,7 +24,7 @@ type rowAppend struct {
 }
 
 // produceGroup holds the state of a group of requests until they are completed or parked. These structs are pooled,
-// because one is larger than everything else that a small request allocates.
+// because each of them is larger than all other allocations of a small request.
 type produceGroup struct {
 	calls    [storage.MaxBatchesPerAppend]produceCall
 	appends  [storage.MaxBatchesPerAppend]rowAppend
@@ -35,14 +35,15 @@ type produceGroup struct {
 
 var produceGroups = sync.Pool{New: func() any { return new(produceGroup) }}
 
-// producePipelined handles r and the produce requests that are pipelined behind it. It returns a request that must be
-// handled after them, or nil.
+// producePipelined handles r and the produce requests that are pipelined behind it. If it has read a request that can't
+// be part of the group, it returns that request, which must be handled next. Otherwise it returns nil.
 func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 	round := produceGroups.Get().(*produceGroup)
 	calls, appends, n := &round.calls, round.appends[:0], 0
 	for r != nil {
-		// Two kinds of requests are handled on their own. Verifying a transaction depends on the earlier batches having been
-		// appended. With acks=0, an error closes the connection, and the requests after it must have no effect.
+		// Two kinds of requests are never grouped. A transactional request is handled alone, because it can be verified only
+		// after the earlier batches have been appended. So is a request with acks=0, because an error closes the connection,
+		// and the requests after it must then have no effect.
 		req := r.Body.(*kmsg.ProduceRequest)
 		ungrouped := req.TransactionID != nil || req.Acks == 0
 		if ungrouped && n > 0 {
@@ -118,7 +119,8 @@ func (p *produceCall) appended(a *rowAppend, part Partition, done storage.Append
 		p.fail(row, done.Err)
 		p.hasErrors = true
 		if errors.Is(done.Err, replica.ErrNotEnoughReplicas) {
-			// The log is healthy, so the client gets its start offset, as when the log rejects records (PROD-16).
+			// The log is healthy, so the response includes the log start offset, as it does when the log rejects records (rule
+			// PROD-16 in kafka-rules.md).
 			row.info.LogStartOffset, _, _ = part.Offsets()
 		}
 		return

@@ -83,7 +83,7 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 	p.r.FlushResponses()
 	id, deadline := strings.Clone(*req.TransactionID), p.h.Now().Add(coordinatorTimeout)
 	for len(requested) > 0 {
-		// All batches of a request have the same producer (PROD-08).
+		// All batches of a request have the same producer (rule PROD-08 in kafka-rules.md).
 		codes := p.h.addOrVerifySync(id, open[0].producer, requested, rules.V2, deadline)
 		var retried []storage.TopicPartition // a new slice, because the coordinator may still reference the old one
 		var openAgain []unverifiedBatch

@@ -47,7 +47,7 @@ func (h *Handlers) charge(r *wire.Request, responseBytes int64) time.Duration {
 	case kmsg.Produce:
 		wait = h.quotas.Use(quota.Produced, client, float64(r.Bytes))
 		if responseBytes == wire.NoResponse {
-			return wait // QUOTA-07
+			return wait // rule QUOTA-07 in kafka-rules.md
 		}
 	case kmsg.Fetch:
 		if responseBytes > 0 {

@@ -55,8 +55,8 @@ func (h *Handlers) featureLevel(img *metadata.Image, name string) int16 {
 	return visibleLevel(h.Static.KafkaVersion(), name, img.Features()[name])
 }
 
-// storedUpdates translates updates of the levels that clients of an older release see into updates of the stored
-// levels.
+// storedUpdates translates feature updates from the levels that clients see under an older --kafka-version to the
+// levels that are stored.
 func storedUpdates(release config.KafkaVersion, stored map[string]int16, updates []metadata.FeatureUpdate) (
 	[]metadata.FeatureUpdate, error) {
 	updates = slices.Clone(updates)

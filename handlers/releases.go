@@ -17,10 +17,10 @@ type maxVersionChange struct {
 // absent is used as the highest version of an API that a release doesn't support.
 const absent = -1
 
-// maxVersionChanges lists the changes of each API since Kafka 2.8, oldest first. An API is absent before its first
-// change, and one that isn't listed has never changed. The versions are those that a broker listener advertises with
-// the default configuration, in ZooKeeper mode up to 3.2 and in KRaft mode from 3.3 on. compat-tests/kafkaversion
-// compares them with recorded responses of those releases.
+// maxVersionChanges lists the changes of each API since Kafka 2.8, oldest first. A listed API does not exist in
+// releases before its first entry. An API that isn't listed has the same highest version in all releases. The versions
+// are those that a broker listener advertises with the default configuration, in ZooKeeper mode up to 3.2 and in KRaft
+// mode from 3.3 on. compat-tests/kafkaversion compares them with recorded responses of those releases.
 var maxVersionChanges = map[kmsg.Key][]maxVersionChange{
 	kmsg.Produce:                               {{208, 9}, {307, 10}, {308, 11}, {400, 12}, {401, 13}},
 	kmsg.Fetch:                                 {{208, 12}, {301, 13}, {305, 15}, {307, 16}, {309, 17}, {401, 18}},
@@ -113,8 +113,8 @@ func APIsOf(release config.KafkaVersion) []API {
 	return apis
 }
 
-// VersionHint returns the wire.Config.VersionHint function for a Kafka release. For an unsupported request version,
-// that function returns a hint that names the closest release that supports it.
+// VersionHint returns the wire.Config.VersionHint function for a Kafka release. For an unsupported request version, the
+// function returns a hint naming the closest release that supports the version.
 func VersionHint(release config.KafkaVersion) func(key, version int16) string {
 	apis := APIs()
 	return func(key, version int16) string {

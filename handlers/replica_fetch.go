@@ -15,15 +15,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file handles follower fetches, which arrive on the inter-broker listener (REPL-16). They use Kafka's Fetch API
-// with a session, and two additional rules. These make the partitions of a session independent of each other, and avoid
-// any work for idle partitions:
+// This file handles follower fetches, which arrive on the inter-broker listener (rule REPL-16 in kafka-rules.md). They
+// use Kafka's Fetch API with a fetch session, plus two rules that Kafka doesn't have. These rules make the partitions
+// of a session independent of each other, and avoid any work for idle partitions:
 //
 //  - After the leader has sent records or an error for a partition, it sends nothing more for that partition until a
-//     request lists it again, because the follower is still processing the response. If that request has the same
-//     offset as before, the follower could not append the records.
-//  - A new request completes the previous one, so that a follower can report its new position without waiting for a
-//     long poll to end.
+//     request lists the partition again, because the follower is still processing the response. If that request has the
+//     same offset as before, the follower could not append the records.
+//  - When a new request arrives, the leader immediately responds to the previous one, so that a follower can report its
+//     new position without waiting for a long poll to end.
 //
 // A session watches its partitions until it is closed. A partition that changes is added to a queue, and a fetch reads
 // only the queued partitions. The cost of a fetch therefore depends on how many partitions have changed, not on how
@@ -33,7 +33,7 @@ import (
 // A parked fetch is released when its connection closes, not when the broker stops, because the follower would only
 // fetch again immediately.
 //
-// When a request lists a partition, the follower's position in it is always recorded, even if the request's size limit
+// The follower's position is always recorded for every partition that a request lists, even if the request's size limit
 // leaves no space for the partition's records.
 
 const (
@@ -98,7 +98,7 @@ type replicaPartition struct {
 	refetching                 bool  // the follower fetches the same records again, because it couldn't append them
 	removed                    bool
 	pass                       uint64      // the last replicaSession.pass in which it was read
-	awaitingRequest            atomic.Bool // nothing is sent until a request lists it; only changed while s.mu is held
+	awaitingRequest            atomic.Bool // nothing is sent until a request lists the partition; written under s.mu
 
 	queued bool // guarded by s.queueMu
 }
@@ -226,7 +226,7 @@ func (s *replicaSession) remove(p *replicaPartition) {
 	p.drop()
 }
 
-// drop stops watching the partition. It is looked up again when a request lists it.
+// drop stops watching the partition. The partition is looked up again when a request next lists it.
 func (p *replicaPartition) drop() {
 	if p.part != nil {
 		p.part.UnwatchEnd(p)
@@ -234,7 +234,8 @@ func (p *replicaPartition) drop() {
 	}
 }
 
-// handle handles a request: it completes the previous one, records the positions in this one, and responds or parks it.
+// handle handles a request. It responds to the previous request, records the follower's positions from the new request,
+// and then either responds to the new request or parks it.
 func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerEpoch int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -269,8 +270,8 @@ func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerE
 	s.tryComplete(f, now)
 }
 
-// recordListed records the partitions that a request lists. It returns false if the session would have too many. s.mu
-// is held.
+// recordListed records the partitions that a request lists. It returns false if the session would exceed
+// maxReplicaPartitions. s.mu is held.
 func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -342,8 +343,8 @@ func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 	}
 }
 
-// park parks a request until a partition changes or the request times out. If the argument again is not zero, the
-// request is woken no later than that time. park returns false if a partition has already changed. s.mu is held.
+// park parks a request until a partition changes or the request times out. If the parameter named "again" is not zero,
+// the request is woken no later than that time. park returns false if a partition has already changed. s.mu is held.
 func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
 	s.queueMu.Lock()
 	s.awake = len(s.queue) > 0
@@ -365,9 +366,9 @@ func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
 	return true
 }
 
-// readQueue reads the queued partitions. It returns the response entries, whose partitions are in s.rowPartitions, and
-// whether they are enough to respond immediately. If not, it returns when to read again, or zero to wait for a change.
-// s.mu is held.
+// readQueue reads the queued partitions. It returns the response entries, and whether they contain enough to respond
+// immediately. If they don't, it also returns when to read again; zero means after the next change. The partition of
+// each entry is in s.rowPartitions. s.mu is held.
 func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, again time.Time) {
 	s.queueMu.Lock()
 	queue := s.queue

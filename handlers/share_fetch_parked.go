@@ -5,14 +5,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// parkedShareFetch is a share fetch that is waiting for records. It implements share.Waiter: when a partition may have
-// records available, it wakes its parked fetches one at a time. The fetch responds exactly once.
+// parkedShareFetch is a share fetch that is waiting for records. It implements share.Waiter: a share partition that may
+// have records available wakes its parked fetches one at a time. The fetch responds exactly once.
 type parkedShareFetch struct {
 	*shareFetchCall
 	parking
 }
 
-// park parks the fetch. It then polls once more, so that nothing that arrived in between is missed.
+// park parks the fetch. It then polls once more, so that records that arrived since the first poll are not missed.
 func (f *shareFetchCall) park() {
 	p := &parkedShareFetch{shareFetchCall: f}
 	p.mu.Lock()

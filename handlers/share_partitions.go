@@ -58,7 +58,7 @@ type shareAcks struct {
 	// renews is set if the request has the IsRenewAck flag. Only such requests may renew acquisition locks.
 	renews     bool
 	partitions []shareAckPartition
-	remaining  atomic.Int32 // partitions without a result, plus one until all have been started
+	remaining  atomic.Int32 // number of partitions without a result, plus one until all are started
 }
 
 // newShareAcks starts collecting the acknowledgements of a request.
@@ -89,7 +89,8 @@ func (p *shareAckPartition) message() *string {
 	return nil
 }
 
-// valid reports whether the ranges of a partition are in order and have valid acknowledge types (SHARE-14).
+// valid reports whether the ranges of a partition are in order and have valid acknowledge types (rule SHARE-14 in
+// kafka-rules.md).
 func (a *shareAcks) valid(p *shareAckPartition) bool {
 	before := int64(-1)
 	for _, r := range p.acks {
@@ -179,8 +180,8 @@ type shareLeaders struct {
 	ids []int32
 }
 
-// of returns the current leader of a partition, and adds it to l.ids. As in Kafka, it returns zeros if the error isn't
-// about leadership or there is no leader.
+// of looks up the current leader of a partition, adds the leader's ID to l.ids, and returns the leader. As in Kafka, it
+// returns zeros if the error isn't about leadership or there is no leader.
 func (l *shareLeaders) of(h *Handlers, code int16, k share.Key) (leader, epoch int32) {
 	info := h.leaderHint(l.img, code, "", k.Topic, k.Partition)
 	if info == nil {

@@ -18,7 +18,7 @@ const (
 	// maxStreamsCreations is the maximum number of heartbeats that create topics concurrently. Other members retry with
 	// their next heartbeat.
 	maxStreamsCreations = 16
-	// maxStreamsFailures is the maximum number of topics whose failed creation is remembered.
+	// maxStreamsFailures is the maximum number of failed topic creations that are remembered.
 	maxStreamsFailures = 1000
 	// streamsRetryBackoff is the backoff before a failed topic creation is retried. In the meantime, heartbeat responses
 	// report the cause of the failure.
@@ -43,7 +43,7 @@ type streamsFailure struct {
 }
 
 // mayCreateForStreams reports whether the client may create all missing topics. If not, the response lists the
-// unauthorized ones, and none is created.
+// unauthorized topics, and no topic is created.
 func (h *Handlers) mayCreateForStreams(r *wire.Request, resp *kmsg.StreamsGroupHeartbeatResponse,
 	missing []metadata.NewTopic) bool {
 	if h.mayCluster(r, kmsg.ACLOperationCreate) {

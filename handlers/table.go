@@ -15,7 +15,7 @@ type API struct {
 	Key kmsg.Key
 	// Min and Max are the lowest and highest accepted versions.
 	Min, Max int16
-	// AdvertisedMin is lower than Min only for Produce (AV-03).
+	// AdvertisedMin is lower than Min only for Produce (rule AV-03 in kafka-rules.md).
 	AdvertisedMin int16
 	// Unadvertised APIs are served but not listed in the ApiVersions response. Kafka does this for client metrics unless a
 	// plugin receives them (TELE-06).
@@ -30,8 +30,8 @@ type API struct {
 	handle        func(*Handlers, *wire.Request)
 }
 
-// defaultElementBytes is enough for most APIs, which take 200 to 500 bytes for each element. A test in kbrokertest
-// measures it.
+// defaultElementBytes is enough for most APIs, which need 200 to 500 bytes for each element. A test in kbrokertest
+// measures the actual usage.
 const defaultElementBytes = 512
 
 func api(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers, *wire.Request)) API {
@@ -45,7 +45,7 @@ func (a API) withElementBytes(rowBytes int) API {
 	return a
 }
 
-// blocking returns an API whose handler may wait for the controller.
+// blocking defines an API whose handler may wait for the controller.
 func blocking(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers, *wire.Request)) API {
 	a := api(key, minVersion, maxVersion, handle)
 	a.blocks = true

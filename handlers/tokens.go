@@ -18,7 +18,7 @@ type Tokens interface {
 }
 
 // checkTokenRequest rejects clients that aren't authenticated, or have authenticated with a delegation token. Kafka
-// checks this before it checks whether tokens are enabled (DTOK-01, DTOK-02).
+// checks this before it checks whether tokens are enabled (rules DTOK-01, DTOK-02 in kafka-rules.md).
 func checkTokenRequest(r *wire.Request) error {
 	if s := r.Conn.Session(); s.Token != "" || s.Mechanism == "" && !s.Certificate {
 		return kerr.DelegationTokenRequestNotAllowed
@@ -47,8 +47,8 @@ func (h *Handlers) changeToken(r *wire.Request, secret []byte, millis int64) (ex
 	return result.(int64), 0
 }
 
-// tokenPeriod returns the period in milliseconds that the given broker config specifies, or the requested period if
-// that is positive and shorter.
+// tokenPeriod returns the requested period in milliseconds, capped at the value of the given broker config. If the
+// requested period is not positive, it returns the config's value.
 func (h *Handlers) tokenPeriod(setting string, wanted int64) int64 {
 	millis := h.Static.Long(setting)
 	if wanted > 0 {
@@ -63,8 +63,8 @@ func splitPrincipal(s string) (kind, name string) {
 	return kind, name
 }
 
-// mayDescribeToken reports whether ACLs allow the client to describe a token for which it is neither the owner nor a
-// renewer.
+// mayDescribeToken reports whether ACLs allow the client to describe a token of which the client is neither the owner
+// nor a renewer.
 func (h *Handlers) mayDescribeToken(r *wire.Request, t *metadata.Token) bool {
 	return h.may(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeDelegationToken, t.ID) ||
 		h.may(r, kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser, t.Owner)

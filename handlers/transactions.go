@@ -25,7 +25,7 @@ type Transactions interface {
 }
 
 // Admission adds a partition to a transaction, or verifies that it was added, before this broker appends transactional
-// records to it (*txncoord.Admission). The coordinator may be on any broker.
+// records to the partition (*txncoord.Admission). The coordinator may be on any broker.
 type Admission interface {
 	AddPartitions(r *txncoord.AddPartitions)
 	VerifyPartitions(r *txncoord.VerifyPartitions)
@@ -39,8 +39,8 @@ type Markers interface {
 // coordinatorTimeout is the longest total time that a produce request waits for the transaction coordinator.
 const coordinatorTimeout = 10 * time.Second
 
-// downgradeProducerFenced replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH for request versions before
-// since (TXN-07).
+// downgradeProducerFenced replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH if the request version is
+// lower than the parameter named "since" (rule TXN-07 in kafka-rules.md).
 func downgradeProducerFenced(code, version, since int16) int16 {
 	if code == kerr.ProducerFenced.Code && version < since {
 		return kerr.InvalidProducerEpoch.Code
@@ -82,8 +82,8 @@ func (h *Handlers) addOrVerifySync(id string, p txncoord.Producer, partitions []
 	return slices.Repeat([]int16{kerr.CoordinatorNotAvailable.Code}, len(partitions))
 }
 
-// verificationEnabled returns transaction.partition.verification.enable, which controls whether the first write of a
-// transaction to a partition is verified in transaction version 1.
+// verificationEnabled returns transaction.partition.verification.enable, which controls whether, in transaction version
+// 1, a transaction's first write to each partition is verified.
 func (h *Handlers) verificationEnabled() bool {
 	return h.settings.verifyTransactions.Load()
 }

@@ -16,7 +16,7 @@ import (
 // Partitions holds partition numbers in ascending order, by topic ID. Values are shared and never modified in place.
 type Partitions map[[16]byte][]int32
 
-// Equal reports whether both have the same partitions.
+// Equal reports whether the two values contain the same partitions.
 func (p Partitions) Equal(q Partitions) bool { return maps.EqualFunc(p, q, slices.Equal) }
 
 // CompareIDs orders topic IDs.
@@ -55,8 +55,8 @@ type Group struct {
 	// because they name different nonexistent topics, or because some members subscribe by name and others by pattern. It
 	// need not be set if the members' Topics differ.
 	Heterogeneous bool
-	// Ready are the partitions that may be assigned, or nil for all. Only Simple uses it: a share group can read a
-	// partition once the share coordinator has initialized its state.
+	// Ready lists the partitions that may be assigned; nil means all partitions. Only Simple uses it: a share group can
+	// read a partition once the share coordinator has initialized its state.
 	Ready Partitions
 }
 

@@ -50,9 +50,10 @@ func (o *ownership) balance() {
 	}
 }
 
-// balancer orders a topic's subscribers by load. It tracks two ranges that grow towards each other: the least loaded
-// members, whose partition count is in the field low, and the most loaded members, whose partition count is in the
-// field high. A member that has already been picked from its range counts as having one partition more, or one fewer.
+// balancer orders a topic's subscribers by load, which is the number of partitions that a member owns. It tracks two
+// ranges of that list that grow towards each other: the least loaded members at the front, and the most loaded members
+// at the back. A member that has already been picked from the front range has one partition more than the field low
+// says, and a member picked from the back range has one fewer than the field high says.
 type balancer struct {
 	*ownership
 	// subscribers are sorted by load.

@@ -18,8 +18,8 @@ func grownTableSize(n int) int { return powerOfTwo((max(n, 12)*4 + 2) / 3) }
 // copiedTableSize returns the number of buckets of a java.util.HashSet that was copied from n keys, in Java 17.
 func copiedTableSize(n int) int { return powerOfTwo(max(int(float32(n)/0.75)+1, 16)) }
 
-// presizedTableSize returns the number of buckets of a table that Kafka presized for n keys, after the given number of
-// keys were inserted.
+// presizedTableSize returns the number of buckets of a hash table that Kafka created with room for n keys. The table
+// may have grown since, depending on how many keys were actually inserted.
 func presizedTableSize(n, inserted int) int {
 	buckets := powerOfTwo(int(float32(n+1)/0.75 + 1))
 	for inserted*4 > buckets*3 {

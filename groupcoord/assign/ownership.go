@@ -16,8 +16,8 @@ type ownership struct {
 
 const noOwner int32 = -1
 
-// newOwnership starts from the current assignment. A partition is unowned if its member no longer subscribes to it, if
-// it no longer exists, or if another member also has it.
+// newOwnership starts from the current assignment. A member loses a partition if the partition no longer exists, if the
+// member no longer subscribes to the topic, or if an earlier member also has the partition.
 func newOwnership(g *Group) *ownership {
 	o := &ownership{
 		members: memberOrder(g.Members), owners: make(map[[16]byte][]int32, len(g.NumPartitions)),

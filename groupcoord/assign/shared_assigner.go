@@ -11,7 +11,8 @@ type sharedAssigner struct {
 	// subscribers are the indexes of the participating members, in ascending order. All other members lose their
 	// assignment.
 	subscribers []int32
-	// assignable lists the partitions to assign. indexOf maps each to its index in partitions, or to -1.
+	// assignable lists the partitions to assign. indexOf maps each of them to its index in the field partitions, or to -1
+	// if it isn't there.
 	assignable []topicPartition
 	indexOf    map[topicPartition]int32
 	// partitions are in order of first appearance. previousHolders counts the members that had each of them.
@@ -136,7 +137,8 @@ type roundRobin struct {
 	assignedAny bool
 	// belowQuota is the number of members that are still below their quota.
 	belowQuota int
-	// seen holds, for each member, the index of the last partition that it held, plus one.
+	// seen holds, for each member, 1 plus the index of the most recently filled partition that the member already held. It
+	// prevents assigning a partition to the same member twice.
 	seen []int32
 }
 

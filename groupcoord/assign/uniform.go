@@ -1,6 +1,7 @@
 package assign
 
-// uniform balances partitions so that the members' counts differ by at most one, and moves as few as possible.
+// uniform balances partitions so that the members' partition counts differ by at most one, and moves as few partitions
+// as possible.
 func uniform(g Group) map[string]Partitions {
 	if len(g.Members) == 0 {
 		return nil

@@ -18,8 +18,8 @@ func Assignors(settings config.Layers) []string {
 	return served
 }
 
-// assignor returns the name of the assignor that most members request (NGRP-16), taking into account that one member is
-// changing its preference. before and after are that member's old and new preference.
+// assignor returns the name of the assignor that most members request (rule NGRP-16 in kafka-rules.md), taking into
+// account that one member is changing its preference. before and after are that member's old and new preference.
 func (g *Group) assignor(before, after *string) string {
 	votes := func(name string) int {
 		n := g.assignors[name]

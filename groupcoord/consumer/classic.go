@@ -75,7 +75,8 @@ func (m *ClassicMember) equal(n *ClassicMember) bool {
 }
 
 // JoinClassic adds a classic protocol member to the group. The coordinator computes its assignment like that of any
-// other member, so the response has no group leader, and has the member epoch as the generation (MIGR-04).
+// other member, so the response names no group leader, and its generation ID is the member epoch (rule MIGR-04 in
+// kafka-rules.md).
 func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 	done func(out *coord.Output, result ClassicJoinResult, code int16)) {
 	requested := j.MemberID
@@ -126,8 +127,8 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 }
 
 // findClassic finds a classic member or creates one. Any member ID is accepted, unless the client is a static member.
-// If an unknown client reports owned partitions, it was removed from the group. It gets UNKNOWN_MEMBER_ID, because
-// other members may own those partitions now.
+// An unknown client that reports owned partitions must have been removed from the group earlier. It gets
+// UNKNOWN_MEMBER_ID, because other members may own those partitions now.
 func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	g, r := h.g, h.r
 	known, static := g.Members[r.MemberID], g.StaticMember(r.InstanceID)
@@ -173,7 +174,8 @@ func (g *Group) awaitClassic(out *coord.Output, m *member, reason string) {
 	g.SetDeadline(out, m, m.rebalanceTimeoutMillis, reason)
 }
 
-// requireRejoin starts the deadline for a classic member to rejoin, and returns the error that tells it to.
+// requireRejoin starts the timeout within which a classic member must rejoin, and returns REBALANCE_IN_PROGRESS, which
+// makes the member rejoin.
 func (g *Group) requireRejoin(out *coord.Output, m *member) *kerr.Error {
 	if !m.HasDeadline() {
 		g.awaitClassic(out, m, "JoinGroup was not received within the rebalance timeout")
@@ -195,8 +197,8 @@ func (g *Group) classicMember(id string, instanceID *string, generation int32) (
 	return m, nil
 }
 
-// HeartbeatClassic handles a Heartbeat. The member must rejoin if there is a new assignment, if it has to revoke
-// partitions, and once partitions that it is waiting for are released (MIGR-03).
+// HeartbeatClassic handles a Heartbeat. The member is told to rejoin if there is a new assignment, if it has to revoke
+// partitions, or if the partitions that it was waiting for have been released (MIGR-03).
 func (g *Group) HeartbeatClassic(out *coord.Output, r *kmsg.HeartbeatRequest) *kerr.Error {
 	m, kafkaErr := g.classicMember(r.MemberID, r.InstanceID, r.Generation)
 	if kafkaErr != nil {
@@ -211,14 +213,15 @@ func (g *Group) HeartbeatClassic(out *coord.Output, r *kmsg.HeartbeatRequest) *k
 	return nil
 }
 
-// needsClassicRejoin reports whether a new assignment is due but all members are classic, in which case only a rejoin
-// can trigger it. This happens if the migration policy forbids a downgrade, or the group is too large for one.
+// needsClassicRejoin reports whether a new assignment is due while all members use the classic protocol. In that case
+// only a rejoin can trigger the assignment. A consumer group has only classic members if the migration policy forbids a
+// downgrade, or if the group is too large to be downgraded.
 func (g *Group) needsClassicRejoin(out *coord.Output) bool {
 	return g.classic.members == len(g.Members) && g.MayAssign(out) &&
 		(g.epoch > g.Target.Epoch || g.topicsVersion != g.Host.Topics.TopicsVersion()+1)
 }
 
-// awaitsPartitions reports whether another member still owns part of the member's target.
+// awaitsPartitions reports whether another member still owns a partition in m's target assignment.
 func (g *Group) awaitsPartitions(m *member) bool {
 	for id, partitions := range g.targets[m.ID] {
 		has := m.assigned.topic(id)

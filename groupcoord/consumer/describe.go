@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Describe describes the group as ConsumerGroupDescribe does (NGRP-26).
+// Describe describes the group as ConsumerGroupDescribe does (rule NGRP-26 in kafka-rules.md).
 func (g *Group) Describe() kmsg.ConsumerGroupDescribeResponseGroup {
 	d := kmsg.NewConsumerGroupDescribeResponseGroup()
 	d.Group, d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = g.ID, g.State(), g.epoch, g.Target.Epoch,

@@ -33,13 +33,14 @@ type Group struct {
 
 	// topicsHash is the metadata hash of the subscribed topics. A change of the hash bumps the group epoch.
 	topicsHash int64
-	// topicsVersion is 1 plus the modern.Topics.TopicsVersion for which topicsHash was computed, or 0 if that is unknown.
+	// topicsVersion identifies the topic metadata from which topicsHash was computed. It is modern.Topics.TopicsVersion
+	// plus 1, so that 0 can mean unknown.
 	topicsVersion uint64
 	// hasTopicsRecord is set if the log has a partition metadata record, which only Kafka before 4.1 wrote.
 	hasTopicsRecord bool
 
-	// The resolved regular expressions are up to date while the TopicsVersion equals matchedVersion and the wall clock is
-	// before matchedUntil. nextMatchAt is the earliest time (Output.Real) at which they may be resolved again.
+	// The resolved regular expressions are up to date as long as Topics.TopicsVersion equals matchedVersion and the wall
+	// clock is before matchedUntil. nextMatchAt is the earliest time (Output.Real) at which they may be resolved again.
 	matchedVersion, matchedUntil, nextMatchAt int64
 }
 

@@ -28,13 +28,13 @@ type heartbeat struct {
 	replaced *member
 	// topicsVersion is the new value of Group.topicsVersion.
 	topicsVersion uint64
-	// hasNewAssignment is set if the records contain a new target assignment. Only then may they be split over several
-	// batches.
+	// hasNewAssignment is set if the records contain a new target assignment. Only in that case may the records be split
+	// across several batches.
 	hasNewAssignment bool
 }
 
 // Heartbeat handles a ConsumerGroupHeartbeat request. If it returns regular expressions, it has not processed the
-// request: the caller must resolve them (Match) and call it again with the result.
+// request: the caller must resolve them with Match, and call Heartbeat again with the result.
 func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	matched map[string]*Matches, done func(*kmsg.ConsumerGroupHeartbeatResponse)) (unmatched []string) {
 	if r.MemberEpoch == modern.LeaveEpoch || r.MemberEpoch == modern.StaticLeaveEpoch {
@@ -84,7 +84,7 @@ func (h *heartbeat) findMember() *kerr.Error {
 	m, replaces, kafkaErr := g.Find(r.MemberID, r.InstanceID, r.MemberEpoch)
 	switch {
 	case kafkaErr == kerr.UnknownMemberID && g.Members[r.MemberID] == nil && g.IsFull():
-		return kerr.GroupMaxSizeReached // as in Kafka, regardless of the epoch (NGRP-25)
+		return kerr.GroupMaxSizeReached // as in Kafka, regardless of the epoch (rule NGRP-25 in kafka-rules.md)
 	case kafkaErr != nil:
 		return kafkaErr
 	case replaces:
@@ -167,7 +167,7 @@ func (h *heartbeat) bumpEpoch() (epoch int32) {
 			g.assignor(nil, nil) != g.assignor(before.assignor, after.assignor)
 	for _, p := range slices.Sorted(maps.Keys(h.matched)) {
 		if p != after.subscription.pattern && (g.subs.patterns[p] == 0 || slices.Contains(unused, p)) {
-			delete(h.matched, p) // no member uses it any more
+			delete(h.matched, p) // no member uses this pattern any more
 			continue
 		}
 		m, old := h.matched[p], g.subs.matches[p]

@@ -71,7 +71,7 @@ func (m *member) assignmentEpoch(topic [16]byte, partition int32) (epoch int32, 
 }
 
 // watchRevocation sets a deadline that removes the member unless it revokes its partitions within its rebalance timeout
-// (NGRP-08).
+// (rule NGRP-08 in kafka-rules.md).
 func (g *Group) watchRevocation(out *coord.Output, m *member) {
 	g.CancelDeadline(m)
 	if m.state == unrevokedPartitions && m.classic == nil {

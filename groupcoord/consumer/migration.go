@@ -14,7 +14,7 @@ import (
 // downgrade.
 type ClassicGroup struct {
 	Generation int32
-	// Protocol is the selected protocol, or "" if the receiving group selects it.
+	// Protocol is the selected protocol, or "" if the converted group has to select one itself.
 	Protocol string
 	Members  []ClassicGroupMember
 	// Reconciled is set if all members have reached their target assignment, so that no rebalance is needed.
@@ -36,10 +36,11 @@ var (
 	errTwoOwners = errors.New("a partition is assigned to two members")
 )
 
-// Upgrade returns the records of a consumer group that takes over the members and assignments of a classic group
-// (MIGR-02). The generation becomes the epoch. A member may still own partitions that it reported when it last joined
-// although its new assignment omits them; it must revoke them before another member gets them. During a rebalance, some
-// partitions may be unassigned. In that case the topics hash is left unset, so that the next heartbeat bumps the epoch.
+// Upgrade returns the records of a consumer group that takes over the members and assignments of a classic group (rule
+// MIGR-02 in kafka-rules.md). The generation becomes the epoch. A member may still own the partitions that it reported
+// in its last JoinGroup request, even if its new assignment omits them. It must revoke those partitions before another
+// member gets them. During a rebalance, some partitions may be unassigned. In that case the topics hash is left unset,
+// so that the next heartbeat bumps the epoch.
 func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error) {
 	g := New(id, host)
 	var members, targets, assignments []coord.Record
@@ -117,7 +118,8 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 	return append(records, assignments...), nil
 }
 
-// remove removes members. If all remaining ones are classic, it downgrades the group instead.
+// remove removes members. If all remaining members use the classic protocol, it does so by downgrading the group to a
+// classic group.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
 	removeOnly := func(out *coord.Output) {
 		out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: len(members) > 1, Done: done})

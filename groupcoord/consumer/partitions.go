@@ -29,7 +29,7 @@ func (t *ownedTopic) epoch(partition int32) (int32, bool) {
 	return t.epochs[i], true
 }
 
-// owned is a member's partitions, sorted by topic ID. It is never modified in place.
+// owned holds a member's partitions, sorted by topic ID. It is never modified in place.
 type owned []ownedTopic
 
 // topic returns the partitions of one topic, which may be none.
@@ -104,7 +104,7 @@ func (o owned) toResponse() *kmsg.ConsumerGroupHeartbeatResponseAssignment {
 type reportedPartitions []kmsg.ConsumerGroupHeartbeatRequestTopic
 
 // ownsAnyOf reports whether the member owns any partition in o. It returns true if the heartbeat omits the owned
-// partitions (NGRP-09).
+// partitions (rule NGRP-09 in kafka-rules.md).
 func (r reportedPartitions) ownsAnyOf(o owned) bool {
 	if r == nil {
 		return true

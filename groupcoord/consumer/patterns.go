@@ -15,8 +15,8 @@ const (
 	// maxPatternInstructions limits the size of a regular expression, in instructions of its compiled program. An
 	// expression that lists 300 topics compiles to about 10,000 instructions.
 	maxPatternInstructions = 10_000
-	// matchIntervalMillis is the minimum interval between two resolutions of a group's regular expressions that are
-	// triggered by topic creation or deletion.
+	// matchIntervalMillis limits how often topic creations and deletions cause a group's regular expressions to be
+	// resolved again. It is the minimum interval between two such resolutions.
 	matchIntervalMillis = 1000
 )
 
@@ -29,11 +29,12 @@ type Matches struct {
 	Wall int64
 }
 
-// Match resolves RE2 regular expressions to the topics whose entire name matches (NGRP-19). As in Kafka, the result is
-// limited to the topics that the triggering client may describe (all topics if canDescribe is nil), and is shared by
-// all members with the same expression. Match returns an error only if the expression in the client's own request is
-// invalid; the argument requested points to that expression, and may be nil. Other expressions may have been accepted
-// by a broker with different syntax or limits; if they are invalid, they match nothing.
+// Match resolves RE2 regular expressions to the topics whose entire name matches (rule NGRP-19 in kafka-rules.md). As
+// in Kafka, the result is limited to the topics that the client whose heartbeat triggered the match may describe (all
+// topics if canDescribe is nil), and is shared by all members with the same expression. Match returns an error only if
+// the expression in the client's own request is invalid; the argument requested points to that expression, and may be
+// nil. The group's other expressions may have been accepted by a broker that has a different regular expression syntax
+// or different limits. If they are invalid on this broker, they match nothing.
 func Match(patterns []string, requested *string, topics modern.Topics, canDescribe func(topic string) bool,
 	wall int64) (map[string]*Matches, error) {
 	version := int64(topics.TopicsVersion()) // read first, so that a concurrent change triggers a new match

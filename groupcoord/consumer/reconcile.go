@@ -59,7 +59,7 @@ func (h *heartbeat) revokeUnsubscribed(has reportedPartitions) {
 }
 
 // moveToTarget gives the member its target assignment. If the member still owns partitions outside the target, it must
-// revoke those first (NGRP-07).
+// revoke those first (rule NGRP-07 in kafka-rules.md).
 func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, has reportedPartitions) {
 	g, m := h.g, h.after
 	var kept, surplus, all owned

@@ -90,7 +90,8 @@ func (g *Group) replayMember(id string, v *memberValue) {
 	}
 }
 
-// removeFromCounts removes a member from the group's counts.
+// removeFromCounts subtracts a member from the group's per-member statistics, such as the number of members that
+// request each assignor.
 func (g *Group) removeFromCounts(m *member) {
 	g.subs.remove(m.subscription)
 	g.classic.add(m.classic, -1)

@@ -17,17 +17,17 @@ const (
 	StaticLeaveEpoch = -2 // a static member that leaves temporarily
 )
 
-// expireRetryMillis is the backoff before retrying a member's removal that could not be written.
+// expireRetryMillis is the backoff before an expired member's removal is retried, if writing its records failed.
 const expireRetryMillis = 500
 
 // BaseMember is the state that members of all group types share. Each type's member embeds it.
 type BaseMember struct {
 	ID string
-	// Epoch is the target epoch that the member has reached. PreviousEpoch is the one before, which the member may still
-	// use if it missed the response with the new one.
+	// Epoch is the target epoch that the member has reached. PreviousEpoch is its epoch before that. The member may still
+	// send PreviousEpoch if it missed the response that contained the new epoch.
 	Epoch, PreviousEpoch int32
-	// session fires if the member stops sending heartbeats. deadline fires if it doesn't complete a required action, such
-	// as a revocation, in time. Both remove the member.
+	// session fires if the member stops sending heartbeats. deadline fires if the member doesn't complete a required
+	// action, such as a revocation, in time. Either timer removes the member.
 	session, deadline *coord.Timer
 }
 
@@ -83,7 +83,8 @@ type BaseGroup[M Member] struct {
 
 	hooks Hooks[M]
 	info  *typeInfo
-	// lastAssignedAt is 1 plus the time (Output.Real) of this coordinator's last assignment, or 0 if there was none.
+	// lastAssignedAt is the time (Output.Real) at which this coordinator last computed an assignment. It is stored plus 1,
+	// so that 0 can mean never.
 	lastAssignedAt int64
 	// expired are the IDs of members that are about to be removed.
 	expired []string
@@ -118,8 +119,8 @@ func (r *BaseGroup[M]) MemberRemovalRecords(memberID string) []coord.Record {
 		r.Record(r.info.member, memberID, nil)}
 }
 
-// RemovalRecords returns the records that remove members. The result includes changes, the records that bump the group
-// epoch to the given epoch.
+// RemovalRecords returns the records that remove members, followed by the records in changes, which must bump the group
+// epoch to epoch.
 func (r *BaseGroup[M]) RemovalRecords(members []M, epoch int32, changes ...coord.Record) (records []coord.Record) {
 	for _, m := range members {
 		records = append(records, r.MemberRemovalRecords(m.base().ID)...)
@@ -212,7 +213,8 @@ func (r *BaseGroup[M]) Loaded(out *coord.Output) {
 	}
 }
 
-// Renew implements Group. It applies only to classic members; others renew their sessions only with heartbeats.
+// Renew implements Group. It affects only classic members. Other members can renew their sessions only by sending
+// heartbeats.
 func (r *BaseGroup[M]) Renew(out *coord.Output, memberID string) {
 	if m, known := r.Members[memberID]; known && isClassic(m) {
 		r.StartSession(out, m)

@@ -62,8 +62,8 @@ type Caller struct {
 	ClientID string
 	// ClientHost is the client's address in Kafka's format: "/127.0.0.1".
 	ClientHost string
-	// CanDescribe reports whether the client is authorized to describe a topic. Its regular expressions match only such
-	// topics. If it is nil, all topics are authorized.
+	// CanDescribe reports whether the client is authorized to describe a topic. The client's regular expressions match
+	// only such topics. If CanDescribe is nil, all topics are authorized.
 	CanDescribe func(topic string) bool
 }
 

@@ -94,7 +94,7 @@ func ReadKey(b []byte) (kind int16, group, subkey string, err error) {
 	return kind, k.group, k.subkey, err
 }
 
-// Read decodes a record's value, and passes it to apply unless it is malformed.
+// Read decodes a record's value and, if it is well-formed, passes it to apply.
 func Read[V any, P interface {
 	*V
 	schema.Record

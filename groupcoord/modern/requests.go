@@ -30,8 +30,9 @@ func ValidateHeartbeat(group string, instanceID, rackID *string, epoch, rebalanc
 // Blank reports whether an ID is empty or consists only of white space.
 func Blank(id string) bool { return strings.TrimSpace(id) == "" }
 
-// Find returns the member that sent a heartbeat, or nil if it is new. replaces is set if m is a static member that the
-// sender replaces (NGRP-14). If the error concerns the instance ID, m is the member that currently owns that ID.
+// Find returns the member that sent a heartbeat, or nil if the sender is not a member yet. replaces is set if m is a
+// static member that the sender replaces (rule NGRP-14 in kafka-rules.md). If the error concerns the instance ID, m is
+// the member that currently owns that ID.
 func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 	epoch int32) (m M, replaces bool, kafkaErr *kerr.Error) {
 	if epoch != JoinEpoch {
@@ -73,11 +74,11 @@ func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, record
 	})
 }
 
-// commitByEpoch is the first version of OffsetCommit that has member epochs.
+// commitByEpoch is the first version of OffsetCommit that supports member epochs.
 const commitByEpoch = 9
 
 // CheckCommit implements Group. A member that has advanced to a newer epoch may still use an older epoch to commit
-// partitions that it already owned in that epoch (NGRP-23, NGRP-24).
+// offsets for partitions that it already owned in that epoch (NGRP-23, NGRP-24).
 func (r *BaseGroup[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *kerr.Error, kafkaErr *kerr.Error) {
 	if c.Epoch < 0 && len(r.Members) == 0 || c.Transactional && c.Epoch == -1 && c.MemberID == "" && c.InstanceID == nil {
 		return nil, nil
@@ -112,7 +113,8 @@ func (r *BaseGroup[M]) CheckFetch(memberID string, epoch int32) *kerr.Error {
 	return nil
 }
 
-// staleEpochError returns the error for a wrong epoch, which has a different code for classic members (MIGR-05).
+// staleEpochError returns the error for a request with the wrong epoch. Classic members get a different error code than
+// other members (MIGR-05).
 func staleEpochError[M Member](m M) *kerr.Error {
 	if isClassic(m) {
 		return kerr.IllegalGeneration

@@ -13,13 +13,15 @@ func newSetting(groupType, name string) setting {
 	return setting{groupType + "." + name, "group." + groupType + ".min." + name, "group." + groupType + ".max." + name}
 }
 
-// valueIn returns the value for a group, clamped to the broker's limits even if they were set after the group's value.
+// valueIn returns the value for a group, clamped to the broker's minimum and maximum. Clamping is needed because those
+// limits may have changed since the group's value was set.
 func (s setting) valueIn(group config.Layers) int64 {
 	value := group.Long(config.Group, s.name)
 	return min(max(value, group.Long(config.Broker, s.minName)), group.Long(config.Broker, s.maxName))
 }
 
-// typeInfo holds a group type's record types and config names for the features that all types share (NGRP-29, CFGG-02).
+// typeInfo holds a group type's record types and config names for the features that all types share (rules NGRP-29,
+// CFGG-02 in kafka-rules.md).
 type typeInfo struct {
 	member, assignment, memberTarget, target              int16
 	sessionTimeout, heartbeatInterval, assignmentInterval setting
@@ -52,8 +54,8 @@ func (h *Host) MaxSize(groupType, groupID string) int {
 // IsFull reports whether the group has reached its maximum size.
 func (r *BaseGroup[M]) IsFull() bool { return len(r.Members) >= r.Host.MaxSize(r.hooks.Type, r.ID) }
 
-// IsFullFor reports whether a member cannot join because the group is full. An existing member, or one that replaces a
-// static member, can always join.
+// IsFullFor reports whether a member cannot join because the group is full. An existing member, or a member that
+// replaces a static member, can always join.
 func (r *BaseGroup[M]) IsFullFor(memberID string, instanceID *string) bool {
 	var none M
 	return r.Members[memberID] == none && r.StaticMember(instanceID) == none && r.IsFull()

@@ -5,7 +5,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Target is the group epoch for which an assignment was computed, and when it was computed. It corresponds to Kafka's
+// Target records when the target assignment was computed, and for which group epoch. It corresponds to Kafka's
 // ConsumerGroupTargetAssignmentMetadataValue, and the equivalents for share and streams groups.
 type Target struct {
 	Epoch int32
@@ -31,16 +31,17 @@ func (r *BaseGroup[M]) NewAssignmentRecord(out *coord.Output, epoch int32, wall 
 	return r.TargetRecord(epoch, wall)
 }
 
-// MayAssign reports whether the assignment interval has elapsed since the last assignment (NGRP-28). It also checks the
-// system clock, because a test may have stopped the wall clock.
+// MayAssign reports whether the assignment interval has elapsed since the last assignment (rule NGRP-28 in
+// kafka-rules.md). It checks both the broker's clock (Output.Wall) and the system clock (Output.Real), because a test
+// may have stopped the broker's clock.
 func (r *BaseGroup[M]) MayAssign(out *coord.Output) bool {
 	interval := r.info.assignmentInterval.valueIn(r.Settings())
 	return assignmentDue(r.Target.Wall, out.Wall, interval) ||
 		r.lastAssignedAt > 0 && out.Real+1-r.lastAssignedAt >= interval
 }
 
-// assignmentDue reports whether the assignment interval has elapsed on the wall clock. lastWall is 0 if there was no
-// assignment. It also returns true if the clock has gone backwards, so that the group is not blocked.
+// assignmentDue reports whether the assignment interval has elapsed on the broker's clock. lastWall is 0 if there was
+// no assignment. It also returns true if the clock has gone backwards, so that the group is not blocked.
 func assignmentDue(lastWall, wall, intervalMillis int64) bool {
 	return lastWall == 0 || wall < lastWall || wall-lastWall >= intervalMillis
 }

@@ -28,8 +28,8 @@ type Group struct {
 
 	// topicsHash is the metadata hash of the subscribed topics. A change of the hash bumps the group epoch.
 	topicsHash int64
-	// upToDateVersion is 1 plus the modern.Topics.TopicsVersion at which all subscribed partitions were last found to be
-	// initialized and assigned. Any change to the group resets it to 0.
+	// upToDateVersion identifies the topic metadata with which all subscribed partitions were last found to be initialized
+	// and assigned. It is modern.Topics.TopicsVersion plus 1. Any change to the group resets it to 0.
 	upToDateVersion uint64
 	// pending are the partitions for which a response from the share coordinator is outstanding.
 	pending assign.Partitions
@@ -59,7 +59,7 @@ func (g *Group) State() string {
 // Subscribes implements modern.Group.
 func (g *Group) Subscribes(topic string) bool { return g.subscribers[topic] > 0 }
 
-// CheckCommit implements modern.Group. A share group has no committed offsets (SHARE-03).
+// CheckCommit implements modern.Group. A share group has no committed offsets (rule SHARE-03 in kafka-rules.md).
 func (g *Group) CheckCommit(modern.Commit) (func([16]byte, int32) *kerr.Error, *kerr.Error) {
 	return nil, kerr.GroupIDNotFound
 }

@@ -35,8 +35,8 @@ type heartbeat struct {
 	// epoch is the group epoch after the heartbeat. bumped is set if the heartbeat changed it.
 	epoch  int32
 	bumped bool
-	// hasNewAssignment is set if the records contain a new target assignment. Only then may they be split over several
-	// batches.
+	// hasNewAssignment is set if the records contain a new target assignment. Only in that case may the records be split
+	// across several batches.
 	hasNewAssignment bool
 }
 
@@ -80,7 +80,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 	})
 }
 
-// check validates the sender of a heartbeat (SHARE-01). m is nil if it isn't a member.
+// check validates the sender of a heartbeat (rule SHARE-01 in kafka-rules.md). m is nil if the sender isn't a member.
 func (g *Group) check(m *member, r *kmsg.ShareGroupHeartbeatRequest) *kerr.Error {
 	switch {
 	case m == nil && r.MemberEpoch != modern.LeaveEpoch && g.IsFull():
@@ -213,7 +213,7 @@ func (h *heartbeat) assign() assign.Partitions {
 	return targets[h.after.ID]
 }
 
-// reconcile assigns the member's target, except for topics that it no longer subscribes to.
+// reconcile gives the member its target assignment, except for topics that it no longer subscribes to.
 func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) {
 	m := h.after
 	if targetEpoch == m.Epoch && !h.bumped {
@@ -234,8 +234,8 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) {
 	h.records = append(h.records, h.g.assignmentRecord(m))
 }
 
-// initialize returns the request to the share coordinator for subscribed partitions that are neither ready nor pending,
-// or nil if there are none.
+// initialize builds the InitializeShareGroupState request for the subscribed partitions that are neither ready nor
+// pending. It returns nil if there are no such partitions.
 func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 	g := h.g
 	next := g.states.clone()

@@ -15,8 +15,9 @@ func (g *Group) EachReady(f func(id [16]byte, partitions []int32)) {
 	}
 }
 
-// Alter sets the start offsets of an empty group (SHARE-22). done receives a result for each partition. If initialize
-// is not nil, the caller must send it to the share coordinator and pass the response to Initialized.
+// Alter sets the start offsets of an empty group (rule SHARE-22 in kafka-rules.md). done receives a result for each
+// partition. If initialize is not nil, the caller must send it to the share coordinator and pass the response to
+// Initialized.
 func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsRequestTopic,
 	done func(rows []kmsg.AlterShareGroupOffsetsResponseTopic, initialize *kmsg.InitializeShareGroupStateRequest,
 		err error)) {
@@ -96,7 +97,7 @@ func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 			deleteReq.add(id, name, slices.Concat(next.ready[id].partitions, next.initializing[id].partitions))
 			next.deleting[id] = name
 			delete(next.ready, id)
-			delete(next.initializing, id) // or a late Initialize response would mark them as ready
+			delete(next.initializing, id) // otherwise a late Initialize response would mark them as ready
 		case ok && deleting: // retry: an earlier request got no response, or the coordinator failed over
 			deleteReq.add(id, name, partitionsUpTo(n))
 		default:
@@ -131,7 +132,7 @@ func (g *Group) PrepareDeletion(out *coord.Output, done func(deleteReq *kmsg.Del
 	g.markDeleting(out, next, deleteReq, done)
 }
 
-// markDeleting persists that the state of the topics is being deleted, and then passes the DeleteShareGroupState
+// markDeleting writes a record that marks the topics' state as being deleted, and then passes the DeleteShareGroupState
 // request to done.
 func (g *Group) markDeleting(out *coord.Output, next states, topics topics,
 	done func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error)) {

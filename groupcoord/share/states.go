@@ -38,7 +38,7 @@ func (t topics) add(id [16]byte, name string, partitions []int32) {
 	t[id] = topicPartitions{name, slices.Compact(all)}
 }
 
-// remove removes partitions of a topic, and the topic if none is left.
+// remove removes partitions of a topic. It also removes the topic if no partitions are left.
 func (t topics) remove(id [16]byte, partitions []int32) {
 	if left := without(t[id].partitions, partitions); len(left) > 0 {
 		t[id] = topicPartitions{t[id].name, left}
@@ -77,14 +77,14 @@ func (s states) clone() states {
 	return c
 }
 
-// markInitializing marks partitions as initializing, which cancels the deletion of their topic's state.
+// markInitializing marks partitions as initializing. This cancels any pending deletion of their topic's state.
 func (s states) markInitializing(id [16]byte, name string, partitions []int32) {
 	s.initializing.add(id, name, partitions)
 	delete(s.deleting, id)
 }
 
 // Initialized applies the share coordinator's response: the initialized partitions become ready. done is called once
-// that is committed. A later heartbeat retries the partitions that have an error.
+// that change is committed. Partitions for which the response has an error are retried by a later heartbeat.
 func (g *Group) Initialized(out *coord.Output, r *kmsg.InitializeShareGroupStateRequest,
 	result *kmsg.InitializeShareGroupStateResponse, done func(error)) {
 	g.clearPending(r)
@@ -160,7 +160,7 @@ func partitionNumbers(partitions []kmsg.InitializeShareGroupStateRequestTopicPar
 }
 
 // RemoveDeletedTopics returns the records that remove the group's state for deleted topics. The share coordinator
-// deletes its own state for them independently.
+// deletes its own state for those topics independently.
 func (g *Group) RemoveDeletedTopics(removed func(id [16]byte, name string) bool) []coord.Record {
 	next, changed := g.states.clone(), false
 	for _, m := range []topics{next.ready, next.initializing} {

@@ -7,8 +7,8 @@ import (
 )
 
 // assigner assigns tasks as Kafka's sticky assignor does: a task stays where it is active, or else goes to a member
-// with a copy of its state, or else to the least loaded process. Standby tasks go to processes other than that of the
-// active task, preferably those that already have the state. It runs in O(tasks * log(processes)) time.
+// with a copy of its state, or else to the least loaded process. A standby task never goes to the process that runs the
+// active task, and preferably goes to a process that already has the state. It runs in O(tasks * log(processes)) time.
 type assigner struct {
 	workers   []*worker // sorted by member ID
 	processes []*process
@@ -16,8 +16,8 @@ type assigner struct {
 	// byPartition has the same tasks sorted by partition, then by subtopology. This keeps the tasks of one partition,
 	// which often have the same keys, adjacent.
 	byPartition []*taskState
-	// activeQuota is the number of active tasks per member, and totalQuota the number of all tasks. A member that has
-	// reached a quota gets more tasks only if all other members have reached it too.
+	// activeQuota is the number of active tasks per member, and totalQuota the number of active and standby tasks per
+	// member. A member that has reached a quota gets more tasks only if all other members have reached it too.
 	activeQuota, totalQuota taskQuota
 }
 
@@ -67,7 +67,7 @@ func (p *process) load() float64 { return float64(p.count) / float64(len(p.worke
 // stateCopy is a member that has a local copy of a task's state.
 type stateCopy struct {
 	w *worker
-	// assigned is set if the member has it as a standby task, not only as leftover state files.
+	// assigned is set if the member is assigned the task as a standby. Otherwise the member only has leftover state files.
 	assigned  bool
 	offsetSum int64
 }
@@ -82,7 +82,8 @@ func (c stateCopy) compare(d stateCopy) int {
 	return 1
 }
 
-// taskQuota is a member's quota of tasks: the remaining tasks divided by the members that are below their quota.
+// taskQuota is a member's quota of tasks: the number of remaining tasks divided by the number of members that are below
+// their quota.
 type taskQuota struct{ tasks, members, perMember int }
 
 func newTaskQuota(tasks, members int) taskQuota {
@@ -218,7 +219,7 @@ func (w *worker) tasksByRole() tasksByRole {
 	return d
 }
 
-// role returns the role of the task at an index of tasks.
+// role returns the role (active or standby) of the task at the given index in the worker's tasks.
 func (w *worker) role(i int) role {
 	if i < w.numActive {
 		return active
@@ -308,9 +309,9 @@ func (a *assigner) assignStandby(numStandbys int) {
 	}
 }
 
-// leastLoaded returns the least loaded member that has a copy of the task's state. It keeps the order of t.copies
-// unless a later member has fewer tasks and its process also has a lower load. Processes that are already assigned the
-// task are skipped.
+// leastLoaded returns the least loaded member that has a copy of the task's state. Members that come earlier in
+// t.copies are preferred, unless a later member has fewer tasks and its process also has a lower load. Processes that
+// are already assigned the task are skipped.
 func (t *taskState) leastLoaded() *worker {
 	var best *worker
 	for _, c := range t.copies {

@@ -5,17 +5,17 @@
 //
 // The first member provides the application's topology: subtopologies with their source topics and the internal topics
 // that they need. resolveTopology compares it with the existing topics to determine how many tasks each subtopology
-// has, and which internal topics are missing. The group doesn't create them: Heartbeat returns them, and its caller has
-// the controller create them. While topics are missing, members have no tasks, and the status in their responses gives
-// the reason.
+// has, and which internal topics are missing. The group doesn't create the missing topics itself: Heartbeat returns
+// them, and its caller has the controller create them. While topics are missing, members have no tasks, and the status
+// in their responses gives the reason.
 //
 // # Epochs
 //
 // The group epoch is bumped by every change that may affect the assignment: members, topics and settings. A target
 // assignment is computed for an epoch, at most once per streams.assignment.interval.ms. Each member then converges on
 // its target assignment through its own heartbeats: it first revokes the tasks that aren't in its target, then moves to
-// the target epoch, and then it receives the remaining tasks as other members release them. A task is therefore never
-// active on two members (STRM-05).
+// the target epoch, and finally receives the remaining tasks as other members release them. A task is therefore never
+// active on two members (rule STRM-05 in kafka-rules.md).
 //
 // # State that is not persisted
 //

@@ -35,8 +35,8 @@ type Group struct {
 
 	// In-memory state, which is lost on coordinator failover:
 
-	// plan is the topology resolved against the existing topics. planVersion is 1 plus the modern.Topics.TopicsVersion for
-	// which it was resolved.
+	// plan is the topology resolved against the existing topics. planVersion identifies the topic metadata that was used:
+	// it is modern.Topics.TopicsVersion plus 1.
 	plan        *plan
 	planVersion uint64
 	// delayedUntil is the time (Output.Real) at which the initial rebalance delay ends.

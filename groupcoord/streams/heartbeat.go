@@ -39,8 +39,8 @@ type heartbeat struct {
 	plan        *plan
 	planVersion uint64 // the new value of Group.planVersion
 	statuses    []kmsg.StreamsGroupHeartbeatResponseStatus
-	// hasNewAssignment is set if the records contain a new target assignment. Only then may they be split over several
-	// batches.
+	// hasNewAssignment is set if the records contain a new target assignment. Only in that case may the records be split
+	// across several batches.
 	hasNewAssignment bool
 }
 
@@ -265,7 +265,7 @@ func (h *heartbeat) bumpEpoch() (epoch int32) {
 // target returns the member's target assignment and the target epoch. It computes a new assignment if one is due.
 func (h *heartbeat) target(epoch int32) (tasksByRole, int32) {
 	g, now := h.g, h.out.Real
-	if len(g.Members) == 0 && now >= g.delayedUntil { // STRM-06
+	if len(g.Members) == 0 && now >= g.delayedUntil { // rule STRM-06 in kafka-rules.md
 		g.delayedUntil = now + int64(g.Settings().Int(config.Group, "streams.initial.rebalance.delay.ms"))
 	}
 	old := g.targets[h.after.ID]
@@ -345,7 +345,8 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	if endpointsEpoch != r.EndpointInformationEpoch { // STRM-08
 		resp.PartitionsByUserEndpoint = h.endpoints()
 	}
-	// As in Kafka, a new group retains only the persisted parts of its first heartbeat.
+	// As in Kafka, the heartbeat that creates a group doesn't change the group's in-memory state; only its records take
+	// effect.
 	isFirst := !g.InLog
 	if !isFirst {
 		resp.EndpointInformationEpoch = endpointsEpoch

@@ -4,8 +4,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// taskOffsets is the progress of a member's task state: the sums of its changelog offsets, and of their end offsets. A
-// member also reports tasks that it no longer owns but whose state it still has.
+// taskOffsets tracks how up to date a member's local state is. For each task, it holds the sum of the changelog offsets
+// that the member has reached, and the sum of the changelog end offsets. A member also reports tasks that it no longer
+// owns but whose state it still has.
 type taskOffsets struct{ current, end map[task]int64 }
 
 // update applies the offsets that a request reports. It returns false if the request lists a task twice.

@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// status is a code in a response that explains why a member has no tasks, or what it should do (STRM-03).
+// status is a code in a response that explains why a member has no tasks, or what it should do (rule STRM-03 in
+// kafka-rules.md).
 type status int8
 
 const (
@@ -52,7 +53,8 @@ type topologyResolver struct {
 	counts map[string]int32
 }
 
-// resolveTopology computes the plan for a topology. It rejects topologies that no set of topics could satisfy.
+// resolveTopology computes the plan for a topology. It returns an error if the topology could never become ready,
+// whichever topics are created.
 func resolveTopology(t *topology, topics modern.Topics) (*plan, *metadata.APIError) {
 	a := topologyResolver{t, topics, map[string]int32{}}
 	problem := a.checkSources()
@@ -136,7 +138,8 @@ func (a *topologyResolver) resolveRepartition() *metadata.APIError {
 	undecided := func(topic string) bool { return a.counts[topic] == 0 }
 	undecidedSource := func(r kmsg.TopicInfo) bool { return undecided(r.Topic) }
 	for i := range subs {
-		// A count is still unknown if no subtopology writes to the topic, or only those that also read it.
+		// A topic's partition count is still unknown if no subtopology writes to the topic, or if every subtopology that
+		// writes to it also reads it.
 		if slices.ContainsFunc(subs[i].RepartitionSinkTopics, undecided) ||
 			slices.ContainsFunc(subs[i].RepartitionSourceTopics, undecidedSource) {
 			return metadata.NewAPIError(kerr.StreamsInvalidTopology,
@@ -158,9 +161,10 @@ func (a *topologyResolver) largestInput(s *subtopology) int32 {
 	return n
 }
 
-// copartition gives copartitioned topics the same partition count. The count of the source topics takes precedence. If
-// there are none, the repartition topics with a fixed count determine it; as in Kafka, those of the entire topology are
-// considered. Otherwise the largest count applies.
+// copartition gives copartitioned topics the same partition count. The partition count of the source topics takes
+// precedence. If there are no source topics, the repartition topics with a fixed partition count determine it; as in
+// Kafka, all such topics in the entire topology are considered. If there are none of those either, the largest
+// partition count is used.
 func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	var fixed []string
 	for i := range a.t.subtopologies {

@@ -4,8 +4,8 @@ import (
 	"maps"
 )
 
-// reconcile returns the member's next state on the way to its target assignment. The argument has holds the tasks that
-// the member reports, and is valid only if known is set. ok is false if the member must rejoin.
+// reconcile returns the member's next state on the way to its target assignment. The parameter named "has" contains the
+// tasks that the member reports owning. It is valid only if known is set. ok is false if the member must rejoin.
 func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has tasksByRole,
 	known bool) (_ *member, ok bool) {
 	hasRevoked := func(d tasksByRole) bool { return known && !has.intersects(d) }
@@ -91,8 +91,8 @@ func (g *Group) step(m *member, target tasksByRole, targetEpoch int32) (s step) 
 	return s
 }
 
-// changeRole immediately assigns tasks that the member already has in another role. An active task must still be
-// revoked.
+// changeRole immediately assigns a task in its new role if the member already has it in another role. If the old role
+// is active, the member must still revoke the task in that role.
 func (s *step) changeRole(has tasks, from, to role) {
 	for t := range has {
 		if s.add[to].has(t) {
@@ -117,7 +117,8 @@ func (s *step) promote(has tasksByRole, target tasks, mustRevoke bool) {
 }
 
 // isUnreleased reports whether a task cannot be assigned to a member in a role yet. An active task must first be
-// released by all other members (STRM-05), and a process can hold only one copy of a task's state.
+// released by all other members (rule STRM-05 in kafka-rules.md), and a process can hold only one copy of a task's
+// state.
 func (g *Group) isUnreleased(m *member, r role, t task) bool {
 	for other := range numRoles {
 		n := g.processOwners[processTask{t, other, m.processID}]

@@ -14,7 +14,7 @@ type (
 		epoch int32
 		// topicsHash is the metadata hash of the topics that the application requires.
 		topicsHash int64
-		// readyTopology is the topology epoch for which all topics were validated to exist, or -1.
+		// readyTopology is the topology epoch for which all required topics were found to exist, or -1.
 		readyTopology int32
 		// settings are the configs with which the last assignment was computed.
 		settings []pair

@@ -32,8 +32,8 @@ const (
 	numRoles
 )
 
-// tasks maps tasks to the epoch at which the member was assigned them. Only active tasks have an epoch; others have 0.
-// A value is never modified once a group has it.
+// tasks maps each task to the epoch at which it was assigned to the member. Only active tasks have an epoch; the others
+// have 0. The map is never modified once it is stored in a group.
 type tasks map[task]int32
 
 func (t tasks) has(x task) bool {
@@ -62,19 +62,19 @@ func (d tasksByRole) equal(e tasksByRole) bool {
 	return maps.Equal(d[active], e[active]) && maps.Equal(d[standby], e[standby]) && maps.Equal(d[warmup], e[warmup])
 }
 
-// sameTasks reports whether both have the same tasks in the same roles, ignoring epochs.
+// sameTasks reports whether the two values have the same tasks in the same roles, ignoring epochs.
 func (d tasksByRole) sameTasks(e tasksByRole) bool {
 	same := func(int32, int32) bool { return true }
 	return maps.EqualFunc(d[active], e[active], same) && maps.EqualFunc(d[standby], e[standby], same) &&
 		maps.EqualFunc(d[warmup], e[warmup], same)
 }
 
-// intersects reports whether both have a task in the same role.
+// intersects reports whether any task has the same role in both values.
 func (d tasksByRole) intersects(e tasksByRole) bool {
 	return d[active].intersects(e[active]) || d[standby].intersects(e[standby]) || d[warmup].intersects(e[warmup])
 }
 
-// withEpoch returns the same tasks with another epoch for the active ones.
+// withEpoch returns the same tasks, with the epoch of the active tasks set to the given value.
 func (d tasksByRole) withEpoch(epoch int32) tasksByRole {
 	if len(d[active]) == 0 {
 		return d
@@ -103,8 +103,8 @@ func (t tasks) bySubtopology() []taskIDs {
 	return groupBySubtopology(all, t)
 }
 
-// groupBySubtopology sorts tasks and groups them by subtopology. Their epochs are taken from the map since, and default
-// to 0.
+// groupBySubtopology sorts tasks and groups them by subtopology. Each task's epoch is looked up in the parameter named
+// "since", and defaults to 0.
 func groupBySubtopology(all []task, since tasks) []taskIDs {
 	slices.SortFunc(all, compareTasks)
 	ids, numbers := []taskIDs{}, make([]int32, 2*len(all))
@@ -145,7 +145,7 @@ func (t tasks) toResponse() []kmsg.TaskIDs {
 	return result
 }
 
-// reportedTasks returns the tasks that a member reports. known is false if it omits them.
+// reportedTasks returns the tasks that a member reports. known is false if the request omits them.
 func reportedTasks(r *kmsg.StreamsGroupHeartbeatRequest) (d tasksByRole, known bool) {
 	lists := [numRoles][]kmsg.TaskIDs{active: r.ActiveTasks, standby: r.StandbyTasks, warmup: r.WarmupTasks}
 	for role, ids := range lists {

@@ -68,7 +68,7 @@ func (t *topology) equal(u *topology) bool {
 		bytes.Equal(sorted(t), sorted(u))
 }
 
-// checkTopology rejects a topology that is invalid regardless of the existing topics (STRM-04).
+// checkTopology rejects a topology that is invalid regardless of the existing topics (rule STRM-04 in kafka-rules.md).
 func checkTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *metadata.APIError {
 	invalid := func(format string, args ...any) *metadata.APIError {
 		return metadata.NewAPIError(kerr.StreamsInvalidTopology, format, args...)

@@ -14,8 +14,8 @@
 //     unloaded.
 //   - A state machine sees only records that are in the log, and sees each one before the next operation runs.
 //   - Each shard has two timers. One uses the clock that tests can advance (Output.Now), and fires at the state
-//     machine's earliest deadline. The other uses the system clock (Output.Real), and fires at the earliest system
-//     clock deadline of the state machine or of an uncommitted write.
+//     machine's earliest deadline. The other uses the system clock (Output.Real), and fires at the state machine's
+//     earliest system clock deadline or when an uncommitted write times out, whichever comes first.
 //
 // A shard is tied to one leader epoch of its partition. ApplyDelta loads the shard when this broker becomes the leader
 // in that epoch, and unloads it when the metadata shows that the epoch has ended. The partition may learn of the leader
@@ -86,8 +86,8 @@ type Log interface {
 	Read(offset int64, maxBytes int) ([]byte, error)
 	// Append appends a batch and returns the offset of its last record.
 	Append(b Batch) (lastOffset int64, err error)
-	// AwaitCommitted calls done once the high watermark has passed offset, or with an error if it never will. If offset is
-	// already committed, AwaitCommitted returns true and does not call done. cancel stops the wait.
+	// AwaitCommitted calls done once the high watermark has passed offset, or with an error if that can no longer happen.
+	// If offset is already committed, AwaitCommitted returns true and does not call done. cancel stops the wait.
 	AwaitCommitted(offset int64, done func(error)) (already bool, cancel func())
 	// CheckLeader returns nil while this broker leads the partition under the leader epoch that this Log was created for.
 	CheckLeader() error
@@ -122,7 +122,7 @@ type Marker struct {
 	CoordinatorEpoch int32
 	// RaisedEpoch is set if the epoch was bumped, so that Epoch is higher than the epoch of the transaction's records.
 	RaisedEpoch bool
-	// Lazy is set if the write completes as soon as the marker is appended. The marker is committed together with later
+	// Lazy makes the write complete as soon as the marker is appended. The marker is committed together with later
 	// records.
 	Lazy bool
 }

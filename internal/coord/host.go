@@ -18,10 +18,10 @@ type Host struct {
 	// timeouts and for retries.
 	RealMillis func() int64
 	AfterReal  func(d time.Duration, f func()) Alarm
-	// Go runs f in a goroutine that group waits for. A simulation runs f immediately.
+	// Go runs f in a goroutine that is tracked by the WaitGroup group. A simulation runs f immediately.
 	Go func(group *sync.WaitGroup, f func())
-	// Clock is the clock that tests can advance. An advance waits for the work that it triggers, and counts it. Clock is
-	// nil if time cannot be controlled.
+	// Clock is the clock that tests can advance. Advancing it waits for the work that becomes due, and reports how many
+	// events were triggered. Clock is nil if time cannot be controlled.
 	Clock *clock.Clock
 }
 
@@ -69,7 +69,8 @@ func defaultHost() Host {
 		Go: func(group *sync.WaitGroup, f func()) { group.Go(f) }}
 }
 
-// Hold registers work that a timer may have triggered, so that advancing the test clock waits for it.
+// Hold registers work that a timer may have triggered, so that a call that advances the test clock waits for that work
+// to finish.
 func (h *Host) Hold() clock.Hold {
 	if h.Clock == nil {
 		return clock.Hold{}

@@ -18,8 +18,8 @@ type Topic struct {
 }
 
 // ApplyDelta applies a metadata delta to a runtime's shards. It loads each partition that this broker now leads, under
-// its leader epoch. It immediately unloads each shard that was loaded under a different epoch or that this broker no
-// longer leads.
+// the partition's current leader epoch. It immediately unloads each shard that was loaded under a different epoch or
+// that this broker no longer leads.
 //
 // The delta is compared with the runtime's current shards, not with the previous metadata image, so applying merged
 // deltas has the same result as applying them one by one. Calls must be serialized and in metadata order. newInCluster

@@ -10,7 +10,7 @@ const (
 	// parallelOpens limits how many logs are opened concurrently for loading. After a crash, opening includes log
 	// recovery.
 	parallelOpens = 8
-	// parallelLongLoads limits the concurrent loads of logs larger than shortLogBytes. These do not count towards
+	// parallelLongLoads limits the concurrent loads of logs larger than shortLogBytes. Such loads do not count towards
 	// Config.ParallelLoads.
 	parallelLongLoads = 2
 	// shortLogBytes is the size of the largest log that is expected to load within 100 ms.
@@ -29,8 +29,8 @@ func newLoadQueues(parallel int) *loadQueues {
 		long: longLoadQueue{free: parallelLongLoads}}
 }
 
-// acquire opens a log and waits until it may be loaded. The caller must call release after the load. If the canceled
-// channel is closed first, acquire returns nil. For a large log, isLong is called before waiting.
+// acquire opens a log and waits until the log may be loaded. The caller must call release after the load. If the
+// canceled channel is closed first, acquire returns nil. For a large log, acquire calls isLong before it waits.
 func (l *loadQueues) acquire(log Log, canceled <-chan struct{}, isLong func()) (release func()) {
 	if !acquireSlot(l.openings, canceled) {
 		return nil
@@ -94,7 +94,7 @@ func (l *longLoadQueue) acquire(bytes int64, canceled <-chan struct{}) (release 
 	defer l.mu.Unlock()
 	if i := slices.Index(l.waiting, load); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
-	} else { // it was granted a slot in the meantime
+	} else { // the load was granted a slot in the meantime
 		l.free++
 		l.startWaiting()
 	}

@@ -45,7 +45,7 @@ func (l *partitionLog) LogEndOffset() (int64, error) {
 
 // Size opens the log and returns its size in bytes, or 0 if it can't be opened.
 func (l *partitionLog) Size() int64 {
-	if _, _, err := l.p.LogRange(); err != nil { // LogRange waits for log recovery, which Size does not
+	if _, _, err := l.p.LogRange(); err != nil { // unlike Size, LogRange waits for log recovery
 		return 0
 	}
 	return l.p.Size()

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ResponseCode maps the error of a coordinator write to the error code for the client, which then retries on this
+// ResponseCode maps the error of a coordinator write to the error code for the client. The client then retries on this
 // coordinator or its successor (see Kafka's CoordinatorRuntime and TransactionStateManager).
 func ResponseCode(err error) int16 {
 	if err == nil {

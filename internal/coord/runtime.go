@@ -30,7 +30,8 @@ type Config struct {
 const (
 	defaultParallelLoads = 4
 	// loadWaitTimeout is how long requests wait for a load, measured from when this broker became the leader. After that
-	// they fail with a retriable error. Most loads finish sooner than a client would retry.
+	// they fail with a retriable error. Waiting is worthwhile because most loads finish before a client would have
+	// retried.
 	loadWaitTimeout = 200 * time.Millisecond
 	// noSpaceLoadRetry is the backoff after a load could not open the log for lack of memory or disk space. Such retries
 	// are cheap.
@@ -49,7 +50,7 @@ type Runtime[M Machine] struct {
 	newMachine func(partition, leaderEpoch int32) M
 	loadQueues *loadQueues
 	loads      sync.WaitGroup
-	shortLoads sync.WaitGroup // tracks all loads except those found to have a large log
+	shortLoads sync.WaitGroup // tracks all loads, except those whose log turns out to be large
 	watchers   watchers
 	unloading  atomic.Pointer[func(partition, leaderEpoch int32, m M)]
 
@@ -156,7 +157,8 @@ func (r *Runtime[M]) Close() {
 	r.loads.Wait()
 }
 
-// AwaitLoads waits for all running loads except those of large logs, which must not delay groups on other shards.
+// AwaitLoads waits for all running loads, except those of large logs: waiting for them would delay the groups on other
+// shards.
 func (r *Runtime[M]) AwaitLoads() { r.shortLoads.Wait() }
 
 // Partitions lists the partitions that have a shard, including loading ones, in order.

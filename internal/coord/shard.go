@@ -220,7 +220,7 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 	if w.Marker != nil {
 		return s.appendMarker(w.Marker, out)
 	}
-	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) { // a nil key was too long
+	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) { // nil means the key is too long
 		return fmt.Errorf("the group ID or transactional ID is too long for a record key: %w", kerr.InvalidRequest)
 	}
 	limit := s.log.MaxBatchBytes()
@@ -289,7 +289,7 @@ func recordSize(r Record) int {
 }
 
 // onCommit completes the writes that have been committed. An append can advance the high watermark, so the calling
-// goroutine may already hold the mutex. In that case, finish calls onCommit again after releasing it.
+// goroutine may already hold the mutex. In that case, finish calls onCommit again after it has released the mutex.
 func (s *shard[M]) onCommit() {
 	s.commitSignaled.Store(true)
 	for s.commitSignaled.Load() && s.mu.TryLock() {
@@ -434,7 +434,7 @@ func (s *shard[M]) activate(m M, lastOffset int64) {
 	s.finish(out)
 }
 
-// load replays the log, unless another goroutine has already started to.
+// load replays the log, unless another goroutine has already started the load.
 func (s *shard[M]) load() {
 	if !s.claimed.CompareAndSwap(false, true) {
 		return
@@ -519,7 +519,7 @@ func (s *shard[M]) replayAll(m M) (records int, end int64, err error) {
 	return records, end, nil
 }
 
-// replayBatch replays a batch's records, starting with offset from.
+// replayBatch replays a batch's records, skipping those below the given start offset.
 func replayBatch[M Machine](m M, b []byte, h batch.Header, from int64) (records int, err error) {
 	producerID := int64(-1)
 	if h.IsTransactional() {

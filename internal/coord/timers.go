@@ -3,7 +3,7 @@ package coord
 import "github.com/kbroker/kbroker/internal/base/timeheap"
 
 // Timer is one deadline of a state machine. Every heartbeat postpones a timer, so postponing is O(1): the timer keeps
-// its position in the heap, and is reinserted only when it reaches the top.
+// its position in the heap, and is reinserted only when it reaches the top of the heap.
 type Timer struct {
 	at int64 // when the timer fires, in terms of Output.Now or Output.Real
 	// entry is the timer's heap entry. Its time is never later than at.
@@ -27,8 +27,8 @@ func (t *Timer) Pending() bool { return t != nil && t.entry.Queued() }
 // Timers holds the deadlines of a state machine. Timers with the same deadline fire in the order in which they were
 // set.
 type Timers struct {
-	deadlines timerHeap // by Output.Now
-	waits     timerHeap // by Output.Real
+	deadlines timerHeap // ordered by Output.Now
+	waits     timerHeap // ordered by Output.Real
 	seq       uint64
 }
 

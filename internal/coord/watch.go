@@ -36,9 +36,9 @@ func (w *watchers) replace(next func(all []*func(bool)) []*func(bool)) {
 	w.all.Store(&all)
 }
 
-// Watch calls changed after every operation on a shard, once its responses are delivered, until stop is called. wrote
-// is true if the operation wrote records. changed is called with no lock held, must return quickly, and must tolerate
-// spurious calls.
+// Watch registers the function changed, which is called after every operation on a shard, once the operation's
+// responses are delivered. Calling stop unregisters it. wrote is true if the operation wrote records. changed is called
+// with no lock held, must return quickly, and must tolerate spurious calls.
 func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 	r.watchers.replace(func(all []*func(bool)) []*func(bool) { return append(all, &changed) })
 	return func() {

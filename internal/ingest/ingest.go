@@ -44,7 +44,7 @@ type Gate struct {
 // CheckTopic returns ErrInternalTopic if the client may not write to the topic at all. The topic need not exist.
 func CheckTopic(topic, clientID string) error {
 	if metadata.IsInternalTopic(topic) && clientID != adminClientID {
-		return ErrInternalTopic // PROD-30
+		return ErrInternalTopic // rule PROD-30 in kafka-rules.md
 	}
 	return nil
 }
@@ -64,8 +64,8 @@ func (g Gate) Check(ctx context.Context, img *metadata.Image, topic, clientID st
 	return g.Schemas.Validate(ctx, topic, rules, b)
 }
 
-// Append checks b and appends it as a produce request with acks=all would. It does not wait for the commit. If
-// leaderEpoch is not nil, the append fails unless that is the partition's leader epoch.
+// Append checks b and appends it, in the same way as a produce request with acks=all. It does not wait for the commit.
+// If leaderEpoch is not nil, the append fails unless that is the partition's leader epoch.
 func (g Gate) Append(ctx context.Context, img *metadata.Image, p *replica.Partition, b batch.Batch,
 	leaderEpoch *int32) (storage.AppendInfo, error) {
 	if err := g.Check(ctx, img, p.Name().Topic, "", b); err != nil {
@@ -86,7 +86,7 @@ type Record struct {
 const recordOverhead, headerOverhead = 64, 10
 
 // NextBatch builds a batch from as many leading records as fit in maxBytes, and returns how many it used. It always
-// uses at least one record, even if that is too large.
+// uses at least one record, even if that record exceeds maxBytes.
 func NextBatch(records []Record, maxBytes int) (b batch.Batch, n int, err error) {
 	builder := batch.NewBuilder()
 	for _, r := range records {

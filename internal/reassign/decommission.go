@@ -17,7 +17,7 @@ import (
 const (
 	cordonKey = "cordoned.log.dirs"
 	// voterTimeout is how long an unregistered broker may take to leave the metadata quorum. If the controller changes in
-	// the meantime, the new one waits two minutes before it removes the voter.
+	// the meantime, the new controller waits two minutes before it removes the voter.
 	voterTimeout = 3 * time.Minute
 	// minNodes is the smallest cluster that survives the failure of any one node.
 	minNodes = 3
@@ -110,7 +110,7 @@ func (r *run) evacuate(ctx context.Context, plan planner) error {
 }
 
 // redirect replaces ongoing reassignments with the planned moves for the same partitions, and updates st. Such a
-// reassignment has a leaving broker among its targets, and never completes if that broker is down.
+// reassignment has a leaving broker among its targets, and would never complete if that broker is down.
 func (r *run) redirect(ctx context.Context, st *state, moves []balance.Move) error {
 	var redirected []balance.Move
 	for _, m := range moves {
@@ -214,8 +214,8 @@ func (r *run) unregister(ctx context.Context, brokers []int32) error {
 	return nil
 }
 
-// awaitVoterRemoval waits until the brokers are no longer voters. Stopping a voter would reduce the fault tolerance of
-// the quorum.
+// awaitVoterRemoval waits until the brokers are no longer voters. Stopping a broker while it is still a voter would
+// reduce the fault tolerance of the quorum.
 func (r *run) awaitVoterRemoval(ctx context.Context, brokers []int32) error {
 	for waited := time.Duration(0); waited < voterTimeout; waited += pollInterval {
 		if !r.sleep(ctx, pollInterval) {

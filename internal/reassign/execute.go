@@ -27,7 +27,7 @@ const (
 	fencedTimeout = 30 * time.Second
 	// stalledWarning is how long a batch may make no progress before a warning is printed.
 	stalledWarning = 2 * time.Minute
-	// electionTimeout is how long preferred leaders may take to be elected.
+	// electionTimeout is how long a run waits for the preferred leaders to be elected.
 	electionTimeout = 30 * time.Second
 )
 
@@ -121,7 +121,7 @@ func (r *run) executePlan(ctx context.Context, moves []balance.Move) (made int, 
 			if err := rejected[idOf(m.Partition)]; err != nil {
 				return made, fmt.Errorf("cannot reassign %s: %w", idOf(m.Partition), err)
 			}
-			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) { // false if it was canceled
+			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) { // false if the reassignment was canceled
 				made++
 				if d.leader != m.To[0] {
 					elect = append(elect, idOf(m.Partition))
@@ -236,7 +236,7 @@ func blockingBrokers(st *state, moves []balance.Move) (ids []int32) {
 	return slices.Compact(ids)
 }
 
-// bytesMissing estimates what the new replicas still have to copy, for the progress display.
+// bytesMissing estimates how many bytes the new replicas still have to copy, for the progress display.
 func (r *run) bytesMissing(ctx context.Context, st *state, moves []balance.Move) (missing int64) {
 	sizes := map[int32]map[partitionID]int64{}
 	for broker, partitions := range byTarget(moves) {

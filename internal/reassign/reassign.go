@@ -1,9 +1,11 @@
-// Package reassign moves the partitions of a running cluster: Spread, Rebalance and Decommission. Package balance plans
-// the moves, and this package executes them as a Kafka client, like kafka-reassign-partitions and kafka-configs.
+// Package reassign moves the partitions of a running cluster. Its entry points are Spread, Rebalance and Decommission.
+// Package balance plans the moves, and this package executes them as a Kafka client, like kafka-reassign-partitions and
+// kafka-configs.
 //
 //   - It keeps no state. Every run starts from the cluster's current state, so it can be interrupted at any time and
 //     run again. Reassignments in progress continue, and the next run waits for them.
-//   - It moves one batch of partitions at a time. The controller removes a replica only when all new ones are in sync.
+//   - It moves one batch of partitions at a time. The controller removes a replica only when all new replicas are in
+//     sync.
 //   - It skips a move whose partition has changed since the plan was made, and plans again at the end.
 //   - It succeeds only after it has seen the result in the cluster's metadata.
 package reassign
@@ -64,7 +66,8 @@ type run struct {
 	sleep func(ctx context.Context, d time.Duration) bool
 	// throttled is true while this run has set a throttle rate on the brokers.
 	throttled bool
-	// copied is the number of bytes that the finished batches have copied. total is the number for the whole run.
+	// copied is the number of bytes that the finished batches have copied. total is the number of bytes that the whole run
+	// has to copy.
 	copied, total int64
 }
 

@@ -61,7 +61,8 @@ func (st *state) registered(id int32) bool {
 	return slices.ContainsFunc(st.brokers, func(b balance.Broker) bool { return b.ID == id })
 }
 
-// describe returns the state of the cluster without partition sizes and cordoned brokers, which describeLogs adds.
+// describe returns the state of the cluster, except for partition sizes and which brokers are cordoned. describeLogs
+// adds those.
 func (r *run) describe(ctx context.Context) (*state, error) {
 	st := &state{details: map[partitionID]partitionDetail{}, internal: map[string]bool{},
 		moving: map[partitionID]balance.Move{}}
@@ -164,8 +165,8 @@ func (r *run) describeLogs(ctx context.Context, st *state) error {
 	return nil
 }
 
-// logSizes returns the sizes of a broker's replicas of the partitions listed in only, or of all its replicas if only is
-// nil. cordoned reports whether all of the broker's log directories are cordoned.
+// logSizes returns the sizes of a broker's replicas. If the parameter named "only" is not nil, the result is limited to
+// those partitions. cordoned reports whether all of the broker's log directories are cordoned.
 func (r *run) logSizes(ctx context.Context, broker int32, only []partitionID) (sizes map[partitionID]int64,
 	cordoned bool, err error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()

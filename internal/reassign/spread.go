@@ -32,7 +32,7 @@ type spreader struct {
 
 // Spread raises the replication factor and min.insync.replicas of existing topics to the defaults for new topics. It
 // never removes a replica, and keeps a topic-level min.insync.replicas override. If too few brokers are available, it
-// adds what it can and returns an error.
+// adds as many replicas as it can and returns an error.
 func Spread(ctx context.Context, o Options) error {
 	if o.Topics == nil {
 		o.Topics = func(string) bool { return true }

@@ -70,8 +70,8 @@ func (r *run) setRate(ctx context.Context, rate string) error {
 		change{"", followerRateKey, rate})
 }
 
-// removeThrottles removes the throttles of finished moves, including those of an interrupted run. It keeps those that
-// another reassignment still needs.
+// removeThrottles removes the throttles of finished moves, including those of an interrupted run. It keeps the
+// throttles that another reassignment still needs.
 func (r *run) removeThrottles(ctx context.Context) error {
 	st, err := r.describe(ctx)
 	if err != nil {

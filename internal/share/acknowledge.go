@@ -29,8 +29,8 @@ func (a *Acknowledgement) kind(offset int64) int8 {
 	return a.Types[offset-a.First]
 }
 
-// sameKind returns the end of the run of offsets, starting at offset and ending no later than last, that have the same
-// acknowledgement type.
+// sameKind finds the run of consecutive offsets that starts at offset and has a single acknowledgement type. It returns
+// the end of that run, which is no later than last.
 func (a *Acknowledgement) sameKind(offset, last int64) int64 {
 	if len(a.Types) == 1 {
 		return last
@@ -42,10 +42,10 @@ func (a *Acknowledgement) sameKind(offset, last int64) int64 {
 	return offset
 }
 
-// acknowledge applies a member's acknowledgements, which must be in offset order. Either all are applied or none
-// (SHARE-15). It reports whether there are changes to persist. It fails with INVALID_REQUEST for records that were
-// never acquired, and with INVALID_RECORD_STATE for records that the member doesn't hold (SHARE-14). Acknowledging
-// records before the start offset is not an error.
+// acknowledge applies a member's acknowledgements, which must be in offset order. Either all are applied or none (rule
+// SHARE-15 in kafka-rules.md). It reports whether there are changes to persist. It fails with INVALID_REQUEST for
+// records that were never acquired, and with INVALID_RECORD_STATE for records that the member doesn't hold (SHARE-14).
+// Acknowledging records before the start offset is not an error.
 func (p *Partition) acknowledge(member string, acks []Acknowledgement, now time.Duration, rules *Rules) (save bool,
 	err *kerr.Error) {
 	before := int64(-1)

@@ -17,7 +17,8 @@ type Acquisition struct {
 	Member string
 	Now    time.Duration
 	Rules  *Rules
-	// MaxRecords may be exceeded in order to acquire whole batches, unless Exact is set (KIP-1206).
+	// MaxRecords is the number of records to acquire. It may be exceeded in order to acquire whole batches, unless Exact
+	// is set (KIP-1206).
 	MaxRecords int64
 	Exact      bool
 	// BatchSize is the preferred number of new records that are acquired, and later released, as a unit.
@@ -47,8 +48,9 @@ type acquirer struct {
 }
 
 // acquire acquires records for a member, starting with previously released ones, and returns them in offset order
-// (SHARE-05, SHARE-16). A record with a high delivery count is delivered with fewer other records, and alone on its
-// last attempt, so that a poison record doesn't cause others to fail too.
+// (rules SHARE-05, SHARE-16 in kafka-rules.md). A record with a high delivery count is delivered in smaller groups of
+// records, and on its last attempt it is delivered alone, so that a poison record doesn't cause other records to fail
+// too.
 func (p *Partition) acquire(a Acquisition) []Delivery {
 	n := len(a.Batches)
 	if a.MaxRecords <= 0 || n == 0 || a.Batches[n-1].Last < p.start {
@@ -123,8 +125,8 @@ func (w *acquirer) reacquire(from, last, limit int64) bool {
 	return true
 }
 
-// acquiredTogether returns the index after the last run that was originally acquired together with run i, and the
-// highest delivery count among the available records of those runs between the offsets from and last.
+// acquiredTogether finds the runs that were originally acquired together with run i. It returns the index after the
+// last of those runs, and the highest delivery count among their available records within the given offset range.
 func (p *Partition) acquiredTogether(i int, from, last int64) (end int, limit int16) {
 	for end = i; end < len(p.runs); end++ {
 		r := &p.runs[end]
@@ -138,8 +140,8 @@ func (p *Partition) acquiredTogether(i int, from, last int64) (end int, limit in
 	return end, limit
 }
 
-// throttledFrom returns the delivery count at which throttling starts. From then on, each attempt delivers a record
-// together with fewer other records.
+// throttledFrom returns the delivery count at which throttling starts. From then on, each further attempt delivers the
+// record in a smaller group of records.
 func (r *Rules) throttledFrom() int16 { return max(2, (r.DeliveryLimit+1)/2) }
 
 // acquireUnit acquires the available records of runs i to j, which were originally acquired together.
@@ -183,8 +185,8 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 	return got
 }
 
-// deliver adds a range to the deliveries. It merges the range into the last delivery if possible, but never into one
-// whose index is below begin.
+// deliver adds a range to the deliveries. It merges the range into the last delivery if possible, unless the index of
+// that delivery is lower than begin.
 func (w *acquirer) deliver(first, last int64, deliveries int16, begin int) {
 	w.count += last - first + 1
 	if n := len(w.deliveries); n > begin {
@@ -196,7 +198,7 @@ func (w *acquirer) deliver(first, last int64, deliveries int16, begin int) {
 	w.deliveries = append(w.deliveries, Delivery{first, last, deliveries})
 }
 
-// locked returns the run in the Acquired state, locked by the member.
+// locked returns a copy of the run that is in the Acquired state and locked by the member.
 func (w *acquirer) locked(r run) run {
 	r.state, r.next, r.unsaved, r.member = Acquired, unchanged, false, w.Member
 	r.deadline = w.Now + w.Rules.LockDuration

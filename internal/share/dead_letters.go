@@ -1,6 +1,7 @@
 package share
 
-// DeadLetterRange are records that are no longer delivered and belong in the group's dead-letter topic (KIP-1191).
+// DeadLetterRange is a range of records that will not be delivered again, and must be written to the group's
+// dead-letter topic (KIP-1191).
 type DeadLetterRange struct {
 	First, Last int64
 	Deliveries  int16
@@ -22,8 +23,8 @@ func (p *Partition) takeDeadLetters(rules *Rules) (dead []DeadLetterRange) {
 	return dead
 }
 
-// onDeadLettered archives records once they have been written to the dead-letter topic, or that write has failed. The
-// change still has to be persisted.
+// onDeadLettered archives records once they have been written to the dead-letter topic, or once that write has failed.
+// The change still has to be persisted.
 func (p *Partition) onDeadLettered(first, last int64) {
 	first, last = max(first, p.start), min(last, p.end-1)
 	if first > last {

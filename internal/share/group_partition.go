@@ -111,7 +111,8 @@ func (p *GroupPartition) checkLeadership() {
 	p.serve(false)
 }
 
-// fail marks the partition as unusable, and passes the error to everything that is waiting for it.
+// fail marks the partition as unusable, and passes the error to all fetches and acknowledgements that are waiting on
+// the partition.
 func (p *GroupPartition) fail(err *kerr.Error) {
 	p.svc.drop(p)
 	p.mu.Lock()
@@ -211,8 +212,8 @@ type Fetched struct {
 	Count      int64 // number of acquired records
 }
 
-// Fetch acquires records for a member. It doesn't wait for any: the result may be empty. The error is either a log
-// error or a *kerr.Error.
+// Fetch acquires records for a member. It doesn't wait for records to arrive, so the result may be empty. The error is
+// either a log error or a *kerr.Error.
 func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 	p.reading.Lock()
 	defer p.reading.Unlock()
@@ -361,9 +362,9 @@ func (p *GroupPartition) expire() {
 	}
 }
 
-// Available returns how many bytes a member could acquire. The arguments are the fetch size limits. It
-// returns the minimum, so that the fetch completes, if waiting would not yield more data soon or if there is an error
-// to report.
+// Available returns how many bytes a member could acquire. The arguments are the fetch size limits. If waiting would
+// not yield more data soon, or if there is an error to report, it returns the fetch's minimum size, so that the fetch
+// completes.
 func (p *GroupPartition) Available(minBytes, maxBytes int64) int64 {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// loadAttempts is the maximum number of load attempts while the leader has not established its high watermark yet, or
-	// is looking up the group's start offset in tiered storage.
+	// loadAttempts is the maximum number of attempts to load a share partition. A load is retried while the leader has not
+	// established its high watermark yet, or is looking up the group's start offset in tiered storage.
 	loadAttempts = 8
 	// loadBackoff is the initial retry backoff, which doubles with each retry.
 	loadBackoff = 50 * time.Millisecond
@@ -81,7 +81,7 @@ func (p *GroupPartition) onLoaded(row *kmsg.ReadShareGroupStateResponseTopicPart
 	return nil
 }
 
-// firstOffset returns the start offset for a group that has never read the partition (SHARE-08).
+// firstOffset returns the start offset for a group that has never read the partition (rule SHARE-08 in kafka-rules.md).
 func (p *GroupPartition) firstOffset() (int64, error) {
 	if err := p.log.OffsetsKnown(); err != nil {
 		return 0, err

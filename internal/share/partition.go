@@ -97,7 +97,8 @@ func (p *Partition) add(r run) {
 	p.end = r.last + 1
 }
 
-// fill appends a run of never-acquired records in state s, from the end offset up to, but not including, the offset to.
+// fill appends a run of never-acquired records in state s. The run starts at the end offset, and stops just before the
+// given offset.
 func (p *Partition) fill(to int64, s State) {
 	if to > p.end {
 		p.add(run{first: p.end, last: to - 1, state: s, next: unchanged})
@@ -150,7 +151,7 @@ func (p *Partition) Next(limit int64, rules *Rules) (offset, upTo int64, ok bool
 	return offset, p.end + limit - 1, true
 }
 
-// advanceLogStart drops records below the new log start offset (SHARE-20).
+// advanceLogStart drops records below the new log start offset (rule SHARE-20 in kafka-rules.md).
 func (p *Partition) advanceLogStart(offset int64) {
 	if offset <= p.start {
 		return
@@ -193,7 +194,7 @@ func (p *Partition) expire(now time.Duration, rules *Rules) (released bool, next
 			if r.state == Available {
 				r.unsaved = true
 			} else {
-				r.next = r.state // the start offset must not pass it until this state is persisted
+				r.next = r.state // the start offset must not pass this run until its state is persisted
 			}
 		}
 		add(r)

@@ -28,8 +28,8 @@ func (s State) isComplete() bool { return s == Acknowledged || s == Archived }
 type run struct {
 	first, last int64
 	state       State
-	// next is the state that the records move to once it is persisted, or unchanged. It equals state for records whose
-	// lock expired on their last delivery attempt.
+	// next is the state that the records move to once the change is persisted, or the constant unchanged if no change is
+	// pending. It equals state for records whose lock expired on their last delivery attempt.
 	next State
 	// writing is set while the share coordinator is persisting next.
 	writing bool
@@ -39,8 +39,8 @@ type run struct {
 	// dead-letter topic.
 	rejected, deadLettering bool
 	deliveries              int16
-	// batch is the first offset, and size the number, of the records that were originally acquired together and are
-	// therefore redelivered together. size is 0 if the records were never acquired.
+	// batch and size identify the records that were originally acquired together, and are therefore redelivered together:
+	// batch is their first offset, and size is their number. size is 0 if the records were never acquired.
 	size  int32
 	batch int64
 	// While the records are Acquired, member is the member that holds their lock, and deadline is when the lock expires.

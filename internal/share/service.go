@@ -22,12 +22,12 @@ type Persister interface {
 }
 
 // DeadLetterTopics writes records to the dead-letter topics of share groups. done is called exactly once, from any
-// goroutine, when that has succeeded or failed.
+// goroutine, when the write has succeeded or failed.
 type DeadLetterTopics interface {
 	Write(d DeadLetters, done func())
 }
 
-// DeadLetters are records of a partition for a group's dead-letter topic.
+// DeadLetters are records of one partition that must be written to a group's dead-letter topic.
 type DeadLetters struct {
 	DeadLetterRange
 	Group string
@@ -46,7 +46,7 @@ type Settings struct {
 // Reset is share.auto.offset.reset. The zero value means the end of the log.
 type Reset struct {
 	Earliest bool
-	// Since, if not 0, selects the first record that is no older than this (by_duration).
+	// Since, if not 0, selects the first record that is no older than this duration (by_duration).
 	Since time.Duration
 }
 
@@ -156,7 +156,7 @@ func (s *Service) Partition(groupID string, key Key, log Log) *GroupPartition {
 	p.mu.Lock()
 	ended := p.failed != nil
 	p.mu.Unlock()
-	if ended { // if it failed before log.Watch was called, its own Unwatch call had no effect
+	if ended { // if p failed before log.Watch was called, its Unwatch call had no effect
 		log.Unwatch(p)
 	}
 	p.load(0)
@@ -193,7 +193,7 @@ func (s *Service) evictGroup(g *group) {
 // evictIfUnused drops a partition whose group has no sessions left, once all changes are persisted. The cached state
 // could otherwise become stale, because an administrator can alter the offsets of an empty group.
 func (s *Service) evictIfUnused(p *GroupPartition) {
-	if p.group.members.Load() > 0 { // the usual case; retire is called again when the last session ends
+	if p.group.members.Load() > 0 { // the usual case; this is called again when the last session ends
 		return
 	}
 	s.mu.Lock()

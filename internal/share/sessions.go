@@ -10,21 +10,21 @@ import (
 const (
 	// maxSessionPartitions limits the total number of partitions in all sessions.
 	maxSessionPartitions = 300_000
-	// maxGroupID is the longest group ID in bytes, as in Kafka's other requests.
+	// maxGroupID is the maximum length of a group ID in bytes. It is the limit that applies in Kafka's other requests.
 	maxGroupID = math.MaxInt16
 
 	// OpenEpoch opens a session, FinalEpoch closes it.
 	OpenEpoch, FinalEpoch int32 = 0, -1
 )
 
-// session is a member's share session, which tracks the partitions that it reads. It is bound to a connection, and is
-// closed with it (SHARE-10, SHARE-13).
+// session is a member's share session, which tracks the partitions that it reads. The session is bound to a connection,
+// and ends when that connection closes (rules SHARE-10, SHARE-13 in kafka-rules.md).
 type session struct {
 	group      *group
 	member     string
 	epoch      int32 // the expected epoch of the next request
 	partitions []SessionPartition
-	// cancelOnClose unregisters the callback for the connection's close.
+	// cancelOnClose unregisters the callback that runs when the connection closes.
 	cancelOnClose func()
 }
 
@@ -153,7 +153,7 @@ func (s *Service) Session(groupID, member string) (keys []Key) {
 	return keys
 }
 
-// change adds partitions, and then removes others.
+// change adds the partitions that a request adds to the session, and then removes those that it forgets.
 func (x *session) change(add, forget []Key) {
 	if len(add) > 0 {
 		has := make(map[Key]bool, len(x.partitions)+len(add))

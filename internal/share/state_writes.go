@@ -10,8 +10,8 @@ import (
 // saveRetryBackoff is the backoff before a failed write to the share coordinator is retried.
 const saveRetryBackoff = time.Second
 
-// Acknowledge applies a member's acknowledgements. done is called exactly once, possibly before Acknowledge returns. It
-// receives nil once the share coordinator has persisted them.
+// Acknowledge applies a member's acknowledgements. done is called exactly once, possibly before Acknowledge returns.
+// done receives nil once the share coordinator has persisted the acknowledgements.
 func (p *GroupPartition) Acknowledge(member string, acks []Acknowledgement, done func(*kerr.Error)) {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {
@@ -84,7 +84,7 @@ func (p *GroupPartition) save() {
 	req.Version, req.GroupID = 1, p.group.id
 	req.Topics = []kmsg.WriteShareGroupStateRequestTopic{{TopicID: p.key.Topic,
 		Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{row}}}
-	hold := p.svc.host.Hold() // a test clock advance may have triggered the write by expiring a lock
+	hold := p.svc.host.Hold() // advancing the test clock may have expired a lock and caused this write
 	p.svc.persister.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) {
 		defer hold.Release()
 		err := kerr.UnknownServerError

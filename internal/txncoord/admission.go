@@ -122,7 +122,8 @@ func (a *Admission) sendQuery(x *coordinatorQuery) {
 	onResult := a.handleResult
 	switch {
 	case !ok:
-		// No transaction has ever been started. The local coordinator returns the appropriate error.
+		// The state topic doesn't exist, so no transaction has ever been started. The local coordinator returns the
+		// appropriate error.
 		onResult = a.finish
 	case node < 0:
 		onResult(x, x.sameCodes(kerr.CoordinatorNotAvailable.Code))

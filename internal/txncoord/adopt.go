@@ -9,7 +9,8 @@ import (
 type Owner struct {
 	TransactionalID string
 	Producer
-	// LastEpoch is the epoch before the last bump, which the producer still uses if the response was lost; -1 if none.
+	// LastEpoch is the epoch before the last bump, or -1 if there is none. The producer still uses it if the response with
+	// the new epoch was lost.
 	LastEpoch     int16
 	TimeoutMillis int32
 	// Open is set if the producer has an ongoing transaction.
@@ -35,8 +36,8 @@ func (s *Service) Adopt(o Owner, done func(code int16)) {
 	}
 }
 
-// adopt implements Service.Adopt. If an older state of the ID exists and has an ongoing transaction, that transaction
-// is aborted first.
+// adopt implements Service.Adopt. If this coordinator already has the transactional ID with an ongoing transaction,
+// that transaction is aborted first.
 func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	id, p := o.TransactionalID, o.Producer
 	t := s.transactions[id]

@@ -11,7 +11,7 @@ type Description struct {
 	Partitions  []TopicPartition // sorted; must not be modified
 }
 
-// describe returns the current state of a transactional ID; false if the shard doesn't have it.
+// describe returns the current state of a transactional ID, or false if the shard doesn't have the ID.
 func (s *Shard) describe(id string) (Description, bool) {
 	t := s.transactions[id]
 	if t == nil {

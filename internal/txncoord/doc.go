@@ -13,10 +13,9 @@
 // in its partition. A new coordinator therefore finds every decision whose markers may be missing, and writes them
 // again. Duplicate markers are harmless.
 //
-// A standalone broker omits some of these records and performs fewer fsyncs; see the type unwritten. With transaction
-// version 2, back-to-back small transactions then need only one __transaction_state record each. Such a transaction
-// waits for two fsyncs: one for its data records, which also covers the previous transaction's marker, and one for its
-// decision.
+// A standalone broker omits some of these records and performs fewer fsyncs; see unwritten.go. With transaction version
+// 2, back-to-back small transactions then need only one __transaction_state record each. Such a transaction waits for
+// two fsyncs: one for its data records, which also covers the previous transaction's marker, and one for its decision.
 //
 // The request version determines the transaction protocol. In transaction version 1 (EndTxn below v5), many
 // transactions share a producer epoch, so the partition leader verifies with the coordinator that the first write

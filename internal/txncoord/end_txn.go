@@ -16,11 +16,11 @@ type EndTxn struct {
 	ID       string
 	Producer Producer
 	Commit   bool
-	// V2 is set if the client uses transaction version 2 (TXN-14).
+	// V2 is set if the client uses transaction version 2 (rule TXN-14 in kafka-rules.md).
 	V2 bool
 	// NewProducerID is an unused producer ID, in case the client needs a new one; -1 for none.
 	NewProducerID int64
-	// Reply is called once, with the producer that the client must use from now on.
+	// Reply is called once, with the producer ID and epoch that the client must use from now on.
 	Reply func(p Producer, code int16)
 	// OnNeedsID is called instead of Reply if a new producer ID is needed and NewProducerID is -1.
 	OnNeedsID func()
@@ -68,8 +68,9 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 }
 
 // handleEndRetry responds to a retried EndTxn request whose result is already recorded. In transaction version 1, the
-// request might instead end a later transaction that only a newer coordinator knows about. The state is therefore
-// rewritten, which succeeds only if all in-sync replicas confirm that this broker is still the leader.
+// request might instead end a later transaction that only a newer coordinator knows about. The coordinator therefore
+// writes the current state again before it responds. That write succeeds only if all in-sync replicas confirm that this
+// broker is still the leader.
 func (s *Shard) handleEndRetry(out *coord.Output, t *transaction, r *EndTxn) {
 	p := t.producer()
 	if r.V2 {

@@ -15,7 +15,7 @@ func (s *Shard) scheduleCleanup(out *coord.Output) {
 	}
 }
 
-// expireIDs removes IDs that were idle for transactional.id.expiration.ms (TXN-26).
+// expireIDs removes IDs that were idle for transactional.id.expiration.ms (rule TXN-26 in kafka-rules.md).
 func (s *Shard) expireIDs(out *coord.Output) {
 	expired := s.idleFor(out, s.cfg.IDExpirationMillis)
 	s.removeIdleIDs(out, expired)
@@ -28,7 +28,7 @@ func (s *Shard) expireIDs(out *coord.Output) {
 const (
 	// earlyIdleMillis is how long an ID must have been idle before it may be removed early.
 	earlyIdleMillis = 3600 * 1000
-	// fullRecheckMillis is how long a full shard rejects new IDs before it looks for idle ones again.
+	// fullRecheckMillis is how long a full shard rejects new IDs before it looks for idle IDs to remove again.
 	fullRecheckMillis = 1000
 )
 

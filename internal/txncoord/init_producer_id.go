@@ -17,7 +17,7 @@ var noProducer = Producer{noProducerID, noProducerEpoch}
 type InitProducerID struct {
 	ID            string
 	TimeoutMillis int32
-	// Expected is the producer that the client already has (KIP-360); noProducer if it has none.
+	// Expected is the producer ID and epoch that the client already has (KIP-360), or noProducer if it has none.
 	Expected Producer
 	// NewProducerID is an unused producer ID, in case a new one is needed; -1 for none.
 	NewProducerID int64
@@ -31,7 +31,7 @@ func (r *InitProducerID) respond(out *coord.Output, p Producer, code int16) {
 	replyWithProducer(out, r.Reply, p, code)
 }
 
-// replyWithProducer responds with p, or with no producer if code is an error.
+// replyWithProducer responds with p, or with noProducer if code is an error.
 func replyWithProducer(out *coord.Output, reply func(p Producer, code int16), p Producer, code int16) {
 	if code != 0 {
 		p = noProducer
@@ -39,8 +39,8 @@ func replyWithProducer(out *coord.Output, reply func(p Producer, code int16), p 
 	out.Reply(func() { reply(p, code) })
 }
 
-// initProducerID assigns a producer ID and a new epoch to a transactional ID, which fences the previous producer
-// (TXN-02). An ongoing transaction is aborted first (TXN-03).
+// initProducerID assigns a producer ID and a new epoch to a transactional ID, which fences the previous producer (rule
+// TXN-02 in kafka-rules.md). An ongoing transaction is aborted first (TXN-03).
 func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
 	t := s.transactions[r.ID]
 	rejectWith := func(out *coord.Output, code int16) { r.respond(out, noProducer, code) }

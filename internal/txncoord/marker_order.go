@@ -2,13 +2,13 @@ package txncoord
 
 import "sync"
 
-// MarkerOrder ensures that another broker's markers are written in the order in which it sent them. A coordinator that
-// gets no response retries on a new connection. The original request may still arrive after the retry was acknowledged
-// and the producer's next transaction has started. In transaction version 1, its marker would be indistinguishable from
-// that of the next transaction.
+// MarkerOrder ensures that the markers from another broker are written in the order in which that broker sent them. A
+// coordinator that gets no response retries on a new connection. The original request may still arrive after the retry
+// was acknowledged and the producer's next transaction has started. In transaction version 1, the late marker would be
+// indistinguishable from the next transaction's marker, and would end that transaction.
 //
-// A request is therefore accepted only if the same broker has not sent one on a newer connection. The zero value is
-// ready to use. A MarkerOrder is safe for concurrent use.
+// A request is therefore accepted only if the same broker has not sent a request on a newer connection. The zero value
+// is ready to use. A MarkerOrder is safe for concurrent use.
 type MarkerOrder struct {
 	mu      sync.Mutex
 	senders map[string]*markerSender

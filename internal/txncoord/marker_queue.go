@@ -24,15 +24,16 @@ const (
 	markerRetryMin = 20 * time.Millisecond
 	// markerRetryMax is the maximum backoff.
 	markerRetryMax = 500 * time.Millisecond
-	// lazyMarkerSyncDelay is how long the fsync of a lazy marker is delayed, so that a later append can share it. A lazy
-	// marker is one that the coordinator doesn't wait to be committed (Markers.Lazy).
+	// lazyMarkerSyncDelay is how long the fsync of a lazy marker is delayed, so that a later append can share it. A marker
+	// is lazy if the coordinator doesn't wait for it to be committed (Markers.Lazy).
 	lazyMarkerSyncDelay = time.Millisecond
-	// unreadMarkerSyncDelay is the same delay for partitions in which no consumer waits for the transaction's records.
+	// unreadMarkerSyncDelay replaces lazyMarkerSyncDelay in partitions where no consumer is waiting for the transaction's
+	// records.
 	unreadMarkerSyncDelay = 10 * time.Millisecond
 )
 
-// markerQueue writes markers, retrying until they are written, and reports them to their shards. It is bounded by the
-// number of transactions in the shards, since each has only one decision at a time.
+// markerQueue writes markers, retrying until they are written, and reports them to their shards. Its size is bounded by
+// the number of transactions in the shards, since a transaction has only one decision (to commit or abort) at a time.
 type markerQueue struct {
 	s       *Service
 	retries coord.Alarms
@@ -74,7 +75,7 @@ func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 }
 
 // isMarkerNotNeeded reports whether an error means that the marker isn't needed: the partition is gone, or a later
-// epoch of the producer was written there. That can only happen after the transaction has ended.
+// epoch of the producer was written there. A later epoch can only be written after the transaction has ended.
 func isMarkerNotNeeded(err error) bool {
 	return errors.Is(err, ErrMarkerNotNeeded) || errors.Is(err, storage.ErrInvalidProducerEpoch)
 }

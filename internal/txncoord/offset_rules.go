@@ -4,7 +4,8 @@ import "github.com/twmb/franz-go/pkg/kerr"
 
 // OffsetRules is the equivalent of ProduceRules for a TxnOffsetCommit request (KIP-890), whose offsets are appended to
 // the group's __consumer_offsets partition. The caller rejects the request with NOT_COORDINATOR unless this broker is
-// the active leader of that partition. It then uses Verification to decide when to contact the transaction coordinator.
+// the active leader of that partition. The caller then uses Verification to decide when to contact the transaction
+// coordinator.
 type OffsetRules struct {
 	// Version is the request version.
 	Version int16
@@ -12,16 +13,16 @@ type OffsetRules struct {
 	Verify bool
 }
 
-// Adds reports whether the coordinator must add the partition to the transaction (TXN-15), rather than verify that the
-// client has added it (TXN-16).
+// Adds reports whether the coordinator must add the partition to the transaction (rule TXN-15 in kafka-rules.md),
+// rather than verify that the client has added it (TXN-16).
 func (r OffsetRules) Adds() bool { return r.Version >= 5 }
 
 // Verification returns the Verification for the request. Offset commits have no sequence numbers, so there is no
 // first-sequence check.
 func (r OffsetRules) Verification() Verification { return Verification{needed: r.Adds() || r.Verify} }
 
-// ErrorCode maps the transaction coordinator's error code to the one for the client. It returns 0 if the offsets may be
-// appended.
+// ErrorCode maps the transaction coordinator's error code to the error code for the client. It returns 0 if the offsets
+// may be appended.
 func (r OffsetRules) ErrorCode(code int16) int16 {
 	switch code {
 	case kerr.ProducerFenced.Code: // TXN-07

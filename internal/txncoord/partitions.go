@@ -20,13 +20,15 @@ type AddPartitions struct {
 	// being written. It is set for inter-broker requests that batch several transactions, so that one cannot delay the
 	// others.
 	NoWait bool
-	// Reply is called once, when the partitions are committed as part of the transaction or can't be added.
+	// Reply is called once: when the record that adds the partitions to the transaction is committed, or when they can't
+	// be added.
 	Reply func(code int16)
 }
 
 func (r *AddPartitions) respond(out *coord.Output, code int16) { out.Reply(func() { r.Reply(code) }) }
 
-// validateProducer returns the error code if the producer may not use the transaction, otherwise 0 (TXN-08).
+// validateProducer returns the error code if the producer may not use the transaction, otherwise 0 (rule TXN-08 in
+// kafka-rules.md).
 func validateProducer(t *transaction, p Producer) int16 {
 	switch {
 	case t != nil && t.isSuccessor(p):

@@ -6,12 +6,12 @@ import (
 )
 
 // ProduceRules decides how the transactional batches of a Produce request are verified (KIP-890). It does no I/O. The
-// handler rejects a transactional batch unless this broker is the active leader of the partition. It then uses
+// handler rejects a transactional batch unless this broker is the active leader of the partition. The handler then uses
 // Verification to decide when to contact the transaction coordinator, and BatchError to interpret the response.
 type ProduceRules struct {
 	// V2 is set if the client uses transaction version 2, in which the first record implicitly adds the partition to the
-	// transaction (TXN-15). In version 1, the client adds the partition beforehand, and the coordinator only verifies that
-	// it did (TXN-16).
+	// transaction (rule TXN-15 in kafka-rules.md). In version 1, the client adds the partition beforehand, and the
+	// coordinator only verifies that it did (TXN-16).
 	V2 bool
 	// Verify is transaction.partition.verification.enable. It applies only to transaction version 1.
 	Verify bool

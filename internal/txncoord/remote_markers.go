@@ -15,7 +15,8 @@ import (
 const (
 	// maxQueuedMarkers is the maximum number of markers queued for one broker.
 	maxQueuedMarkers = 50_000
-	// maxMarkersPerRequest is the maximum number of markers in one request, counting one per partition.
+	// maxMarkersPerRequest is the maximum number of markers in one request. A marker counts once for each of its
+	// partitions.
 	maxMarkersPerRequest = 2_000
 	// markersVersion is the inter-broker version of WriteTxnMarkers. It is the first one that carries the transaction
 	// version.
@@ -111,9 +112,9 @@ type markerKey struct {
 // countForRequest returns how many of the waiting markers can go into one request. The response identifies a marker
 // only by producer ID and partition, so a request can't carry two different markers for the same pair.
 //
-// That pair can occur twice: an earlier coordinator's marker may still be queued when a later coordinator's marker for
-// the next transaction arrives. If both went into one request, the error for the fenced marker could be attributed to
-// the other marker, which would then never be written.
+// The same pair can be queued twice: an earlier coordinator's marker may still be queued when a later coordinator's
+// marker for the next transaction arrives. If both went into one request, the error for the fenced marker could be
+// attributed to the other marker, which would then never be written.
 func countForRequest(waiting []queuedMarker) (n int) {
 	seen := map[markerKey]coord.Marker{}
 	for n < min(len(waiting), maxMarkersPerRequest) {

@@ -108,7 +108,8 @@ func (s *Service) Close() {
 	s.background.Wait()
 }
 
-// PartitionFor returns the partition of the state topic that is responsible for a transactional ID (TXN-01).
+// PartitionFor returns the partition of the state topic that is responsible for a transactional ID (rule TXN-01 in
+// kafka-rules.md).
 func (s *Service) PartitionFor(id string) int32 {
 	n := s.cfg.NumPartitions
 	if has := s.deps.Partitions(); has > 0 {
@@ -124,8 +125,8 @@ func (s *Service) do(id string, op func(m *Shard, out *coord.Output)) error {
 // producerIDTimeout is how long to wait for the controller when a new block of producer IDs is needed.
 const producerIDTimeout = 3 * time.Second
 
-// withNewProducerID allocates a producer ID and passes it to then. If that fails, it calls fail with the error code for
-// the client.
+// withNewProducerID allocates a producer ID and passes it to the callback named "then". If the allocation fails, it
+// calls fail with the error code for the client.
 func (s *Service) withNewProducerID(then func(id int64), fail func(code int16)) {
 	s.mu.Lock()
 	closed := s.closed

@@ -34,15 +34,15 @@ type Markers struct {
 
 // effects is the interface through which a shard performs I/O.
 type effects interface {
-	// WriteMarkers writes markers, and calls Shard.onMarkersWritten until it has reported every partition. It is called
-	// with no lock held.
+	// WriteMarkers writes markers, and reports the results to Shard.onMarkersWritten, in as many calls as it takes to
+	// cover every partition. It is called with no lock held.
 	WriteMarkers(m Markers)
 	// AwaitMarkers calls Shard.onMarkersCommitted once lazily written markers are committed. It is called with no lock
 	// held.
 	AwaitMarkers(m Markers)
 	// MarkersCommitted reports whether a producer's last markers in these partitions are committed.
 	MarkersCommitted(producerID int64, partitions []TopicPartition) bool
-	// Standalone reports whether this is the only broker, so that no other can coordinate transactions or lead a
+	// Standalone reports whether this is the only broker, so that no other broker can coordinate transactions or lead a
 	// partition.
 	Standalone() bool
 }
@@ -55,8 +55,8 @@ type Shard struct {
 	partition int32
 	// leaderEpoch is the partition's leader epoch under which this shard coordinates.
 	leaderEpoch int32
-	// incarnation distinguishes this shard from earlier ones of the same partition, so that it ignores the results of
-	// their marker writes.
+	// incarnation distinguishes this shard from earlier ones of the same partition, so that it can ignore the results of
+	// marker writes that those shards started.
 	incarnation uint32
 	effects     effects
 
@@ -114,8 +114,8 @@ func (s *Shard) newTransaction(id string, m txnMetadata) *transaction {
 	return t
 }
 
-// Loaded implements coord.Machine. It completes prepared transactions (TXN-27) and schedules the timeouts of ongoing
-// ones, which are still measured from their start time.
+// Loaded implements coord.Machine. It completes prepared transactions (rule TXN-27 in kafka-rules.md) and schedules the
+// timeouts of ongoing ones, which are still measured from their start time.
 func (s *Shard) Loaded(out *coord.Output) {
 	if len(s.transactions) > 0 {
 		s.scheduleCleanup(out)
@@ -146,16 +146,16 @@ func (s *Shard) Unloaded(out *coord.Output) {
 
 func (s *Shard) ids() []string { return slices.Sorted(maps.Keys(s.transactions)) }
 
-// startTimeout schedules the abort of an ongoing transaction for when it exceeds its timeout, measured from when its
-// first partition was added (TXN-10).
+// startTimeout schedules an ongoing transaction to be aborted when its timeout expires. The timeout starts when the
+// transaction's first partition is added (TXN-10).
 func (s *Shard) startTimeout(out *coord.Output, t *transaction) {
 	left := t.startWall + int64(t.timeoutMillis) - out.Wall
 	s.timers.Set(t.timeout, out.Now+max(left, 0))
 }
 
-// write writes a transaction's next state, which becomes current as soon as it is appended. The then callback is called
-// right after the append. The done callback is called once the record is committed or the write has failed. Both may be
-// nil.
+// write writes a transaction's next state, which becomes current as soon as it is appended. The callback "then" is
+// called right after the append. The callback "done" is called once the record is committed or the write has failed.
+// Both may be nil.
 func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then func(out *coord.Output),
 	done func(out *coord.Output, err error)) {
 	next.updateWall = out.Wall
@@ -190,12 +190,12 @@ func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then 
 	})
 }
 
-// endReserveBytes is how much larger the record of a transaction's end may be than the record that added the last
-// partition, because of its tagged fields.
+// endReserveBytes is the headroom for a transaction's final record. Because of its tagged fields, that record can be
+// this much larger than the record that added the last partition.
 const endReserveBytes = 64
 
 // deferIfWriting defers an operation if an earlier operation has requested a state transition that is not appended yet.
-// After that append, the again callback reruns the operation. If the operation cannot be rerun, the end callback
+// After that append, the callback "again" reruns the operation. If the operation cannot be rerun, the callback "end"
 // receives the error code instead. If no write is pending, deferIfWriting calls neither and returns false.
 func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
@@ -223,7 +223,7 @@ func (s *Shard) awaitCommitted(out *coord.Output, done func(out *coord.Output, e
 }
 
 // delay holds a request until the transaction's markers are written, then calls resume. If that takes longer than
-// waitMillis, it calls the end callback with CONCURRENT_TRANSACTIONS.
+// waitMillis, it calls the callback "end" with CONCURRENT_TRANSACTIONS.
 func (s *Shard) delay(out *coord.Output, t *transaction, waitMillis int64, resume func(out *coord.Output),
 	end func(out *coord.Output, code int16)) {
 	if len(t.delayed) >= s.cfg.Limits.DelayedPerTransaction {

@@ -50,7 +50,8 @@ type TopicPartition = storage.TopicPartition
 type txnMetadata struct {
 	producerID         int64
 	previousProducerID int64
-	// nextProducerID replaces producerID, whose epoch is exhausted, once the markers are written.
+	// nextProducerID is set when the epoch of producerID is exhausted. It replaces producerID once the markers are
+	// written.
 	nextProducerID int64
 	producerEpoch  int16
 	timeoutMillis  int32
@@ -106,7 +107,8 @@ func (t *transaction) epochExhausted() bool { return t.producerEpoch >= epochLim
 // isPrepared reports whether the transaction is in PrepareCommit or PrepareAbort, waiting for its markers.
 func (t *transaction) isPrepared() bool { return t.state == PrepareCommit || t.state == PrepareAbort }
 
-// successor returns the producer that replaces this one once the markers of a decision are written.
+// successor returns the producer ID and epoch that the transactional ID will have once the markers of a decision are
+// written.
 func (m *txnMetadata) successor() Producer {
 	if m.nextProducerID >= 0 {
 		return Producer{m.nextProducerID, 0}

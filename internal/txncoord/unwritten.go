@@ -6,15 +6,16 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// unwritten describes transaction state that exists only in memory. The ID's last record in the log is still its last
-// decision (PrepareCommit or PrepareAbort). Two records can be omitted after a decision: its completion, and the start
-// of the next transaction, provided that all partitions of that transaction received markers for the decision. After a
-// restart, the coordinator finds the decision and writes its markers again. A partition where the next transaction has
-// started rejects its marker, which tells the coordinator about that transaction (ErrNextTxnStarted).
+// unwritten describes transaction state that exists only in memory. The transactional ID's last record in the log is
+// still its last decision (PrepareCommit or PrepareAbort). Two records can be omitted after a decision: its completion,
+// and the start of the next transaction, provided that all partitions of that transaction received markers for the
+// decision. After a restart, the coordinator finds the decision and writes its markers again. A partition where the
+// next transaction has started rejects its marker, which tells the coordinator about that transaction
+// (ErrNextTxnStarted).
 //
 // This requires transaction version 2, in which the next transaction's records have the same epoch as those markers. A
 // partition that the client added with an explicit AddPartitionsToTxn request is always persisted, because the client
-// may rely on it without ever writing to it.
+// may rely on the partition being part of the transaction without ever writing to that partition.
 type unwritten struct {
 	// partitions are the partitions that received markers for the decision.
 	partitions []TopicPartition
@@ -24,7 +25,7 @@ type unwritten struct {
 	awaited bool
 }
 
-// unwrittenMillis is how long a state may stay unwritten.
+// unwrittenMillis is how long transaction state may exist only in memory before it is written to the log.
 const unwrittenMillis = 1000
 
 // canDeferWrite reports whether the records that follow a transaction's decision may be omitted. That is never the case
@@ -33,14 +34,15 @@ func (s *Shard) canDeferWrite(t *transaction) bool {
 	return t.version == ProtocolV2 && t.nextProducerID == noProducerID && s.effects.Standalone()
 }
 
-// deferWrite makes next the current state without writing a record. The markers of its decision have been appended.
+// deferWrite makes next the current state without writing a record. The markers of the transaction's decision must
+// already have been appended.
 func (s *Shard) deferWrite(out *coord.Output, t *transaction, next txnMetadata) {
 	next.updateWall = out.Wall
 	t.unwritten = &unwritten{partitions: t.partitions, writeAt: out.Real + unwrittenMillis}
 	t.txnMetadata = next
 }
 
-// coversAll reports whether all partitions received markers for the decision.
+// coversAll reports whether all of the given partitions received markers for the decision.
 func (u *unwritten) coversAll(partitions []TopicPartition) bool {
 	for _, p := range partitions {
 		if _, ok := slices.BinarySearchFunc(u.partitions, p, TopicPartition.Compare); !ok {
@@ -57,9 +59,9 @@ func (s *Shard) hasUnsyncedMarkers(t *transaction) bool {
 	return t.unwritten != nil && !s.effects.MarkersCommitted(t.producerID, t.unwritten.partitions)
 }
 
-// waitForMarkerSync delays an operation that may write a record while the transaction has unflushed markers. The again
-// callback reruns the operation once they are flushed. If that takes too long, the end callback receives an error code
-// instead. If there is nothing to wait for, it calls neither and returns false.
+// waitForMarkerSync delays an operation that may write a record while the transaction has unflushed markers. The
+// callback "again" reruns the operation once they are flushed. If that takes too long, the callback "end" receives an
+// error code instead. If there is nothing to wait for, waitForMarkerSync calls neither and returns false.
 func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, again func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !s.hasUnsyncedMarkers(t) {

@@ -119,7 +119,7 @@ func NewDriver[G modern.Group](t *testing.T, newGroup func(string, modern.Host) 
 	return d
 }
 
-// On runs op on the group.
+// On runs op against the group.
 func (d *Driver[G]) On(op func(g G, out *coord.Output)) {
 	d.Do(func(s *Shard[G], out *coord.Output) { op(s.Group, out) })
 }
@@ -137,8 +137,9 @@ func (d *Driver[G]) ShowLog(kinds map[int16]string) {
 	}
 }
 
-// RoundTrip checks that records written by Kafka are re-encoded to the same bytes after read has decoded them.
-// Each line of the file has a hex key and value. kinds is the expected number of distinct record types.
+// RoundTrip checks that decoding a record written by Kafka with the function read, and encoding it again, gives the
+// same bytes. Each line of the file has a key and a value in hex. kinds is the expected number of distinct record
+// types.
 func RoundTrip(t *testing.T, file string, kinds int,
 	read func(kind int16, subkey string, value []byte) (schema.Record, error)) {
 	text, err := os.ReadFile(file)

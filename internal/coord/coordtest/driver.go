@@ -110,7 +110,7 @@ func (d *Driver[M]) replay(i int) {
 // Hold keeps writes uncommitted until Release or Complete is called.
 func (d *Driver[M]) Hold() { d.holding = true }
 
-// Release commits the held writes, and all later ones immediately.
+// Release commits the held writes. Later writes are committed immediately.
 func (d *Driver[M]) Release() {
 	d.holding = false
 	d.Complete(nil)

@@ -132,7 +132,8 @@ func (r *Replicas) Leader(node int32, tp storage.TopicPartition) (leader int32, 
 	return info.Leader, true
 }
 
-// Subscribe calls follow for each metadata change on a broker. The first call contains the broker's entire metadata.
+// Subscribe calls the function follow for each metadata change on a broker. The first call contains the broker's entire
+// metadata.
 func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
 	n := r.nodes[node]
 	var d metadata.Delta
@@ -146,9 +147,9 @@ func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
 	follow(d)
 }
 
-// SetLeader makes a broker the leader of a partition, or none if node is -1. isr is the new ISR; without it, all
-// replicas are in sync. No broker knows about the change until PublishMetadata is called. It returns the new leader
-// epoch.
+// SetLeader makes a broker the leader of a partition, and returns the new leader epoch. If node is -1, the partition
+// has no leader. isr is the new ISR; if it is omitted, all replicas are in sync. No broker knows about the change until
+// PublishMetadata is called.
 func (r *Replicas) SetLeader(topic string, partition, node int32, isr ...int32) int32 {
 	t := r.topic[topic]
 	old := t.Partitions[partition]

@@ -43,7 +43,8 @@ type Codec struct {
 	err      error
 }
 
-// Key encodes a record key. It returns nil if a string is too long for a key, and the runtime rejects such a record.
+// Key encodes a record key. It returns nil if a string is too long for a key. The runtime rejects a record with a nil
+// key.
 func Key(kind int16, key Record) []byte {
 	c := Codec{}
 	c.Int16(&kind)

@@ -1,8 +1,9 @@
 // Package balance plans the placement of existing partitions. It has no I/O, clock or randomness, and its plans depend
 // only on their arguments.
 //
-// A plan changes each partition at most once. Rebalance and Evacuate never lower a partition's fault tolerance: it
-// keeps its replication factor, spans at least as many racks, and has no more replicas in one rack than before.
+// A plan changes each partition at most once. Rebalance and Evacuate never lower a partition's fault tolerance: the
+// partition keeps its replication factor, spans at least as many racks, and has no more replicas in one rack than
+// before.
 package balance
 
 import (
@@ -43,7 +44,8 @@ func (m Move) Added() []int32 {
 // BytesToCopy returns how much data the move copies.
 func (m Move) BytesToCopy() int64 { return int64(len(m.Added())) * (m.Bytes - m.TieredBytes) }
 
-// Load summarizes the replicas on a broker. Leaders is the number of partitions for which it is the preferred leader.
+// Load summarizes the replicas on a broker. Leaders is the number of partitions for which the broker is the preferred
+// leader.
 type Load struct {
 	Replicas, Leaders int
 	Bytes             int64
@@ -131,7 +133,7 @@ func (n *node) remove(p *plannedPartition) {
 	n.byTopic[p.Topic]--
 }
 
-// move moves the replica of p on broker from to another broker, which takes the same position in the replica list.
+// move moves a replica of p from one broker to another. The new broker takes the same position in the replica list.
 func (l *layout) move(p *plannedPartition, from int32, to *node) {
 	p.now[slices.Index(p.now, from)] = to.ID
 	if n := l.nodes[from]; n != nil {
@@ -150,8 +152,8 @@ func (l *layout) inRack(p *plannedPartition, rack string) (count int) {
 	return count
 }
 
-// mayMove reports whether a replica of p can move without lowering its fault tolerance: within its rack, or to a rack
-// that has fewer replicas of p.
+// mayMove reports whether a replica of p can move without lowering the fault tolerance of p. That is the case for a
+// move within the same rack, or to a rack that has fewer replicas of p.
 func (l *layout) mayMove(p *plannedPartition, from int32, to *node) bool {
 	if slices.Contains(p.now, to.ID) {
 		return false

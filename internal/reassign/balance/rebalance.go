@@ -7,7 +7,8 @@ import (
 
 const (
 	// Two brokers count as balanced if their disk usage differs by less than byteTolerancePercent of the larger amount, or
-	// by less than minByteGap. Sizes change all the time, and a second rebalance should find nothing to do.
+	// by less than minByteGap. The tolerance is needed because sizes change all the time, and a second rebalance should
+	// find nothing to do.
 	byteTolerancePercent = 10
 	minByteGap           = 16 << 20
 	// maxCandidates limits how many of a broker's replicas are considered for one move. It keeps planning fast in clusters
@@ -62,7 +63,7 @@ func (l *layout) spreadOverRacks() {
 
 func fewerBytes(a, b *node) int { return cmp.Or(cmp.Compare(a.bytes, b.bytes), compareLoad(a, b)) }
 
-// balancePairs calls step for pairs of brokers, starting with the largest imbalance, until it has failed for every
+// balancePairs calls step for pairs of brokers, starting with the largest imbalance, until step has failed for every
 // pair. It reports whether any step succeeded.
 func (l *layout) balancePairs(order func(a, b *node) int, step func(from, to *node) bool) (changed bool) {
 	nodes, failed := slices.Clone(l.available), map[[2]*node]bool{}
@@ -100,9 +101,9 @@ func (l *layout) movable(from, to *node) (found []*plannedPartition) {
 	return found
 }
 
-// moveForCount moves a replica if one broker has at least two more than the other. It prefers a replica whose size also
-// balances their disk usage. Among similar sizes, it prefers the topic that is most unevenly distributed between the
-// two.
+// moveForCount moves a replica if one broker has at least two more replicas than the other. It prefers a replica whose
+// size also balances their disk usage. Among similar sizes, it prefers the topic that is most unevenly distributed
+// between the two.
 func (l *layout) moveForCount(from, to *node) bool {
 	surplus := len(from.hosted) - len(to.hosted)
 	if surplus < 2 {
@@ -114,7 +115,7 @@ func (l *layout) moveForCount(from, to *node) bool {
 	}
 	ideal := max(from.bytes-to.bytes, 0) / int64(surplus)
 	similar := max(ideal/4, 1<<20)
-	// Redirecting a replica that the plan already moves costs no further copy.
+	// If the plan already moves a replica, changing its destination copies no additional data.
 	original := func(p *plannedPartition) bool {
 		return slices.Contains(p.Replicas, from.ID) && !slices.Contains(p.Replicas, to.ID)
 	}
@@ -134,8 +135,8 @@ func (l *layout) moveForBytes(from, to *node) bool {
 	if gap < max(from.bytes/100*byteTolerancePercent, minByteGap) {
 		return false
 	}
-	// The best candidates are the largest replicas that fit into the gap and the smallest ones to swap back, so both lists
-	// are sorted by size.
+	// The best candidates to move are the largest replicas that fit into the gap, and the best to swap back are the
+	// smallest, so both lists are sorted by size.
 	bySize := func(a, b *node) []*plannedPartition {
 		list := slices.DeleteFunc(slices.Clone(a.hosted), func(p *plannedPartition) bool { return !l.mayMove(p, a.ID, b) })
 		slices.SortStableFunc(list, func(p, q *plannedPartition) int { return cmp.Compare(p.Bytes, q.Bytes) })

@@ -44,8 +44,8 @@ type Topic struct {
 
 // Cluster is the Writer's interface to the broker. Its methods may block until ctx is canceled.
 type Cluster interface {
-	// Topic returns the dead-letter topic of a group, and creates it if that is allowed. It returns an error if the group
-	// has no usable dead-letter topic.
+	// Topic returns the dead-letter topic of a group, and creates the topic if it is missing and auto-creation is allowed.
+	// It returns an error if the group has no usable dead-letter topic.
 	Topic(ctx context.Context, group string) (Topic, error)
 	// TopicName returns the name of a topic, or its ID if it was deleted.
 	TopicName(id [16]byte) string

@@ -118,10 +118,10 @@ func (st *state) result() Result {
 		CompleteCount: st.completeCount}
 }
 
-// used reports whether a partition leader has read or written the state since it was initialized. The state is used
-// only while the group has members, and the group epoch is bumped when they leave, before the offsets can be reset. An
-// Initialize with the same epoch as a used state is therefore a delayed duplicate. Unlike in Kafka, it doesn't
-// overwrite the later writes.
+// used reports whether a partition leader has read or written the state since it was initialized. Leaders do so only
+// while the group has members. Offsets can be reset only after the members have left, which bumps the group epoch. An
+// Initialize that has the same epoch as a used state must therefore be a delayed duplicate. Unlike in Kafka, such a
+// duplicate doesn't overwrite the later writes.
 func (st *state) used() bool {
 	return st.updates > 0 || st.leaderEpoch > 0 || len(st.batches) > 0 || st.completeCount > 0
 }

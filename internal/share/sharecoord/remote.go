@@ -37,8 +37,8 @@ func countForRequest(waiting []*routedOp) (n int) {
 	return n
 }
 
-// buildRequest builds a request from the first n operations. Each gets its own topic entry, so a topic may appear more
-// than once.
+// buildRequest builds a request from the first n operations. Each operation gets its own topic entry, so a topic may
+// appear more than once.
 func buildRequest(waiting []*routedOp) (r kmsg.Request, n int) {
 	n = countForRequest(waiting)
 	ops, group := waiting[:n], waiting[0].Key.Group

@@ -60,9 +60,9 @@ type routedOp struct {
 	backoff   time.Duration // how long to wait before the next attempt
 }
 
-// NewRouter returns a Router for the broker nodeID, whose own coordinator is local. peers must reject requests that the
-// remote broker doesn't support, because older kbroker versions have no share groups. A zero Host uses the system clock
-// and real goroutines.
+// NewRouter returns a Router for the broker nodeID. The parameter local is that broker's own share coordinator. peers
+// must reject requests that the remote broker doesn't support, because older kbroker versions have no share groups. A
+// zero Host uses the system clock and real goroutines.
 func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.Requester, host coord.Host) *Router {
 	r := &Router{nodeID: nodeID, local: local, cluster: cluster, host: host.OrDefault()}
 	r.remote.Peers, r.remote.MaxWaiting = peers, maxRouted
@@ -70,7 +70,7 @@ func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.
 	return r
 }
 
-// Do executes operations. Those of one group are executed in the order of the calls, unless one is retried.
+// Do executes operations. Operations of the same group are executed in call order, unless one of them is retried.
 func (r *Router) Do(ops []*Operation) {
 	all := make([]*routedOp, len(ops))
 	for i, op := range ops {

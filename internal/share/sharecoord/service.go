@@ -23,14 +23,15 @@ type Deps struct {
 	Topics     Topics
 	// Expected lists the topics that are about to be imported. It may be nil.
 	Expected Expected
-	// Prune deletes the records of a partition of the state topic before an offset.
+	// Prune deletes the records below an offset from a partition of the state topic.
 	Prune func(partition int32, before int64)
 	// Host defaults to the system clock and real goroutines.
 	Host coord.Host
 }
 
-// Service is the share coordinator of a broker. It executes operations on the share partitions whose state topic
-// partition this broker leads; other operations fail with NOT_COORDINATOR. All methods are safe for concurrent use.
+// Service is the share coordinator of a broker. It executes operations on the share partitions whose state is stored in
+// a __share_group_state partition that this broker leads; other operations fail with NOT_COORDINATOR. All methods are
+// safe for concurrent use.
 type Service struct {
 	cfg     Config
 	deps    Deps
@@ -93,7 +94,7 @@ func (s *Service) PartitionFor(k Key) int32 {
 	return coord.PartitionFor(k.String(), n)
 }
 
-// Do executes operations. Those on the same share partition are executed in the order of the calls.
+// Do executes operations. Operations on the same share partition are executed in call order.
 func (s *Service) Do(ops []*Operation) {
 	if len(ops) == 1 {
 		s.queue(s.PartitionFor(ops[0].Key), ops)

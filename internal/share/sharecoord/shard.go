@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Topics returns how many partitions the topic with an ID has; ok is false if there is no such topic.
+// Topics returns the partition count of the topic with the given ID; ok is false if there is no such topic.
 type Topics func(id [16]byte) (partitions int32, ok bool)
 
 // Expected returns the IDs of topics that are about to be imported (metadata.ExpectedTopic).

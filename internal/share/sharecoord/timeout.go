@@ -13,7 +13,7 @@ import (
 // others on the same connection.
 const RemoteTimeout = time.Second
 
-// WithTimeout returns a function that executes operations with do, and fails those that exceed the timeout. An
+// WithTimeout returns a function that executes operations by calling do, and fails those that exceed the timeout. An
 // operation that has timed out may still take effect.
 func WithTimeout(timeout time.Duration, host coord.Host, do func(ops []*Operation)) func(ops []*Operation) {
 	host = host.OrDefault()
