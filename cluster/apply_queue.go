@@ -21,7 +21,7 @@ type applyQueue struct {
 	stopped bool
 	// changed is signaled when items are added.
 	changed chan struct{}
-	// emptied is signaled when a full queue has capacity again.
+	// emptied is signaled when the queue is no longer full.
 	emptied chan struct{}
 }
 
@@ -50,14 +50,14 @@ func (q *applyQueue) full() bool {
 	return len(q.items) >= maxUnapplied
 }
 
-// enqueueChange queues a committed change to be applied. Node.latest includes it immediately.
+// enqueueChange queues a committed change to be applied. Node.latest reflects the change immediately.
 func (n *Node) enqueueChange(item quorum.Committed) {
 	n.latest.Store(item.Image)
 	n.applyQueue.add(item)
 }
 
-// superseded reports whether committed metadata has ended p's leadership in leaderEpoch. Other nodes may already act on
-// that metadata before this node has applied it.
+// superseded reports whether the latest committed metadata shows that this node no longer leads p in leaderEpoch. Other
+// nodes may already act on that metadata before this node has applied it.
 func (n *Node) superseded(p *replica.Partition, leaderEpoch int32) bool {
 	img := n.latest.Load()
 	info := img.Partition(p.Name().Topic, p.Name().Partition)

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
-// AwaitImage waits until ok returns true for the latest applied metadata, and calls it again after each change. It
-// returns ctx's error, or ErrShuttingDown if the node has stopped.
+// AwaitImage waits until ok returns true for the latest applied metadata. It calls ok again after each change. It
+// returns ctx's error if ctx is done first, or ErrShuttingDown if the node has stopped.
 func (n *Node) AwaitImage(ctx context.Context, ok func(*metadata.Image) bool) error {
 	for {
 		changed := n.imageAt.Wait()

@@ -21,15 +21,16 @@ type lifecycleDeps struct {
 	register func(ctx context.Context, again bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
 	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatResponse, error)
-	// controllerMoves returns a channel that is closed when another node becomes the controller. If it is nil, controller
-	// changes aren't detected.
+	// controllerMoves returns a channel that is closed when another node becomes the controller. If the function is nil,
+	// controller changes aren't detected.
 	controllerMoves func() <-chan struct{}
 	// leaseChanged, if set, is called when the broker acquires or loses its lease. It must return quickly.
 	leaseChanged func(held bool)
 }
 
-// brokerLifecycle drives the quorum.Lifecycle state machine (core). One goroutine executes its steps. Each request runs
-// in its own goroutine; their number stays small because a heartbeat times out after half the session timeout.
+// brokerLifecycle drives the quorum.Lifecycle state machine, which is in the field core. One goroutine executes its
+// steps. Each request runs in its own goroutine. Few of those exist at a time, because a heartbeat times out after half
+// the session timeout.
 type brokerLifecycle struct {
 	deps  lifecycleDeps
 	log   *slog.Logger
@@ -59,7 +60,7 @@ func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, deps
 	}
 }
 
-// now returns the milliseconds since start, plus one: 0 means "not set".
+// now returns the milliseconds since start. It adds one, because 0 is reserved for "not set".
 func (b *brokerLifecycle) now() int64 { return time.Since(b.start).Milliseconds() + 1 }
 
 // update passes an event to the core, and wakes the goroutine to act on it.
@@ -150,10 +151,10 @@ func (b *brokerLifecycle) sendHeartbeat(ctx context.Context, h quorum.Heartbeat,
 	})
 }
 
-// mayLead reports whether the broker has a lease now. It costs no more than reading the clock.
+// mayLead reports whether the broker currently has a lease. It is as cheap as reading the clock.
 func (b *brokerLifecycle) mayLead() bool { return b.now() < b.leaseEnd.Load() }
 
-// await waits until the broker has reached the state want or a later one.
+// await waits until the broker has reached the given state (want) or a later one.
 func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) error {
 	for {
 		b.mu.Lock()
@@ -173,17 +174,17 @@ func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) er
 	}
 }
 
-// SetReady reports to the controller that this broker can serve, so that it can be unfenced. AwaitUnfenced also does
-// this.
+// SetReady reports to the controller that this broker is ready to serve clients, so that the controller can unfence it.
+// AwaitUnfenced also does this.
 func (n *Node) SetReady() {
 	if n.lifecycle != nil {
 		n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetReady(now) })
 	}
 }
 
-// AwaitUnfenced reports to the controller that this broker can serve, and waits until it is unfenced in this node's
-// metadata. From then on it is advertised to clients. A standalone node is always unfenced. It returns ctx's error, or
-// the reason why the cluster rejected this broker.
+// AwaitUnfenced reports to the controller that this broker is ready to serve clients, and waits until this node's
+// metadata shows the broker as unfenced. From then on the broker is advertised to clients. A standalone node is always
+// unfenced. On failure, AwaitUnfenced returns ctx's error, or the reason why the cluster rejected this broker.
 func (n *Node) AwaitUnfenced(ctx context.Context) error {
 	if n.lifecycle != nil {
 		n.SetReady()
@@ -203,11 +204,11 @@ func (n *Node) AwaitUnfenced(ctx context.Context) error {
 
 // Drain performs a controlled shutdown: it asks the controller to move partition leadership to other brokers. It waits
 // until all brokers have applied that change, for at most 8 s, or 3 s if no controller responds. It also notifies the
-// other brokers, because there is no need to wait if all of them are stopping. The node keeps serving requests
-// meanwhile.
+// other brokers of the shutdown, because there is no need to wait if all of them are stopping. The node keeps serving
+// requests meanwhile.
 //
-// Drain does nothing on a standalone node, or if controlled.shutdown.enable is false. A dedicated controller only
-// transfers the active controller role.
+// Drain does nothing on a standalone node, or if controlled.shutdown.enable is false. On a dedicated controller, it
+// only transfers the active controller role.
 func (n *Node) Drain(ctx context.Context) error {
 	if n.controllerOnly {
 		return n.stepDown(ctx)
@@ -220,8 +221,8 @@ func (n *Node) Drain(ctx context.Context) error {
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, other := range n.Image().Brokers() {
-		// Also notify brokers that are already stopping: they may have asked this broker before it began to stop, and they
-		// receive no more metadata updates.
+		// Also notify brokers that are already stopping: when they notified this broker, it may not have been stopping yet,
+		// and they receive no more metadata updates.
 		if other.ID != n.cfg.NodeID {
 			calls.Go(func() { n.notifyStopping(notifying, other.ID) })
 		}
@@ -236,7 +237,7 @@ func (n *Node) Drain(ctx context.Context) error {
 // stopNoticeTimeout is how long a stopping broker keeps trying to notify unresponsive brokers.
 const stopNoticeTimeout = 200 * time.Millisecond
 
-// stoppingBroker announces that a broker is shutting down, or, if the epoch is -1, that it is not.
+// stoppingBroker announces that a broker is shutting down. An epoch of -1 means that the broker is not shutting down.
 type stoppingBroker struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -341,7 +342,7 @@ func (n *Node) runLifecycle(ctx context.Context, fatal chan<- error) {
 	})
 }
 
-// fail makes Run return err, unless it is already exiting with another error.
+// fail makes Run return err, unless Run is already exiting with another error.
 func fail(fatal chan<- error, err error) {
 	select {
 	case fatal <- err:
@@ -350,7 +351,7 @@ func fail(fatal chan<- error, err error) {
 }
 
 // leaseChanged fails waiting requests with ErrNotLeader when this node loses its lease, so that clients look for the
-// new leader. When it acquires a lease, it notifies the OnServing callbacks.
+// new leader. When the node acquires a lease, leaseChanged calls the OnServing callbacks.
 func (n *Node) leaseChanged(held bool) {
 	if held {
 		n.serving()

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// cleanQueue decides which log is compacted next. It does no I/O. Work is done in rounds: a round contains every log
-// that was due at its start exactly once, ordered by dirty ratio. So a log that quickly becomes dirty again, or that
-// needs many passes, can't starve the others.
+// cleanQueue decides which log is compacted next. It does no I/O. Work is done in rounds: every log that is due when a
+// round starts is compacted exactly once in that round, dirtiest first. So a log that quickly becomes dirty again, or
+// that needs many passes, can't starve the others.
 type cleanQueue struct {
 	// round holds the logs that remain to be compacted in this round.
 	round []storage.TopicPartition
@@ -21,7 +21,8 @@ type cleanQueue struct {
 	postponed map[storage.TopicPartition]postponedLog
 }
 
-// logStart is a log start offset and the topic ID. The ID reveals whether the topic was deleted and re-created.
+// logStart is a log start offset together with the topic ID, which reveals whether the topic was deleted and
+// re-created.
 type logStart struct {
 	topicID storage.TopicID
 	offset  int64
@@ -29,7 +30,8 @@ type logStart struct {
 
 func logStartOf(l *storage.Log) logStart { return logStart{l.TopicID(), l.LogStartOffset()} }
 
-// sameAs reports whether nothing has been deleted from the log between before and s.
+// sameAs reports whether s is unchanged from before, which means that no records were deleted from the start of the log
+// in between.
 func (s logStart) sameAs(before logStart) bool {
 	return s.topicID == before.topicID && s.offset <= before.offset
 }
@@ -43,7 +45,7 @@ type postponedLog struct {
 	failures    int
 }
 
-// cleanCandidate is a compacted log's current state.
+// cleanCandidate is the current state of a log that has compaction enabled.
 type cleanCandidate struct {
 	tp    storage.TopicPartition
 	due   bool
@@ -57,8 +59,8 @@ const (
 	maxRetryMillis   = 10 * 60_000
 )
 
-// plan starts a new round if the previous one is finished. It clears the failures of logs that are no longer
-// candidates.
+// plan starts a new round if the previous one is finished. It also clears the recorded failures of logs that are no
+// longer candidates.
 func (q *cleanQueue) plan(now int64, candidates []cleanCandidate) {
 	if len(q.round) > 0 {
 		return

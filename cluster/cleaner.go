@@ -14,9 +14,10 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// cleaner compacts the node's logs in the order that cleanQueue decides. Each of the log.cleaner.threads workers
-// repeatedly takes the next log and compacts it. If none is due, the worker waits for log.cleaner.backoff.ms or a
-// config change. The offset map is allocated only while a log is compacted, and only as large as its keys require.
+// cleaner compacts the node's logs in the order that cleanQueue decides. It has log.cleaner.threads workers, each of
+// which repeatedly takes the next log and compacts it. If no log is due, the worker waits until log.cleaner.backoff.ms
+// has elapsed or a config changes. The offset map is allocated only while a log is being compacted, and is only as
+// large as the log's keys require.
 type cleaner struct {
 	log *slog.Logger
 	// settings returns the current settings.
@@ -35,7 +36,7 @@ type cleaner struct {
 	workers int
 	changed chan struct{} // closed and replaced when the settings change
 
-	// runs counts compactions. read and written count their bytes.
+	// runs counts compactions. read and written count the bytes that compactions have read and written.
 	runs, read, written atomic.Int64
 	// uncleanable is the number of logs that are skipped because they are corrupt.
 	uncleanable atomic.Int64
@@ -189,7 +190,7 @@ func (c *cleaner) work(ctx context.Context, i int, rounds *clock.Rounds) {
 }
 
 // shouldExit reports whether worker i must exit because the thread count was lowered. Workers exit in descending order
-// of index. A surplus worker stays idle until all higher ones have exited.
+// of index: a surplus worker stays idle until all workers with a higher index have exited.
 func (c *cleaner) shouldExit(i, threads int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -317,7 +318,7 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 type cleanerThrottler struct {
 	mu   sync.Mutex
 	rate float64 // bytes per second
-	debt float64 // bytes that were processed ahead of the rate
+	debt float64 // bytes that were processed in excess of the rate
 	last time.Time
 }
 
@@ -334,8 +335,8 @@ func (p *cleanerThrottler) setRate(bytesPerSecond float64) {
 	p.rate = max(bytesPerSecond, 1)
 }
 
-// wait waits until n more bytes fit within the rate, but no longer than maxThrottleWait. If more is true, the wait
-// isn't over and the caller must call again with n = 0.
+// wait blocks until the rate allows n more bytes, but for no longer than maxThrottleWait. If it returns more = true,
+// the wait isn't over, and the caller must call it again with n = 0.
 func (p *cleanerThrottler) wait(ctx context.Context, n int) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err

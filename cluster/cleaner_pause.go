@@ -10,8 +10,8 @@ import (
 const maxCleanerPauses = 64
 
 // PauseCompaction prevents the cleaner from starting new compactions until the lease expires or the holder calls
-// ResumeCompaction. A running compaction continues. Backups use it so that compacted logs don't change while they are
-// read.
+// ResumeCompaction. A compaction that is already running continues. Backups use PauseCompaction so that compacted logs
+// don't change while they are being read.
 func (n *Node) PauseCompaction(holder string, lease time.Duration) {
 	n.cleaner.pauses.add(holder, time.Now(), lease)
 }

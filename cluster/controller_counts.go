@@ -13,11 +13,11 @@ type ControllerCounts struct {
 	// LeaderElections counts how often a partition got a new leader, or a new leader epoch for the same leader.
 	// UncleanElections counts the elections whose new leader wasn't in the ISR.
 	LeaderElections, UncleanElections uint64
-	// Offline counts how often a partition lost its leader and no other was elected.
+	// Offline counts how often a partition lost its leader and no new leader was elected.
 	Offline uint64
 	// Fencings and Unfencings count how often a broker was fenced and unfenced.
 	Fencings, Unfencings uint64
-	// ISRShrinks and ISRExpands count changes of the ISR of partitions that this node leads.
+	// ISRShrinks and ISRExpands count the ISR changes of the partitions that this node leads.
 	ISRShrinks, ISRExpands uint64
 	// ControllerElections counts elections of the active controller, including re-elections of the same node.
 	ControllerElections uint64

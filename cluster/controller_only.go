@@ -68,8 +68,8 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 	}
 }
 
-// stepDown transfers the active controller role to another voter if this node has it. It waits until that is done, for
-// at most stepDownTime. If no other voter can take over, it returns immediately.
+// stepDown transfers the active controller role to another voter if this node is the active controller. It waits for
+// the transfer, for at most stepDownTime. If no other voter can take over, it returns immediately.
 func (n *Node) stepDown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepDownTime)
 	defer cancel()

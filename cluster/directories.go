@@ -38,8 +38,8 @@ func (n *Node) watchDirs() error {
 // holdsMetadata reports whether dir contains the metadata log.
 func (n *Node) holdsMetadata(dir string) bool { return path.Clean(n.cfg.MetadataDir) == dir }
 
-// takeOffline handles failures of data directories: it takes their partitions offline and reports them to the
-// controller. It sends an error to fatal if the node can't continue.
+// takeOffline handles failures of data directories: it takes the affected partitions offline and reports the failure to
+// the controller. If the node can't continue, it sends an error on the fatal channel.
 func (n *Node) takeOffline(ctx context.Context, fatal chan<- error) {
 	for {
 		var f dirFailure
@@ -101,7 +101,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again
 		return 0, err
 	}
 	if found.Changed {
-		n.cfg.Manager.AwaitStartupSyncs() // a registered directory ID must be on disk after a crash
+		n.cfg.Manager.AwaitStartupSyncs() // a directory ID that is registered must survive a crash
 	}
 	op.Broker.LogDirs = convertIDs[metadata.TopicID](found.Dirs)
 	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned
@@ -115,7 +115,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again
 	return result.(metadata.BrokerRegistration).Epoch, nil
 }
 
-// cordon applies cordoned.log.dirs, the directories in which no new partitions may be placed.
+// cordon applies cordoned.log.dirs, which lists the directories in which no new partitions may be placed.
 func (n *Node) cordon(img *metadata.Image) {
 	n.cfg.Manager.Cordon(n.layers(img, "").List(config.Broker, "cordoned.log.dirs"))
 }

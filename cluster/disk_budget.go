@@ -21,29 +21,27 @@ import (
 )
 
 const (
-	// diskInterval is how often the size of all logs is checked against the budget, if there is one.
+	// diskInterval is how often the total size of the logs is checked against the disk budget, if a budget is set.
 	diskInterval = time.Second
 	// minFreeSpaceInterval is the minimum interval between two attempts to free space.
 	minFreeSpaceInterval = 50 * time.Millisecond
-	// diskReserveDivisor and maxDiskReserve determine how much of the budget is reserved for coordinator writes: the
-	// budget divided by diskReserveDivisor, but at most maxDiskReserve bytes.
+	// The part of the budget that is reserved for coordinator writes is min(budget/diskReserveDivisor, maxDiskReserve).
 	diskReserveDivisor = 16
 	maxDiskReserve     = 256 << 20
-	// earlyRollDivisor and minEarlyRoll determine when an active segment is rolled so that it can be deleted early: when
-	// it is larger than the soft limit divided by earlyRollDivisor and larger than minEarlyRoll bytes.
+	// An active segment is rolled, so that it can be deleted early, when it is larger than max(soft
+	// limit/earlyRollDivisor, minEarlyRoll).
 	earlyRollDivisor = 64
 	minEarlyRoll     = 1 << 20
-	// freeDivisor and maxFree determine when a data directory's file system counts as nearly full: when less than its size
-	// divided by freeDivisor is free, and less than maxFree bytes.
+	// A data directory's file system is nearly full when its free space is below min(size/freeDivisor, maxFree).
 	freeDivisor = 32
 	maxFree     = 64 << 20
 )
 
-// diskBudget decides whether records may be appended, and counts rejected writes. Its methods may be called from any
-// goroutine, and on nil.
+// diskBudget decides whether records may be appended, and counts rejected writes. Its methods are safe for concurrent
+// use, and accept a nil receiver.
 type diskBudget struct {
-	// hard is the budget, or 0 if there is none. Above soft, records are deleted before their retention expires. reserve
-	// is the part of hard that only coordinators may use. All are in bytes.
+	// hard is the budget, or 0 if there is none. soft is the usage above which records are deleted before their retention
+	// expires. reserve is the part of the budget that only coordinators may use. All are in bytes.
 	hard, soft, reserve int64
 	// evict is the usage above which local copies of tiered segments are deleted. Without an object store it equals soft.
 	evict          int64
@@ -73,8 +71,8 @@ func newDiskBudget(cfg Config) *diskBudget {
 	return d
 }
 
-// limitFor returns the maximum total size of all logs after an append from origin. Coordinators may also use the
-// reserve.
+// limitFor returns the total log size that an append from the given origin must not exceed. The limit for coordinators
+// includes the reserve.
 func (d *diskBudget) limitFor(origin storage.Origin) int64 {
 	if origin == storage.OriginClient {
 		return d.hard - d.reserve
@@ -234,12 +232,12 @@ func (n *Node) lowOnDiskSpace() bool {
 	return false
 }
 
-// freeDiskSpace applies retention and removes all deleted files immediately. If there is a budget, it then deletes
-// records of topics without a retention override, down to the soft limit. soon is the number of bytes that tiered
-// storage is about to free, which are treated as free already.
+// freeDiskSpace applies retention, and immediately removes all files that are pending deletion. If there is a budget,
+// it then deletes records of topics without a retention override, until usage is down to the soft limit. The parameter
+// soon is the number of bytes that tiered storage is about to free; they are treated as free already.
 //
-// freeDiskSpace reports whether anything was deleted. The caller can't tell from the total size, since more may have
-// been written meanwhile.
+// freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
+// have been written meanwhile.
 func (n *Node) freeDiskSpace(ctx context.Context, used, soon int64) (freed bool) {
 	early := n.disk.early.Load()
 	freed = n.applyRetention(ctx) > 0
@@ -276,18 +274,18 @@ func usesDefaultRetention(img *metadata.Image, topic string) bool {
 type earlyCandidate struct {
 	p *replica.Partition
 	l *storage.Log
-	// below is the upper bound for the end offsets of the segments that may be deleted.
+	// below limits the deletion: only segments that end at or before this offset may be deleted.
 	below int64
-	// maxTimestamp is the largest timestamp up to and including the next segment.
+	// maxTimestamp is the largest timestamp in the segments that are already selected and in the first unselected one.
 	maxTimestamp int64
-	// bytes is the size of the next segment.
+	// bytes is the size of the first unselected segment.
 	bytes int64
-	// taken is the number of segments that are already selected.
+	// taken is the number of segments that are already selected for deletion.
 	taken int
 }
 
 // next advances to the first segment that isn't selected yet. Segments are deleted in offset order, so a segment is
-// ranked by the largest timestamp of itself and all earlier segments.
+// ranked by the largest timestamp that occurs in it or in any earlier segment.
 func (c *earlyCandidate) next(n *Node) bool {
 	maxTimestamp, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 const evictionPercent = 60
 
 // evictTiered deletes approximately the given number of bytes of local segments that are already in the object store,
-// oldest first and regardless of local retention. If that isn't enough, it triggers more uploads, and returns in soon
-// how many bytes they will free. limit is the allowed total size of all logs.
+// oldest first and regardless of local retention. If that isn't enough, it triggers more uploads, and the result soon
+// is the number of bytes that those uploads will free. limit is the allowed total size of all logs.
 func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, soon int64) {
 	if n.tier == nil || n.Image().NumTieredPartitions() == 0 {
 		return 0, 0
@@ -43,7 +43,8 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 	return evicted, soon
 }
 
-// maxEvictionRoll is the size at which the active segment of a tiered partition is always rolled if disk space is low.
+// maxEvictionRoll is the size at which a tiered partition's active segment is rolled when disk space is low, however
+// large the budget is.
 const maxEvictionRoll = 32 << 20
 
 // EvictTiered deletes all local segments that are already in the object store, and triggers the upload of the others.

@@ -64,7 +64,8 @@ func (n *Node) reportStall(ctx context.Context, stalled bool, millis int64, log 
 	_ = n.inLoop(ctx, func(m *quorum.Member) { m.SetDiskStalled(stalled) }) // fails only if the node is stopping
 }
 
-// Standing returns this broker's own view of whether it may lead, which can be more recent than its metadata.
+// Standing returns this broker's own view of whether it may lead partitions. That view can be more recent than the
+// broker's metadata.
 func (n *Node) Standing() quorum.Standing {
 	if n.mayLead() {
 		return quorum.StandingCurrent

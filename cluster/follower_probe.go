@@ -10,8 +10,8 @@ import (
 // followerProbeTimeout is how long a leader waits for the response to a probe.
 const followerProbeTimeout = 2 * time.Second
 
-// followerProbe asks a broker whether it has a connection for fetching from a leader. The response is a bool. Older
-// brokers reject the request, which counts as false.
+// followerProbe asks a broker whether its replica fetcher is connected to the given leader. The response is a bool.
+// Older brokers reject the request, which counts as false.
 type followerProbe struct {
 	LeaderID int32 `json:"LeaderID"`
 }

@@ -32,8 +32,8 @@ const (
 	// minControllerRetry and maxControllerRetry bound the retry backoff, which doubles each time.
 	minControllerRetry = 5 * time.Millisecond
 	maxControllerRetry = 100 * time.Millisecond
-	// rejoinAfter is the interval at which a node checks that it has a quorum leader. If it has none, it sends a new join
-	// request.
+	// rejoinAfter is how often a node checks that it knows the leader of the metadata quorum. If it knows none, it sends a
+	// new join request.
 	rejoinAfter = 2 * time.Second
 )
 
@@ -47,14 +47,14 @@ type operationCall struct {
 // controllerResponse is the response to any request between nodes.
 type controllerResponse struct {
 	Result json.RawMessage `json:",omitempty"`
-	// Index is a metadata index that includes the operation's effect.
+	// Index is the index of a metadata image that includes the operation's effect.
 	Index uint64       `json:",omitempty"`
 	Error *remoteError `json:",omitempty"`
 }
 
-// Do submits an operation to the controller, and returns its result once this node has applied it. If Do returns ctx's
-// error or ErrControllerMoved, the operation may still take effect, unless ctx was done before the call. Other errors
-// include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
+// Do submits an operation to the controller, and returns the result once this node has applied the resulting changes.
+// If Do returns ctx's error or ErrControllerMoved, the operation may still take effect, unless ctx was done before the
+// call. Other errors include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
 func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	if n.cfg.Transport == nil {
 		p := quorum.NewProposal(ctx, op)
@@ -91,8 +91,8 @@ func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	return result, err
 }
 
-// atController calls local if this node is the controller, and remote otherwise. It retries if the node that it reached
-// wasn't the controller, but never if the attempt may have taken effect.
+// atController calls the function local if this node is the controller, and the function remote otherwise. It retries
+// if the node that it reached wasn't the controller, but never if the attempt may have taken effect.
 func (n *Node) atController(ctx context.Context, local func(context.Context) error,
 	remote func(ctx context.Context, controller int32) error) error {
 	if _, bounded := ctx.Deadline(); !bounded {
@@ -275,8 +275,8 @@ func (n *Node) handleOperation(ctx context.Context, body []byte) (a controllerRe
 	return a, err
 }
 
-// callController sends a request to the controller and returns the decoded response. local handles it if this node is
-// the controller.
+// callController sends a request to the controller and returns the decoded response. If this node is the controller,
+// the function local handles the request.
 func callController[T any](ctx context.Context, n *Node, kind byte, body any, local func(context.Context) (T,
 	error)) (result T,
 	err error) {
@@ -352,7 +352,7 @@ func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinResponse, err
 			return a, err
 		}
 		if c := n.latest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
-			// Assign the ID to the new node, so that peers accept it and reject the previous owner.
+			// Assign the node ID to the new node, so that peers accept the new node and reject the ID's previous owner.
 			c := metadata.ControllerInfo{ID: c.ID, Directory: r.Directory, Internal: r.Internal}
 			if err := n.decide(quorum.NewProposal(ctx,
 				metadata.RegisterController{Controller: c, TakesOver: true})); err != nil {
@@ -366,9 +366,9 @@ func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinResponse, err
 	}
 }
 
-// rejoin sends a new join request whenever this node has no quorum leader, because the cluster may have removed it
-// while it was down or suspended. If the controller repeatedly responds that the node ID now belongs to another broker,
-// this node stops.
+// rejoin sends a new join request whenever this node knows no quorum leader, because the cluster may have removed the
+// node while it was down or suspended. If the controller repeatedly responds that the node ID now belongs to another
+// broker, this node stops.
 func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 	ticker := time.NewTicker(rejoinAfter)
 	defer ticker.Stop()

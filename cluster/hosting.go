@@ -153,7 +153,7 @@ func (n *Node) reconcilePartitions(d metadata.Delta, img *metadata.Image, isNew 
 	return added
 }
 
-// remove stops a replica and deletes its log. Calls to the replica return err from now on.
+// remove stops a replica and deletes its log. From then on, the replica's methods return err.
 func (n *Node) remove(p *replica.Partition, err error) {
 	p.Stop(err)
 	if err := n.cfg.Manager.Delete(p.Name()); err != nil {
@@ -230,7 +230,7 @@ func (n *Node) layers(img *metadata.Image, topic string) config.Layers {
 	return img.Layers(n.cfg.Static, n.cfg.NodeID, topic)
 }
 
-// configure applies changed configs to the hosted partitions (LOG-15).
+// configure applies changed configs to the hosted partitions (rule LOG-15 in docs/contributing/kafka-rules.md).
 func (n *Node) configure(d metadata.Delta, img *metadata.Image) {
 	if len(d.Configs) > 0 {
 		defer n.cleaner.settingsChanged()
@@ -283,9 +283,9 @@ func (n *Node) stopPartitions() {
 	})
 }
 
-// moveStrays renames the directories of partitions that the metadata does not assign to this node: a crash interrupted
-// their deletion, or their metadata was lost. These directories are never opened or deleted, and their old and new
-// names are logged.
+// moveStrays renames the directories of partitions that the metadata does not assign to this node. Such directories
+// exist if a crash interrupted their deletion, or if their metadata was lost. They are never opened or deleted, and
+// their old and new names are logged.
 func (n *Node) moveStrays(img *metadata.Image) {
 	n.cfg.Manager.RenameOrphanedFutures(func(tp storage.TopicPartition, id storage.TopicID) bool {
 		t, info := img.Topic(tp.Topic), img.Partition(tp.Topic, tp.Partition)

@@ -20,8 +20,9 @@ type KafkaDir struct {
 	dirs.Inventory
 }
 
-// FindKafkaDirs returns the node's data and metadata directories that belong to Apache Kafka. It omits directories that
-// were only formatted, since they contain no data. It changes nothing and takes no lock.
+// FindKafkaDirs returns those of the node's data and metadata directories that belong to Apache Kafka. It omits
+// directories that Kafka has formatted but never used, since they contain no data. It changes nothing and takes no
+// lock.
 //
 // Call it before anything is written: Kafka's partitions have the same files as kbroker's, so they would be mistaken
 // for stray partitions and renamed.
@@ -63,9 +64,9 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 }
 
 // holdsKbrokerPartitions reports whether a directory's partitions belong to kbroker. They do if kbroker's metadata log
-// is in the same directory. They also do if that metadata contains the topic of one of the partitions, and no other
-// directory has that partition. A partition that also exists in another directory proves nothing, since it may have
-// been imported from this one.
+// is in the same directory. They also do if kbroker's metadata contains the topic of one of the partitions, and no
+// other directory has that partition. A partition that also exists in another directory proves nothing, since that copy
+// may have been imported from this directory.
 func holdsKbrokerPartitions(fsys vfs.FS, paths []string, metadataDir string, nodeID int32,
 	partitions []dirs.StoredLog) (bool,
 	error) {

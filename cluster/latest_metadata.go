@@ -11,12 +11,13 @@ import (
 // learn of it. The old leader may also have left the ISR, in which case the new leader doesn't wait for it. Records
 // that the old leader still appends are never committed, but its responses may be stale.
 //
-// A response that must reflect the latest state therefore first waits for AwaitLatestMetadata, which gets the commit
-// index from the quorum (a Raft ReadIndex request). Concurrent callers share one request.
+// A handler whose response must reflect the latest state therefore first calls AwaitLatestMetadata, which gets the
+// commit index from the quorum (a Raft ReadIndex request). Concurrent callers share one request.
 
 // AwaitLatestMetadata calls done(nil) once this node has all metadata that was committed at the time of the call. If
-// the broker is still the leader according to that metadata, it had not been replaced at that time. done gets
-// ErrNoController if no controller responds in time. A standalone node always has the latest metadata.
+// that metadata still shows this broker as a partition's leader, no other broker had taken over at the time of the
+// call. If no controller responds in time, done is called with ErrNoController. A standalone node always has the latest
+// metadata.
 func (n *Node) AwaitLatestMetadata(done func(error)) {
 	if n.cfg.Transport == nil {
 		done(nil)

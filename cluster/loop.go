@@ -50,7 +50,7 @@ func (n *Node) runDiskJob(job func()) {
 	})
 }
 
-// registration returns the operation with which a standalone node starts.
+// registration returns the operation that a standalone node submits at startup.
 func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 	clusterID := n.cfg.ClusterID
 	if clusterID == "" {
@@ -72,7 +72,7 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 		op.Missing = found.Missing
 	}
 	if op.NewDirs {
-		n.cfg.Manager.AwaitStartupSyncs() // a registered directory ID must be on disk after a crash
+		n.cfg.Manager.AwaitStartupSyncs() // a directory ID that is registered must survive a crash
 	}
 	return op, nil
 }

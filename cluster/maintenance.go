@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// Kafka has these intervals as internal settings with the same defaults.
+// In Kafka, these intervals are internal configs with the same default values.
 const (
 	initialTaskDelay = 30 * time.Second
 	// deletionInterval is the interval for removing files whose file.delete.delay.ms has elapsed.
@@ -93,7 +93,7 @@ type task struct {
 	interval time.Duration
 }
 
-// newTask returns a task that is due after first, or after interval if that is shorter.
+// newTask returns a task whose first run is due after min(first, interval).
 func newTask(first, interval time.Duration) task {
 	interval = max(interval, time.Millisecond)
 	return task{time.NewTimer(min(first, interval)), interval}
@@ -111,7 +111,7 @@ func (n *Node) eachOpen(ctx context.Context, fn func(*replica.Partition)) {
 	})
 }
 
-// anyOpen returns a function that reports whether due is true for any open log at a given wall-clock time.
+// anyOpen returns a function that reports whether the predicate due holds for any open log at a given wall-clock time.
 func (n *Node) anyOpen(ctx context.Context, due func(p *replica.Partition, wallMillis int64) bool) func(int64) bool {
 	return func(wallMillis int64) (any bool) {
 		n.eachOpen(ctx, func(p *replica.Partition) { any = any || due(p, wallMillis) })
@@ -150,8 +150,8 @@ func (q *flushQueue) add(p *replica.Partition, afterMillis int64) {
 	}
 }
 
-// due removes and returns the partitions whose flush is due. next is when the following one is due; any is false if
-// there is none.
+// due removes and returns the partitions whose flush is due. The result next is the deadline of the earliest remaining
+// flush; the result any is false if none remains.
 func (q *flushQueue) due(now int64) (ps []*replica.Partition, next int64, any bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 )
 
 // This file handles data directories that have changed since the last startup (see package dirs). The node reports the
-// changes to the controller. It doesn't create an empty log for a partition whose directory may only be unmounted.
+// changes to the controller. It doesn't create an empty log for a partition whose directory is missing, because the
+// disk may just not be mounted.
 
 // compareDirs compares the data directories with the metadata.
 func (n *Node) compareDirs(img *metadata.Image) (dirs.Findings, error) {

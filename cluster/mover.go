@@ -16,7 +16,7 @@ import (
 // proceed, and throttling or cancellation takes effect.
 const (
 	moveStepBytes = 1 << 20
-	// moveRetry is the backoff after a step that failed, for example for lack of space, or that has to wait for a
+	// moveRetry is the backoff after a step that has failed (for example for lack of space) or has to wait for a
 	// compaction.
 	moveRetry = time.Second
 	// moveTick is how often a throttled move checks whether it may continue.
@@ -128,7 +128,7 @@ func (t *moveThrottle) throttled(now time.Time) bool {
 	return t.debt > 0 || limit <= 0
 }
 
-// wait waits until the next step may be copied. It returns false if ctx is done.
+// wait blocks until the throttle allows the next step. It returns false if ctx is done.
 func (t *moveThrottle) wait(ctx context.Context) bool {
 	for t.throttled(time.Now()) {
 		if !wake.Sleep(ctx, moveTick) {

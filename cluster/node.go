@@ -42,7 +42,7 @@ type Config struct {
 	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, a new cluster gets a
 	// random ID, and any existing ID is accepted.
 	ClusterID string
-	// Manager manages the partitions' logs. Its owner closes it after Run has returned, which marks the directories as
+	// Manager manages the partitions' logs. The caller closes it after Run has returned, which marks the directories as
 	// cleanly closed.
 	Manager *dirs.Manager
 	// FS is the file system of the metadata log. It may differ from the Manager's, because metadata writes must not fail
@@ -61,7 +61,8 @@ type Config struct {
 	DiskBudget, DiskSoftBytes int64
 	// TieredStore is the object store of tiered topics; nil if there is none.
 	TieredStore objectstore.Store
-	// KeepStrays leaves partition directories that aren't in the metadata in place, because they are about to be imported.
+	// KeepStrays prevents the node from renaming partition directories that aren't in the metadata. It is set when those
+	// directories are about to be imported.
 	KeepStrays bool
 	// Transport connects the node to the other nodes of its cluster. It is nil for a standalone node.
 	Transport Transport
@@ -111,7 +112,8 @@ type Node struct {
 	working chan struct{} // closed once the background tasks have registered with the clock
 	started time.Time
 
-	// inbox queues Raft messages for the loop. The fields from here to registered are used only in a cluster.
+	// inbox queues Raft messages for the loop. This field and the following ones, up to and including registered, are used
+	// only in a cluster.
 	inbox chan raftMessage
 	// lost receives an event when another node's process exits.
 	lost chan quorum.ProcessExit
@@ -129,15 +131,16 @@ type Node struct {
 	controllerOnly bool
 
 	applyQueue *applyQueue
-	// committed receives each committed change, on the loop. It is enqueueChange, except in tests that delay changes.
+	// committed is called on the loop with each committed change. It is set to enqueueChange, except in tests that delay
+	// changes.
 	committed func(quorum.Committed)
 	// imageAt is broadcast whenever a new image is published.
 	imageAt     *wake.Broadcaster
 	latestReads *quorum.ReadIndexQueue
 
 	image atomic.Pointer[metadata.Image]
-	// latest includes all committed changes, so it is ahead of image until they are applied. Logs take their configs from
-	// it.
+	// latest includes all committed changes, so it is ahead of the image field until those changes are applied. Logs take
+	// their configs from latest.
 	latest atomic.Pointer[metadata.Image]
 	// applying is the image that is being applied to the partitions, or was applied last.
 	applying atomic.Pointer[metadata.Image]
@@ -243,7 +246,7 @@ func New(cfg Config) *Node {
 	return n
 }
 
-// nowMillis returns a Unix time in milliseconds that advances with the monotonic clock, so that a step of the system
+// nowMillis returns a Unix time in milliseconds that advances with the monotonic clock, so that a jump of the system
 // clock does not look like replication lag.
 func (n *Node) nowMillis() int64 { return n.started.UnixMilli() + n.monotonicMillis() }
 
@@ -284,7 +287,7 @@ func (n *Node) Partition(topic string, partition int32) (*replica.Partition, err
 	return nil, replica.ErrUnknownTopicOrPartition
 }
 
-// Partitions calls fn for every partition that this node hosts, in no particular order, until it returns false.
+// Partitions calls fn for every partition that this node hosts, in no particular order, until fn returns false.
 func (n *Node) Partitions(fn func(*replica.Partition) bool) {
 	for _, t := range n.hosted.Load().All() {
 		for _, p := range t.partitions {

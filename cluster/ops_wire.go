@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// operationKind is an operation that nodes send to their controller, with the type of its result.
+// operationKind describes a type of operation that nodes send to the controller, and the type of its result.
 type operationKind struct {
 	// name must be the same in all versions. The operation's fields are serialized under their Go names, so a renamed
 	// field must keep its old name in its tag.
@@ -134,8 +134,8 @@ func decodeResult(op metadata.Operation, b json.RawMessage) (any, error) {
 	return v.Elem().Interface(), nil
 }
 
-// remoteError is the serialized form of an error. It preserves sentinels and Kafka error codes; everything else becomes
-// text.
+// remoteError is the serialized form of an error. It preserves sentinel errors and Kafka error codes; everything else
+// becomes text.
 type remoteError struct {
 	// Sentinel is the name of the sentinel that the error wraps.
 	Sentinel string `json:",omitempty"`
@@ -152,7 +152,7 @@ type sentinel struct {
 	err  error
 }
 
-// sentinels lists all sentinels. An error that matches several is sent as the first one.
+// sentinels lists all sentinel errors. An error that matches several of them is sent as the first match.
 func sentinels() []sentinel {
 	return []sentinel{
 		{"not controller", quorum.ErrNotController}, {"controller moved", quorum.ErrControllerMoved},

@@ -10,7 +10,8 @@ import (
 // producerIDs allocates producer IDs from one block at a time. The rest of the block is discarded when the process
 // exits.
 type producerIDs struct {
-	// turn is a context-aware lock. The holder of its single token may access next and left.
+	// turn is a lock whose acquisition a context can cancel. The holder of its single token may access the fields next and
+	// left.
 	turn       chan struct{}
 	next, left int64
 }
@@ -21,7 +22,8 @@ func newProducerIDs() *producerIDs {
 	return p
 }
 
-// NextProducerID returns a producer ID that no broker of this cluster has returned before (IDEM-02).
+// NextProducerID returns a producer ID that no broker of this cluster has returned before (rule IDEM-02 in
+// docs/contributing/kafka-rules.md).
 func (n *Node) NextProducerID(ctx context.Context) (int64, error) {
 	p := n.producerIDs
 	select {

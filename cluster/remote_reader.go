@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// newRemoteReader returns the reader of tiered storage, or nil if the node has no store. Run closes it.
+// newRemoteReader returns the reader for tiered storage, or nil if the node has no object store. Run closes it.
 func (n *Node) newRemoteReader() *object.Reader {
 	if n.cfg.TieredStore == nil {
 		return nil
@@ -39,7 +39,7 @@ func remoteReadSettings(l config.Layers) object.Settings {
 	}
 }
 
-// RemoteReadStats describes this node's reads from tiered storage. It returns false if the node has no store.
+// RemoteReadStats describes this node's reads from tiered storage. It returns false if the node has no object store.
 func (n *Node) RemoteReadStats() (object.Stats, bool) {
 	if n.host.Remote == nil {
 		return object.Stats{}, false

@@ -8,7 +8,8 @@ type Succession struct {
 	// Former is the metadata that clients may still have cached from before a reset, or nil.
 	Former *metadata.Former
 	// Incarnation is the broker's incarnation ID. If the broker is already registered with this ID, it remains the leader
-	// of its partitions. If it is zero, a new ID is generated, and leadership moves to other brokers as after a restart.
+	// of its partitions. If the field is zero, a new ID is generated, and leadership moves to other brokers as after a
+	// restart.
 	Incarnation metadata.TopicID
 	// SimultaneousStart is set if all nodes of the cluster start at the same moment. A voter then starts an election
 	// without first waiting to hear from an existing leader.

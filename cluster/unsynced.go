@@ -30,9 +30,13 @@ const (
 )
 
 // afterStart decides whether acknowledged records may have been lost before this startup, and what unsyncedFile must
-// contain from now on. before is the file's content, and known is set if the file existed. clean is set if the previous
-// process closed all logs, which makes them durable. boot is the current boot ID. fsync is set if this process fsyncs
-// records before it acknowledges them.
+// contain from now on. Its parameters are:
+//
+//   - before: the file's content
+//   - known: the file existed
+//   - clean: the previous process closed all logs, which makes them durable
+//   - fsync: this process fsyncs records before it acknowledges them
+//   - boot: the current boot ID
 func afterStart(before string, known, clean, fsync bool, boot string) (unclean bool, next string) {
 	synced := clean || known && before == allSynced
 	still := known && !synced && before != "" && before == boot // no reboot, so the page cache still has the records
@@ -46,10 +50,12 @@ func afterStart(before string, known, clean, fsync bool, boot string) (unclean b
 	return unclean, boot
 }
 
-// detectUncleanStart determines whether acknowledged records may have been lost before this startup, and must run
-// before anything is written. A standalone node needs no unsyncedFile, and removes an old one, which its own records
-// would invalidate. It uses new leader epochs after every unclean shutdown. That costs nothing, since no other node
-// could lead.
+// detectUncleanStart determines whether acknowledged records may have been lost before this startup. It must run before
+// anything is written.
+//
+// A standalone node needs no unsyncedFile, because it uses new leader epochs after every unclean shutdown. That costs
+// nothing, since no other node could lead. It removes any old unsyncedFile, because the node's own writes would make
+// the file's content wrong.
 func (n *Node) detectUncleanStart() (err error) {
 	if n.cfg.Transport != nil {
 		n.unclean, err = updateUnsyncedFile(n.cfg.FS, n.cfg.MetadataDir, n.cfg.Manager.CleanStart(), n.host.Fsync,

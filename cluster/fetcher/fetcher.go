@@ -15,17 +15,17 @@ import (
 )
 
 // Fetcher is the state machine for replication from one leader. It tracks which of the leader's partitions this node
-// follows and from which offset, their state in the leader's fetch session, and which are backing off. Its methods must
-// not be called concurrently.
+// follows and from which offset, their state in the leader's fetch session, and which of them are backing off. Its
+// methods must not be called concurrently.
 //
 // It uses an incremental fetch session: a request lists only the partitions whose position changed. A fetch offset
 // acknowledges all records below it, so a partition is listed again only after the records of its last response are
 // appended (and synced, with fsync durability).
 //
 // Unlike in Kafka, the leader sends no more records for a partition until the partition is listed again. This makes the
-// partitions of a session independent: while one is being appended to, the others continue. A second request completes
-// the fetch that is parked at the leader, so a long poll doesn't delay other partitions. Up to fetchesInFlight requests
-// are in flight.
+// partitions of a session independent: while one is being appended to, the others continue. When a second request
+// arrives, the leader completes the fetch that is waiting there for records (the parked fetch), so a long poll doesn't
+// delay other partitions. Up to fetchesInFlight requests are in flight.
 type Fetcher struct {
 	cfg Config
 
@@ -41,11 +41,11 @@ type Fetcher struct {
 	session   int32 // fetch session ID, or 0
 	epoch     int32 // session epoch of the next request
 	opening   bool  // a request that creates a session is in flight
-	// urgent forces a fetch even if no partition has changed. That completes the parked fetch at the leader, which would
-	// otherwise delay an offset lookup.
+	// urgent forces a fetch even if no partition has changed. The new fetch makes the leader complete the parked one,
+	// which would otherwise delay an offset lookup.
 	urgent bool
 
-	serial   int64 // number of the last fetch that was sent
+	serial   int64 // sequence number of the last fetch that was sent
 	fetches  int   // fetches in flight
 	inFlight []sentRequest
 
@@ -62,7 +62,8 @@ const (
 	listOffsetsVersion = 9
 )
 
-// maxLinearSearchTopics is the number of topics in a request up to which a linear search is used instead of a map.
+// maxLinearSearchTopics is the largest number of topics in a request for which topics are looked up by linear search.
+// Larger requests use a map.
 const maxLinearSearchTopics = 16
 
 // throttleCheckMillis is how often a throttled partition checks its quota, since the rate may be raised meanwhile.
@@ -124,8 +125,8 @@ type followedPartition struct {
 
 	state     followedState
 	inSession bool  // it is in the leader's session
-	listedIn  int64 // number of the fetch that listed the current position
-	since     int64 // number of the first fetch in this leader epoch, or 0
+	listedIn  int64 // sequence number of the fetch that listed the current position
+	since     int64 // sequence number of the first fetch in this leader epoch, or 0
 	// generation is incremented to invalidate pending responses and work in progress.
 	generation  int64
 	retryAt     int64
@@ -140,7 +141,7 @@ type followedPartition struct {
 
 // sentRequest is a request in flight.
 type sentRequest struct {
-	serial    int64 // number of the fetch, or 0 for a lookup
+	serial    int64 // sequence number of the fetch, or 0 for a lookup
 	session   int32 // session ID in the request
 	timestamp int64 // timestamp that a lookup asks for
 	requested []lookupOf
@@ -151,7 +152,7 @@ type lookupOf struct {
 	generation int64
 }
 
-// Work is the action for one partition of a response. Apply performs it, and Report records the result.
+// Work is the action to take for one partition of a fetch response. Apply performs it, and Report records the result.
 type Work struct {
 	kind        workKind
 	key         Key
@@ -294,8 +295,8 @@ func (f *Fetcher) Connect() {
 	f.discardInFlight()
 }
 
-// Disconnect records that connecting failed or the connection closed: the responses in flight are lost. It returns when
-// to reconnect.
+// Disconnect records that a connection attempt failed or the connection closed. The responses in flight are lost. It
+// returns the time at which to reconnect.
 func (f *Fetcher) Disconnect(now int64) (retryAt int64) {
 	f.discardInFlight()
 	f.connected = false
@@ -417,7 +418,7 @@ func (f *Fetcher) mayFetch() bool {
 }
 
 // HandleResponse processes the body of the response to the oldest request in flight, and appends the resulting actions
-// to work. Their records reference body. After an error the connection must be closed.
+// to the work slice. The records in those actions point into body. After an error the connection must be closed.
 func (f *Fetcher) HandleResponse(now int64, body []byte, work []Work) ([]Work, error) {
 	if f.lookupDue() {
 		resp := kmsg.NewPtrListOffsetsResponse()
@@ -434,7 +435,7 @@ func (f *Fetcher) HandleResponse(now int64, body []byte, work []Work) ([]Work, e
 	return f.handleFetchResponse(now, &f.response, work)
 }
 
-// handleFetchResponse is like HandleResponse, for a decoded Fetch response. The records in work reference resp.
+// handleFetchResponse is like HandleResponse, for a decoded Fetch response. The records in the actions point into resp.
 func (f *Fetcher) handleFetchResponse(now int64, resp *kmsg.FetchResponse, work []Work) ([]Work, error) {
 	sent, err := f.oldest()
 	if err != nil {
@@ -488,8 +489,9 @@ func (f *Fetcher) oldest() (sentRequest, error) {
 	return sent, nil
 }
 
-// handleRequestError handles a top-level error in a Fetch response. The next request creates a new session. After a
-// first session error, it is sent immediately. Any other error, or a second session error in a row, causes a backoff.
+// handleRequestError handles a top-level error in a Fetch response. The next request creates a new session. That
+// request is sent immediately after a first session error. Any other error, or a second session error in a row, causes
+// a backoff.
 func (f *Fetcher) handleRequestError(now int64, sent sentRequest, code int16) {
 	if sent.session != f.session {
 		return // its session was already discarded

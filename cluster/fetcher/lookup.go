@@ -100,9 +100,9 @@ func lookupRow(resp *kmsg.ListOffsetsResponse, tp storage.TopicPartition) *kmsg.
 }
 
 // reconcileRange handles a partition whose fetch offset was out of the leader's range. If the leader's log starts after
-// the fetch offset, the follower's log is reset to the leader's log start offset. If it ends before the follower's log
-// start offset, the follower's log is reset to the leader's log end offset. If it only ends before the fetch offset,
-// the follower's log is truncated. If the offset is in range by now, the fetch is retried.
+// the fetch offset, the follower's log is reset to the leader's log start offset. If the leader's log ends before the
+// follower's log start offset, the follower's log is reset to the leader's log end offset. If it ends later than that,
+// but before the fetch offset, the follower's log is truncated. If the offset is in range by now, the fetch is retried.
 func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: -1, logStart: -1}
 	switch {

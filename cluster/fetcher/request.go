@@ -40,7 +40,8 @@ func (f *Fetcher) nextFetch() *kmsg.FetchRequest {
 	return r
 }
 
-// nextSessionEpoch returns the session epoch after the given one (SESS-07).
+// nextSessionEpoch returns the session epoch after the given one. The epoch wraps to 1 (rule SESS-07 in
+// docs/contributing/kafka-rules.md).
 func nextSessionEpoch(epoch int32) int32 {
 	if epoch == math.MaxInt32 {
 		return 1
@@ -48,7 +49,7 @@ func nextSessionEpoch(epoch int32) int32 {
 	return epoch + 1
 }
 
-// clearRequest empties the request and keeps its memory.
+// clearRequest empties the request, but keeps its slices for reuse.
 func (f *Fetcher) clearRequest() {
 	r := &f.request
 	for i := range r.Topics {

@@ -86,9 +86,9 @@ func (w *Work) Truncates() bool { return w.kind != fetchedRecords }
 // Moves reports whether the work changes the log end offset.
 func (w *Work) Moves() bool { return w.kind != fetchedRecords || len(w.records) > 0 }
 
-// Report passes the result of a Work to the fetcher. at is the follower's position afterwards, and following is false
-// if this node is no longer a follower. Report returns the error if the caller should log it. Since failed work is
-// retried, it returns only the first of consecutive errors.
+// Report passes the result of a Work to the fetcher. The parameter at is the follower's position afterwards, and
+// following is false if this node is no longer a follower. Report returns the error if the caller should log it. Failed
+// work is retried, so when it fails repeatedly, only the first error is returned.
 func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, following bool, err error) error {
 	if err == nil && !following {
 		err = replica.ErrFencedLeaderEpoch

@@ -11,14 +11,15 @@ const (
 	// settleMillis is how long the set of candidates must be stable before it is proposed, so that a node that starts
 	// slightly later is included.
 	settleMillis = 400
-	// listenMillis is how long a bootstrap node that may have lost its data waits to be contacted by its previous cluster.
-	// Members of that cluster retry their seed addresses several times within this period.
+	// listenMillis is how long a node that is about to bootstrap a cluster, but may have lost its data, waits to be
+	// contacted by its previous cluster. Members of that cluster retry their seed addresses several times within this
+	// period.
 	listenMillis = 1_200
 	// retryMillis is how long to wait after a response or a timeout before the next request to the same node.
 	retryMillis = 300
 	// collectMillis is how long a proposer waits for promises before it abandons its proposal.
 	collectMillis = 5_000
-	// proposalBackoffMillis is how long a proposer waits after it abandoned a proposal before it makes the next one.
+	// proposalBackoffMillis is how long a proposer waits between abandoning a proposal and making the next one.
 	proposalBackoffMillis = 1_000
 	// decisionTimeoutMillis is how long a member waits for its proposer's decision before it queries the proposer.
 	decisionTimeoutMillis = 1_500
@@ -53,11 +54,11 @@ type peer struct {
 type state struct {
 	Version   int         `json:"version"`
 	Directory DirectoryID `json:"directory"`
-	// Seen is the highest ballot that this node has promised to support or has rejected.
+	// Seen is the highest ballot that this node has either promised to support or rejected.
 	Seen     Ballot    `json:"seen"`
 	Promised *Proposal `json:"promised,omitempty"`
-	// Decided is set if this node is the proposer of the Promised proposal and all members have promised to support it.
-	// Released is set if this node has permanently rejected that proposal.
+	// Decided is set if this node made the proposal in Promised, and all members have promised to support it. Released is
+	// set if this node has permanently rejected that proposal.
 	Decided  bool    `json:"decided,omitempty"`
 	Released bool    `json:"released,omitempty"`
 	Formed   *Formed `json:"formed,omitempty"`
@@ -113,8 +114,8 @@ type core struct {
 	loggedAt            int64
 	lastLogged          string
 	ownSince            int64 // when a node with data first discovered its own cluster, or 0
-	// checked holds the members that gossip lists with this node's identity, but that turned out not to be duplicate
-	// processes.
+	// checked holds the members that have this node's identity according to gossip, but that turned out not to be running
+	// duplicates of this node.
 	checked map[DirectoryID]bool
 }
 
@@ -174,7 +175,7 @@ func (c *core) logf(format string, args ...any) {
 	c.out.lines = append(c.out.lines, fmt.Sprintf(format, args...))
 }
 
-// logWaiting logs what the node is waiting for, whenever that changes and every logIntervalMillis.
+// logWaiting logs what the node is waiting for. It logs when the reason changes, and otherwise every logIntervalMillis.
 func (c *core) logWaiting(now int64, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	c.logThrottled(now, text, text)
@@ -277,7 +278,8 @@ func (c *core) onResponse(now int64, id uint64, a response, failed bool) {
 	c.step(now)
 }
 
-// otherInitialVoters returns the other bootstrap nodes, with their current addresses from gossip.
+// otherInitialVoters returns the proposal's initial voters other than this node, with their current addresses from
+// gossip.
 func (c *core) otherInitialVoters(p *Proposal) (list []peer) {
 	for _, f := range p.InitialVoters {
 		if f.Directory == c.self() {

@@ -33,7 +33,8 @@ const (
 	maxStateFile = 1 << 20
 	// callTimeout is the timeout of a request between candidates.
 	callTimeout = 2 * time.Second
-	// joinTimeout is the timeout of a join request. It is long because the controller must commit the join to the quorum.
+	// joinTimeout is the timeout of a join request. It is long because the controller must first commit the change to the
+	// metadata log.
 	joinTimeout = 15 * time.Second
 	// maxCalls is the maximum number of requests from other nodes that are handled concurrently.
 	maxCalls = 64
@@ -60,7 +61,8 @@ type Config struct {
 	ClusterID string
 	// Expect is the number of new nodes that bootstrap a cluster. If it is 0, this node only joins an existing cluster.
 	Expect int
-	// Controller is true for a dedicated controller, which may have lost its data while the brokers still have theirs.
+	// Controller is true for a dedicated controller. Such a node may have lost its data while the brokers still have
+	// theirs.
 	Controller bool
 	// Internal is this node's inter-broker address, as HOST:PORT.
 	Internal string
@@ -335,8 +337,8 @@ func (f *Formation) applyOutput() error {
 	return nil
 }
 
-// Run determines this node's identity and writes it into its metadata directory. It waits as long as necessary. members
-// isn't needed if Config.InitialVoters is set.
+// Run determines this node's identity and writes it into the metadata directory. It waits as long as necessary. The
+// members parameter isn't used if Config.InitialVoters is set.
 func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 	if len(f.cfg.InitialVoters) > 0 {
 		formed := f.core.state.Formed
@@ -520,9 +522,9 @@ func (f *Formation) HasData() bool {
 	return f.core.cfg.withData
 }
 
-// Identity returns the node ID and cluster ID to present to other nodes. They are -1 and "" until both are confirmed.
-// The reason is that a node with data must first query any other process that has its identity, and that process would
-// reject a connection from a peer with its own node ID.
+// Identity returns the node ID and cluster ID to present to other nodes. They are -1 and "" until both are confirmed,
+// because a node with data must first query any other process that has the same identity, and that process would reject
+// a connection from a peer that presents the same node ID.
 func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -117,7 +117,8 @@ func (c *core) resume(now int64) {
 	c.finish()
 }
 
-// onIdentifyResponse processes the response of a node that has this node's identity according to gossip.
+// onIdentifyResponse processes the response from a process that, according to gossip, has the same identity as this
+// node.
 func (c *core) onIdentifyResponse(s pendingRequest, a response, failed bool) {
 	f := c.state.Formed
 	c.checked[s.to.Directory] = true

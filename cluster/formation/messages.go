@@ -70,7 +70,7 @@ func (p *Proposal) initialVoter(d DirectoryID) (InitialVoter, bool) {
 
 func (p *Proposal) quorum() int { return len(p.InitialVoters)/2 + 1 }
 
-// veto returns the number of rejections that prevent the proposal from reaching a quorum.
+// veto returns the number of rejections that it takes to prevent the proposal from reaching a majority.
 func (p *Proposal) veto() int { return len(p.InitialVoters) - p.quorum() + 1 }
 
 // Formed is the result of cluster formation for one node: its cluster ID, its node ID and the initial voters.
@@ -97,7 +97,7 @@ func (p *Proposal) formed(self DirectoryID) *Formed {
 	return f
 }
 
-// Kind is the kind of a request, and its first byte.
+// Kind is the type of a request. It is sent as the request's first byte.
 type Kind byte
 
 // FirstKind and LastKind delimit the range of request kinds that this package handles.
@@ -116,7 +116,7 @@ const (
 type request struct {
 	kind     Kind
 	Proposal *Proposal `json:"proposal,omitempty"` // for promise, commit and query
-	// Release asks the receiver to reject the proposal permanently if it can't reach the proposer either.
+	// Release asks the receiver to reject the proposal permanently if the receiver can't reach the proposer either.
 	Release bool `json:"release,omitempty"`
 	// Join describes the joining node. If ClusterID isn't empty, the node may join only that cluster.
 	Join      *joinRequest `json:"join,omitempty"`

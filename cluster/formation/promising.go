@@ -115,8 +115,8 @@ func (c *core) handleQuery(now int64, p *Proposal, release bool) response {
 	}
 	held := c.state.Promised
 	if c.state.Formed != nil {
-		// This node may have promised and then joined another cluster. The other members may have formed the proposed cluster
-		// without it.
+		// This node may have promised to support the proposal and then joined another cluster. The other members may have
+		// formed the proposed cluster without this node.
 		return response{Result: resultNever, Seen: c.state.Seen}
 	}
 	if held == nil || held.Ballot != p.Ballot {
@@ -146,13 +146,13 @@ func (c *core) stepPromised(now int64) {
 	c.awaitDecision(now)
 }
 
-// awaitDecision waits for the proposer's decision, and queries it after a timeout.
+// awaitDecision waits for the proposer's decision, and queries the proposer after a timeout.
 func (c *core) awaitDecision(now int64) {
 	p := c.state.Promised
 	if c.state.Released {
 		for _, other := range c.peers {
 			if other.Formed && other.ClusterID == p.ClusterID {
-				c.join(now) // the cluster may exist anyway; if a member responds, it has a quorum
+				c.join(now) // the cluster may exist anyway; if it answers the join request, it has a quorum
 				return
 			}
 		}

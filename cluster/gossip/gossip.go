@@ -245,7 +245,7 @@ func (delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
 
-// NotifyAlive rejects a member whose metadata is invalid, and one that would exceed maxMembers.
+// NotifyAlive rejects a member if its metadata is invalid, or if adding it would exceed maxMembers.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.g.name {
 		return nil
@@ -305,7 +305,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	if !known || back {
 		return
 	}
-	// memberlist doesn't distinguish the two cases.
+	// memberlist doesn't report whether the member left or stopped responding.
 	g.log.Info("gossip member left or is unresponsive", "address", m.Gossip, "node", m.NodeID)
 	wake.Signal(g.changed)
 	wake.Signal(g.memberLeft)

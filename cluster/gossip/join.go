@@ -96,7 +96,7 @@ func (g *Gossip) size() int {
 	return len(g.members)
 }
 
-// round tries to join every target address once. missing is true if any attempt failed.
+// round makes one join attempt at every target address. The result missing is true if any attempt failed.
 func (j *joiner) round(ctx context.Context) (missing bool) {
 	targets, unresolved := j.targets(ctx)
 	var (
@@ -190,7 +190,7 @@ func (j *joiner) resolve(ctx context.Context, name string) ([]string, error) {
 	return addresses, nil
 }
 
-// logJoinFailure logs why an address can't be joined. A refused connection is logged only at debug level.
+// logJoinFailure logs why a join attempt at an address failed. A refused connection is logged only at debug level.
 func (j *joiner) logJoinFailure(address string, err error) {
 	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), "*", "")), " ")
 	if isUnreadable(text) || strings.Contains(text, "EOF") {
@@ -204,8 +204,8 @@ func (j *joiner) logJoinFailure(address string, err error) {
 	j.g.log.Debug("cannot join through a broker; retrying", "address", address, "error", text)
 }
 
-// shouldLog reports whether to log an error for a name or address. It returns true at most once per logInterval for
-// each.
+// shouldLog reports whether to log an error for a name or address. It returns true at most once per logInterval for the
+// same name or address.
 func (j *joiner) shouldLog(about string) bool {
 	if at, logged := j.loggedAt[about]; logged && time.Since(at) < logInterval {
 		return false

@@ -10,9 +10,9 @@ import (
 const (
 	// maxStreams is the maximum number of concurrent inbound streams. Above it, each new stream evicts an existing one.
 	maxStreams = 64
-	// maxStreamBytes is the maximum number of bytes read from a stream. memberlist itself would accept 20 MiB, and buffers
-	// all of it before it checks the key. The largest valid message is a full member list, with less than 512 bytes per
-	// member. That list temporarily includes departed members.
+	// maxStreamBytes is the maximum number of bytes read from a stream. memberlist itself would accept 20 MiB, and would
+	// buffer all of it before checking the key. The largest valid message is a full member list, with less than 512 bytes
+	// per member. The limit is doubled because that list temporarily includes departed members.
 	maxStreamBytes = 2 * maxMembers * 512
 )
 

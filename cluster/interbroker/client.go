@@ -48,9 +48,9 @@ type Config struct {
 	// possible, because a broker responds to each connection's requests in order and a slow request blocks those behind
 	// it.
 	Connections int
-	// ChecksVersions makes the client send ApiVersions when it connects, and reject unsupported requests with
-	// ErrUnsupportedVersion. A broker would close the connection on such a request, which would fail the other in-flight
-	// requests. Set it if requests may go to a broker that runs an earlier release.
+	// ChecksVersions makes the client send ApiVersions when it connects, and fail requests that the broker doesn't support
+	// with ErrUnsupportedVersion. Otherwise the broker would close the connection on such a request, which would fail the
+	// other in-flight requests. Set it if requests may go to a broker that runs an earlier release.
 	ChecksVersions bool
 }
 
@@ -81,7 +81,7 @@ func New(cfg Config) *Client {
 }
 
 // Request sends a request to a broker. The caller must set the request's version, and must not change the request
-// afterwards. done may be called before Request returns. It is never called with locks held.
+// afterwards. The done callback may be called before Request returns, and is never called with locks held.
 func (c *Client) Request(node int32, r kmsg.Request, done func(kmsg.Response, error)) {
 	x := call{request: r, done: done, deadline: time.Now().Add(c.cfg.Timeout)}
 	c.mu.Lock()
@@ -97,8 +97,8 @@ func (c *Client) Request(node int32, r kmsg.Request, done func(kmsg.Response, er
 	}
 }
 
-// linkTo returns the broker's link with the fewest in-flight requests, or a new link if all are busy and the limit
-// allows it. mu is held.
+// linkTo returns the link to the broker that has the fewest in-flight requests. It creates a new link instead if all
+// are busy and Config.Connections allows another one. mu is held.
 func (c *Client) linkTo(node int32) *link {
 	var least *link
 	fewest := 0

@@ -12,14 +12,15 @@ import (
 )
 
 // Conn is a connection to another broker. Requests may be sent while earlier ones wait for their responses, which come
-// in the same order. One goroutine may send while another one reads. Conn supports only flexible versions.
+// in the same order. One goroutine may send while another one reads. Conn supports only flexible API versions
+// (KIP-482).
 type Conn struct {
 	nc               net.Conn
 	clientID         string
 	maxResponseBytes int
-	// KeepLargeBuffer is the number of consecutive small responses after which a large read buffer is released. Growing
-	// the buffer again for each large response costs more than copying the records. Set it only on connections that
-	// receive responses continuously.
+	// KeepLargeBuffer is the number of consecutive small responses after which a large read buffer is released. Keeping
+	// the buffer avoids growing it again for each large response, which costs more than copying the records. Set the field
+	// only on connections that receive responses continuously.
 	KeepLargeBuffer int
 	smallResponses  int
 
@@ -34,8 +35,8 @@ type Conn struct {
 const (
 	// maxKeptBufferBytes is the largest buffer that a connection keeps between messages.
 	maxKeptBufferBytes = 256 << 10
-	// initialBufferBytes is the initial size of a read buffer. The buffer grows as bytes arrive, not according to the size
-	// prefix.
+	// initialBufferBytes is the initial size of a read buffer. The buffer grows as bytes arrive, rather than being sized
+	// by the response's length prefix.
 	initialBufferBytes = 4 << 10
 	// shrunkBufferBytes is the size of the read buffer that replaces one larger than maxKeptBufferBytes.
 	shrunkBufferBytes = 64 << 10

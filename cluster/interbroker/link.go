@@ -56,7 +56,7 @@ func (l *link) inFlight() int {
 // run connects, and sends requests until the connection closes. Then it fails the remaining calls.
 func (l *link) run() {
 	err := l.serve()
-	l.c.removeLink(l) // no more calls are added
+	l.c.removeLink(l) // so that no more calls are added
 	if l.c.ctx.Err() != nil {
 		err = errClosed
 	}
@@ -109,7 +109,7 @@ func timeoutOr(err error) error {
 	return err
 }
 
-// write sends requests as they are queued. It returns nil if the reader has exited.
+// write sends requests as they are queued. It returns nil if it stops because the reader has exited.
 func (l *link) write(conn *Conn, ended chan error) error {
 	for {
 		select {

@@ -28,11 +28,12 @@ func (NoPeers) Request(_ int32, _ kmsg.Request, done func(kmsg.Response, error))
 // ErrQueueFull means that too many queries are already waiting for a broker.
 var ErrQueueFull = errors.New("the queue for the broker is full")
 
-// Lane identifies an ordered sequence of requests to a broker, of which one is in flight at a time. Different lanes are
-// independent.
+// Lane identifies an ordered sequence of requests to a broker. A lane has at most one request in flight. Different
+// lanes are independent.
 type Lane struct {
 	Node int32
-	// Name distinguishes the lanes of a broker; it may be empty. A broker has at most Config.MaxRequests of them.
+	// Name distinguishes the lanes to the same broker; it may be empty. There must be at most Config.MaxRequests lanes per
+	// broker.
 	Name string
 }
 
@@ -43,10 +44,10 @@ type Queue[T any] struct {
 	Peers Requester
 	// MaxWaiting is the maximum number of waiting queries per lane. Above it, Enqueue rejects queries.
 	MaxWaiting int
-	// Request builds a request from the first n queries. It is called with at least one query, and must return n >= 1.
+	// Request builds a request from the first n queries, where it chooses n. It is called with at least one query, and
+	// must return n >= 1.
 	Request func(queries []T) (r kmsg.Request, n int)
-	// OnResponse is called with the queries of a request and their response, or with the reason why there is none. No lock
-	// is held.
+	// OnResponse is called with the queries of a request, and with either the response or an error. No lock is held.
 	OnResponse func(queries []T, resp kmsg.Response, err error)
 
 	mu sync.Mutex

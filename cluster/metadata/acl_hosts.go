@@ -9,7 +9,7 @@ import (
 )
 
 // ParseHostRange parses the CIDR host of an ACL, ADDRESS/BITS. As in Kafka (CidrUtils), the address may have host bits
-// set, and leading zeros. The error messages match Kafka's.
+// set and may contain leading zeros. The error messages match Kafka's.
 func ParseHostRange(s string) (netip.Prefix, error) {
 	address, length, _ := strings.Cut(s, "/")
 	if strings.Contains(s, ":") {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Limits for admin operations. Kafka has none for most of these, and large requests can crash a Kafka broker.
+// Limits for admin operations. Kafka doesn't have most of these limits, and large requests can crash a Kafka broker.
 const (
 	// MaxPartitionsPerRequest is the maximum number of partitions that one request may add, and so also the maximum for a
 	// new topic.

@@ -23,7 +23,7 @@ func (i *Image) Authority() (certificate, sealedKey string) {
 }
 
 // AuthorityRestored reports whether the CA comes from a backup and no broker has used it yet. The restored cluster may
-// have another cluster key, with which the CA's key can't be decrypted.
+// have a different cluster key, which can't decrypt the CA's private key.
 func (i *Image) AuthorityRestored() bool {
 	return i.Configs(ConfigResource{Type: resourceAuthority})[authorityRestoredKey] != ""
 }

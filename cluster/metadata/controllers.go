@@ -20,17 +20,18 @@ type ControllerInfo struct {
 	Epoch int64
 	// Internal is the address for other nodes, HOST:PORT.
 	Internal string
-	// Directory is the ID of its metadata directory, which distinguishes it from another controller with the same node ID.
+	// Directory is the ID of the controller's metadata directory. It distinguishes controllers that have the same node ID.
 	Directory TopicID
 	// Incarnation is a random ID that changes with each restart.
 	Incarnation TopicID
-	// Rack is its broker.rack; empty if it has none.
+	// Rack is the controller's broker.rack, or empty if that isn't set.
 	Rack string `json:",omitempty"`
 }
 
 // Controller registrations are stored as configs of a private resource type, so that older brokers preserve them. The
-// resource name is the node ID. Its only config has the value "EPOCH DIRECTORY INCARNATION INTERNAL", with both IDs in
-// hexadecimal. If there is a rack, it follows URL-encoded as a fifth field, which older brokers ignore.
+// resource name is the node ID. The resource has a single config, whose value is "EPOCH DIRECTORY INCARNATION
+// INTERNAL", with both IDs in hexadecimal. If the controller has a rack, the URL-encoded rack follows as a fifth field,
+// which older brokers ignore.
 const (
 	resourceController int8 = -6
 	controllerKey           = "controller"
@@ -64,7 +65,8 @@ func removeController(id int32) Record {
 	return ConfigRecord{Resource: controllerResource(id), Key: controllerKey}
 }
 
-// parseController is the inverse of record. It returns nil if the config isn't in a format that this version writes.
+// parseController is the inverse of the record method. It returns nil if the config isn't in a format that this version
+// writes.
 func parseController(name, value string) *ControllerInfo {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {
@@ -110,7 +112,7 @@ func (e *imageEdit) setController(r ConfigRecord) {
 }
 
 // RegisterController registers a dedicated controller when its process starts. If a broker is registered with the same
-// ID, it is unregistered. The operation fails if that broker still has replicas.
+// ID, that broker is unregistered. The operation fails if that broker still has replicas.
 type RegisterController struct {
 	// Controller is the new registration; Epoch is ignored.
 	Controller ControllerInfo

@@ -28,8 +28,9 @@ func (i *Image) hasDecommissioned(id int32) bool {
 	return i.Configs(decommissionedBrokers)[strconv.Itoa(int(id))] != ""
 }
 
-// decommission returns the records that mark a broker as decommissioned and clear its cordoned.log.dirs. It returns
-// none if the broker is not cordoned, or is the only broker, which could otherwise never start again.
+// decommission returns the records that mark a broker as decommissioned and clear its cordoned.log.dirs. It returns no
+// records if the broker is not cordoned. It also returns none for the cluster's only broker, which could otherwise
+// never start again.
 func decommission(img *Image, b *BrokerInfo) []Record {
 	id := strconv.Itoa(int(b.ID))
 	own := ConfigResource{Type: ResourceBroker, Name: id}
@@ -40,8 +41,8 @@ func decommission(img *Image, b *BrokerInfo) []Record {
 		ConfigRecord{decommissionedBrokers, id, new(hex.EncodeToString(b.Directory[:]))}}
 }
 
-// reuseID returns the record that clears the decommissioned state of a broker ID for a new node, or none if the ID
-// isn't decommissioned.
+// reuseID returns the record that clears a broker ID's decommissioned state, so that a new node can use the ID. It
+// returns no record if the ID isn't decommissioned.
 func reuseID(img *Image, id int32) []Record {
 	if !img.hasDecommissioned(id) {
 		return nil

@@ -39,8 +39,8 @@ var clusterChoices, clusterDefaults = ConfigResource{Type: resourceChoices}, Con
 
 // unmatchedMinISR returns the value that the cluster's min.insync.replicas should be changed to: this broker's static
 // config if set, and otherwise the default for the number of brokers. ok is false if the cluster already has that
-// value, or if an operator set the current one. A small cluster is formatted with the value 1, so any other value is
-// assumed to be set by an operator.
+// value, or if an operator set the current value. A cluster that is formatted with fewer than three brokers starts with
+// the value 1, so any other value is assumed to have been set by an operator.
 func unmatchedMinISR(img *Image, static *config.Static) (want string, ok bool) {
 	_, chosen := img.Configs(clusterChoices)[MinInsyncReplicas]
 	if chosen || len(img.brokers) < maxDefaultReplicas || img.Configs(clusterDefaults)[MinInsyncReplicas] != "1" {

@@ -27,11 +27,11 @@ type elections struct {
 	img      *Image
 	env      Env
 	eligible bool // the ELR feature is enabled
-	// joins is the ID of a broker that is treated as live, and leaves the ID of one that is treated as not live,
-	// regardless of the image. Each may be noBroker.
+	// Regardless of the image, the broker whose ID is in joins is treated as live, and the broker whose ID is in leaves is
+	// treated as not live. Either field may be noBroker.
 	joins, leaves int32
 
-	topic   *TopicInfo // topic that minISR and unclean belong to
+	topic   *TopicInfo // the topic for which minISR and unclean were loaded
 	minISR  int
 	unclean bool
 }
@@ -45,10 +45,10 @@ const (
 	// electAny keeps the leader if it is still eligible, and otherwise elects the first eligible replica. If the topic
 	// allows unclean elections, it falls back to any live replica.
 	electAny electionKind = iota
-	// electPreferred elects the preferred replica if it is eligible, and otherwise works like electAny without unclean
-	// elections.
+	// electPreferred elects the preferred replica if it is eligible. Otherwise it works like electAny, but never holds an
+	// unclean election.
 	electPreferred
-	// electUnclean elects any live replica if none is eligible.
+	// electUnclean elects any live replica if no replica is eligible.
 	electUnclean
 )
 
@@ -82,7 +82,8 @@ func (e *elections) active(id int32) bool {
 func (b *BrokerInfo) Active() bool { return !b.Fenced && !b.Draining }
 
 // EffectiveMinISR returns how many replicas must be in sync for the high watermark to advance: min.insync.replicas,
-// capped at the replication factor (PROD-24). Replicas that a reassignment is adding don't count.
+// capped at the replication factor (rule PROD-24 in docs/contributing/kafka-rules.md). Replicas that a reassignment is
+// adding don't count.
 func (p *PartitionInfo) EffectiveMinISR(minInSyncReplicas int) int {
 	return max(1, min(minInSyncReplicas, len(p.Replicas)-len(p.Adding)))
 }
@@ -98,9 +99,9 @@ type losses struct {
 
 func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker} }
 
-// resolve returns the final state of a partition that changes from old to next. The caller has changed Replicas, ISR,
-// Offline, Adding, Removing or Recovering in next. This function completes a reassignment, elects a leader, and sets
-// all other fields. If changed is false, the result equals old.
+// resolve returns the final state of a partition, given its old state and the proposed state, next. In next, the caller
+// has changed Replicas, ISR, Offline, Adding, Removing or Recovering. resolve completes a reassignment if possible,
+// elects a leader, and sets all other fields. If the result changed is false, the returned state equals the old one.
 func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo, kind electionKind,
 	lost losses) (settled PartitionInfo, changed bool) {
 	e.loadTopicConfig(t)
@@ -118,8 +119,8 @@ func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo
 	return next, true
 }
 
-// keepEligible records the former members of an ISR that became too small or empty: in the ELR, or in the ISR if ELR is
-// disabled.
+// keepEligible keeps the former members of an ISR eligible to lead when the ISR has become too small or empty. It moves
+// them to the ELR, or keeps them in the ISR if ELR is disabled.
 func (e *elections) keepEligible(old, next *PartitionInfo, lost losses) {
 	if !e.eligible {
 		if len(next.ISR) == 0 {
@@ -161,14 +162,14 @@ func (e *elections) mayLeadWithSpace(p *PartitionInfo, id int32) bool {
 	return e.mayLead(p, id) && !e.full(id)
 }
 
-// losesAllCopies reports whether changing old to next would remove every replica that has the partition's records, or
-// all such replicas that are live.
+// losesAllCopies reports whether the change from old to next would remove every replica that has the partition's
+// records, or every live one among them.
 func (e *elections) losesAllCopies(old, next *PartitionInfo) bool {
 	return len(next.ISR)+len(next.ELR) == 0 ||
 		old.Leader != noBroker && !slices.ContainsFunc(next.Replicas, func(id int32) bool { return e.mayLead(next, id) })
 }
 
-// elect chooses the leader of next.
+// elect chooses the partition's leader and stores it in next.
 func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	live := func(id int32) bool { return e.live(next, id) }
 	may := func(id int32) bool { return e.mayLead(next, id) }
@@ -264,7 +265,8 @@ func completeReassignment(p *PartitionInfo) {
 // Reassigning reports whether a reassignment of the partition is in progress.
 func (p *PartitionInfo) Reassigning() bool { return len(p.Adding)+len(p.Removing) > 0 }
 
-// change applies edit to a partition, resolves its state, and appends the record if anything changed.
+// change calls the edit function on a partition, resolves the resulting state, and appends a record if anything
+// changed.
 func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind electionKind, lost losses,
 	edit func(next *PartitionInfo)) []Record {
 	old := t.Partitions[partition]
@@ -276,7 +278,7 @@ func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind
 	return records
 }
 
-// leave returns the records that remove a broker from every leader role and every ISR.
+// leave returns the records that remove a broker from all ISRs and end its leadership of all partitions.
 func (e *elections) leave(broker int32) (records []Record) {
 	e.leaves = broker
 	for t, n := range e.img.partitionsWhere(func(p *PartitionInfo) bool {

@@ -6,15 +6,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// FeatureEligibleLeaderReplicas is the feature of eligible leader replicas (KIP-966). When it is enabled,
-// min.insync.replicas can't be set per broker.
+// FeatureEligibleLeaderReplicas is the name of the eligible leader replicas feature (KIP-966). When the feature is
+// enabled, min.insync.replicas can't be set per broker.
 const FeatureEligibleLeaderReplicas = "eligible.leader.replicas.version"
 
 // FeatureMetadataVersion is the name of the metadata.version feature.
 const FeatureMetadataVersion = "metadata.version"
 
 // featureKRaftVersion is the feature that lets the voters of the metadata quorum change (KIP-853). Its level is
-// informational: the voters of a cluster can always change, and those of a single broker cannot.
+// informational: the voters of a cluster can always change, and a standalone broker always stays the only voter.
 const featureKRaftVersion = "kraft.version"
 
 // Feature is a feature flag with the range of levels that this broker supports. The ranges match Kafka 4.4.
@@ -59,7 +59,7 @@ type UpdateFeatures struct {
 	ValidateOnly bool
 }
 
-// Decide returns the records of the new levels.
+// Decide returns the records that set the new levels.
 func (op UpdateFeatures) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	for _, u := range op.Updates {

@@ -8,7 +8,7 @@ type Former struct {
 	Topic func(name string) FormerTopic
 }
 
-// FormerTopic is the cached state of a topic. Both values are reused when the topic is re-created.
+// FormerTopic is the state of a topic that clients may have cached. Both fields are used when the topic is re-created.
 type FormerTopic struct {
 	// ID is reused because franz-go stops using a topic whose ID has changed.
 	ID TopicID

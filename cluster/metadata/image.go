@@ -43,18 +43,19 @@ type BrokerInfo struct {
 	Endpoints []Endpoint
 	// Internal is the address for other brokers, HOST:PORT; empty for a standalone node.
 	Internal string
-	// Directory is the ID of its metadata directory. If a broker registers with a different directory ID, it has lost its
-	// data or is a different broker. The ID must not be exposed to clients, because SCRAM salts are derived from it.
+	// Directory is the ID of the broker's metadata directory. If a broker registers with a different directory ID, it has
+	// lost its data or is a different broker. The ID must not be exposed to clients, because SCRAM salts are derived from
+	// it.
 	Directory TopicID
 	// Incarnation is a random ID that changes with each restart.
 	Incarnation TopicID
 	// Draining is set during a controlled shutdown: the broker is not elected leader, and is removed from the ISRs.
 	Draining bool
-	// Full is set while the broker's disk is full. It then leads only partitions for which no in-sync replica has free
-	// space.
+	// Full is set while the broker's disk is full. The broker then leads only partitions for which no in-sync replica has
+	// free space.
 	Full bool
-	// LogDirs are the IDs of its data directories (KIP-858). If a directory is missing at the next registration, the
-	// replicas in it are considered lost.
+	// LogDirs are the IDs of the broker's data directories (KIP-858). If a directory is missing at the next registration,
+	// the replicas in it are considered lost.
 	LogDirs []TopicID
 }
 
@@ -165,8 +166,8 @@ func (i *Image) NumTopics() int { return i.topicsByName.n }
 // NumPartitions returns the total number of partitions.
 func (i *Image) NumPartitions() int { return i.partitions }
 
-// collidingTopic returns the name of a topic that differs from name only by '.' and '_', so that both would have the
-// same metric names. It returns "" if there is none.
+// collidingTopic returns the name of a topic that differs from the given name only in its use of '.' and '_'. Such
+// topics would have the same metric names. It returns "" if there is none.
 func (i *Image) collidingTopic(name string) string {
 	key, ok := collisionKey(name)
 	if !ok {

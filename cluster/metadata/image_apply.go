@@ -59,7 +59,7 @@ type changedPartition struct {
 	partition int32
 }
 
-// Apply returns the image that results from applying records, the batch with the given Raft index. The receiver isn't
+// Apply returns the image that results from applying a batch of records with the given Raft index. The receiver isn't
 // modified. An error means that the records are inconsistent with the image, and none of them may be applied.
 func (i *Image) Apply(index uint64, records []Record) (*Image, Delta, error) {
 	e := imageEdit{

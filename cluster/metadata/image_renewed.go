@@ -6,7 +6,8 @@ import (
 )
 
 // Renewal describes how to turn an old image into the initial image of a new metadata log, as when a test snapshot is
-// loaded. Running clients may have cached newer metadata.
+// loaded. Running clients may have cached metadata that is newer than the old image, so leader epochs and producer IDs
+// must not go backwards.
 type Renewal struct {
 	// ClusterID is the new cluster ID. If it is empty, the image's ID is kept.
 	ClusterID string
@@ -15,7 +16,7 @@ type Renewal struct {
 	// Brokers are the new brokers, in ascending order of ID. The nth one replaces the nth broker of the image. Each is
 	// registered as given, but unfenced and with a new epoch.
 	Brokers []BrokerInfo
-	// LeaderEpoch returns the lowest leader epoch of a topic that clients haven't seen.
+	// LeaderEpoch returns, for a topic, the lowest leader epoch that no client has seen yet.
 	LeaderEpoch func(topic string) int32
 }
 
@@ -75,8 +76,8 @@ func describeClusterSize(brokers int) string {
 }
 
 // withSuccessors returns the partition with each broker replaced by its successor. Brokers without a successor are
-// dropped. If no replica is left, the partition is assigned to the broker whose ID is in the argument first.
-func (p PartitionInfo) withSuccessors(successor map[int32]int32, first int32) PartitionInfo {
+// dropped. If no replica is left, the partition is assigned to broker fallbackID.
+func (p PartitionInfo) withSuccessors(successor map[int32]int32, fallbackID int32) PartitionInfo {
 	to := func(ids []int32) (others []int32) {
 		for _, id := range ids {
 			if other, ok := successor[id]; ok {
@@ -86,7 +87,7 @@ func (p PartitionInfo) withSuccessors(successor map[int32]int32, first int32) Pa
 		return others
 	}
 	if p.Replicas = to(p.Replicas); len(p.Replicas) == 0 {
-		p.Replicas = []int32{first}
+		p.Replicas = []int32{fallbackID}
 	}
 	if p.ISR = to(p.ISR); len(p.ISR) == 0 {
 		p.ISR = p.Replicas[:1]

@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Cluster links, their topic states and their notes (see LinkNote) are stored as configs of private resource types.
+// Cluster links, the states of their topics, and their notes (small key-value entries, see LinkNote) are stored as
+// configs of private resource types.
 const (
 	// resourceLinks has a single resource. Each config key is a link's name, and its value is the link as JSON.
 	resourceLinks int8 = -16
@@ -22,7 +23,7 @@ const (
 
 var allLinks = ConfigResource{Type: resourceLinks}
 
-// Link is a cluster link: it describes what this cluster mirrors from another one, its source.
+// Link is a cluster link: it describes what this cluster mirrors from another cluster, called the source.
 type Link struct {
 	Name string `json:"name"`
 	// From lists the source cluster's bootstrap servers. Properties are Java client properties for the source, and may
@@ -32,7 +33,7 @@ type Link struct {
 	// Topics and Exclude are regular expressions that match whole names.
 	Topics  []string `json:"topics,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// SinceMillis is the time of the first records to mirror, in Unix milliseconds; 0 for all.
+	// SinceMillis is the timestamp from which records are mirrored, in Unix milliseconds; 0 mirrors all records.
 	SinceMillis int64 `json:"sinceMillis,omitempty"`
 	// BytesPerSecond limits the mirroring rate of the whole cluster; 0 means unlimited.
 	BytesPerSecond int64 `json:"bytesPerSecond,omitempty"`
@@ -41,7 +42,8 @@ type Link struct {
 	// Groups enables mirroring of committed offsets. Rights enables mirroring of ACLs and quotas.
 	Groups bool `json:"groups,omitempty"`
 	Rights bool `json:"rights,omitempty"`
-	// Writable stops mirroring a topic at the first local write. Forward sends writes to the source.
+	// If Writable is set, the first local write to a topic ends its mirroring. If Forward is set, writes are sent to the
+	// source.
 	Writable bool `json:"writable,omitempty"`
 	Forward  bool `json:"forward,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
@@ -84,35 +86,35 @@ type MirrorTopic struct {
 	Reason string `json:"reason,omitempty"`
 	// Promotion is the current or completed promotion.
 	Promotion Promotion `json:"promotion,omitzero"`
-	// Ends are the partitions' log end offsets at the time the topic was sealed, which is SealedMillis.
+	// Ends are the partitions' log end offsets at the time that the topic was sealed. SealedMillis is that time.
 	Ends         []int64 `json:"ends,omitempty"`
 	SealedMillis int64   `json:"sealedMillis,omitempty"`
 }
 
 // Promotion describes how mirrors become ordinary topics. Topics with the same Promotion are promoted together.
 type Promotion struct {
-	// BegunMillis is when it was requested, in Unix milliseconds.
+	// BegunMillis is when the promotion was requested, in Unix milliseconds.
 	BegunMillis int64 `json:"begunMillis,omitempty"`
-	// DeadlineMillis is when it times out, in Unix milliseconds.
+	// DeadlineMillis is when the promotion times out, in Unix milliseconds.
 	DeadlineMillis int64 `json:"deadlineMillis"`
-	// QuietMillis is how long the source must have received no writes.
+	// QuietMillis is how long the source must go without writes before the topics are promoted.
 	QuietMillis int64 `json:"quietMillis"`
 	// Force promotes the topics as they are, regardless of the state of the source.
 	Force bool `json:"force,omitempty"`
-	// Why is the cause of a promotion that the operator did not request.
+	// Why is the reason for the promotion, if the operator did not request it.
 	Why string `json:"why,omitempty"`
 
 	// The fields below are new in format version 8. Older brokers drop them.
 
-	// Topics is the number of topics that the promotion started with. The promotion fails if any of them is no longer part
-	// of it.
+	// Topics is the number of topics that the promotion started with. The promotion fails if any of these topics is no
+	// longer included.
 	Topics int `json:"topics,omitempty"`
 	// All is set if the promotion covers every topic that the link selects, including topics that are created at the
 	// source during the promotion.
 	All bool `json:"all,omitempty"`
 	// AcceptLoss lets the promotion proceed even if the result differs from the source.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
-	// DirectQuietMillis is how long the source must have received no writes other than forwarded ones.
+	// DirectQuietMillis is like QuietMillis, but doesn't count the writes that the link forwards to the source.
 	DirectQuietMillis int64 `json:"directQuietMillis,omitempty"`
 }
 

@@ -23,7 +23,7 @@ func (d Delta) ChangesBrokerSettings(nodeID int32) bool {
 	})
 }
 
-// OnChange calls fn whenever the node's broker configs change. It also calls fn at the start if there are dynamic
+// OnChange calls fn whenever the node's broker configs change. It also calls fn once initially if there are dynamic
 // broker configs.
 func (s NodeSettings) OnChange(fn func(config.Layers)) {
 	s.Subscribe(func(d Delta, img *Image) {
@@ -47,8 +47,9 @@ type topicValues[T any] struct {
 	brokers T
 }
 
-// NewTopicSetting starts tracking a topic config. parse is the config.Layers method for its type, such as
-// config.Layers.Long. Subscribers that register later already see the new values when they are notified of a change.
+// NewTopicSetting starts tracking a topic config. parse is the config.Layers method for the config's type, such as
+// config.Layers.Long. The values are updated before later subscribers are notified of a change, so those subscribers
+// see the new values.
 func NewTopicSetting[T any](s NodeSettings, name string,
 	parse func(config.Layers, config.Scope, string) T) *TopicSetting[T] {
 	t := &TopicSetting[T]{name: name, parse: parse}

@@ -54,8 +54,8 @@ func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// check rejects an ACL that cannot be created. As in Kafka, the operation doesn't have to be valid for the resource
-// type.
+// check rejects an ACL that cannot be created. As in Kafka, the ACL's operation doesn't have to be valid for its
+// resource type.
 func (a ACL) check(img *Image) *APIError {
 	switch {
 	case a.ResourceType == aclResourceCluster && a.Name != "kafka-cluster":
@@ -104,8 +104,8 @@ type DeletedACLs struct {
 	Err  *APIError `json:"Refusal,omitempty"`
 }
 
-// DeleteACLs removes the ACLs that filters select. The result is []DeletedACLs, one for each filter, in request order.
-// An ACL that several filters select is in the result of each.
+// DeleteACLs removes the ACLs that match the filters. The result is []DeletedACLs, one for each filter, in request
+// order. An ACL that matches several filters appears in the result of each.
 type DeleteACLs struct{ Filters []ACLFilter }
 
 // Decide returns the records that remove the ACLs.

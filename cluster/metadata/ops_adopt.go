@@ -23,7 +23,7 @@ type AdoptTopics struct {
 	Topics []AdoptedTopic
 	// Expected are topics that aren't imported yet, but have committed offsets in the imported __consumer_offsets.
 	Expected map[string]ExpectedTopic
-	// NextProducerID is higher than every producer ID in the logs. New IDs are allocated from there.
+	// NextProducerID is higher than every producer ID in the logs. New producer IDs are allocated starting at this value.
 	NextProducerID int64
 }
 
@@ -86,7 +86,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// check reports whether the topic already exists, or returns the reason why it can't be imported.
+// check reports whether the topic already exists. It returns an error if the topic can't be imported.
 func (t AdoptedTopic) check(img *Image) (known bool, r *APIError) {
 	if t.Name == ClusterMetadataTopic {
 		return false, NewAPIError(kerr.InvalidRequest, "%s is the metadata log and cannot be imported as a topic.", t.Name)

@@ -8,8 +8,9 @@ type RecordBackup struct {
 	Millis int64 `json:"Millis"`
 }
 
-// Decide keeps the later of the stored time and the new one, because concurrent backups finish in any order. A stored
-// time in the future, caused by a wrong clock, is replaced, since it would hide that backups have stopped.
+// Decide keeps the later of the stored time and the new one, because concurrent backups finish in any order. However,
+// if a wrong clock has left a stored time in the future, that time is replaced. Otherwise nobody would notice if
+// backups stopped.
 func (op RecordBackup) Decide(img *Image, env Env) (Decision, error) {
 	millis := min(op.Millis, env.NowMillis)
 	if last, ok := img.LastBackupMillis(); ok && millis <= last && last <= env.NowMillis {

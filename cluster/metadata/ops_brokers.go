@@ -21,17 +21,18 @@ import (
 type RegisterBroker struct {
 	// Broker is the new registration; Epoch, Fenced, Draining and Full are ignored.
 	Broker BrokerInfo
-	// Unclean indicates that the earlier process may have lost acknowledged records: its replicas aren't eligible leaders
-	// any more.
+	// Unclean indicates that the broker's previous process may have lost acknowledged records, so its replicas are no
+	// longer eligible leaders.
 	Unclean bool
 	// Lost are the partitions whose data directory can't be read.
 	Lost []storage.TopicPartition
-	// Missing are the partitions that are in no data directory, although all directories are readable. They are new to the
-	// broker, or a directory was replaced.
+	// Missing are the partitions that aren't in any data directory, although all directories are readable. Either they are
+	// new to the broker, or a directory was replaced.
 	Missing []storage.TopicPartition
 	// Returned are the partitions in data directories that the broker didn't have at its previous startup.
 	Returned []storage.TopicPartition `json:",omitempty"`
-	// KnowsLinks is false for a broker of an older version, which would accept writes to mirror topics.
+	// KnowsLinks is set if the broker supports cluster links. An older broker doesn't, and would accept writes to mirror
+	// topics.
 	KnowsLinks bool `json:",omitempty"`
 	// Tiering is set if the broker has an object store for tiered storage.
 	Tiering bool `json:"Tiering,omitempty"`
@@ -132,9 +133,9 @@ func partitionSet(list []storage.TopicPartition) map[storage.TopicPartition]bool
 	return set
 }
 
-// UnfenceBroker lets a registered broker lead and join ISRs, once it has the metadata. The broker is elected for
-// leaderless partitions where it is eligible. An unknown broker or a different epoch fails with STALE_BROKER_EPOCH, as
-// for FenceBroker and DrainBroker.
+// UnfenceBroker lets a registered broker lead partitions and join ISRs, once it has caught up with the metadata. The
+// broker is elected leader of the leaderless partitions for which it is eligible. If the broker is unknown or has a
+// different epoch, the operation fails with STALE_BROKER_EPOCH, as do FenceBroker and DrainBroker.
 type UnfenceBroker struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -180,8 +181,9 @@ func (op FenceBroker) Decide(img *Image, env Env) (Decision, error) {
 	return Decision{Records: append(newElections(img, env).leave(op.BrokerID), BrokerRecord{next})}, nil
 }
 
-// DrainBroker starts the controlled shutdown of a broker, at its request: leadership moves to other in-sync replicas
-// where possible, and the broker leaves the ISRs. It is advertised to clients until it is fenced.
+// DrainBroker starts the controlled shutdown of a broker, at the broker's request: leadership moves to other in-sync
+// replicas where possible, and the broker leaves the ISRs. The broker is still advertised to clients until it is
+// fenced.
 type DrainBroker struct {
 	BrokerID    int32
 	BrokerEpoch int64

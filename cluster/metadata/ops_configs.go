@@ -54,8 +54,8 @@ type AlterConfigs struct {
 	LocalErrors []*APIError `json:"Refused"`
 }
 
-// ValidatedLocally returns the operation with the validation errors of the receiving broker, whose static configuration
-// is static.
+// ValidatedLocally returns the operation with the receiving broker's validation errors added. The static parameter is
+// that broker's static configuration.
 func (op AlterConfigs) ValidatedLocally(img *Image, static *config.Static) AlterConfigs {
 	op.LocalErrors = nil
 	for i, r := range op.Resources {
@@ -74,8 +74,8 @@ func (op AlterConfigs) ValidatedLocally(img *Image, static *config.Static) Alter
 	return op
 }
 
-// Authorized returns the operation with errors for the resources that the client isn't authorized to alter. As in
-// Kafka, duplicate keys and null values are reported before authorization errors, and all other errors after them.
+// Authorized returns the operation with an error added for each resource that the client isn't authorized to alter. As
+// in Kafka, duplicate keys and null values are reported before authorization errors, and all other errors after them.
 func (op AlterConfigs) Authorized(authorize func(ConfigResource) *APIError) AlterConfigs {
 	all := make([]*APIError, len(op.Resources))
 	copy(all, op.LocalErrors)
@@ -126,7 +126,7 @@ func (op AlterConfigs) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// alteration is the change of one resource in an AlterConfigs.
+// alteration is the change that an AlterConfigs operation makes to one resource.
 type alteration struct {
 	img      *Image
 	op       *AlterConfigs

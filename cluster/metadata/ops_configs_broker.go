@@ -81,10 +81,11 @@ func (a *alteration) checkBroker(next map[string]string) *APIError {
 }
 
 // listenerKeys are configs that Kafka applies to a running broker by opening and closing listeners. kbroker can't do
-// that, so they keep the values that the broker was started with.
+// that, so these configs keep the values that the broker was started with.
 var listenerKeys = []string{"listeners", "listener.security.protocol.map"}
 
-// saslKeys are the SASL configs of a listener. Kafka accepts new values for them, but keeps using the old users.
+// saslKeys are the SASL configs of a listener. Kafka accepts new values for them, but keeps authenticating against the
+// old list of users.
 var saslKeys = []string{"sasl.enabled.mechanisms", "sasl.jaas.config"}
 
 // requiresRestart reports whether a config only takes effect at startup.

@@ -11,13 +11,13 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// brokerChange holds a broker's configs before and after an alteration. Its checks reject the changes that Kafka's
-// Reconfigurable components reject at run time, although each value is valid by itself and would be accepted at
+// brokerChange holds a broker's configs before and after an alteration. Its checks reject the same changes that Kafka's
+// Reconfigurable components reject at run time, even where each value is valid by itself and would be accepted at
 // startup.
 type brokerChange struct{ before, after *config.Static }
 
-// threadKeys are the thread count configs. Kafka allows one change to at most double or halve them. kbroker applies the
-// same check, although most of them have no effect.
+// threadKeys are the thread count configs. In Kafka, a single change may at most double or halve a thread count.
+// kbroker applies the same check, although it ignores most of these configs.
 var threadKeys = []string{
 	"background.threads", "num.io.threads", "num.network.threads", "num.recovery.threads.per.data.dir",
 	"num.replica.fetchers",
@@ -114,7 +114,7 @@ func (c brokerChange) checkConnections() *APIError {
 }
 
 // checkClasses rejects class names, since kbroker cannot load Java classes. Kafka's built-in classes are accepted,
-// because their absence has no effect.
+// because kbroker behaves the same without loading them.
 func (c brokerChange) checkClasses() *APIError {
 	for _, k := range classKeys {
 		before, was := c.before.Get(k.key)
@@ -137,7 +137,7 @@ func (c brokerChange) checkClasses() *APIError {
 	return nil
 }
 
-// checkCordoned rejects log directories that the broker does not have.
+// checkCordoned rejects entries of cordoned.log.dirs that aren't among the broker's log directories.
 func (c brokerChange) checkCordoned() *APIError {
 	const key = "cordoned.log.dirs"
 	paths := logDirs(config.Layers{Static: c.after})

@@ -67,8 +67,8 @@ func checkTopicTiering(img *Image, env Env, current, set map[string]string) *API
 }
 
 // tierByDefault enables tiered storage for a new topic if config.TieredByDefault is set, the topic doesn't set
-// remote.storage.enable itself, and its other configs allow it. It skips names that start with an underscore: these are
-// internal topics, such as _schemas, which may have to be compacted later.
+// remote.storage.enable itself, and the topic's other configs allow tiering. It skips topics whose names start with an
+// underscore: these are internal topics, such as _schemas, which may have to be compacted later.
 func tierByDefault(img *Image, env Env, topic string, set map[string]string) {
 	if _, decided := set[RemoteStorageEnable]; decided || strings.HasPrefix(topic, "_") ||
 		!img.Layers(env.Static, env.NodeID, "").Bool(config.Broker, config.TieredByDefault) {

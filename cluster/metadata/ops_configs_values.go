@@ -20,8 +20,8 @@ func checkTopicConfigs(set map[string]string) *APIError {
 	return checkReleaseTopicConfigs(config.LatestKafka, nil, set)
 }
 
-// checkReleaseTopicConfigs checks that a topic's configs exist in a Kafka release and are valid. Configs that are
-// already in current are accepted, because they may have been set under another --kafka-version.
+// checkReleaseTopicConfigs checks that a topic's configs exist in a Kafka release and are valid. Configs that the topic
+// already has (the current parameter) are accepted, because they may have been set under another --kafka-version.
 func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[string]string) *APIError {
 	changed := slices.DeleteFunc(sortedKeys(set), func(name string) bool {
 		before, had := current[name]

@@ -42,7 +42,7 @@ func (p *PartitionInfo) Abandoned() bool {
 	return p.Leader == noBroker && len(p.ISR)+len(p.ELR)+len(p.LastKnownELR) == 0
 }
 
-// recoversFromReturnedDir reports whether a replica in a data directory that was missing and has been restored has all
-// of the partition's records. That is certain only if it is the only replica, because other replicas may have accepted
-// writes in the meantime.
+// recoversFromReturnedDir reports whether a replica is sure to have all of the partition's records when its missing
+// data directory is restored. That is the case only if it is the partition's only replica, because other replicas may
+// have accepted writes in the meantime.
 func (p *PartitionInfo) recoversFromReturnedDir() bool { return p.Abandoned() && len(p.Replicas) == 1 }

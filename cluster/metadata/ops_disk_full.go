@@ -3,8 +3,9 @@ package metadata
 import "slices"
 
 // SetBrokerFull records whether a broker's disk is full. If it is, leadership moves to other in-sync replicas with free
-// space. The broker remains the leader of partitions that have no such replica. Once it has space again, BalanceLeaders
-// moves leadership back. An unknown broker or a different epoch fails with STALE_BROKER_EPOCH.
+// space. The broker remains the leader of partitions that have no such replica. Once the broker has space again,
+// BalanceLeaders moves leadership back. If the broker is unknown or has a different epoch, the operation fails with
+// STALE_BROKER_EPOCH.
 //
 // One operation produces at most maxElectionsAtATime records, so that they fit into the metadata log even if the
 // controller's own disk is full. The next operation moves the remaining partitions.

@@ -5,22 +5,22 @@ import "strconv"
 // maxPartitionsGrownAtATime is the maximum number of partitions that one GrowInternalTopics operation adds replicas to.
 const maxPartitionsGrownAtATime = 200
 
-// maxInternalReplicas is the maximum replication factor that internal topics reach automatically. A higher one requires
-// a reassignment.
+// maxInternalReplicas is the highest replication factor to which internal topics are raised automatically. A higher one
+// requires a manual reassignment.
 const maxInternalReplicas = 3
 
 // GrowInternalTopics raises the replication factor of internal topics as brokers join, up to the configured value but
-// at most three. This is needed because they are created with no more replicas than there are brokers. Replicas are
-// added by reassignment, and the preferred leaders are balanced. Once the new replicas of all partitions are in sync,
-// the topic's min.insync.replicas is raised too (raisedMinISR). The cluster-wide value is raised with the number of
-// brokers (matchMinISR). The result is a topicGrowth.
+// at most three. This is needed because internal topics are created with no more replicas than there are brokers.
+// Replicas are added by reassignment, and the preferred leaders are balanced. Once the new replicas of all partitions
+// are in sync, the topic's min.insync.replicas is raised too (raisedMinISR). The cluster-wide min.insync.replicas is
+// raised as the number of brokers grows (matchMinISR). The result is a topicGrowth.
 type GrowInternalTopics struct{}
 
 // topicGrowth is the result of GrowInternalTopics.
 type topicGrowth struct {
 	// Partitions is how many partitions get more replicas.
 	Partitions int
-	// More is set if there may be other partitions to grow.
+	// More is set if other partitions may still need more replicas.
 	More bool
 }
 
@@ -34,7 +34,7 @@ func internalTopics() [3]struct{ name, prefix, minISR string } {
 	}
 }
 
-// Decide returns the records of the new replicas.
+// Decide returns the records that add the new replicas.
 func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	var growth topicGrowth
@@ -74,9 +74,10 @@ func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// raisedMinISR returns the records that raise min.insync.replicas for internal topics whose replication factor increase
-// is completed by the records in changes. The value is raised up to the configured one, but always allows one replica
-// to be down. Topics that haven't gained replicas are left unchanged, since an operator may have lowered the value.
+// raisedMinISR returns the records that raise min.insync.replicas for an internal topic when the given changes complete
+// the increase of its replication factor. The value is raised to at most the configured one, and always stays low
+// enough for one replica to be down. Topics that haven't gained replicas are left unchanged, since an operator may have
+// lowered the value.
 func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 	for _, internal := range internalTopics() {
 		t := img.Topic(internal.name)

@@ -37,8 +37,8 @@ type ISRMember struct {
 type AlteredPartition struct {
 	TopicID   TopicID
 	Partition int32
-	// Err is set if nothing was changed. The exception is NEW_LEADER_ELECTED: the change completed a reassignment, and
-	// another broker is now the leader.
+	// Err is set if the request was rejected, in which case nothing was changed. The exception is NEW_LEADER_ELECTED,
+	// which means that the change was made and completed a reassignment, and another broker is now the leader.
 	Err *APIError `json:"Refusal"`
 	// Info is the new state of the partition, if Err is nil.
 	Info *PartitionInfo

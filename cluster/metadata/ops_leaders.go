@@ -37,7 +37,7 @@ type PartitionOutcome struct {
 	Err       *APIError `json:"Refusal"`
 }
 
-// Decide returns the records of the new leaders.
+// Decide returns the records that set the new leaders.
 func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 	if op.Type != PreferredElection && op.Type != UncleanElection {
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "Unknown election type %d", op.Type)
@@ -121,7 +121,7 @@ type leaderBalance struct {
 	More bool
 }
 
-// Decide returns the records of the new leaders.
+// Decide returns the records that set the new leaders.
 func (op BalanceLeaders) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	var balance leaderBalance

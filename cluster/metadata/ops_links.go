@@ -79,8 +79,8 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 type SetLinkNotes struct {
 	Link  string
 	Notes map[string]string
-	// If is a precondition: nothing is written unless these notes currently have these values. An empty value means that
-	// the note doesn't exist.
+	// The If field is a precondition: nothing is written unless these notes currently have these values. An empty value
+	// means that the note must not exist.
 	If map[string]string `json:",omitempty"`
 }
 
@@ -122,8 +122,8 @@ type SourceTopic struct {
 	Name string
 	// ID is zero if the source has no topic IDs.
 	ID TopicID
-	// LeaderEpochs has an epoch for each partition. The mirror's leader epoch must not be lower, because clients hang on a
-	// record whose epoch is higher than the one in the metadata.
+	// LeaderEpochs holds the source's leader epoch for each partition. The mirror's leader epoch must not be lower,
+	// because clients hang on a record whose epoch is higher than the one in the metadata.
 	LeaderEpochs []int32
 	// Configs are the desired configs of the mirror topic. If nil, they are left unchanged.
 	Configs map[string]string
@@ -238,8 +238,8 @@ func (c *topicCreation) updateMirror(link string, t SourceTopic) *APIError {
 	return nil
 }
 
-// ChangedSettings returns the records that change a mirror topic's configs to wanted. It leaves min.insync.replicas
-// unchanged, because that depends on this cluster's replication factor.
+// ChangedSettings returns the records that change a mirror topic's configs to the wanted ones. It leaves
+// min.insync.replicas unchanged, because that depends on this cluster's replication factor.
 func ChangedSettings(img *Image, topic string, wanted map[string]string) (records []Record) {
 	r := ConfigResource{ResourceTopic, topic}
 	has, all := img.Configs(r), maps.Clone(wanted)

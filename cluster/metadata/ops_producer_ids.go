@@ -8,8 +8,8 @@ import (
 // ProducerIDBlock is how many producer IDs a broker reserves at a time (KIP-730).
 const ProducerIDBlock = 1000
 
-// maxBlockMillis caps the time that producer IDs are derived from, so that a clock that is far ahead can't use up all
-// IDs.
+// maxBlockMillis caps the timestamp from which producer IDs are derived, so that a clock that is far ahead can't use up
+// all IDs.
 const maxBlockMillis = 1 << 52 / ProducerIDBlock
 
 var errNoProducerIDs = errors.New("producer IDs are exhausted")

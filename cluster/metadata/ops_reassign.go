@@ -27,12 +27,12 @@ type TopicReassignment struct {
 // that only the earlier one added are removed immediately.
 type AlterReassignments struct {
 	Topics []TopicReassignment
-	// KeepReplicationFactor rejects a change of the replication factor (KIP-860). During a reassignment, the target
-	// replica count is compared.
+	// KeepReplicationFactor rejects a change of the replication factor (KIP-860). If a reassignment is in progress, the
+	// new replica count is compared with the target count of that reassignment.
 	KeepReplicationFactor bool
 }
 
-// Decide returns the records of the new assignments.
+// Decide returns the records that store the new assignments.
 func (op AlterReassignments) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
 	e := newElections(img, env)
@@ -90,7 +90,7 @@ func (p *PartitionInfo) originalReplicas() []int32 {
 	return keepIDs(p.Replicas, func(id int32) bool { return !slices.Contains(p.Adding, id) })
 }
 
-// reassigned returns the partition with a reassignment to target.
+// reassigned returns the partition's state after a reassignment to the target replicas has started.
 func (e *elections) reassigned(p *PartitionInfo, target []int32) PartitionInfo {
 	next := *p
 	original := p.originalReplicas()

@@ -23,18 +23,18 @@ var (
 	tieringNodes = ConfigResource{Type: resourceTiering, Name: "nodes"}
 )
 
-// MaxRemoteSegments is the maximum number of remote segments in a cluster, about 60 TiB if they have the full size.
-// Each takes 72 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
+// MaxRemoteSegments is the maximum number of remote segments in a cluster. If all of them are full, that is about 60
+// TiB. Each segment takes 72 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
 const MaxRemoteSegments = 2_000_000
 
 // RemoteStoreID returns the random name of the directory that holds this cluster's objects, or "" if no topic has been
-// tiered yet. The cluster ID is unsuitable for this, because restored clusters and many test clusters have the same
-// cluster ID.
+// tiered yet. The cluster ID can't serve as that name, because a restored cluster has the same ID as the original, and
+// many test clusters share one ID.
 func (i *Image) RemoteStoreID() string { return i.Configs(remoteStoreResource)[remoteStoreKey] }
 
 // SetRemoteStoreID sets Image.RemoteStoreID to New if it is still Old and there are no remote segments. Otherwise it
-// changes nothing. Setting the current ID again syncs the metadata log of a standalone node. The operation has no
-// result.
+// changes nothing. On a standalone node, setting the ID to its current value forces an fsync of the metadata log. The
+// operation has no result.
 type SetRemoteStoreID struct {
 	Old string `json:"Old"`
 	New string `json:"New"`
@@ -66,8 +66,8 @@ func (i *Image) RemoteStoreClaims() []string {
 	return strings.Fields(i.Configs(remoteStoreResource)[remoteClaimsKey])
 }
 
-// recentClaims is the number of tokens that are kept even if their objects were not found, since those may still be
-// uploading.
+// recentClaims is the number of recent tokens that are kept even if their objects were not found, since those objects
+// may still be uploading.
 const recentClaims = 16
 
 // ClaimRemoteStore adds a token to Image.RemoteStoreClaims. It has no result.
@@ -162,7 +162,8 @@ func (i *Image) CheckTieringAvailable(env Env) *APIError {
 	return nil
 }
 
-// RemoteLogChange identifies the partition of a change to a remote log, and the leader epoch in which it was decided.
+// RemoteLogChange identifies the partition whose remote log is to be changed, and the leader epoch in which the leader
+// decided on the change.
 type RemoteLogChange struct {
 	TopicID     TopicID `json:"TopicID"`
 	Partition   int32   `json:"Partition"`

@@ -9,14 +9,14 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// initialFeatures are the features of a new cluster, each at its highest level (AV-10). kraft.version is omitted,
-// because it isn't stored in the metadata.
+// initialFeatures are the features of a new cluster, each at its highest level (rule AV-10 in
+// docs/contributing/kafka-rules.md). kraft.version is omitted, because it isn't stored in the metadata.
 func initialFeatures() []Feature {
 	return slices.DeleteFunc(SupportedFeatures(), func(f Feature) bool { return f.Name == featureKRaftVersion })
 }
 
-// FormatCluster writes the first records of a new cluster. The first active controller submits it. A cluster that has
-// an ID keeps it. The result is the ID.
+// FormatCluster writes the first records of a new cluster. The first active controller submits this operation. If the
+// cluster already has a cluster ID, that ID is kept. The result is the cluster ID.
 type FormatCluster struct {
 	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, a new cluster gets a
 	// random ID, and any existing ID is accepted.
@@ -31,7 +31,7 @@ type FormatCluster struct {
 // NeedsSync returns true: clients must not see a cluster that a power loss would erase.
 func (op FormatCluster) NeedsSync() bool { return true }
 
-// Decide returns the first records, or none if the cluster has an ID.
+// Decide returns the cluster's first records, or none if the cluster already has an ID.
 func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	if img.ClusterID != "" {
 		if op.ClusterID != "" && op.ClusterID != img.ClusterID {
@@ -79,9 +79,9 @@ type StartNode struct {
 	NewDirs bool
 }
 
-// NeedsSync returns true after an unclean shutdown, because an epoch that a log may have seen must not be reused, even
-// after a power loss with --durability os. It also returns true for new directories, which must be recorded before they
-// receive records.
+// NeedsSync returns true after an unclean shutdown, because a leader epoch that may have been written to a log must not
+// be reused, even after a power loss with --durability os. It also returns true if there are new directories, which
+// must be in the metadata before any data is written to them.
 func (s StartNode) NeedsSync() bool { return s.Unclean || s.NewDirs }
 
 // Decide returns the records of the registration and of the partitions that change.

@@ -112,7 +112,7 @@ type topicCreation struct {
 	env     Env
 	records []Record
 	total   int  // partitions in the cluster, including those of this request
-	matched bool // set if records already contains the increase of the cluster-wide min.insync.replicas
+	matched bool // set if the records already raise the cluster-wide min.insync.replicas
 	// validating is set for validate-only requests, which create nothing.
 	validating bool
 }
@@ -319,8 +319,8 @@ func allFenced(partition int32) *APIError {
 		partition)
 }
 
-// checkAssignment checks the replicas that a client chose for a partition. If want is above 0, the replica count must
-// equal it.
+// checkAssignment checks the replicas that a client chose for a partition. If the parameter want is positive, there
+// must be exactly that many replicas.
 func checkAssignment(img *Image, replicas []int32, want int) *APIError {
 	if len(replicas) == 0 {
 		return NewAPIError(kerr.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")

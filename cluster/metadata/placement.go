@@ -70,7 +70,8 @@ func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) 
 }
 
 // cordonedBrokers returns a function that reports whether all data directories of a broker are cordoned. This node
-// doesn't know the directories of other brokers: those count as cordoned only if their config cordons all directories.
+// doesn't know the directories of other brokers, so another broker counts as cordoned only if its config cordons all
+// directories.
 func cordonedBrokers(img *Image, env Env) func(int32) bool {
 	return func(id int32) bool {
 		layers := img.Layers(env.Static, id, "")
@@ -145,7 +146,8 @@ func (p *placement) addFollower(placed []int32, b *BrokerInfo) []int32 {
 	return append(placed, b.ID)
 }
 
-// nextFollower returns the best broker for another replica of partition n, or nil if every broker has one.
+// nextFollower returns the best broker for another replica of partition n, or nil if every broker already has a replica
+// of it.
 func (p *placement) nextFollower(n int, placed []int32) (best *BrokerInfo, addsRack bool) {
 	inRack := p.replicasByRack(placed)
 	var bestRank [6]int
@@ -158,7 +160,8 @@ func (p *placement) nextFollower(n int, placed []int32) (best *BrokerInfo, addsR
 			if !b.Active() {
 				inactive = 1
 			}
-			// Ties are broken pseudo-randomly. Taking the next broker on the ring would favor those that follow a skipped one.
+			// Ties are broken pseudo-randomly. Taking the next broker on the ring would favor the brokers that come right after
+			// a skipped one.
 			tie := rand.NewPCG(uint64(n), uint64(b.ID)).Uint64()
 			rank := [...]int{min(inRack[rackOf(b)], 1), inactive, inRack[rackOf(b)], p.pairs[[2]int32{placed[0], b.ID}],
 				p.follows[b.ID], int(tie >> 33)}

@@ -168,12 +168,12 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 	}
 	first := map[QuotaEntity]int{}
 	d := Decision{Result: results}
-	remaining := -1 // remaining entity capacity; computed when needed
+	remaining := -1 // how many more entities are allowed; computed when needed
 	for i, a := range op.Entities {
 		if results[i] != nil {
 			continue
 		}
-		// As in Kafka, the first entry of an entity is applied, although the response is an error.
+		// As in Kafka, if an entity is listed twice, its first entry is applied, although the response reports an error.
 		if before, twice := first[entities[i]]; twice {
 			results[i] = NewAPIError(kerr.InvalidRequest, "Ignoring duplicate entity %s", entities[i].resource().Name)
 			results[before] = results[i]
@@ -296,8 +296,8 @@ func checkQuota(key string, value float64, ofIP bool) *APIError {
 	return nil
 }
 
-// QuotaMatch is a filter component. It matches entities with a component of this type that has the given name or, with
-// Any, any name including the default.
+// QuotaMatch is a filter component. It matches entities that have a component of this type with the given name. If Any
+// is set, every name matches, including the default.
 type QuotaMatch struct {
 	Type string
 	Any  bool
@@ -311,8 +311,8 @@ type DescribedQuota struct {
 	Values map[string]float64
 }
 
-// MatchingQuotas returns the sorted entities that satisfy all matches. If strict is set, it omits entities with
-// additional components. Each type may appear once in matches.
+// MatchingQuotas returns the entities that match all filter components, sorted. If strict is set, it omits entities
+// with additional components. Each entity type may appear at most once in the filter.
 func (i *Image) MatchingQuotas(matches []QuotaMatch, strict bool) []DescribedQuota {
 	found := map[string]DescribedQuota{}
 	for e, values := range i.quotas() {

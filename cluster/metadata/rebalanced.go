@@ -29,8 +29,8 @@ func (op MarkRebalanced) Decide(img *Image, _ Env) (d Decision, err error) {
 	return d, nil
 }
 
-// clearNodeMarks returns the records that remove the voter pin and the rebalance mark of a node that is unregistered,
-// so that they do not apply to the next node with its ID.
+// clearNodeMarks returns the records that remove a node's voter pin and rebalance mark when the node is unregistered,
+// so that they do not apply to the next node with the same ID.
 func clearNodeMarks(img *Image, id int32) []Record {
 	records := pinRecords(img, id, VoterAutomatic)
 	if img.Rebalanced(id) {

@@ -75,8 +75,8 @@ func appendRecord(b []byte, r Record) []byte {
 	return b
 }
 
-// appendPartitionTail appends the fields that the first version of the record didn't have, if any is set. Otherwise the
-// record stays readable by older brokers.
+// appendPartitionTail appends the fields that were added after the first version of the record, but only if at least
+// one of them is set. Without them, the record stays readable by older brokers.
 func appendPartitionTail(b []byte, p *PartitionInfo) []byte {
 	more := len(p.Adding)+len(p.Removing)+len(p.ELR)+len(p.LastKnownELR) > 0 || p.Recovering
 	if len(p.Offline) > 0 || more {
@@ -100,8 +100,8 @@ func (d *RecordDecoder) partitionTail(p *PartitionInfo) {
 	}
 }
 
-// appendBrokerTail appends the fields that the first version of the record did not have, if any is set. A standalone
-// node never sets them.
+// appendBrokerTail appends the fields that were added after the first version of the record, but only if at least one
+// of them is set. A standalone node never sets them.
 func appendBrokerTail(b []byte, i *BrokerInfo) []byte {
 	if i.Internal == "" && i.Directory == (TopicID{}) && i.Incarnation == (TopicID{}) && !i.Draining && !i.Full &&
 		len(i.LogDirs) == 0 {

@@ -204,7 +204,7 @@ func (e *imageEdit) applyRemoteLog(r RemoteLogRecord) error {
 	return nil
 }
 
-// setRemoteLog replaces the remote log of a partition of a topic that this edit owns.
+// setRemoteLog replaces a partition's remote log. This edit must own the topic.
 func (e *imageEdit) setRemoteLog(t *TopicInfo, partition int32, r *RemoteLog) {
 	p := *t.Partitions[partition]
 	e.remote.add(p.Remote, -1)

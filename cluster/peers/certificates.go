@@ -29,9 +29,10 @@ var (
 	errCertificateRejected = errors.New("the peer rejected this broker's certificate")
 )
 
-// verifyPeer verifies the certificate of another node. It must chain to the roots; host names aren't verified. A
-// certificate that allows only server authentication is accepted, because public CAs issue no other kind. Since public
-// CAs issue certificates to anyone, such a certificate must be for the same registered domain as this node's own.
+// verifyPeer verifies the certificate of another node. The certificate must chain to one of the root CAs; host names
+// aren't verified. A certificate that allows only server authentication is accepted, because public CAs issue no other
+// kind. Since public CAs issue certificates to anyone, such a certificate must be for the same registered domain as
+// this node's own.
 func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 {
 		return errors.New("no certificate")
@@ -55,8 +56,9 @@ func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.Ce
 	return err
 }
 
-// sameOwner reports whether peer may have the same owner as own. That is the case if peer has no name that a public CA
-// would issue a certificate for, or has a name in one of own's registered domains.
+// sameOwner reports whether the peer's certificate may have the same owner as this node's. That is the case if the
+// peer's certificate has no name that a public CA would certify, or if it has a name in one of the registered domains
+// of this node's certificate.
 func sameOwner(own, peer *x509.Certificate) bool {
 	domains := func(c *x509.Certificate) (registered []string) {
 		for _, name := range c.DNSNames {
@@ -102,8 +104,8 @@ func certificateProblem(err error) string {
 	return ""
 }
 
-// watchCertificates reloads the certificate files when they change, and warns before this node's certificate expires,
-// until Close. Open connections keep their certificates.
+// watchCertificates runs until Close. It reloads the certificate files when they change, and warns before this node's
+// certificate expires. Open connections keep their certificates.
 func (p *Peers) watchCertificates() {
 	files := certificateFiles(p.cfg)
 	var warned time.Time

@@ -78,8 +78,8 @@ func (p *Peers) newConn(made *establishedConn, service service, dialed bool) *co
 	return c
 }
 
-// register adds a connection to the tables if the limits allow it. If read isn't nil, it also starts the writer and the
-// reader. After an error, the caller has to close the connection.
+// register adds a connection to the tables if the limits allow it. If the read function isn't nil, register also starts
+// the writer and reader goroutines. After an error, the caller has to close the connection.
 func (p *Peers) register(c *conn, read func()) error {
 	p.mu.Lock()
 	err := p.registerLocked(c)
@@ -120,8 +120,8 @@ func (p *Peers) registerLocked(c *conn) error {
 	return nil
 }
 
-// excessLocked returns the oldest connection from c's node for the same service if that node has too many, and
-// otherwise nil.
+// excessLocked checks whether c's node has too many connections for c's service. If so, it returns the oldest of them,
+// and otherwise nil.
 func (p *Peers) excessLocked(c *conn) (oldest *conn) {
 	count := 0
 	for other := range p.nodes[c.node].conns {
@@ -139,7 +139,8 @@ func (p *Peers) excessLocked(c *conn) (oldest *conn) {
 	return oldest
 }
 
-// close closes the connection. byUs is set if this side closes it, not the peer or the network.
+// close closes the connection. byUs is true if this node initiated the close, and false if the peer or the network
+// caused it.
 func (c *conn) close(cause error, byUs bool) {
 	c.mu.Lock()
 	if c.done {
@@ -187,7 +188,8 @@ func (c *conn) put(f frame) bool {
 	return true
 }
 
-// putWait queues a frame once it fits. It returns false if the connection is closed.
+// putWait waits until the queue has capacity for the frame, and then queues it. It returns false if the connection is
+// closed.
 func (c *conn) putWait(f frame) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -267,8 +269,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// readFrames passes each non-empty frame to take, which may retain it. It returns when the connection closes. An error
-// from take closes the connection.
+// readFrames passes each non-empty frame to the take callback, which may retain the frame. readFrames returns when the
+// connection closes. An error from the callback closes the connection.
 func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 	r := c.p.readers.Get().(*bufio.Reader)
 	r.Reset(c)
@@ -296,8 +298,8 @@ func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 	}
 }
 
-// sweep checks all connections until Close. It closes those that are idle or whose node was replaced or is no longer
-// known, and sends a keepalive on those that haven't sent anything recently.
+// sweep periodically checks all connections, until Close. It closes a connection if it is idle, or if its node was
+// replaced or is no longer known. It sends a keepalive on connections that haven't sent anything recently.
 func (p *Peers) sweep() {
 	for p.sleep(sweepInterval, nil) {
 		p.mu.Lock()

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// establishedConn is a connection whose hello was accepted.
+// establishedConn is a connection whose hello (the first message; see the package documentation) was accepted.
 type establishedConn struct {
 	raw       net.Conn // the TCP connection; unlike the TLS connection, closing it never blocks
 	nc        net.Conn
@@ -46,8 +46,8 @@ func (p *Peers) secureClient(ctx context.Context, raw net.Conn) (net.Conn, error
 	return nc, nc.HandshakeContext(ctx)
 }
 
-// connect opens a connection for a service. Its errors wrap errNotSent. If the port is closed, connectionRefused is
-// true for the error; if the hello was rejected, it wraps a *rejectedError.
+// connect opens a connection for a service. Its errors wrap errNotSent. If the port is closed, connectionRefused
+// returns true for the error. If the hello was rejected, the error wraps a *rejectedError.
 func (p *Peers) connect(ctx context.Context, address string, service service, to int32) (*establishedConn, error) {
 	if p.ctx.Err() != nil {
 		return nil, errClosed

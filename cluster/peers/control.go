@@ -51,7 +51,7 @@ func (p *Peers) callerOf(to int32) (*caller, error) {
 	return c, nil
 }
 
-// evictCallers removes the callers that have no connection and whose node has no address.
+// evictCallers removes each caller that has no connection, if its node no longer has an address.
 func (p *Peers) evictCallers() {
 	p.mu.Lock()
 	callers := slices.Collect(maps.Values(p.callers))
@@ -278,7 +278,7 @@ func (p *Peers) readRequests(c *conn) {
 	})
 }
 
-// serveCall handles one request. If the handler panics, only the connection is closed.
+// serveCall handles one request. If the handler panics, the connection is closed, but the process keeps running.
 func (p *Peers) serveCall(c *conn, b []byte) {
 	defer func() {
 		if r := recover(); r != nil {

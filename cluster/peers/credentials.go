@@ -62,8 +62,8 @@ func newCredentials(cfg Config) (*credentials, error) {
 	}
 }
 
-// readPEM reads a file of certificates or keys in any text encoding. If it isn't text, it is returned as it is, and the
-// PEM parser reports the error.
+// readPEM reads a file of certificates or keys in any text encoding. If the file isn't text, its bytes are returned
+// unchanged, and the PEM parser reports the error.
 func readPEM(path string) ([]byte, error) {
 	content, err := os.ReadFile(path)
 	if pem, notText := text.Decode(content); notText == nil {
@@ -84,8 +84,9 @@ func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return tls.X509KeyPair(certificate, key)
 }
 
-// issueCertificate creates a node certificate, signed by the CA that is derived from the cluster key. Certificates
-// never expire: the clocks of nodes may differ, and a certificate lives only as long as its process.
+// issueCertificate creates a node certificate, signed by the CA that is derived from the cluster key. These
+// certificates never expire, because the clocks of nodes may differ, and because each one is used only as long as its
+// process runs.
 func issueCertificate(key []byte) (tls.Certificate, *x509.CertPool, error) {
 	if len(key) < minKeyBytes {
 		return tls.Certificate{}, nil, fmt.Errorf("the cluster key must have at least %d bytes, but has %d", minKeyBytes,

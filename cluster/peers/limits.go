@@ -17,14 +17,14 @@ const (
 	// maxText is the maximum length of a rejection reason in bytes.
 	maxText = 512
 
-	// maxQueuedMessages and maxQueuedBytes limit the frames that wait to be sent on a connection; a single frame may be
-	// larger.
+	// maxQueuedMessages and maxQueuedBytes limit the frames that are waiting to be sent on a connection. A single frame
+	// may exceed maxQueuedBytes.
 	maxQueuedMessages = 4096
 	maxQueuedBytes    = 64 << 20
 	// maxCalls is the maximum number of calls per connection that are awaiting a response.
 	maxCalls = 4096
-	// maxServedCalls and maxServedBytes limit the requests of a connection that are being handled. At the limit, the
-	// connection isn't read.
+	// maxServedCalls and maxServedBytes limit the number and size of the requests that are being handled for one
+	// connection. At the limit, the node stops reading from the connection.
 	maxServedCalls = 256
 	maxServedBytes = 64 << 20
 	// maxHandshakes is the maximum number of concurrent inbound handshakes. Above it, the oldest one is closed.
@@ -58,7 +58,8 @@ const (
 	linkExpiry = time.Minute
 	// maxCallTimeout is the maximum timeout of a call and of its handler.
 	maxCallTimeout = time.Minute
-	// replacedWait is how long a node's new process waits for the previous process's connections to close.
+	// replacedWait is how long to wait for the connections of a node's previous process to close when its new process
+	// connects.
 	replacedWait = 200 * time.Millisecond
 	// rejectionLogInterval is the minimum interval between log messages about rejected connections, per reason.
 	rejectionLogInterval = time.Minute

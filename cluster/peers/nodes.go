@@ -150,8 +150,8 @@ func (p *Peers) onConnectionLost(id int32) {
 	n.probing = p.backgroundLocked(func() { p.probe(id, n) })
 }
 
-// probe checks whether a node is still running at its last address. onConnectionRefused, onOtherProcess and
-// recordInstance act on the result.
+// probe checks whether a node is still running at its last address. The result is handled by onConnectionRefused,
+// onOtherProcess or recordInstance.
 func (p *Peers) probe(id int32, n *node) {
 	for {
 		p.mu.Lock()

@@ -22,8 +22,8 @@ import (
 type Config struct {
 	// NodeID returns this node's ID, or -1 while it has none.
 	NodeID func() int32
-	// ClusterID returns this node's cluster ID, or "" while it is unknown. Nodes reject each other if both IDs are known
-	// and differ.
+	// ClusterID returns this node's cluster ID, or "" while it is unknown. Two nodes reject each other if both know their
+	// cluster ID and the IDs differ.
 	ClusterID func() string
 	// Directory is the ID of this node's metadata directory. It distinguishes this node from another broker that took over
 	// its node ID.
@@ -38,8 +38,8 @@ type Config struct {
 	// CertFile, KeyFile and CAFile are PEM files with this node's certificate, its private key, and the CA that signed
 	// all nodes' certificates. They take precedence over Key.
 	CertFile, KeyFile, CAFile string
-	// IsBroker returns an error if a certificate that the CA has signed doesn't identify a broker. If it is nil, all such
-	// certificates are accepted.
+	// IsBroker is called for a certificate that the CA has signed, and returns an error if the certificate doesn't
+	// identify a broker. If IsBroker is nil, all such certificates are accepted.
 	IsBroker func(own, peer *x509.Certificate) error
 	// Address returns the address of a node's internal port, HOST:PORT, or "" if that isn't known.
 	Address func(node int32) string
@@ -66,9 +66,9 @@ type Handler interface {
 // Exit identifies a process that has exited.
 type Exit struct {
 	Node int32
-	// Instance is the process's Peers.Instance. The node may have been restarted long ago.
+	// Instance is the Peers.Instance of the process that exited. The report can arrive long after the node was restarted.
 	Instance uint64
-	// Replaced is set if the only evidence is that another process has the node's ID or address now.
+	// Replaced is set if the only evidence of the exit is that another process now has the node's ID or address.
 	Replaced bool
 }
 
@@ -82,7 +82,7 @@ var (
 	// errNotSent means that the request was certainly not executed, because it was never sent. Code that does not import
 	// this package can look for an error in the chain with the method NotSent() bool.
 	errNotSent error = notSent{}
-	// errInterrupted means that the request may have been executed, or may still be.
+	// errInterrupted means that the request may already have been executed, or may be executed later.
 	errInterrupted = errors.New("the connection closed before the response arrived")
 	// errUnknownAddress wraps errNotSent: the node's address is unknown.
 	errUnknownAddress = fmt.Errorf("%w: the node's address isn't known", errNotSent)
@@ -92,7 +92,7 @@ var (
 	errClosed = fmt.Errorf("%w: this node is stopping", errNotSent)
 	// errTooLarge wraps errNotSent: the request is larger than maxControlMessage.
 	errTooLarge = fmt.Errorf("%w: the message is larger than %d bytes", errNotSent, maxControlMessage)
-	// errBusy wraps errNotSent: too many requests wait for that node already.
+	// errBusy wraps errNotSent: too many requests to that node are already pending.
 	errBusy = fmt.Errorf("%w: too many requests to the node are pending", errNotSent)
 )
 
@@ -163,7 +163,7 @@ func New(cfg Config) (*Peers, error) {
 // Instance returns the number that distinguishes this process from other processes of the same node. It is never 0.
 func (p *Peers) Instance() uint64 { return p.instance }
 
-// SetHandler sets the receiver of messages and requests. Before that, connections for Raft and Control are rejected,
+// SetHandler sets the receiver of messages and requests. Until it is called, Raft and Control connections are rejected,
 // and the other nodes retry.
 func (p *Peers) SetHandler(h Handler) { p.handler.Store(&h) }
 
@@ -234,9 +234,9 @@ func (p *Peers) Send(to int32, message []byte) {
 	}
 }
 
-// Call sends a request to a node's Handler and returns the response. It waits until ctx is done, at most
-// maxCallTimeout. The caller must not modify the request until Call returns, and not at all after errInterrupted or a
-// context error.
+// Call sends a request to a node's Handler and returns the response. It waits until ctx is done, but no longer than
+// maxCallTimeout. The caller must not modify the request until Call returns. If Call returns errInterrupted or a
+// context error, the request must never be modified again.
 func (p *Peers) Call(ctx context.Context, to int32, request []byte) ([]byte, error) {
 	if to < 0 || to == p.cfg.NodeID() {
 		return nil, errSelf

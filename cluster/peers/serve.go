@@ -105,7 +105,7 @@ func (p *Peers) handleIncoming(h *handshake) {
 		_ = h.raw.Close()
 		return
 	}
-	go serve() // not via background: Close must not wait for the handler
+	go serve() // not started with Peers.background, because Close must not wait for the handler
 }
 
 // acceptHandshake does the handshake of an incoming connection. It returns the function that serves the connection, or
@@ -174,7 +174,7 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 	}
 }
 
-// checkHello decides whether to accept a hello. The kind is -1 for a rejection that isn't logged.
+// checkHello decides whether to accept a hello. The returned rejectionKind is -1 for a rejection that isn't logged.
 func (p *Peers) checkHello(h hello) (status, rejectionKind, string) {
 	own, cluster := p.cfg.NodeID(), p.cfg.ClusterID()
 	switch {

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// maxLoggedChanges is the maximum number of partition changes per operation that are logged individually. Larger
-// changes are summarized, and listed at debug level.
+// maxLoggedChanges is the maximum number of partition changes per operation that are logged individually. If there are
+// more, a summary is logged, and the individual changes are logged only at debug level.
 const maxLoggedChanges = 10
 
 // logPartitionChanges logs the changes of leaders and ISRs that an operation has committed.
@@ -55,7 +55,7 @@ func logPartitionChanges(log *slog.Logger, op metadata.Operation, delta metadata
 	}
 }
 
-// hasOthers reports whether ids has an element that is not in known.
+// hasOthers reports whether the first slice has an element that the second one doesn't have.
 func hasOthers(ids, known []int32) bool {
 	return slices.ContainsFunc(ids, func(id int32) bool { return !slices.Contains(known, id) })
 }

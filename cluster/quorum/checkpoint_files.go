@@ -48,8 +48,8 @@ func (m *MetadataLog) installSnapshot(s *raftpb.Snapshot) error {
 	return m.log.Reset(int64(meta.GetIndex()))
 }
 
-// latestSnapshot returns the latest intact snapshot, or nil if there is none. If a later snapshot is corrupt, it
-// returns that one as well.
+// latestSnapshot returns the latest intact snapshot, or nil if there is none. If a later snapshot is corrupt, its
+// position is returned as the second result.
 func (m *MetadataLog) latestSnapshot() (_ *raftpb.Snapshot, corrupt snapshotPoint, err error) {
 	names, err := m.snapshots()
 	if err != nil {

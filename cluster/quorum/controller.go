@@ -27,8 +27,8 @@ const (
 var (
 	// ErrNotController means that this node is not the Raft leader, or not ready to lead yet.
 	ErrNotController = errors.New("not the active controller")
-	// ErrControllerMoved means that this node lost the leadership with an operation in flight, which may or may not take
-	// effect.
+	// ErrControllerMoved means that this node stopped being the active controller while an operation was in flight. The
+	// operation may or may not take effect.
 	ErrControllerMoved = errors.New("the controller moved; the operation may or may not have taken effect")
 	// ErrNoController means that no controller could be reached in time. The operation did not take effect.
 	ErrNoController = errors.New("no controller is reachable")
@@ -40,8 +40,8 @@ var (
 
 // controller is the state machine of the metadata quorum: etcd's Raft, and the image that results from the committed
 // entries. It has no goroutine, clock or I/O. Its owner, a Member, passes it events (campaign, Tick, step, submit) and
-// calls work while hasWork is true. Writes are asynchronous: the owner makes them durable in order, and calls written
-// for each.
+// calls the work method while hasWork is true. Writes are asynchronous: the owner makes them durable in order, and
+// calls the written method after each one.
 //
 // Only one operation is in flight at a time, so each is decided on an image that includes all earlier ones.
 type controller struct {
@@ -59,14 +59,14 @@ type controller struct {
 	// electionTicks is Raft's election timeout.
 	electionTicks int
 	// readIndex is the highest commit index that the leader has returned for a ReadIndex request, or 0 before the first
-	// response. Once it is applied, this node has everything that was committed at the time of the request.
+	// response. Once this node has applied that index, it has everything that was committed at the time of the request.
 	readIndex uint64
 	// lastReadState is the latest response to a ReadIndex request.
 	lastReadState raft.ReadState
 
-	// joining is set while a node that joined an existing cluster catches up. During that time it neither votes nor
+	// joining is set while a node that joined an existing cluster catches up. During that time the node neither votes nor
 	// campaigns, because a former node with the same ID may have voted, or acknowledged entries that this node is missing.
-	// The log may even start with that former node as the only voter.
+	// The log's initial configuration may even list that former node as the only voter.
 	joining bool
 	// ticksSinceLeader counts the ticks since a leader last sent a heartbeat, entries or a snapshot.
 	ticksSinceLeader int
@@ -139,8 +139,8 @@ func newController(nodeID int32, s controllerState, electionTicks int, log *slog
 		c.logged(e)
 	}
 	if s.term != 0 {
-		// Raft starts with the voters as of the commit index. If it used the log's initial voters, a node could elect itself
-		// without a real majority.
+		// Raft must start with the voters as of the commit index. If it started with the log's initial voters, a node could
+		// elect itself without a real majority.
 		last, err := c.storage.LastIndex()
 		if err != nil {
 			return nil, fmt.Errorf("metadata log: %w", err)
@@ -213,8 +213,8 @@ func (c *controller) firstFormation() string {
 	return ""
 }
 
-// formationEntries is how many entries firstFormation searches. Few are enough, because a cluster is formatted before
-// anything else.
+// formationEntries is how many entries firstFormation searches. A small number is enough, because formatting is the
+// first thing that happens to a cluster.
 const formationEntries = 16
 
 // markCaughtUp records that the node has caught up with the cluster and may vote.
@@ -227,8 +227,8 @@ func (c *controller) Tick() {
 		c.raft.Tick()
 	}
 	// In Raft, a learner never times out waiting for its leader. But the leader may have removed this node from the
-	// quorum, in which case it sends no more messages. So forget an unresponsive leader, which makes the node send a new
-	// join request.
+	// quorum, in which case the leader sends it no more messages. So clear the leader when it is unresponsive, which makes
+	// this node send a new join request.
 	c.ticksSinceLeader++
 	if c.ticksSinceLeader >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
@@ -278,9 +278,10 @@ func (c *controller) step(m *raftpb.Message) error {
 }
 
 // isFromPreviousNode reports whether a response is a delayed message from a previous node with the sender's ID.
-// Counting it would credit the new node with entries that it doesn't have. The leader first sends a new node its latest
-// entries. The new node either rejects them, because it is missing earlier ones, or has everything up to the entry that
-// added it. So a response that accepts less must come from the previous node.
+// Counting such a response would credit the new node with entries that it doesn't have. The leader starts by sending
+// its latest entries to a new node. The new node either rejects them, because it is missing earlier ones, or has
+// everything up to the entry that added the node. So a response that acknowledges a lower index must come from the
+// previous node.
 func (c *controller) isFromPreviousNode(m *raftpb.Message) bool {
 	entry, unheard := c.awaitingResponse[m.GetFrom()]
 	if !unheard {
@@ -302,20 +303,20 @@ func (c *controller) joinSnapshot(conf *raftpb.ConfState) {
 	}
 }
 
-// unreachable reports that messages to a node were lost, including any part of a snapshot that was being sent.
+// unreachable tells Raft that messages to a node were lost, including any part of a snapshot that was being sent.
 func (c *controller) unreachable(id uint64) {
 	c.raft.ReportUnreachable(id)
 	c.raft.ReportSnapshot(id, raft.SnapshotFailure)
 }
 
-// forgetLeader clears this node's leader, so that it may vote for another one immediately.
+// forgetLeader makes Raft forget the current leader, so that this node may vote for another candidate immediately.
 func (c *controller) forgetLeader() error { return c.raft.ForgetLeader() }
 
 // requestReadIndex requests the leader's commit index, for CaughtUp. The response may never arrive.
 func (c *controller) requestReadIndex() { c.sendReadIndex([]byte{1}) }
 
-// sendReadIndex sends a ReadIndex request for the leader's current commit index. name identifies the request for
-// hasAppliedRead. The response may never arrive.
+// sendReadIndex sends a ReadIndex request for the leader's current commit index. The name parameter identifies the
+// request for hasAppliedRead. The response may never arrive.
 func (c *controller) sendReadIndex(name []byte) {
 	if !c.commitIndexIsStale() {
 		c.raft.ReadIndex(name)
@@ -323,8 +324,8 @@ func (c *controller) sendReadIndex(name []byte) {
 }
 
 // commitIndexIsStale reports whether this node is the only voter, has won an election, and has not yet committed an
-// entry. With several voters, Raft postpones ReadIndex requests in this state. With one voter, it responds with its
-// initial commit index, which may be stale.
+// entry. With several voters, Raft postpones ReadIndex requests in this state. With one voter, Raft responds with the
+// commit index from startup, which may be stale.
 func (c *controller) commitIndexIsStale() bool {
 	return len(c.conf.GetVoters()) == 1 && c.Leader() == c.id && !c.Leads()
 }
@@ -368,7 +369,7 @@ type raftWrite struct {
 	responses []*raftpb.Message
 }
 
-// controllerOutput lists the actions for the owner after a call of work or written.
+// controllerOutput lists the actions that the owner must take after it has called the work or written method.
 type controllerOutput struct {
 	// messages can be sent immediately.
 	messages []*raftpb.Message
@@ -376,7 +377,8 @@ type controllerOutput struct {
 	write *raftWrite
 	// applied holds the newly committed batches, in order.
 	applied []appliedBatch
-	// lost is set if this node lost the leadership with an operation in flight, which may or may not take effect.
+	// lost is set if this node stopped being the leader while an operation was in flight. The operation may or may not
+	// take effect.
 	lost bool
 }
 
@@ -389,7 +391,7 @@ type appliedBatch struct {
 	Own bool
 }
 
-// hasWork reports whether work has output.
+// hasWork reports whether calling work would return any output.
 func (c *controller) hasWork() bool { return c.raft.HasReady() }
 
 // work applies the entries that are committed and durable, and returns Raft's output. An error is fatal.
@@ -460,7 +462,7 @@ func (c *controller) applyCommitted(m *raftpb.Message, out *controllerOutput) er
 	return nil
 }
 
-// written reports that a write is durable. An error is fatal.
+// written tells the controller that a write is durable. An error is fatal.
 func (c *controller) written(w *raftWrite) (out controllerOutput, err error) {
 	if w.snapshot != nil {
 		before := c.image

@@ -10,7 +10,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// inFlight is the entry that was proposed and isn't committed yet: an operation, or a change of the quorum's members.
+// inFlight is the entry that was proposed and isn't committed yet: an operation, or a change of the quorum's
+// membership.
 type inFlight struct {
 	index, term uint64
 	// image and delta are the operation's outcome. They aren't set for a membership change.
@@ -26,7 +27,7 @@ func (c *controller) busy() bool { return c.inFlight != nil }
 type decision struct {
 	inFlight
 	result any
-	// data are the encoded records; empty if the operation changes nothing.
+	// data holds the encoded records. It is empty if the operation changes nothing.
 	data          []byte
 	newPartitions int
 }
@@ -98,7 +99,7 @@ func (c *controller) proposeChange(v VoterChange) error {
 }
 
 // notProposed translates the error for a proposal that Raft did not accept. Raft drops proposals during a leadership
-// transfer. These become ErrNotController, so that the caller retries with the next leader.
+// transfer. That error becomes ErrNotController, so that the caller retries with the next leader.
 func notProposed(err error) error {
 	if errors.Is(err, raft.ErrProposalDropped) {
 		return ErrNotController

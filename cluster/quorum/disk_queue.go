@@ -29,8 +29,8 @@ type diskQueue struct {
 // diskJob is either a write for Raft or other I/O.
 type diskJob struct {
 	write *raftWrite
-	// run performs the I/O of a job that isn't a Raft write. done then receives its error on the owner's goroutine. An
-	// error from done is fatal.
+	// run performs the I/O of a job that isn't a Raft write. done is then called with run's error, on the owner's
+	// goroutine. An error from done is fatal.
 	run  func() error
 	done func(error) error
 }
@@ -47,7 +47,7 @@ type runningJob struct {
 // idle reports whether no job is running or queued.
 func (d *diskQueue) idle() bool { return d.running == nil && len(d.queued) == 0 }
 
-// storesVote reports whether a new term or vote is not durable yet.
+// storesVote reports whether a write of a new term or vote is queued or running.
 func (d *diskQueue) storesVote() bool {
 	isVote := func(j diskJob) bool { return j.write != nil && j.write.isVote }
 	return d.running != nil && slices.ContainsFunc(d.running.jobs, isVote) || slices.ContainsFunc(d.queued, isVote)
@@ -113,7 +113,8 @@ func (m *Member) advanceDisk(stop <-chan struct{}) (bool, error) {
 	return true, nil
 }
 
-// runOnce is sync.OnceValue, except that a second caller waits on a channel, which lets virtual time advance in tests.
+// runOnce is like sync.OnceValue, except that a second caller waits on a channel, which lets virtual time advance in
+// tests.
 func runOnce(f func() error) func() error {
 	var started atomic.Bool
 	var err error
@@ -128,7 +129,7 @@ func runOnce(f func() error) func() error {
 	}
 }
 
-// DiskJobDone reports that the function last passed to MemberConfig.Disk has returned.
+// DiskJobDone tells the Member that the function last passed to MemberConfig.Disk has returned.
 func (m *Member) DiskJobDone() { m.disk.running.finished = true }
 
 func (m *Member) completeDiskJob(job *runningJob) error {

@@ -8,12 +8,12 @@ const (
 	// maxClockSlowdown is the largest factor by which Raft's clock slows down while broker session timeouts are extended.
 	// The leader's heartbeats must still reach older brokers within their fixed timeout of one second.
 	maxClockSlowdown = 4
-	// minElectionTicks is the shortest timeout that tolerates a late heartbeat.
+	// minElectionTicks is the shortest election timeout, in ticks, that tolerates a late heartbeat.
 	minElectionTicks = 3
 )
 
-// electionTicksOf returns Raft's election timeout. Raft waits between one and two times as long, so a follower starts
-// an election after controller.quorum.fetch.timeout.ms at the latest.
+// electionTicksOf returns Raft's election timeout. Raft waits between one and two times this timeout, so a follower
+// starts an election after controller.quorum.fetch.timeout.ms at the latest.
 func electionTicksOf(static *config.Static) int {
 	return max(static.Int("controller.quorum.fetch.timeout.ms")/2/int(RaftTick.Milliseconds()), minElectionTicks)
 }

@@ -7,9 +7,10 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Timing of a fast election, which does not wait for Raft's timers, in milliseconds.
+// Timing of a fast election, in milliseconds. A fast election is one that does not wait for Raft's timers.
 const (
-	// fastElectionDelayMillis is how long the first voter waits so that the others detect the exit too.
+	// fastElectionDelayMillis is how long the first voter waits before it campaigns, so that the other voters also detect
+	// that the controller's process has exited.
 	fastElectionDelayMillis = 10
 	// electionTurnMillis is how long each further voter waits for the one before it.
 	electionTurnMillis = 60
@@ -21,8 +22,8 @@ const (
 	fastElectionCooldownMillis = 2_000
 	// staleMessageMillis is how long messages from a process may still arrive after its exit was reported.
 	staleMessageMillis = 100
-	// exitMemoryMillis is how long a new controller takes an exit into account. The previous controller has handled older
-	// exits.
+	// exitMemoryMillis is how recent a process exit must be for a new controller to act on it. The previous controller has
+	// handled older exits.
 	exitMemoryMillis = 2_000
 )
 
@@ -31,20 +32,20 @@ const (
 // election timeout. It also lets a new controller fence those brokers without waiting for a full session timeout.
 //
 // Campaigning is harmless if the exit report is false: a voter that still hears from its leader rejects the pre-vote,
-// and the term stays the same. Every voter forgets the leader when it gets the report, because a voter that knows a
-// leader withholds its vote for an election timeout. It follows the leader again on the leader's next message. Voters
-// campaign in the order of their IDs, to avoid a split vote.
+// and the term stays the same. Every voter forgets the leader when the exit is reported, because a voter that knows a
+// leader withholds its vote for an election timeout. If the leader is still alive, its next message makes the voter
+// follow it again. Voters campaign in the order of their IDs, to avoid a split vote.
 type peerTracker struct {
 	self int32
 	// leader is the last known leader, or -1.
 	leader      int32
-	leaderHeard int64 // time of leader's last message
+	leaderHeard int64 // time of the leader's last message
 	// exits holds the nodes whose process has exited, by ID.
 	exits map[int32]reportedExit
 	// overdue holds the brokers whose heartbeats the controller reports as overdue.
 	overdue  map[int32]lastContact
 	election *fastElection // nil if no fast election is in progress
-	// holdUntil is the earliest time to campaign again, after a slow write of a vote.
+	// holdUntil is the earliest time to campaign again. It is set when storing a vote was slow.
 	holdUntil   int64
 	abandonedAt int64 // when a fast election was last abandoned
 }
@@ -87,8 +88,8 @@ func newPeerTracker(self int32) *peerTracker {
 		abandonedAt: -fastElectionCooldownMillis}
 }
 
-// recordMessage records a message from another node. leads is set if that node is the quorum leader, as far as this
-// node knows.
+// recordMessage records a message from another node. The leads parameter is true if that node is the quorum leader, as
+// far as this node knows.
 func (p *peerTracker) recordMessage(now int64, node int32, leads bool) {
 	if leads {
 		p.leader, p.leaderHeard = node, now
@@ -109,7 +110,7 @@ func (p *peerTracker) recordOverdue(now int64, list []OverdueBroker) {
 	}
 }
 
-// hasExited reports whether a node's process has exited and no new one has registered in img since.
+// hasExited reports whether a node's process has exited and, according to img, no new process has registered since.
 func (p *peerTracker) hasExited(node int32, img *metadata.Image) bool {
 	l, lost := p.exits[node]
 	b := img.Broker(node)
@@ -154,8 +155,8 @@ func (p *peerTracker) onCandidacy(now int64, img *metadata.Image, q Quorum) elec
 	return electionStep{WakeAt: p.election.next}
 }
 
-// voteStored reports that storing a term or vote took the given number of milliseconds. If that is long, the other
-// voters are probably slow too, and the next attempt waits for them.
+// voteStored records that storing a term or vote took the given number of milliseconds. If that is a long time, the
+// other voters are probably slow too, so the next attempt is delayed to give them time.
 func (p *peerTracker) voteStored(now, took int64) {
 	if took >= electionTurnMillis {
 		p.holdUntil = now + took
@@ -182,8 +183,8 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 		p.election = nil
 		return electionStep{}
 	}
-	// A message that the leader sent before it exited makes Raft follow it again. So keep forgetting the leader until no
-	// such message can arrive any more.
+	// A message that the leader sent before it exited makes Raft follow that leader again. So keep forgetting the leader
+	// until no such message can arrive any more.
 	step := electionStep{Forget: led && (h.forgotAt == 0 || now-h.since <= staleMessageMillis || now >= h.next)}
 	if step.Forget {
 		h.forgotAt = max(now, 1)

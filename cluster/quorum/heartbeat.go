@@ -1,7 +1,7 @@
 package quorum
 
-// Heartbeat is the periodic request from a broker to the active controller. It isn't committed: it only extends the
-// broker's session.
+// Heartbeat is the periodic request from a broker to the active controller. It isn't written to the metadata log: it
+// only extends the broker's session.
 type Heartbeat struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -13,8 +13,8 @@ type Heartbeat struct {
 	WantDrain bool
 	// Full is set while the broker's disk has no space for the partitions that it leads.
 	Full bool
-	// HeardMillis is the time since the broker sent the latest heartbeat that got a response, or -1 if none has in this
-	// epoch. The controller uses it to detect that its responses are being lost.
+	// HeardMillis is the time since the broker sent the latest heartbeat that got a response, or -1 if no heartbeat has
+	// had a response in this broker epoch. The controller uses it to detect that its responses are being lost.
 	HeardMillis int64
 	// Stalled is set while an operation on one of the broker's disks hangs. Older controllers ignore it.
 	Stalled bool `json:",omitempty"`
@@ -44,11 +44,12 @@ type HeartbeatResponse struct {
 	LeaseMillis int64
 	// MayStop is set when a controlled shutdown is complete.
 	MayStop bool
-	// Overdue lists the brokers whose heartbeats are overdue, so that the next controller can continue their sessions.
+	// Overdue lists the brokers whose heartbeats are overdue, so that the next controller doesn't restart their session
+	// timers.
 	Overdue []OverdueBroker `json:"Silent"`
 }
 
-// OverdueBroker describes a broker whose heartbeats are overdue, with the time since its last one.
+// OverdueBroker describes a broker whose heartbeats are overdue, with the time since its last heartbeat.
 type OverdueBroker struct {
 	BrokerID int32
 	Millis   int64

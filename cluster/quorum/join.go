@@ -15,9 +15,9 @@ type JoinRequest struct {
 	NodeID int32
 	// Directory is the ID of the node's metadata directory. It identifies the node if it repeats the request.
 	Directory metadata.TopicID
-	// Internal is the address at which other nodes reach it, HOST:PORT.
+	// Internal is the address at which other nodes reach the joining node, HOST:PORT.
 	Internal string
-	// New is set if the node has no metadata yet, so it cannot be the voter that had its ID before.
+	// New is set if the node has no metadata yet, in which case it cannot be the voter that previously had this node ID.
 	New bool
 	// Formation is the formation ID of the node's metadata (see metadata.Image.Formation). It is empty if there is none or
 	// it is unknown.
@@ -28,6 +28,6 @@ type JoinRequest struct {
 type JoinResponse struct {
 	NodeID    int32
 	ClusterID string
-	// Voters are the initial voters of the metadata log. The log has all later changes.
+	// Voters are the initial voters of the metadata log. All later voter changes are in the log itself.
 	Voters []int32
 }

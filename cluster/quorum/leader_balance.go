@@ -9,7 +9,7 @@ import (
 // Timing of preferred leader election, in milliseconds.
 const (
 	// balanceSettleMillis is how long all brokers must have been stable before an early preferred leader election. It
-	// doubles with each recent repeated fencing of a broker.
+	// doubles with each further time that a broker was fenced recently.
 	balanceSettleMillis = 2_000
 	// balanceCheckMillis is the interval at which all partitions are checked while a preferred leader election is pending.
 	balanceCheckMillis = 1_000
@@ -19,9 +19,9 @@ const (
 )
 
 // leaderBalance decides when to run an automatic preferred leader election. Kafka runs one every
-// leader.imbalance.check.interval.seconds; kbroker uses that as the maximum interval. It also runs one as soon as all
-// brokers are back and have been in sync for a short time, so that a rolling restart ends with the original leaders. A
-// flapping broker must be stable for longer each time.
+// leader.imbalance.check.interval.seconds; kbroker uses that as the maximum interval. kbroker also runs an election as
+// soon as all brokers are back and have been in sync for a short time, so that a rolling restart ends with the original
+// leaders. A flapping broker must be stable for longer each time.
 type leaderBalance struct {
 	interval int64
 	at       int64 // end of the current interval
@@ -41,7 +41,7 @@ func (l *leaderBalance) onBrokerReturned(at int64) {
 	l.pending, l.since, l.checkAt = true, at, at+balanceSettleMillis
 }
 
-// due reports whether a preferred leader election is due. If so, the caller must run it.
+// due reports whether a preferred leader election is due. If so, the caller must run the election.
 func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 	if s.at >= l.at {
 		l.at = s.at + l.interval

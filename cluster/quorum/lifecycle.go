@@ -91,7 +91,7 @@ type Lifecycle struct {
 	nextAt   int64 // when to send the next one
 	heardAt  int64 // when the latest heartbeat with a response was sent
 	heard    bool
-	leaseEnd int64 // 0 if there is no lease
+	leaseEnd int64 // when the lease expires; 0 if there is no lease
 	applied  uint64
 	ready    bool
 	full     bool
@@ -119,7 +119,8 @@ type lifecycleStep struct {
 	// Register requests a RegisterBroker operation, followed by a call of Registered. Again is set if this process has
 	// registered before.
 	Register, Again bool
-	// Heartbeat, if set, must be sent to the controller. Afterwards, call OnHeartbeatResponse or Failed with Sent.
+	// Heartbeat, if set, must be sent to the controller. Afterwards, call OnHeartbeatResponse or Failed, and pass the Sent
+	// field as the send time.
 	Heartbeat *Heartbeat
 	Sent      int64
 	// TimeoutMillis is how long to wait for the response to the heartbeat.
@@ -168,7 +169,7 @@ type Standing int8
 const (
 	// StandingCurrent means that the broker has a lease, or has not had its first one yet.
 	StandingCurrent Standing = iota
-	// StandingLeaseExpired means that other brokers may have taken over its partitions.
+	// StandingLeaseExpired means that the broker's lease has expired, so other brokers may have taken over its partitions.
 	StandingLeaseExpired
 	// StandingFenced means that the controller has fenced the broker and elected new leaders for its partitions.
 	StandingFenced
@@ -298,8 +299,8 @@ func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, a HeartbeatRespo
 	if l.heard && sent < l.heardAt {
 		return // a later heartbeat got its response first
 	}
-	// The controller ignores a heartbeat whose HeardMillis exceeds half the session timeout. This one may have been
-	// ignored, so send another one.
+	// The controller ignores a heartbeat whose HeardMillis exceeds half the session timeout. This heartbeat may have been
+	// ignored for that reason, so send another.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
 	l.knownFenced = a.Fenced && l.leased > 0
@@ -313,7 +314,7 @@ func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, a HeartbeatRespo
 	}
 }
 
-// Failed reports that the heartbeat with the given send time got no response.
+// Failed records that the heartbeat with the given send time got no response.
 func (l *Lifecycle) Failed(now, sent int64) {
 	if sent == l.sent && l.waiting {
 		l.waiting = false
@@ -321,7 +322,7 @@ func (l *Lifecycle) Failed(now, sent int64) {
 	}
 }
 
-// ControllerMoved reports that there is a new controller, so that a heartbeat or a registration is sent immediately.
+// ControllerMoved records that there is a new controller. The next heartbeat or registration is then sent immediately.
 func (l *Lifecycle) ControllerMoved(now int64) {
 	l.waiting, l.nextAt = false, now
 	if l.epoch < 0 && !l.registering {
@@ -329,8 +330,8 @@ func (l *Lifecycle) ControllerMoved(now int64) {
 	}
 }
 
-// MetadataApplied reports that this node has applied the metadata up to index. info is this broker's registration, or
-// nil if it is not registered.
+// MetadataApplied records that this node has applied the metadata up to the given index. info is this broker's
+// registration, or nil if it is not registered.
 func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.BrokerInfo) {
 	fresh := l.epoch >= 0 && l.applied < uint64(l.epoch) && index >= uint64(l.epoch)
 	l.applied, l.info = max(l.applied, index), info
@@ -345,10 +346,11 @@ func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.Brok
 	}
 }
 
-// OnReportRequested reports that another broker's controlled shutdown waits for this one to report its applied index.
+// OnReportRequested makes the next heartbeat due immediately, because another broker's controlled shutdown is waiting
+// for this broker to report its applied index.
 func (l *Lifecycle) OnReportRequested(now int64) { l.sendSoon(now) }
 
-// SetReady reports that the broker can serve clients.
+// SetReady records that the broker can serve clients.
 func (l *Lifecycle) SetReady(now int64) {
 	if !l.ready {
 		l.ready = true
@@ -356,7 +358,7 @@ func (l *Lifecycle) SetReady(now int64) {
 	}
 }
 
-// SetFull reports whether the broker's disk is out of space for the partitions that it leads.
+// SetFull records whether the broker's disk is out of space for the partitions that it leads.
 func (l *Lifecycle) SetFull(now int64, full bool) {
 	if l.full != full {
 		l.full = full
@@ -364,7 +366,7 @@ func (l *Lifecycle) SetFull(now int64, full bool) {
 	}
 }
 
-// SetStalled reports whether one of the broker's disks is stalled.
+// SetStalled records whether one of the broker's disks is stalled.
 func (l *Lifecycle) SetStalled(now int64, stalled bool) {
 	if l.stalled != stalled {
 		l.stalled = stalled

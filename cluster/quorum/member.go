@@ -34,13 +34,14 @@ const (
 
 // Member is one node in the metadata quorum. It runs Raft, the metadata log, and, while this node is the controller,
 // the supervision of the brokers. Its owner passes it messages, proposals and the time, and calls Drive after each of
-// them. Only Reads may be used concurrently. An error from any method is fatal for the node.
+// them. It is not safe for concurrent use, except for MemberConfig.Reads. An error from any method is fatal for the
+// node.
 type Member struct {
 	cfg  MemberConfig
 	core *controller
 	log  *MetadataLog
 	env  metadata.Env
-	// current is the proposal in flight, or nil. result is what it returns once it is committed.
+	// current is the proposal in flight, or nil. result is the value that the proposal returns once it is committed.
 	current *Proposal
 	result  any
 	// failed is a fatal error for the next call of Drive to return.
@@ -188,7 +189,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	return m, nil
 }
 
-// Close fails the proposal in flight, fails pending ReadIndex requests with the error ended, and closes the metadata
+// Close fails the proposal in flight, fails pending ReadIndex requests with the given error, and closes the metadata
 // log.
 func (m *Member) Close(ended error) error {
 	m.endReads(ended)
@@ -203,7 +204,8 @@ func (m *Member) Close(ended error) error {
 }
 
 // StartStandalone starts a standalone node: it wins the election, replays the log, registers the node and loads the
-// image. register returns the registration operation, or an error if the node cannot start with this metadata.
+// image. The register callback returns the registration operation, or an error if the node cannot start with this
+// metadata.
 func (m *Member) StartStandalone(ctx context.Context, register func(*metadata.Image) (metadata.Operation,
 	error)) error {
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
@@ -316,7 +318,8 @@ func (m *Member) secondCluster(message *raftpb.Message) bool {
 		len(m.core.quorum().Voters) == 1
 }
 
-// Busy reports whether a proposal is in flight. Propose must not be called until it is finished or committed.
+// Busy reports whether a proposal is in flight. Propose must not be called until that proposal is finished or
+// committed.
 func (m *Member) Busy() bool { return m.current != nil }
 
 // Propose evaluates p and proposes its records to Raft. p is finished immediately if it has nothing to commit.

@@ -151,8 +151,9 @@ func (m *Member) Poll(ctx context.Context) error {
 	return m.supervise(ctx)
 }
 
-// votesPending reports whether the current term may still produce a winner, however long the voters' disks take: this
-// node is storing a vote, or is a candidate without a known competitor. A new term would invalidate those votes.
+// votesPending reports whether the current term may still produce a winner, no matter how slow the voters' disks are.
+// That is the case if this node is storing a vote, or is a candidate without a known competitor. Starting a new term
+// would invalidate the pending votes.
 func (m *Member) votesPending() bool {
 	return m.disk.storesVote() || m.core.candidate() && m.contestedTerm != m.core.currentTerm()
 }
@@ -288,7 +289,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	if !known || r.NodeID >= 0 {
 		id = m.nodeIDFor(r)
 	}
-	// other is set if the ID belongs to another node, and running if that node isn't fenced. at is that node's address.
+	// The variable other is set if the ID belongs to another node, and running is set if that node isn't fenced. The
+	// variable at holds that node's address.
 	other, running, at, epoch := false, false, "", int64(-1)
 	if b := img.Broker(id); b != nil {
 		other, running, at, epoch = b.Directory != r.Directory, !b.Fenced, b.Internal, b.Epoch
@@ -304,8 +306,9 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	if other && running {
 		return nil, a, fmt.Errorf("%w: node ID %d belongs to a broker that is running at %s", ErrNodeIDTaken, id, at)
 	}
-	// A node without metadata must not be treated as the voter that had its ID, even if it has the same directory ID. The
-	// exception is a node that was just assigned the ID and has not registered yet, since it may be repeating its request.
+	// A node without metadata must not be treated as the voter that previously had its node ID, even if it has the same
+	// directory ID. The exception is a node that was just assigned the node ID and has not registered yet, since it may be
+	// repeating its request.
 	other = (other || r.New) && (!known || assigned != assignedID{id, epoch})
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the requesting node has been replaced
@@ -323,8 +326,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	return nil, JoinResponse{NodeID: id, ClusterID: img.ClusterID, Voters: m.log.Voters()}, nil
 }
 
-// assignedID is a node ID that was assigned to a joining node, with the epoch of the broker that was registered with
-// that ID at the time, or -1.
+// assignedID is a node ID that was assigned to a joining node. It includes the epoch of the broker that was registered
+// with that ID at the time, or -1 if there was none.
 type assignedID struct {
 	id    int32
 	epoch int64
@@ -333,7 +336,8 @@ type assignedID struct {
 // maxAssignedIDs is the maximum number of assigned IDs that are remembered.
 const maxAssignedIDs = 1024
 
-// nodeIDFor returns the ID for a node: the requested one, its previous one, or the lowest free one.
+// nodeIDFor returns the ID for a joining node: the ID that it requested, the ID that it had before, or the lowest free
+// ID.
 func (m *Member) nodeIDFor(r JoinRequest) int32 {
 	if r.NodeID >= 0 {
 		return r.NodeID

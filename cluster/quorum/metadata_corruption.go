@@ -61,8 +61,9 @@ func FindCorruption(fsys vfs.FS, dir string, out *slog.Logger) error {
 	return findCorruption(fsys, dir, int64(s.GetMetadata().GetIndex()), out)
 }
 
-// findCorruption returns ErrMetadataCorrupt if opening the log would lose completely written entries at or above the
-// offset covered. It removes corrupt data below that offset.
+// findCorruption returns ErrMetadataCorrupt if opening the log would lose completely written entries that the snapshot
+// doesn't contain. The covered parameter is the offset at which the snapshot ends. Corrupt data below that offset is
+// removed.
 func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) error {
 	s := &corruptionSearch{fs: fsys, dir: dir, covered: covered, out: out}
 	if err := s.list(); err != nil || len(s.bases) == 0 {
@@ -126,8 +127,8 @@ func wholeBatch(b []byte) (batch.Header, bool) {
 		h.NumRecords == 1 && batch.ValidCRC(b[:h.Size()])
 }
 
-// nextGood returns the position and offset of the first valid entry after position bad. The position is len(b) if there
-// is none.
+// nextGood returns the position and offset of the first valid entry after the given bad position. The position is
+// len(b) if there is none.
 func (s *corruptionSearch) nextGood(b []byte, bad int) (pos int, offset int64) {
 	for pos = bad + 1; pos+batch.HeaderSize <= len(b); pos++ {
 		if h, err := batch.ParseHeader(b[pos:]); err != nil || h.BaseOffset <= s.next ||
@@ -141,7 +142,8 @@ func (s *corruptionSearch) nextGood(b []byte, bad int) (pos int, offset int64) {
 	return len(b), -1
 }
 
-// classify applies the table above to segment i, whose batch at position bad isn't the next entry.
+// classify applies the table at the top of this file to segment i, in which the batch at the given bad position isn't
+// the expected next entry.
 func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	good, offset := s.nextGood(b, bad)
 	last := i == len(s.bases)-1
@@ -167,7 +169,7 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	return nil
 }
 
-// neverWritten reports whether b[from:to] contains zeros in a pattern that a power loss causes: either from the
+// neverWritten reports whether b[from:to] contains zeros in a pattern that a power loss causes: either zeros from the
 // previous end of the file to the end of that sector or write, or a whole sector of zeros.
 func neverWritten(b []byte, from, to int) bool {
 	zeros := func(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
@@ -184,8 +186,9 @@ func neverWritten(b []byte, from, to int) bool {
 	return false
 }
 
-// beginAt deletes the log before offset, and checks the remainder. rest holds the batches from offset to the end of
-// their segment, or is nil if a segment starts at offset. If a crash interrupts beginAt, the next startup repeats it.
+// beginAt deletes the part of the log before the given offset, and checks the remainder. The rest parameter holds the
+// batches from that offset to the end of their segment, or is nil if a segment starts at that offset. If a crash
+// interrupts beginAt, the next startup calls it again.
 func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
 	s.out.Warn("dropping a corrupt part of the metadata log; a snapshot contains its entries", "dir", s.dir,
 		"entry", s.next+1)

@@ -90,8 +90,8 @@ type quorumState struct {
 }
 
 // openMetadataLog opens the directory, creating it if necessary, and returns the state that the controller starts from.
-// self is this node's Raft ID. voters and joining matter only for a new log: voters are its initial voters, where an
-// empty list means only self, and joining is set if the node joins an existing cluster.
+// self is this node's Raft ID. The voters and joining parameters matter only for a new log. The former lists the
+// initial voters; if it is empty, this node is the only voter. The latter is set if the node joins an existing cluster.
 func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, joining, sync bool, now func() int64,
 	out *slog.Logger) (*MetadataLog, controllerState, error) {
 	cfg := storage.DefaultLogConfig()
@@ -120,7 +120,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, join
 	}
 	m.space = newMetadataSpace(fsys, dir)
 	err := open()
-	if isOutOfSpace(err) && m.space.releaseReserve() { // the disk is full: use the reserve's space to open the log
+	if isOutOfSpace(err) && m.space.releaseReserve() { // make space for opening the log
 		err = open()
 	}
 	if err != nil {
@@ -248,13 +248,14 @@ func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
 // Voters returns the log's initial voters.
 func (m *MetadataLog) Voters() []int32 { return nodesOfRaftIDs(m.voters) }
 
-// Admit returns an error if the disk has no space for a change with the given record size and number of new partitions.
+// Admit returns an error if the disk has no space for a change whose records have the given size and create the given
+// number of partitions.
 func (m *MetadataLog) Admit(bytes, newPartitions int) error {
 	return m.space.admit(bytes, newPartitions)
 }
 
-// Write stores w, using the reserve if the disk is full. It removes from w what it has stored, so after an error it may
-// be called again with the same w.
+// Write stores w. If the disk is full, it uses the reserved space (MetadataReserveFile). It removes the parts that it
+// has stored from w, so after an error it may be called again with the same w.
 func (m *MetadataLog) Write(w *logWrite) error {
 	err := m.write(w)
 	if isOutOfSpace(err) && m.space.releaseReserve() {
@@ -313,7 +314,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 	return nil
 }
 
-// logWrite is the data to persist, in field order.
+// logWrite is the data to persist. The fields are written in the order in which they are declared.
 type logWrite struct {
 	// snapshot replaces the whole log; nil if there is none.
 	snapshot *raftpb.Snapshot
@@ -413,8 +414,9 @@ func decodeEntry(h batch.Header, b []byte) (*raftpb.Entry, error) {
 	return e, nil
 }
 
-// trim is called once the snapshot with the index in snapshot is stored. It deletes older snapshots, and the entries up
-// to and including index. It keeps the previous snapshot and the entries that follow it.
+// trim is called once a new snapshot is stored. The snapshot parameter is that snapshot's index. trim deletes older
+// snapshots, and the entries up to and including the index parameter. However, it always keeps the previous snapshot
+// and the entries that follow it.
 func (m *MetadataLog) trim(index, snapshot uint64) error {
 	if snapshot <= m.checkpoint { // the leader has sent a newer snapshot meanwhile
 		return nil
@@ -454,7 +456,7 @@ func ignoreOutOfSpace(err error) error {
 	return err
 }
 
-// Close closes the log, and creates QuorumStateFile if it was omitted.
+// Close closes the log, and creates QuorumStateFile if writing it was skipped earlier (see maySkipStateFile).
 func (m *MetadataLog) Close() error {
 	// findCorruption treats a cleanly closed log as proof that its entries were durable, so sync first. If the sync fails,
 	// m.log.Close returns the error.

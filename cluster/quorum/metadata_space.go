@@ -12,12 +12,13 @@ import (
 )
 
 const (
-	// MetadataReserveFile reserves space for metadata on a full disk.
+	// MetadataReserveFile is a placeholder file, called the reserve. It is deleted to make space for metadata when the
+	// disk is full.
 	MetadataReserveFile = "reserve"
 	// ProbeFile is written to test for free space.
 	ProbeFile = "probe.tmp"
-	// metadataReserve is the size of MetadataReserveFile in bytes. The reserve allows the metadata changes that free a
-	// full disk, such as deleting a topic or lowering its retention, which take a few hundred bytes each.
+	// metadataReserve is the size of MetadataReserveFile in bytes. The reserve makes space for the metadata changes that
+	// free up a full disk, such as deleting a topic or lowering its retention. Each of those takes a few hundred bytes.
 	metadataReserve = 256 << 10
 	// metadataSlack is the estimated overhead of a change in bytes, in addition to its records.
 	metadataSlack = 16 << 10

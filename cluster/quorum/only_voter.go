@@ -20,9 +20,9 @@ var errVoteLost = errors.New(
 		"Restore the file as it was when the node stopped, or start with an empty data directory and --join to " +
 		"rejoin the cluster")
 
-// wasOnlyVoter reports whether the metadata log proves that self has been the only voter since the latest snapshot, or
-// since the beginning if there is none. The log doesn't contain the initial voters, but every other node is added by an
-// entry before its broker registers.
+// wasOnlyVoter reports whether the metadata log proves that this node (self) has been the only voter since the latest
+// snapshot, or since the beginning if there is no snapshot. The log doesn't list the initial voters. However, every
+// other node is added to the quorum by a log entry before its broker registers.
 func wasOnlyVoter(self uint64, s *controllerState) bool {
 	member := map[uint64]bool{self: true}
 	registered := false

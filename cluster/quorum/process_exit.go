@@ -17,8 +17,8 @@ type ProcessExit struct {
 	Replaced bool
 }
 
-// instanceMarker is the suffix of every incarnation ID that starts with the instance ID of its process. Older versions
-// register with IDs that are entirely random.
+// instanceMarker is the suffix that marks an incarnation ID as starting with the instance ID of its process. Older
+// versions register with incarnation IDs that are entirely random.
 const instanceMarker = "instance"
 
 // IncarnationOf returns the incarnation ID with which the process with this instance ID registers.
@@ -36,9 +36,9 @@ func InstanceOf(incarnation metadata.TopicID) uint64 {
 	return binary.BigEndian.Uint64(incarnation[:])
 }
 
-// Concerns reports whether the process that exited is the one registered in img. If either instance ID is unknown, it
-// returns false for an exit that was only inferred from a replacement process. That process fences the old one anyway
-// when it registers.
+// Concerns reports whether the process that exited is the one that is registered in img. If either instance ID is
+// unknown, it returns false for an exit that was only inferred from a replacement process. That is safe, because the
+// registration of the replacement fences the old process anyway.
 func (e ProcessExit) Concerns(img *metadata.Image) bool {
 	var registered uint64
 	if b := img.Broker(e.Node); b != nil {

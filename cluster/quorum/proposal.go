@@ -18,7 +18,8 @@ type Proposal struct {
 	then   func()
 }
 
-// NewProposal creates a proposal for an operation. If ctx is done when the Member receives it, it is skipped.
+// NewProposal creates a proposal for an operation. The Member skips the proposal if ctx is already done when the
+// proposal arrives.
 func NewProposal(ctx context.Context, op metadata.Operation) *Proposal {
 	return &Proposal{ctx: ctx, op: op, done: make(chan struct{})}
 }
@@ -51,5 +52,6 @@ func (p *Proposal) Context() context.Context { return p.ctx }
 // Done returns a channel that is closed when the proposal is finished.
 func (p *Proposal) Done() <-chan struct{} { return p.done }
 
-// Outcome returns the outcome of a finished proposal. index is a metadata index that includes its effect.
+// Outcome returns the outcome of a finished proposal. The index result is the index of a metadata image that includes
+// the proposal's effect.
 func (p *Proposal) Outcome() (result any, index uint64, err error) { return p.result, p.index, p.err }

@@ -31,7 +31,7 @@ type ReplicaProgress struct {
 	LastContactMillis int64
 }
 
-// quorum returns the state of the quorum as of the last call of written.
+// quorum returns the state of the quorum as of the last completed write (see controller.written).
 func (c *controller) quorum() Quorum {
 	s := c.raft.BasicStatus()
 	q := Quorum{LeaderID: -1, LeaderEpoch: int32(s.GetTerm()), HighWatermark: int64(s.GetCommit())}

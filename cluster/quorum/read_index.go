@@ -39,8 +39,8 @@ type readIndexRequest struct {
 }
 
 // AwaitLatestMetadata calls done(nil) once this node has applied everything that was committed at the time of the call.
-// If the broker is still the leader according to that metadata, it had not been replaced at that time. done gets
-// ErrNoController if no controller responds in time.
+// If that metadata still shows this broker as a partition's leader, no other broker had taken over at the time of the
+// call. If no controller responds in time, done is called with ErrNoController.
 func (r *ReadIndexQueue) AwaitLatestMetadata(done func(error)) {
 	r.mu.Lock()
 	ended := r.closedErr

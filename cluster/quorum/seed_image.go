@@ -10,7 +10,7 @@ import (
 )
 
 // SeedImage creates a metadata log in metadataDir that starts with an image and has the given voters. The log must not
-// exist yet. After a crash, it is either complete or absent.
+// exist yet. After a crash, the log is either complete or absent.
 func SeedImage(fsys vfs.FS, metadataDir string, img *metadata.Image, voters ...int32) error {
 	dirPath := path.Join(metadataDir, MetadataTopic+"-0")
 	m := &MetadataLog{fs: fsys, dir: dirPath + ".new"}
@@ -20,7 +20,7 @@ func SeedImage(fsys vfs.FS, metadataDir string, img *metadata.Image, voters ...i
 	if err := vfs.MakeDurableDir(fsys, m.dir); err != nil {
 		return err
 	}
-	m.fs, _ = vfs.MakePrivate(fsys, m.dir) // opening the log tries again, and warns
+	m.fs, _ = vfs.MakePrivate(fsys, m.dir) // on failure, opening the log tries again and logs a warning
 	for _, v := range voters {
 		m.voters = append(m.voters, raftID(v))
 	}

@@ -18,10 +18,10 @@ const (
 // sessionBackoff extends the session timeout of all brokers when running brokers are fenced repeatedly. Fencing an
 // overloaded broker moves its partitions and adds load to the other brokers, which may then be fenced in turn.
 //
-// A fencing counts as premature if the same process was unfenced again soon, or if other brokers were fenced at the
-// same time and the process was unfenced later. Starting with the second premature fencing within recentWindowMillis,
-// each one doubles the timeout. Every node derives this from the metadata log, so a new controller continues with the
-// same timeout. A timeout that the operator has configured is never extended.
+// A fencing counts as premature if the same process was unfenced again soon afterwards. It also counts if the process
+// was unfenced later than that, but other brokers were fenced at the same time. Within recentWindowMillis, the second
+// premature fencing and each further one doubles the timeout. Every node derives this from the metadata log, so a new
+// controller continues with the same timeout. A timeout that the operator has configured is never extended.
 type sessionBackoff struct {
 	baseMillis, maxMillis int64
 	brokers               map[int32]fencingState

@@ -12,11 +12,11 @@ import (
 
 // Thresholds for taking snapshots.
 const (
-	// minSnapshotBytes is the minimum number of bytes appended between snapshots. If the last snapshot was larger, its
-	// size is the minimum, so that the cost of snapshots stays proportional to the writes.
+	// minSnapshotBytes is the minimum number of bytes appended between snapshots. If the last snapshot was larger than
+	// this, its size is used as the minimum instead, so that the cost of snapshots stays proportional to the writes.
 	minSnapshotBytes = 1 << 20
-	// MaxSnapshotEntries is the maximum number of entries between snapshots. Startup replays about that many entries at
-	// most.
+	// MaxSnapshotEntries is the maximum number of entries between snapshots. It roughly limits how many entries are
+	// replayed at startup.
 	MaxSnapshotEntries = 10_000
 	// KeptEntries is how many entries before a snapshot's end stay in the log, for followers that are slightly behind.
 	KeptEntries = 1_000
@@ -28,8 +28,8 @@ func (c *controller) snapshotDue() bool {
 		c.sinceSnapshotBytes >= max(minSnapshotBytes, c.lastSnapshotBytes)
 }
 
-// snapshotPoint is the state to be stored in a snapshot. data is encoded from image later, concurrently with the
-// controller.
+// snapshotPoint is the state to be stored in a snapshot. The image is encoded into the data field later, while the
+// controller keeps running.
 type snapshotPoint struct {
 	image       *metadata.Image
 	Index, term uint64
@@ -43,8 +43,8 @@ func (c *controller) snapshot() snapshotPoint {
 	return snapshotPoint{image: c.image, Index: c.applied, term: c.term, conf: c.conf}
 }
 
-// snapshotStored reports that a snapshot is durable. It returns the index of the last entry that the log may drop, or
-// 0.
+// snapshotStored tells the controller that a snapshot is durable. It returns the index of the last entry that the log
+// may drop, or 0.
 func (c *controller) snapshotStored(s snapshotPoint) (trim uint64, err error) {
 	c.lastSnapshotBytes = len(s.data)
 	if _, err := c.storage.CreateSnapshot(s.Index, s.conf, s.data); err != nil {

@@ -11,8 +11,8 @@ const (
 	// stallSessions is the number of session timeouts for which one disk operation must hang before the disk counts as
 	// stalled.
 	stallSessions = 3
-	// stallSettleMillis is how long a disk must have worked again before its broker is unfenced. It doubles with each
-	// further stall within recentWindowMillis, up to maxStallSettleMillis.
+	// stallSettleMillis is how long a stalled disk must have been responsive again before its broker is unfenced. It
+	// doubles with each further stall within recentWindowMillis, up to maxStallSettleMillis.
 	stallSettleMillis    = 1_000
 	maxStallSettleMillis = 60_000
 )
@@ -37,14 +37,14 @@ func (s *supervisor) fencesStall(img *metadata.Image, id int32) bool {
 	return s.brokers[id].stalled && s.othersCanLead(img, id) && 2*len(s.stalledBrokers()) <= len(s.brokers)
 }
 
-// diskRecovered reports whether a broker's disk has worked for long enough to unfence it.
+// diskRecovered reports whether a broker's disk has been responsive for long enough to unfence the broker.
 func (s *supervisor) diskRecovered(img *metadata.Image, id int32) bool {
 	b := s.brokers[id]
 	settle := exponentialBackoff(stallSettleMillis, b.stalls.recent(s.at), maxStallSettleMillis)
 	return b.stalledAt == 0 || !b.stalled && s.at-b.stalledAt >= settle || !s.othersCanLead(img, id)
 }
 
-// SetDiskStalled reports whether one of this node's disks is stalled.
+// SetDiskStalled records whether one of this node's disks is stalled.
 func (m *Member) SetDiskStalled(stalled bool) { m.diskStalled = stalled }
 
 // resignIfStalled transfers quorum leadership to a voter whose disk works. A leader with a stalled disk would keep

@@ -17,7 +17,7 @@ const (
 	// checkIntervalMillis is the longest time between two checks of the brokers.
 	checkIntervalMillis = 250
 	// takeoverGraceMillis is the minimum time that a new controller waits for a broker whose heartbeats were already
-	// overdue: it may only have lost its connection to the previous controller.
+	// overdue. The broker may only have lost its connection to the previous controller.
 	takeoverGraceMillis = 500
 	// lostGuardMillis is how long heartbeats from a process may still arrive after its exit was reported.
 	lostGuardMillis = 100
@@ -26,7 +26,8 @@ const (
 	falseAlarms          = 3
 	falseAlarmMillis     = 60_000
 	suspectSessionMillis = 700
-	// proposalRetryMillis is how long the supervisor waits for a change to take effect before it proposes it again.
+	// proposalRetryMillis is how long the supervisor waits for a change to take effect before it proposes the change
+	// again.
 	proposalRetryMillis = 250
 	// drainTimeoutMillis is the maximum time that a broker in controlled shutdown waits until it leads no partition and
 	// all other brokers have applied that change.
@@ -35,8 +36,8 @@ const (
 	growSettleMillis = 2_000
 	// growCheckMillis is the interval at which the supervisor checks whether internal topics can get more replicas.
 	growCheckMillis = 5_000
-	// freeSpaceSettleMillis is how long a broker whose disk was full must have free space before it leads again. It
-	// doubles each further time that the disk fills up within recentWindowMillis.
+	// freeSpaceSettleMillis is how long a broker whose disk was full must have free space before it leads partitions
+	// again. The delay doubles each time the disk fills up again within recentWindowMillis.
 	freeSpaceSettleMillis = 30_000
 )
 
@@ -49,7 +50,8 @@ type supervisorConfig struct {
 	// AutoBalance enables automatic preferred leader election, at least every BalanceMillis.
 	AutoBalance   bool
 	BalanceMillis int64
-	// Format is the operation that formats a new cluster with an empty image. If it is nil, the supervisor doesn't format.
+	// Format is the operation that formats a new cluster. It is proposed while the image is empty. If it is nil, the
+	// supervisor doesn't format the cluster.
 	Format metadata.Operation
 	// Overdue are the brokers whose heartbeats were overdue at the previous controller.
 	Overdue []OverdueBroker
@@ -98,18 +100,20 @@ func HeartbeatMillis(static *config.Static) int64 {
 //   - After a false report of an exit, a broker is fenced only until its next heartbeat.
 type supervisor struct {
 	cfg supervisorConfig
-	// lastNow is the latest time on the caller's clock. at is the supervisor's own clock, which excludes the time during
-	// which this controller was paused. Sessions are measured with at. Both are in milliseconds.
+	// lastNow is the latest time on the caller's clock. The field at is the supervisor's own clock, which excludes the
+	// time during which this controller was paused. Sessions are measured on the supervisor's clock. Both are in
+	// milliseconds.
 	at, lastNow int64
 	// startedAt is the value of at when this supervisor was created.
 	startedAt int64
-	// quorumAgeMillis is the age of the last contact with a majority, measured at quorumSeen on the caller's clock.
+	// quorumAgeMillis is the time since the last contact with a majority of the voters. quorumSeen is when that was
+	// measured, on the caller's clock.
 	quorumAgeMillis, quorumSeen int64
 
 	brokers map[int32]*brokerSession
 	balance leaderBalance
 	voters  voterWatch
-	// growAt is when to check next whether internal topics can grow.
+	// growAt is when to check next whether internal topics can get more replicas.
 	growAt int64
 	// formatProposedAt is when Format was last proposed.
 	formatProposedAt int64
@@ -122,10 +126,10 @@ type brokerSession struct {
 	// fenced and full are the image's values at the last check.
 	fenced bool
 	full   bool
-	since  int64 // when fenced last changed
+	since  int64 // when the fenced state last changed
 	// contact is the time of the broker's last valid heartbeat.
 	contact int64
-	// grantedMillis is the length of the session that began at contact.
+	// grantedMillis is the length of the session that the last valid heartbeat started.
 	grantedMillis int64
 	// applied is the index up to which the broker has applied the metadata.
 	applied uint64
@@ -345,7 +349,7 @@ func (s *supervisor) overdueBrokers(requester int32) (list []OverdueBroker) {
 }
 
 // quorumAge returns how long ago a majority of the voters was last known to follow this controller. No other controller
-// can have been elected before that time.
+// can have been elected before that contact.
 func (s *supervisor) quorumAge(now int64) int64 {
 	return s.quorumAgeMillis + max(now-s.quorumSeen, 0)
 }

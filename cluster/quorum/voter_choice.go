@@ -71,8 +71,8 @@ func (w *voterWatch) newChoice(s *supervisor, img *metadata.Image, q Quorum) vot
 			c.ready = append(c.ready, m)
 		}
 	}
-	// A registered node counts even if it is not a learner yet: it may be waiting for the voter that it replaces to be
-	// removed.
+	// A registered node counts even if it is not a learner yet: it may be waiting for the removal of the voter that it
+	// replaces.
 	nodes := slices.Concat(q.Voters, registeredNodes(img))
 	slices.Sort(nodes)
 	c.wanted = WantedVotersOf(img, slices.Compact(nodes))
@@ -100,8 +100,8 @@ func (c voterChoice) applyPins() (VoterChange, bool) {
 	return c.demote(func(m quorumMember) bool { return m.pin == metadata.VoterRemoved })
 }
 
-// makeOdd returns the next change for an even number of voters. overdue is set if the number has been even for too
-// long.
+// makeOdd returns the next change when the number of voters is even. The overdue parameter is set if the number has
+// been even for too long.
 func (c voterChoice) makeOdd(overdue bool) (VoterChange, bool) {
 	next, ok := c.bestLearner()
 	switch {
@@ -115,8 +115,8 @@ func (c voterChoice) makeOdd(overdue bool) (VoterChange, bool) {
 	return VoterChange{}, false
 }
 
-// improve returns the next change for an odd number of voters. If that is a promotion, makeOdd later restores an odd
-// number.
+// improve returns the next change when the number of voters is odd. If that change is a promotion, makeOdd later
+// restores an odd number.
 func (c voterChoice) improve() (VoterChange, bool) {
 	next, ok := c.bestLearner()
 	if len(c.voters) > c.wanted {
@@ -146,21 +146,21 @@ func (c voterChoice) downFor(millis int64) (n int) {
 	return n
 }
 
-// canGrow reports whether to add two voters, starting with next.
+// canGrow reports whether to add two voters, starting with the given learner.
 func (c voterChoice) canGrow(next quorumMember) bool {
 	grown := c.with(next)
 	second, ok := grown.bestLearner()
 	return len(c.voters) < c.wanted && ok && (c.exposure() > 0 || grown.with(second).exposure() == 0)
 }
 
-// replacesStandIn reports whether next is a dedicated controller that can replace a broker as a voter.
+// replacesStandIn reports whether the given learner is a dedicated controller that can replace a broker as a voter.
 func (c voterChoice) replacesStandIn(next quorumMember) bool {
 	return !next.standIn &&
 		slices.ContainsFunc(c.voters, func(m quorumMember) bool { return m.standIn && !m.self && isUnpinned(m) })
 }
 
-// spreadsBetter reports whether replacing a voter with next reduces the number of voters in a rack that holds a
-// majority.
+// spreadsBetter reports whether replacing a voter with the given learner reduces the number of voters in a rack that
+// holds a majority.
 func (c voterChoice) spreadsBetter(next quorumMember) bool {
 	if _, avoidable := MajorityRack(c.img, c.voterIDs()); !avoidable {
 		return false
@@ -170,7 +170,8 @@ func (c voterChoice) spreadsBetter(next quorumMember) bool {
 	return ok && grown.without(change.Node).exposure() < c.exposure()
 }
 
-// worseWith reports whether promoting next gives a rack a majority, while a demotion would not.
+// worseWith reports whether promoting the given learner would give a rack a majority, while demoting a voter instead
+// would not.
 func (c voterChoice) worseWith(next quorumMember) bool {
 	change, ok := c.demote(isUnpinned)
 	return ok && c.with(next).exposure() > 0 && c.without(change.Node).exposure() == 0 && len(c.voters) > 2
@@ -189,14 +190,14 @@ func (c voterChoice) voterIDs() (ids []int32) {
 	return ids
 }
 
-// with returns the choice after a learner's promotion.
+// with returns the voterChoice as it would be after a learner's promotion.
 func (c voterChoice) with(learner quorumMember) voterChoice {
 	c.voters = append(slices.Clone(c.voters), learner)
 	c.ready = slices.DeleteFunc(slices.Clone(c.ready), func(m quorumMember) bool { return m.id == learner.id })
 	return c
 }
 
-// without returns the choice after a voter's demotion.
+// without returns the voterChoice as it would be after a voter's demotion.
 func (c voterChoice) without(voter int32) voterChoice {
 	c.voters = slices.DeleteFunc(slices.Clone(c.voters), func(m quorumMember) bool { return m.id == voter })
 	return c
@@ -207,8 +208,8 @@ func (c voterChoice) hasLiveMajority() bool {
 	return 2*(len(c.voters)-c.downFor(voterLiveMillis)) > len(c.voters)
 }
 
-// bestLearner returns the learner to promote first: a dedicated controller, then one in the rack with the fewest
-// voters, then the one that is furthest ahead.
+// bestLearner returns the learner to promote first. It prefers dedicated controllers, then learners in the rack with
+// the fewest voters, then the learner whose log is furthest ahead.
 func (c voterChoice) bestLearner() (quorumMember, bool) {
 	if len(c.ready) == 0 {
 		return quorumMember{}, false
@@ -230,9 +231,10 @@ func (c voterChoice) promote(learner quorumMember) (VoterChange, bool) {
 	return VoterChange{Kind: promoteVoter, Node: learner.id}, c.with(learner).hasLiveMajority()
 }
 
-// demote returns the demotion of the most dispensable allowed voter other than the active controller. The order of
-// preference is: unresponsive for the longest time, in controlled shutdown, fenced, a broker that substitutes for a
-// dedicated controller, in the rack with the most voters, furthest behind.
+// demote returns a change that demotes a voter. It considers the voters that the allowed predicate accepts, except the
+// active controller, and prefers them in this order: the voter that has been unresponsive the longest, a voter in
+// controlled shutdown, a fenced voter, a broker that substitutes for a dedicated controller, a voter in the rack with
+// the most voters, the voter whose log is furthest behind.
 func (c voterChoice) demote(allowed func(quorumMember) bool) (VoterChange, bool) {
 	candidates := slices.DeleteFunc(slices.Clone(c.voters), func(m quorumMember) bool {
 		return m.self || !allowed(m) || !c.without(m.id).hasLiveMajority()

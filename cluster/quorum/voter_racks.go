@@ -40,7 +40,8 @@ func criticalRack(img *metadata.Image, voters []int32) (rack string, count int) 
 	return rack, count
 }
 
-// canSpread reports whether size voters can be chosen among nodes so that the quorum survives the loss of any rack.
+// canSpread reports whether a quorum of the given size can be chosen from the nodes so that it survives the loss of any
+// rack.
 func canSpread(img *metadata.Image, nodes []int32, size int) bool {
 	usable := len(nodes)
 	for _, n := range rackCounts(img, nodes) {
@@ -49,8 +50,8 @@ func canSpread(img *metadata.Image, nodes []int32, size int) bool {
 	return usable >= size
 }
 
-// eligibleVoters returns the nodes that are candidates for voters. If there are enough dedicated controllers, only
-// those are eligible.
+// eligibleVoters returns the nodes that may become voters. If there are enough dedicated controllers, only those are
+// eligible.
 func eligibleVoters(img *metadata.Image, nodes []int32) (eligible, dedicated []int32) {
 	for _, id := range nodes {
 		if img.VoterPin(id) == metadata.VoterRemoved {
@@ -89,8 +90,9 @@ func WantedVotersOf(img *metadata.Image, nodes []int32) int {
 	return wanted
 }
 
-// MajorityRack returns the rack whose loss would leave the voters without a majority, or "" if there is none. avoidable
-// reports whether the registered nodes allow a better choice of voters, which the controller makes once they are up.
+// MajorityRack returns the rack whose loss would leave the voters without a majority, or "" if there is none. The
+// result avoidable reports whether the registered nodes allow a better choice of voters. The controller makes that
+// choice once those nodes are up.
 func MajorityRack(img *metadata.Image, voters []int32) (rack string, avoidable bool) {
 	rack, _ = criticalRack(img, voters)
 	if rack == "" {

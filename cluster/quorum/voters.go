@@ -10,12 +10,12 @@ import (
 const (
 	// maxVoters is the maximum number of voters. All other nodes replicate the metadata log as learners.
 	maxVoters = 5
-	// votersBesideControllers is the minimum quorum size in a cluster with dedicated controllers. If there are fewer of
-	// those, brokers fill the remaining places. Three voters tolerate one failure, while the loss of a single controller
-	// would stop the cluster.
+	// votersBesideControllers is the minimum number of voters in a cluster with dedicated controllers. If there are fewer
+	// dedicated controllers than that, brokers fill the remaining places. Three voters tolerate one failure, whereas with
+	// only one voter, its failure would stop the cluster.
 	votersBesideControllers = 3
-	// voterLiveMillis is the maximum age of a member's last message for it to count as live. Raft's heartbeats trigger a
-	// message every 100 ms.
+	// voterLiveMillis is how long a member counts as live after its last message. A live member sends a message every 100
+	// ms, in response to Raft's heartbeats.
 	voterLiveMillis = 1_500
 	// caughtUpEntries is the maximum lag of a learner that can be promoted.
 	caughtUpEntries = 64
@@ -27,7 +27,7 @@ const (
 	// replacement.
 	deadVotersMillis = 120_000
 	// evenVotersMillis is how long the controller waits for an additional voter when the number of voters is even. After
-	// that, it demotes one.
+	// that, it demotes a voter.
 	evenVotersMillis = 10_000
 	// unregisteredMillis is how long a voter or learner stays in the quorum after its broker was unregistered.
 	unregisteredMillis = 10_000
@@ -160,7 +160,7 @@ func (w *voterWatch) unregistered(s *supervisor, id int32) bool {
 	return m.missingSince != 0 && s.at-m.missingSince >= timeout
 }
 
-// removeUnregistered returns the removal of a member that is no longer registered, if there is one.
+// removeUnregistered returns a change that removes a member that is no longer registered, if there is one.
 func (w *voterWatch) removeUnregistered(s *supervisor, q Quorum, c voterChoice) (VoterChange, bool) {
 	for _, id := range slices.Concat(q.Voters, q.Learners) {
 		isLearner := slices.Contains(q.Learners, id)

@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Errors of partitions and of the controller.
+// Errors that partitions and the controller return.
 var (
 	ErrUnknownTopicOrPartition      = errors.New("unknown topic or partition")
 	ErrNotLeader                    = errors.New("not the leader of the partition")
@@ -37,8 +37,9 @@ type AppendRequest struct {
 	Batch  batch.Batch
 	Acks   int16 // -1, 0 or 1
 	Origin storage.Origin
-	// LeaderEpoch, if set, is the only leader epoch in which the batch may be appended; in any other, the append fails
-	// with ErrFencedLeaderEpoch. It is for callers whose decision depends on the log of that epoch.
+	// LeaderEpoch, if set, is the only leader epoch in which the batch may be appended; in any other epoch, the append
+	// fails with ErrFencedLeaderEpoch. It is for callers that decided on the append based on what the log contained in
+	// that epoch.
 	LeaderEpoch *int32
 	// Verified and BumpedEpoch are as in storage.LeaderAppend.
 	Verified    *storage.TxnPoint
@@ -64,8 +65,8 @@ type ReadRequest struct {
 	ToLogEnd bool
 	// FromFollower allows a follower to serve the read, up to its own high watermark (KIP-392).
 	FromFollower bool
-	// Acknowledged indicates that the reader won't wait for records. Records that were acknowledged but not yet synced are
-	// synced first, so that the read returns them.
+	// Acknowledged indicates that the reader won't wait for records, and must see all acknowledged ones. Records that were
+	// acknowledged but not yet synced are synced first, so that the read returns them.
 	Acknowledged bool
 	// Enough, if positive, is the last offset that the reader needs. A read from tiered storage stops after the batch that
 	// contains this offset.
@@ -83,21 +84,21 @@ type ReadResult struct {
 	// Diverging is set if LastFetchedEpoch and Offset diverge from this log.
 	Diverging *storage.EpochEnd
 	// OlderSegment indicates that Offset is in an earlier segment than the end of the readable records. Such a fetch
-	// completes immediately (FETCH-10).
+	// completes immediately (rule FETCH-10 in docs/contributing/kafka-rules.md).
 	OlderSegment bool
-	// EndSegment is the base offset of the segment in which the readable records end. A parked fetch reads again when it
-	// changes.
+	// EndSegment is the base offset of the segment in which the readable records end. A fetch that is waiting for records
+	// repeats its read when this value changes.
 	EndSegment int64
 }
 
 // Watcher is notified when a partition may have new data for a reader. Wake is called without any partition lock held.
 // It must be fast and must not block. Spurious calls are possible.
 //
-// more is the number of bytes that became readable. 0 means that something else happened (an error, a deletion, or a
-// change of the leader or log start offset), and the watcher must check the partition.
+// The parameter more is the number of bytes that became readable. 0 means that something else happened (an error, a
+// deletion, or a change of the leader or log start offset), and the watcher must check the partition.
 //
-// mayServe indicates that the watcher may complete its fetch synchronously, inside Wake. It is set if only a few
-// watchers are woken, all for this partition.
+// The parameter mayServe indicates that the watcher may complete its fetch synchronously, inside Wake. It is set if
+// only a few watchers are woken, all for this partition.
 type Watcher interface {
 	Wake(more int64, mayServe bool)
 }

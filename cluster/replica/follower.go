@@ -5,9 +5,9 @@ import "github.com/kbroker/kbroker/storage"
 // This file contains the pure functions that decide how a follower reacts to its leader's responses.
 
 // truncationOffset returns where to truncate a follower's log after the leader reported a diverging epoch (KIP-101,
-// KIP-279, KIP-595; Kafka's AbstractFetcherThread.getOffsetTruncationState). end is the follower's log end offset.
-// leaderEnd is the largest epoch in the leader's log that isn't above the follower's last epoch, with its end offset.
-// local performs the same lookup in the follower's log.
+// KIP-279, KIP-595; Kafka's AbstractFetcherThread.getOffsetTruncationState). The parameter end is the follower's log
+// end offset. leaderEnd is the largest epoch in the leader's log that isn't above the follower's last epoch, with its
+// end offset. The function local performs the same lookup in the follower's log.
 //
 // The follower's high watermark isn't used: it may be lower than what was acknowledged to producers, and truncating
 // there would lose those records.
@@ -26,12 +26,13 @@ func truncationOffset(leaderEnd storage.EpochEnd, end int64, local func(epoch in
 	}
 }
 
-// followerHighWatermark returns a follower's new high watermark, given the leader's from a fetch response. It never
-// exceeds the follower's log end offset, and decreases only if the log was truncated below it.
+// followerHighWatermark returns a follower's new high watermark, given the leader's high watermark from a fetch
+// response. The result never exceeds the follower's log end offset, and decreases only if the log was truncated below
+// the old value.
 func followerHighWatermark(own, leaders, end int64) int64 { return min(max(own, leaders), end) }
 
-// followerLogStart returns a follower's new log start offset, given the leader's from a fetch response. It never
-// exceeds the follower's high watermark.
+// followerLogStart returns a follower's new log start offset, given the leader's log start offset from a fetch
+// response. The result never exceeds the follower's high watermark.
 func followerLogStart(own, leaders, highWatermark int64) int64 {
 	return max(own, min(leaders, highWatermark))
 }

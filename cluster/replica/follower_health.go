@@ -25,9 +25,9 @@ const (
 	// minISRAfterEarlyRemoval is the smallest ISR that an early removal may leave, so that a network failure doesn't
 	// reduce a partition to a single in-sync replica.
 	minISRAfterEarlyRemoval = 2
-	// fullGraceMillis is how long a follower may keep fetching the same records.
+	// fullGraceMillis is how long a follower may keep fetching the same records before its disk is considered full.
 	fullGraceMillis = 200
-	// fullMillis is how long a follower still counts as full after it last fetched the same records again.
+	// fullMillis is how long a follower's disk is still considered full after the follower last repeated a fetch.
 	fullMillis = 10_000
 )
 
@@ -35,7 +35,7 @@ const (
 type Contacts interface {
 	// Count returns a number that grows with each fetch of a broker, for any partition, and each successful probe.
 	Count(broker int32) uint64
-	// Probe asks a broker whether it is still fetching from this one. It must not block.
+	// Probe asks a broker whether it is still fetching from this broker. It must not block.
 	Probe(broker int32)
 }
 
@@ -49,8 +49,8 @@ func (l *leader) checkContacts(now int64, contacts Contacts) {
 	l.checkedMillis = now
 	for i := range l.members {
 		m := &l.members[i]
-		// A follower that is caught up is not probed. Cap its idle time, so that there is time to probe it once it falls
-		// behind.
+		// A follower that is caught up is not probed. Cap its idle time, so that when it falls behind, it can still be probed
+		// before it counts as unreachable.
 		switch count := contacts.Count(m.id); {
 		case count != m.contacts:
 			m.contacts, m.idleMillis = count, 0
@@ -65,8 +65,8 @@ func (l *leader) checkContacts(now int64, contacts Contacts) {
 	}
 }
 
-// recordRepeatedFetch records that a follower fetches the records at offset again, because it could not append them.
-// full is set if its broker's disk is full according to the metadata.
+// recordRepeatedFetch records that a follower is fetching the records at the given offset again, because it could not
+// append them. The full parameter is set if the follower's disk is full according to the metadata.
 func (l *leader) recordRepeatedFetch(now int64, id int32, offset int64, full bool) {
 	l.nowMillis = max(l.nowMillis, now)
 	m := l.member(id)
@@ -95,8 +95,8 @@ func (l *leader) unreachable(m *member) bool {
 // unavailable reports whether it is pointless to wait for a follower.
 func (l *leader) unavailable(m *member) bool { return l.full(m) || l.unreachable(m) }
 
-// removeUnavailable marks followers that are unavailable and behind for removal from the ISR, as long as enough other
-// replicas remain. It reports whether it marked any.
+// removeUnavailable marks followers for removal from the ISR if they are unavailable and behind, as long as enough
+// other replicas remain. It reports whether it marked any.
 func (l *leader) removeUnavailable() (changed bool) {
 	remaining := 1 // this node
 	for i := range l.members {

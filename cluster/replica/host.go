@@ -36,10 +36,10 @@ type Host struct {
 	OnOpenFailure func(p *Partition, err error)
 	// LagMillis is replica.lag.time.max.ms.
 	LagMillis int64
-	// UnreachableMillis is how long a broker may neither fetch nor confirm a probe before it counts as unreachable. 0
-	// disables the check.
+	// UnreachableMillis is how long a broker may go without fetching or answering a probe before it counts as unreachable.
+	// 0 disables the check.
 	UnreachableMillis int64
-	// Contacts tracks which brokers are reachable. If it is nil, all are.
+	// Contacts tracks which brokers are reachable. If it is nil, all brokers count as reachable.
 	Contacts Contacts
 	// Broker returns a broker from the latest metadata, or nil if it is unknown. If Broker itself is nil, every broker
 	// counts as alive.
@@ -54,8 +54,8 @@ type Host struct {
 	// HasLease reports whether the controller still guarantees that no other broker leads this node's partitions. It is
 	// nil for a standalone node.
 	HasLease func() bool
-	// Superseded reports whether committed metadata that isn't applied yet has ended the leadership in leaderEpoch. It is
-	// nil if metadata is applied to partitions without delay.
+	// Superseded reports whether this node's leadership in leaderEpoch has ended according to metadata that is committed
+	// but not applied yet. It is nil if metadata is applied to partitions without delay.
 	Superseded func(p *Partition, leaderEpoch int32) bool
 	// MirrorState returns a topic's mirror state in the image that is being applied. If it is nil, there are no cluster
 	// links.
@@ -109,7 +109,7 @@ func (h *Host) alive(id int32) bool {
 	return b != nil && !b.Fenced
 }
 
-// eligible reports whether a replica that fetched with this broker epoch may join the ISR according to the metadata
+// eligible reports whether the metadata allows a replica to join the ISR, given the broker epoch in the replica's fetch
 // (KIP-841, KIP-903; Kafka's Partition.isReplicaIsrEligible).
 func (h *Host) eligible(id int32, brokerEpoch int64) bool {
 	if h.Broker == nil {
@@ -119,7 +119,7 @@ func (h *Host) eligible(id int32, brokerEpoch int64) bool {
 	return b != nil && b.Active() && (brokerEpoch < 0 || brokerEpoch == b.Epoch)
 }
 
-// full reports whether the disk of a broker is full according to the metadata.
+// full reports whether a broker's disk is full according to the metadata.
 func (h *Host) full(id int32) bool {
 	if h.Broker == nil {
 		return false

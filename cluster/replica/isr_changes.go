@@ -34,7 +34,7 @@ type ISRChanges struct {
 	nowMillis func() int64
 	interval  time.Duration
 	due       chan struct{} // a change may be ready to send; capacity 1
-	tickNow   chan struct{} // call Tick of all leaders now; capacity 1
+	tickNow   chan struct{} // requests an immediate Tick of all leaders; capacity 1
 
 	mu      sync.Mutex
 	changed []*Partition // partitions with a change to send, oldest first, without duplicates
@@ -62,7 +62,7 @@ func (c *ISRChanges) Add(p *Partition) {
 func (c *ISRChanges) Track(p *Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// The state is loaded under the lock, so that the last call sees the latest one.
+	// The state is loaded under the lock, so that the last call of Track sees the latest state.
 	if s := p.state.Load(); s.err != nil || s.since < 0 || len(s.info.Replicas) < 2 {
 		delete(c.led, p)
 		return
@@ -76,7 +76,7 @@ func (c *ISRChanges) Track(p *Partition) {
 // BrokersChanged makes every leader check immediately which replicas are eligible for the ISR.
 func (c *ISRChanges) BrokersChanged() { wake.Signal(c.tickNow) }
 
-// Tick periodically calls Partition.Tick of all leaders until ctx is done.
+// Tick periodically calls Partition.Tick on all leaders until ctx is done.
 func (c *ISRChanges) Tick(ctx context.Context) {
 	timer := time.NewTimer(c.interval)
 	defer timer.Stop()

@@ -8,8 +8,9 @@ import (
 )
 
 // isrChange is a leader's request to the controller to change the ISR, or to record that the leader has recovered. A
-// partition has at most one pending change. Its outcome is known once the partition epoch advances. Until then, joining
-// replicas count as in sync regardless of the response, because the controller may have accepted an earlier attempt.
+// partition has at most one pending change. The outcome of the change is known once the partition epoch advances. Until
+// then, joining replicas count as in sync regardless of the response, because the controller may have accepted an
+// earlier attempt.
 type isrChange struct {
 	state changeState
 	// partitionEpoch is the partition epoch that the change is based on.
@@ -19,7 +20,8 @@ type isrChange struct {
 	// unchanged ISR. Once that is accepted, the controller rejects any attempt of the original request that is still in
 	// flight.
 	reverting bool
-	// retryMillis is when the change may be sent again. If no change is pending, it is when the next one may be proposed.
+	// retryMillis is when the change may be sent again. If no change is pending, it is when the next change may be
+	// proposed.
 	retryMillis int64
 }
 

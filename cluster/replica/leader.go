@@ -45,8 +45,8 @@ type leader struct {
 
 	change isrChange
 
-	// unread lists the appends above the high watermark by end offset, with the bytes that become readable once they are
-	// committed.
+	// unread lists the appends above the high watermark, ordered by end offset. Each entry has the number of bytes that
+	// become readable once the append is committed.
 	unread []appendedBytes
 }
 
@@ -85,18 +85,18 @@ type member struct {
 // neverMillis is earlier than any other time.
 const neverMillis = math.MinInt64 / 2
 
-// eligibility reports whether a replica that fetched with this broker epoch (-1 if unknown) may join the ISR according
-// to the metadata.
+// eligibility reports whether the metadata allows a replica to join the ISR, given the broker epoch in the replica's
+// fetch (-1 if unknown).
 type eligibility func(id int32, brokerEpoch int64) bool
 
-// caughtUp reports whether the follower is fully caught up, or was at most lag milliseconds ago (Kafka's
+// caughtUp reports whether the follower is fully caught up, or was caught up within the last lag milliseconds (Kafka's
 // ReplicaState.isCaughtUp).
 func (m *member) caughtUp(end, now, lag int64) bool {
 	return m.end == end || now-m.caughtUpMillis <= lag
 }
 
-// lead starts a leader epoch. The log ends at end and is synced up to durable. highWatermark is this replica's current
-// high watermark.
+// lead starts a leader epoch. The parameter end is the log end offset, durable is the offset up to which the log is
+// synced, and highWatermark is this replica's current high watermark.
 func (l *leader) lead(now int64, info *metadata.PartitionInfo, minISR int, end, durable, highWatermark int64,
 	eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
@@ -154,7 +154,7 @@ func (l *leader) member(id int32) *member {
 	return nil
 }
 
-// fetched records a replica's fetch from offset, which acknowledges everything before it.
+// fetched records a replica's fetch from the given offset, which acknowledges all records before that offset.
 func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
 	m := l.member(id)
@@ -183,9 +183,9 @@ func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 	return l.advance()
 }
 
-// appended records that the log grew by bytes, and now ends at end or later. It returns the number of bytes that became
-// readable. A value of 0, for bytes or the result, means that all readers must check the partition, regardless of how
-// many bytes they are waiting for.
+// appended records that the log grew by the given number of bytes, and that its end offset is now at least the given
+// one. It returns the number of bytes that became readable. If the bytes parameter or the result is 0, all readers must
+// check the partition, regardless of how many bytes they are waiting for.
 func (l *leader) appended(end, bytes int64) (readable int64) {
 	l.end = max(l.end, end)
 	if len(l.unread) == 0 && l.committable() >= end {
@@ -214,13 +214,13 @@ func (l *leader) committable() int64 {
 	return l.minReplicatedOffset(l.end)
 }
 
-// needsSyncBelow reports whether syncing this log would commit records below offset that were acknowledged before they
-// were synced.
+// needsSyncBelow reports whether syncing this log would commit any records below the given offset. It is used for
+// records that were acknowledged before they were synced.
 func (l *leader) needsSyncBelow(offset int64) bool {
 	return l.fsync && l.highWatermark < offset && l.highWatermark < l.minReplicatedOffset(l.end)
 }
 
-// minReplicatedOffset is like committable, with low as the end of this node's own log.
+// minReplicatedOffset is like committable, but uses the parameter low as the end of this node's own log.
 func (l *leader) minReplicatedOffset(low int64) int64 {
 	if l.belowMinISR() {
 		return l.highWatermark

@@ -89,7 +89,7 @@ type partitionState struct {
 	link        string
 	// behindTier is set, and since is -1, while this node is the elected leader but its log contradicts the remote log.
 	behindTier bool
-	// err is set once the partition has been stopped permanently; all calls return it.
+	// err is set once the partition has been stopped permanently; all methods then return it.
 	err error
 }
 
@@ -136,7 +136,7 @@ func (p *Partition) leading(allowed bool) (*partitionState, error) {
 	case s.err != nil:
 		return nil, s.err
 	case s.info.Leader != p.host.NodeID || !allowed:
-		if off := p.offline.Load(); off != nil { // report why it lost the leadership
+		if off := p.offline.Load(); off != nil { // report why the node lost the leadership
 			return nil, *off
 		}
 		return nil, ErrNotLeader
@@ -169,7 +169,7 @@ func (w *wakeups) add(x Watcher) {
 	w.more = append(w.more, x)
 }
 
-// committed publishes the leader's high watermark and collects the waiters whose records it covers. mu is held.
+// committed publishes the leader's high watermark and collects the waiters whose records are now committed. mu is held.
 func (p *Partition) committed(l *storage.Log, w *wakeups) {
 	held.Check(&p.mu)
 	p.highWatermark.Store(p.leader.highWatermark)
@@ -212,7 +212,7 @@ func (p *Partition) wake(w *wakeups) {
 }
 
 // afterCommit returns ErrNotEnoughReplicasAfterAppend if the ISR has shrunk below min.insync.replicas since the append
-// (PROD-23).
+// (rule PROD-23 in docs/contributing/kafka-rules.md).
 func (p *Partition) afterCommit() error {
 	if s := p.state.Load(); s.err == nil && len(s.info.ISR) < s.minISR {
 		return ErrNotEnoughReplicasAfterAppend
@@ -285,9 +285,10 @@ func (s *partitionState) ledSince(leaderEpoch int32) bool {
 	return s.since >= 0 && s.since <= leaderEpoch && leaderEpoch <= s.info.LeaderEpoch
 }
 
-// AwaitCommitted calls done once the high watermark is above offset, or with an error if that can no longer happen or
-// too few replicas are in sync by then. leaderEpoch is the epoch in which the record was appended or found in the log.
-// When the leadership ends, done gets ErrNotLeader immediately, although the record may still be committed.
+// AwaitCommitted calls done(nil) once the high watermark is above the given offset. It calls done with an error if that
+// can no longer happen, or if too few replicas are in sync by then. leaderEpoch is the epoch in which the record was
+// appended or found in the log. When this node stops being the leader, done is called with ErrNotLeader immediately,
+// although the record may still be committed later.
 //
 // If the record is already committed, AwaitCommitted returns true and does not call done. Otherwise done may be called
 // before AwaitCommitted returns. The returned function cancels the wait.
@@ -326,14 +327,14 @@ func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(er
 	return false, func() {}
 }
 
-// Watch wakes w whenever there may be more to read, until Unwatch. It is idempotent.
+// Watch registers w to be woken whenever there may be more to read, until Unwatch is called. It is idempotent.
 func (p *Partition) Watch(w Watcher) {
 	p.mu.Lock()
 	p.watchers = p.watchers.with(w)
 	p.mu.Unlock()
 }
 
-// Unwatch removes a watcher. A call of Wake may still be running when it returns.
+// Unwatch removes a watcher. A call of Wake may still be running when Unwatch returns.
 func (p *Partition) Unwatch(w Watcher) {
 	p.mu.Lock()
 	p.watchers.remove(w)

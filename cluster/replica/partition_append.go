@@ -4,9 +4,9 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Append appends one batch as the partition's leader. With Acks -1 the records are committed only once AwaitCommitted
-// confirms it. It returns the errors of a log append, ErrNotEnoughReplicas (acks -1, nothing appended), ErrNotLeader,
-// ErrUnknownTopicOrPartition (deleted), ErrShuttingDown.
+// Append appends one batch as the partition's leader. With Acks -1, the caller must use AwaitCommitted to find out when
+// the records are committed. Append returns the errors of a log append, ErrNotEnoughReplicas (with Acks -1; nothing was
+// appended), ErrNotLeader, ErrUnknownTopicOrPartition (the partition was deleted), or ErrShuttingDown.
 func (p *Partition) Append(r AppendRequest) (storage.AppendInfo, error) {
 	var done [1]storage.Appended
 	p.AppendBatches([]AppendRequest{r}, done[:])
@@ -32,7 +32,7 @@ func (p *Partition) AppendBatches(rs []AppendRequest, done []storage.Appended) {
 	}
 }
 
-// recordRejected records that these batches were rejected, so their producers will retry them.
+// recordRejected records that these batches were rejected, which means that their producers will retry them.
 func recordRejected(l *storage.Log, rs []AppendRequest) {
 	for i := range rs {
 		if rs[i].Origin == storage.OriginClient {
@@ -150,7 +150,7 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 	bytes := int64(info.Bytes)
 	rolled := info.FirstOffset > info.LogStartOffset && l.SegmentBaseOf(info.LastOffset) >= info.FirstOffset
 	if r.Origin != storage.OriginClient || rolled {
-		bytes = 0 // a marker can unblock more than its own bytes, and a new segment completes every fetch (FETCH-10)
+		bytes = 0 // a marker can make more than its own bytes readable, and a new segment completes every fetch (FETCH-10)
 	}
 	w.readable = p.leader.appended(info.LastOffset+1, bytes)
 	if !r.Lazy {

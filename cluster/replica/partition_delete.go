@@ -7,16 +7,17 @@ import (
 
 // DeletedRecords is the result of DeleteRecords.
 type DeletedRecords struct {
-	// Before is the requested offset: the log now starts there, or later.
+	// Before is the requested offset. The log start offset is now at least this value.
 	Before int64
 	// LowWatermark is the smallest log start offset of the live replicas (KIP-107), or -1 if one of them hasn't reported
 	// it yet. Use Partition.LowWatermark to see when the followers have caught up.
 	LowWatermark int64
 }
 
-// DeleteRecords advances the log start offset to before; -1 means the high watermark. The new start is durable on this
-// node when the call returns. An offset above the high watermark or below -1 fails with storage.ErrOffsetOutOfRange. An
-// offset at or below the log start changes nothing (DREC-02).
+// DeleteRecords advances the log start offset to the given offset; -1 means the high watermark. The new log start
+// offset is durable on this node when the call returns. An offset above the high watermark or below -1 fails with
+// storage.ErrOffsetOutOfRange. An offset at or below the log start offset changes nothing (rule DREC-02 in
+// docs/contributing/kafka-rules.md).
 func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 	l, err := p.logForClient()
 	if err != nil {
@@ -36,9 +37,9 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 	return d, nil
 }
 
-// advanceLogStart validates the offset and advances the log start offset to it. For a tiered partition, only the
-// controller can advance it. In that case advanceLogStart changes nothing, and returns in tiered the partition state
-// that it validated against.
+// advanceLogStart validates the offset and makes it the log start offset. For a tiered partition, only the controller
+// can advance the log start offset. In that case advanceLogStart changes nothing, and its result tiered is the
+// partition state against which the offset was validated.
 func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedRecords, tiered *partitionState, moved bool,
 	err error) {
 	p.leadership.RLock()
@@ -87,7 +88,7 @@ func (p *Partition) LowWatermark() (int64, error) {
 	return p.lowWatermark(l), nil
 }
 
-// lowWatermark is LowWatermark without the checks. leadership is held.
+// lowWatermark is LowWatermark without the checks. The leadership lock is held.
 func (p *Partition) lowWatermark(l *storage.Log) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,7 +103,7 @@ func (p *Partition) WatchStarts(w Watcher) {
 	p.mu.Unlock()
 }
 
-// UnwatchStarts undoes WatchStarts. A call of Wake may still be running when it returns.
+// UnwatchStarts undoes WatchStarts. A call of Wake may still be running when UnwatchStarts returns.
 func (p *Partition) UnwatchStarts(w Watcher) {
 	p.mu.Lock()
 	p.startWatchers.remove(w)

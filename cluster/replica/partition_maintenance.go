@@ -21,7 +21,7 @@ func (p *Partition) Cleanable() *storage.Log {
 	return l
 }
 
-// TakeOffline fails all waiters and all later calls with err, which is a storage error.
+// TakeOffline fails all waiters and all later calls with the given storage error.
 func (p *Partition) TakeOffline(err error) {
 	p.offline.CompareAndSwap(nil, &err)
 	p.failWaiters(err)
@@ -36,8 +36,8 @@ func (p *Partition) RetentionDue(now int64) bool {
 	return l.RetentionDue(now, highWatermark)
 }
 
-// ApplyRetention deletes segments that are too old or exceed the log's size limit, never above the high watermark. It
-// returns the number of deleted segments. For a tiered partition the limits are those of local retention.
+// ApplyRetention deletes segments that are too old or exceed the log's size limit, but none above the high watermark.
+// It returns the number of deleted segments. For a tiered partition it applies the local retention limits.
 func (p *Partition) ApplyRetention(now int64) (segments int) {
 	l := p.OpenedLog()
 	if l.Err() != nil {

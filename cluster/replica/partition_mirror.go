@@ -60,8 +60,8 @@ func (p *Partition) leadsMirror() (*partitionState, error) {
 	return s, err
 }
 
-// continues returns the partition's state if this node leads a mirror partition whose log ends at from. leadership is
-// held.
+// continues returns the partition's state if this node leads a mirror partition whose log ends at the given position.
+// The leadership lock is held.
 func (p *Partition) continues(l *storage.Log, from MirrorPosition) (*partitionState, error) {
 	s, err := p.leadsMirror()
 	if at := positionOf(l); err == nil && (at.End != from.End || at.LastEpoch != from.LastEpoch && at.LastEpoch >= 0) {
@@ -70,8 +70,8 @@ func (p *Partition) continues(l *storage.Log, from MirrorPosition) (*partitionSt
 	return s, err
 }
 
-// AppendMirrored appends the complete batches that the source returned for a fetch at from. It returns the errors of an
-// append, ErrEpochAhead or ErrMirrorMoved.
+// AppendMirrored appends the complete batches that the source returned for a fetch at the given position. It returns
+// the errors of an append, ErrEpochAhead or ErrMirrorMoved.
 func (p *Partition) AppendMirrored(from MirrorPosition, records []byte) error {
 	l, err := p.logNoWait()
 	if err != nil {
@@ -111,8 +111,8 @@ func (p *Partition) appendMirrored(l *storage.Log, from MirrorPosition, records 
 	return nil
 }
 
-// TruncateMirror truncates the mirror to the point where it diverges from the source. source is the end of the mirror's
-// last epoch in the source's log.
+// TruncateMirror truncates the mirror to the point where it diverges from the source. The source parameter is the end
+// of the mirror's last epoch in the source's log.
 func (p *Partition) TruncateMirror(from MirrorPosition, source storage.EpochEnd) error {
 	return p.rewindMirror(from, func(l *storage.Log) error {
 		return l.TruncateTo(max(truncationOffset(source, from.End, l.EndOffsetForEpoch), 0))
@@ -186,8 +186,8 @@ func (s *partitionState) checkMirrorAppend(topic string, origin storage.Origin) 
 }
 
 // mirrorDivergence is like divergence, for a follower of a mirror partition. The follower may have been the leader
-// before, and may have records with source epochs that this log hasn't reached. It must truncate those records, because
-// the source's log may have diverged since.
+// before, and may have records with source epochs that this leader's log hasn't reached. The follower must truncate
+// those records, because the source's log may have diverged since they were fetched.
 func mirrorDivergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*storage.EpochEnd, error) {
 	switch latest := l.LatestEpoch(); {
 	case latest < 0:

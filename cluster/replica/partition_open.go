@@ -20,8 +20,8 @@ type recovery struct {
 	opened      *wake.Broadcaster // broadcast after each attempt to open a log
 }
 
-// Recover reports that the previous process crashed, so opening one of its logs may take minutes. At most parallel logs
-// are opened in the background at a time.
+// Recover tells the Host that the previous process crashed, so opening a log may take minutes. The parameter limits how
+// many logs are opened in the background at a time.
 func (h *Host) Recover(parallel int) {
 	h.recovery = &recovery{slots: make(chan struct{}, parallel), clientsGone: make(chan struct{}),
 		opened: wake.NewBroadcaster()}
@@ -69,12 +69,13 @@ func (p *Partition) recovers() bool { return p.host.recovery != nil && !p.IsNew 
 // ErrRecovering is returned to callers that don't wait for a log that is being recovered.
 var ErrRecovering = fmt.Errorf("%w: its log is still being recovered", ErrNotLeader)
 
-// ErrDirMissing is returned by Host.Open while a partition waits for the data directory that has its log. A later
+// ErrDirMissing is returned by Host.Open while the data directory that has the partition's log is missing. A later
 // attempt may succeed.
 var ErrDirMissing = fmt.Errorf("%w: its data directory is missing", ErrNotLeader)
 
 // logNoWait is like Log, for callers that work on many partitions and can try again. If opening the log may take
-// minutes, it starts that in the background and returns ErrRecovering, or the reason why the last attempt failed.
+// minutes, logNoWait starts opening it in the background, and returns either ErrRecovering or the reason why the last
+// attempt failed.
 func (p *Partition) logNoWait() (*storage.Log, error) {
 	if !p.recovers() || p.opened.Load() != nil || p.offline.Load() != nil {
 		return p.Log()
@@ -99,7 +100,7 @@ func (p *Partition) logNoWait() (*storage.Log, error) {
 			_, _ = p.Log()
 			<-p.host.recovery.slots
 		})
-	default: // enough logs are being opened; the caller tries again
+	default: // too many logs are being opened; the caller tries again
 	}
 	return nil, retryErr
 }

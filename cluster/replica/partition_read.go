@@ -35,8 +35,8 @@ func (p *Partition) Serving() error {
 // view is a consistent snapshot of a partition's offsets: start <= lastStable <= highWatermark <= end.
 type view struct {
 	start, lastStable, highWatermark, end int64
-	// localStart is the local log start offset. The offsets from start up to localStart are in remote, which is nil unless
-	// the partition is tiered.
+	// localStart is the local log start offset. The offsets from start up to localStart are only in the remote log. The
+	// remote field is nil unless the partition is tiered.
 	localStart int64
 	remote     *metadata.RemoteLog
 }
@@ -69,9 +69,10 @@ func (v view) readable(iso Isolation) int64 {
 func noRecords(next int64) storage.Records { return storage.Records{Next: next, Release: func() {}} }
 
 // Read returns records for a fetch, without waiting for new ones. It returns storage.ErrOffsetOutOfRange (below the log
-// start offset or beyond the log end offset; FETCH-13), ErrNotLeader, ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch,
-// ErrUnknownTopicOrPartition, or the error with which the log failed. A read from tiered storage can also return
-// ErrRemoteUnavailable or ErrRemotePending. With ErrRemotePending, the offsets in the result are valid.
+// start offset or beyond the log end offset; rule FETCH-13 in docs/contributing/kafka-rules.md), ErrNotLeader,
+// ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch, ErrUnknownTopicOrPartition, or the error with which the log failed. A
+// read from tiered storage can also return ErrRemoteUnavailable or ErrRemotePending. With ErrRemotePending, the offsets
+// in the result are valid.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	open := p.logForClient
 	if r.ToLogEnd { // a coordinator that loads its state can wait
@@ -155,8 +156,8 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 	return result, nil
 }
 
-// CountSent adds to the metric of bytes sent to readers. Read can't count them, because a long poll reads more than
-// once.
+// CountSent adds to the metric of bytes sent to readers. The Read method can't count those bytes, because a long poll
+// calls it more than once.
 func (p *Partition) CountSent(bytes int64) { p.stats.BytesOut.Add(bytes) }
 
 // Offsets returns a consistent snapshot of the log start offset, high watermark and last stable offset, or zeros if the
@@ -185,7 +186,7 @@ func (p *Partition) LogRange() (start, end int64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	start = p.logStart(l) // loaded first: the start never passes an end that is loaded later
+	start = p.logStart(l) // loaded first, so that it can't exceed the end offset
 	return start, max(start, l.LogEndOffset()), nil
 }
 
@@ -201,7 +202,8 @@ func (p *Partition) LogEndOffset() int64 {
 var noTimestampOffset = storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
 
 // OffsetsKnown returns ErrOffsetNotAvailable while a new leader's high watermark may be lower than the previous
-// leader's. Requests for the latest offset and lookups by timestamp are rejected during that time (KIP-207, LOFF-11).
+// leader's. Requests for the latest offset and lookups by timestamp are rejected during that time (KIP-207; rule
+// LOFF-11).
 func (p *Partition) OffsetsKnown() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,9 +213,9 @@ func (p *Partition) OffsetsKnown() error {
 	return nil
 }
 
-// OffsetForTimestamp returns the first record with the given timestamp or a later one that is visible at the isolation
-// level. Offset is -1 if there is none (LOFF-03, LOFF-04). It also works on a follower; the caller must check whether
-// that is allowed. Like Read, it may return ErrRemotePending.
+// OffsetForTimestamp returns the first record that has the given or a later timestamp and is visible at the isolation
+// level. Offset is -1 if there is none (rules LOFF-03 and LOFF-04). The method also works on a follower; the caller
+// must check whether that is allowed. Like Read, it may return ErrRemotePending.
 func (p *Partition) OffsetForTimestamp(timestampMillis int64, iso Isolation) (storage.TimestampOffset, error) {
 	return p.lookUp(func(l *storage.Log, v view) (storage.TimestampOffset, error) {
 		return p.offsetForTimestamp(l, v, timestampMillis, v.readable(iso))
@@ -258,7 +260,8 @@ func (p *Partition) EpochOf(offset int64) int32 {
 	return l.EpochOf(offset)
 }
 
-// EndOffsetForEpoch returns the largest known epoch that isn't above epoch, and its end offset (LOFF-13, LOFF-14).
+// EndOffsetForEpoch returns the largest known epoch that isn't above the given one, with its end offset (rules LOFF-13
+// and LOFF-14).
 func (p *Partition) EndOffsetForEpoch(epoch int32) storage.EpochEnd {
 	l, err := p.Log()
 	if err != nil {
@@ -276,8 +279,8 @@ func (p *Partition) Producers() []storage.ProducerInfo {
 	return l.Producers()
 }
 
-// TxnPoint reports whether a producer has an open transaction of that epoch in this partition. point is the producer's
-// state in the log, to be passed to the append of the next transactional record.
+// TxnPoint reports whether a producer has an open transaction with the given producer epoch in this partition. It also
+// returns the producer's state in the log, which must be passed to the append of the next transactional record.
 func (p *Partition) TxnPoint(producerID int64, epoch int16, sequence int32) (point storage.TxnPoint, ongoing bool) {
 	l, err := p.Log()
 	if err != nil {

@@ -15,7 +15,8 @@ var (
 	// ErrRemotePending means that the data is being downloaded. The partition then wakes its watchers, and the call has
 	// to be repeated. Callers that may block use AwaitRemote.
 	ErrRemotePending = object.ErrPending
-	// ErrRemoteThrottled is ErrRemotePending because the broker's fetch quota is exceeded.
+	// ErrRemoteThrottled is a special case of ErrRemotePending: the download is delayed because the broker's fetch quota
+	// is exceeded.
 	ErrRemoteThrottled = object.ErrThrottled
 	// ErrRemoteUnavailable means that the store has failed, or that an object is missing or corrupt.
 	ErrRemoteUnavailable = object.ErrUnavailable
@@ -51,8 +52,8 @@ func (p *Partition) objectLog(segments []metadata.RemoteSegment) *object.Log {
 	return &object.Log{Name: p.Name(), TopicID: p.TopicID(), Segments: segments, Waiter: remoteWaiter{p}}
 }
 
-// readRemote fills in the records of a read below the local log. It returns false if there are none between the offset
-// and the local log, which happens after compaction.
+// readRemote fills in the records for a read below the local log start offset. It returns false if there are no records
+// between the requested offset and the local log start offset, which happens after compaction.
 func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadResult) (bool, error) {
 	if p.host.Remote == nil {
 		return true, errNoRemoteReader
@@ -69,7 +70,7 @@ func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadR
 }
 
 // remoteOffsetForTimestamp is like storage.Log.OffsetForTimestamp, for the records that are only in tiered storage. The
-// search starts at the offset from.
+// from parameter is the offset at which the search starts.
 func (p *Partition) remoteOffsetForTimestamp(v view, timestampMillis, from int64) (storage.TimestampOffset, error) {
 	segments := v.remoteOnly()
 	switch {

@@ -9,8 +9,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// ErrOffsetMovedToTieredStorage means that a follower has fetched an offset that is only in tiered storage. Followers
-// never fetch such records. The result that comes with the error has the high watermark and the log start offset.
+// ErrOffsetMovedToTieredStorage means that a follower has requested an offset that is only in tiered storage. The
+// leader never sends such records to followers. The result that comes with the error has the high watermark and the log
+// start offset.
 var ErrOffsetMovedToTieredStorage = errors.New("offset moved to tiered storage")
 
 // ReplicaRead is a follower's fetch request for one partition.
@@ -35,7 +36,8 @@ type ReplicaRead struct {
 }
 
 // ReadAsReplica returns the records that a follower is missing, up to the log end offset. It also records the replica's
-// position, which may commit records and make the replica join the ISR; the high watermark in the result includes that.
+// position, which may commit records and make the replica join the ISR. The high watermark in the result already
+// reflects that position.
 //
 // It doesn't wait for records. Errors are those of Read, and also ErrUnknownLeaderEpoch if this node doesn't know the
 // replica yet, and ErrStaleBrokerEpoch if the replica's broker sent the fetch before its last restart.
@@ -137,14 +139,14 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 }
 
 // WatchEnd registers w to be woken when a follower's fetch may have a new result, for example because the log has grown
-// or the high watermark has moved, until UnwatchEnd is called. It is idempotent.
+// or the high watermark has moved. The registration lasts until UnwatchEnd is called. WatchEnd is idempotent.
 func (p *Partition) WatchEnd(w Watcher) {
 	p.mu.Lock()
 	p.endWatchers = p.endWatchers.with(w)
 	p.mu.Unlock()
 }
 
-// UnwatchEnd undoes WatchEnd. A call of Wake may still be running when it returns.
+// UnwatchEnd undoes WatchEnd. A call of Wake may still be running when UnwatchEnd returns.
 func (p *Partition) UnwatchEnd(w Watcher) {
 	p.mu.Lock()
 	p.endWatchers.remove(w)
@@ -154,13 +156,14 @@ func (p *Partition) UnwatchEnd(w Watcher) {
 // FollowerPosition is the leader and offset from which a follower continues to fetch.
 type FollowerPosition struct {
 	Leader, LeaderEpoch int32
-	// Offset is the log end, LogStart the log start.
+	// Offset is the log end offset, and LogStart is the log start offset.
 	Offset, LogStart int64
-	// LastFetchedEpoch is the leader epoch of the last record, -1 where there is none.
+	// LastFetchedEpoch is the leader epoch of the last record, or -1 if there is none.
 	LastFetchedEpoch int32
 	// InSync is set if this replica is in the ISR.
 	InSync bool
-	// Unsynced is set if SyncFollower must precede the next fetch, which acknowledges the log to the leader.
+	// Unsynced is set if SyncFollower must be called before the next fetch, because a fetch acknowledges the log's records
+	// to the leader.
 	Unsynced bool
 	// SkipsRemote is set if the log should restart at the end of the remote log instead of at Offset.
 	SkipsRemote bool
@@ -215,10 +218,10 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 	return nil
 }
 
-// Replicated appends the records of a fetch response, and adopts the leader's high watermark and log start offset.
-// records are zero or more whole batches with their offsets and epochs; an incomplete last batch is ignored, and so are
-// batches that an earlier call in the same epoch appended. ErrFencedLeaderEpoch means that this node does not follow in
-// leaderEpoch, and nothing was changed. Other errors are those of an append.
+// Replicated appends the records of a fetch response, and adopts the leader's high watermark and log start offset. The
+// records parameter holds zero or more whole batches with their offsets and epochs; an incomplete last batch is
+// ignored, and so are batches that an earlier call in the same epoch appended. ErrFencedLeaderEpoch means that this
+// node is not a follower in leaderEpoch, and nothing was changed. Other errors are those of an append.
 func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark, logStart int64) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
@@ -252,8 +255,8 @@ func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) erro
 	return l.Reset(h.BaseOffset)
 }
 
-// withoutAppended returns records without the leading batches that a log ending at end already has. The leader resends
-// batches that a follower appended but could not sync.
+// withoutAppended strips the leading batches that are already in a log with the given end offset. Such batches arrive
+// when the leader resends what a follower appended but could not sync.
 func withoutAppended(records []byte, end int64) []byte {
 	for len(records) > 0 {
 		b, more, ok, err := batch.Split(records)
@@ -268,7 +271,7 @@ func withoutAppended(records []byte, end int64) []byte {
 	return records
 }
 
-// updateFromLeader adopts a leader's high watermark and log start offset. leadership is held for reading.
+// updateFromLeader adopts a leader's high watermark and log start offset. The leadership lock is held for reading.
 func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int64, w *wakeups) error {
 	own := p.highWatermark.Load()
 	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
@@ -296,9 +299,10 @@ func (p *Partition) setFollowerHighWatermark(l *storage.Log, highWatermark int64
 	p.collectWatchers(w)
 }
 
-// Diverged truncates the log to the prefix that it shares with the leader's log. end is the diverging epoch from the
-// fetch response, with its end offset (KIP-595). If the leader's log ends below this log's start offset, this log
-// restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). It returns the same errors as Replicated.
+// Diverged truncates the log to the prefix that it shares with the leader's log. The parameter end is the diverging
+// epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's start offset,
+// this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). Diverged returns the same errors
+// as Replicated.
 func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
@@ -340,7 +344,8 @@ func (p *Partition) unsynced() bool {
 	return p.host.Fsync && l != nil && l.DurableEndOffset() < l.LogEndOffset()
 }
 
-// SyncFollower syncs the replicated records, with fsync durability. It must precede the fetch that acknowledges them.
+// SyncFollower syncs the replicated records if fsync durability is used. It must be called before the fetch that
+// acknowledges them.
 func (p *Partition) SyncFollower() error {
 	l, err := p.Log()
 	if err != nil || !p.unsynced() {

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// nextState returns the state that results from applying new metadata to old, which may be nil.
+// nextState returns the state that results from applying new metadata to the old state, which may be nil.
 func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 	minInSyncReplicas int) *partitionState {
 	s := &partitionState{info: info, minISR: info.EffectiveMinISR(minInSyncReplicas), since: -1}
@@ -99,7 +99,7 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 }
 
 // publishLeaderChanges publishes the changes of the leader state machine: a new high watermark, and an ISR change to
-// send. before is the previous high watermark. mu is held.
+// send. The parameter before is the previous high watermark. mu is held.
 func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeups) {
 	held.Check(&p.mu)
 	if p.leader.highWatermark != before {

@@ -2,8 +2,8 @@ package replica
 
 import "errors"
 
-// SkipTo moves the start and end of an empty log forward to offset. It is for test resets, which call it on the leader
-// before clients are served; followers restart their logs when they next fetch.
+// SkipTo moves the start and end of an empty log forward to the given offset. It is used when a test broker is reset,
+// and is called on the leader before clients are served. Followers restart their logs when they next fetch.
 func (p *Partition) SkipTo(offset int64) error {
 	l, err := p.logNoWait()
 	if err != nil {

@@ -63,8 +63,8 @@ func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	return p.leader.unsynced()
 }
 
-// recordAcknowledged updates acknowledgedEnd if a batch that ends at offset last is acknowledged before it is synced,
-// such as a transaction marker that the client does not wait for. mu is held.
+// recordAcknowledged updates acknowledgedEnd if a batch is acknowledged before it is synced, such as a transaction
+// marker that the client does not wait for. The parameter last is the batch's last offset. mu is held.
 func (p *Partition) recordAcknowledged(r *AppendRequest, last int64) {
 	held.Check(&p.mu)
 	if p.host.Fsync && (r.Lazy && r.Batch.IsControl() || r.Acks != -1 && r.Origin == storage.OriginClient) {
@@ -101,8 +101,8 @@ func (p *Partition) syncAcknowledged(l *storage.Log) {
 const SyncRetryMillis = 1000
 
 // onSyncFailure handles a failed sync by failing all waiters. The exception is a full disk, which can prevent the log
-// from writing its auxiliary files. The sync is then retried later and the waiters keep waiting, so the records are
-// acknowledged once they are durable.
+// from writing its auxiliary files. In that case the sync is retried later and the waiters keep waiting, so the records
+// are acknowledged once they are durable.
 func (p *Partition) onSyncFailure(l *storage.Log, err error) {
 	if !errors.Is(err, storage.ErrNoSpace) {
 		p.fail(l, err)
@@ -132,7 +132,7 @@ func (p *Partition) Flush() {
 	}
 }
 
-// SetFlush applies flush.ms, the only log setting that the partition itself implements.
+// SetFlush applies flush.ms, the only log config that is implemented by the partition rather than by the log.
 func (p *Partition) SetFlush(cfg storage.LogConfig) { p.flushMillis.Store(cfg.FlushMillis) }
 
 // flushLater schedules a sync after flush.ms, if that is set. The log itself implements flush.messages.

@@ -44,8 +44,8 @@ func (s *partitionState) remote() *metadata.RemoteLog {
 // RemoteLog returns the partition's remote log, or nil unless the partition is tiered.
 func (p *Partition) RemoteLog() *metadata.RemoteLog { return p.state.Load().remote() }
 
-// starts returns the log start offset, the local log start offset and the remote log. The local start is loaded first:
-// a remote log that is loaded later has everything that was deleted locally.
+// starts returns the log start offset, the local log start offset and the remote log. The local log start offset is
+// loaded first, which guarantees that the remote log has everything that was deleted locally.
 func (p *Partition) starts(l *storage.Log) (start, localStart int64, remote *metadata.RemoteLog) {
 	localStart = l.LogStartOffset()
 	remote = p.RemoteLog()
@@ -82,7 +82,8 @@ func reportLogStart(remote *metadata.RemoteLog, done []storage.Appended) {
 }
 
 // CopiedEnd returns the offset below which the local log may be deleted, because the object store has the same records.
-// After an unclean election a follower may have other records at those offsets; it keeps them until it has truncated.
+// After an unclean election a follower may have different records at those offsets. It keeps them until it has
+// truncated its log.
 func (p *Partition) CopiedEnd() int64 {
 	l, remote := p.opened.Load(), p.RemoteLog()
 	if l == nil || remote == nil || p.host.Tier == nil || !p.host.Tier.Verified() {
@@ -98,7 +99,8 @@ func (p *Partition) CopiedEnd() int64 {
 	return 0
 }
 
-// followRemoteStart advances the local log start offset to the one in the metadata, but not beyond the high watermark.
+// followRemoteStart advances the local log start offset to the log start offset in the metadata, but not beyond the
+// high watermark.
 func (p *Partition) followRemoteStart(l *storage.Log, remote *metadata.RemoteLog) error {
 	err := l.AdvanceLogStart(min(remote.Start, p.highWatermark.Load()))
 	if errors.Is(err, storage.ErrOffsetOutOfRange) {
@@ -108,7 +110,8 @@ func (p *Partition) followRemoteStart(l *storage.Log, remote *metadata.RemoteLog
 	return err
 }
 
-// retainTiered applies local retention. The leader applies retention.ms and retention.bytes through the controller.
+// retainTiered applies local retention only. The leader enforces retention.ms and retention.bytes separately, through
+// the controller.
 func (p *Partition) retainTiered(l *storage.Log, remote *metadata.RemoteLog, now int64) (segments int, err error) {
 	if err := p.followRemoteStart(l, remote); err != nil {
 		return 0, err
@@ -143,8 +146,9 @@ type LeaderView struct {
 	HighWatermark, LastStable int64
 }
 
-// TieredLeader returns false unless this node leads the partition, the partition is tiered, and its log is usable. What
-// is read from the log afterwards is valid as long as the leader epoch is still current at the controller.
+// TieredLeader returns the leader's view of a tiered partition. It returns false unless this node leads the partition,
+// the partition is tiered, and its log is usable. Whatever the caller then reads from the log is valid as long as the
+// controller still has the same leader epoch.
 func (p *Partition) TieredLeader() (LeaderView, bool) {
 	l := p.opened.Load()
 	if l == nil || l.Err() != nil || p.offline.Load() != nil {
@@ -161,8 +165,8 @@ func (p *Partition) TieredLeader() (LeaderView, bool) {
 		LastStable: v.lastStable}, true
 }
 
-// lacksRemoteEnd reports whether a log is empty and must be reset to the end of the remote log, because it ends earlier
-// or a crash interrupted an earlier reset.
+// lacksRemoteEnd reports whether a log is empty and must be reset to the end of the remote log, either because it ends
+// before the remote log does, or because a crash interrupted an earlier reset.
 func lacksRemoteEnd(l *storage.Log, remote *metadata.RemoteLog) bool {
 	if remote.Empty() || l.LogStartOffset() < l.LogEndOffset() {
 		return false
@@ -187,8 +191,8 @@ func contradicts(l *storage.Log, remote *metadata.RemoteLog) bool {
 	if theirs < 0 || l.EpochOf(remote.End-1) == theirs {
 		return false
 	}
-	// A mismatch discards the log, so check the epoch of the batch itself. The leader epoch cache can be imprecise where
-	// compaction removed batches before this replica fetched them.
+	// A mismatch causes the log to be discarded, so check the epoch of the batch itself. The leader epoch cache can be
+	// imprecise where compaction removed batches before this replica fetched them.
 	own := l.BatchEpoch(remote.End - 1)
 	return own >= 0 && own != theirs
 }
@@ -201,7 +205,8 @@ func (p *Partition) skipsRemote(l *storage.Log, s *partitionState) bool {
 		(lacksRemoteEnd(l, remote) || l.LogEndOffset() < remote.End && p.host.full(p.host.NodeID))
 }
 
-// checkTier prevents a newly elected leader from leading if its log contradicts the remote log. s is not published yet.
+// checkTier prevents a newly elected leader from leading if its log contradicts the remote log. It must be called
+// before s is published.
 func (s *partitionState) checkTier(l *storage.Log) {
 	if s.since >= 0 && contradicts(l, s.remote()) {
 		s.since, s.behindTier = -1, true
@@ -211,8 +216,9 @@ func (s *partitionState) checkTier(l *storage.Log) {
 // BehindTier reports whether this node was elected leader, but can't lead until LeadFromRemoteEnd has reset its log.
 func (p *Partition) BehindTier() bool { return p.state.Load().behindTier }
 
-// LeadFromRemoteEnd replaces the log of a partition that is BehindTier with an empty log at the end of the remote log,
-// and starts to lead. It blocks on the object store. If the metadata changes meanwhile, it does nothing.
+// LeadFromRemoteEnd replaces the partition's log with an empty log that starts at the end of the remote log, and then
+// starts to lead. It applies when BehindTier returns true. It blocks on the object store. If the metadata changes
+// meanwhile, it does nothing.
 func (p *Partition) LeadFromRemoteEnd(ctx context.Context) error {
 	before := p.state.Load()
 	l := p.opened.Load()
@@ -261,7 +267,8 @@ func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *Remote
 	return nil
 }
 
-// resetTo drops the whole log and continues it at end. leadership is held, and this node doesn't lead.
+// resetTo drops the whole log and restarts it at the end of the remote log. The leadership lock is held, and this node
+// doesn't lead.
 func (p *Partition) resetTo(l *storage.Log, end *RemoteEnd, w *wakeups) error {
 	p.lowerHighWatermark(l, min(end.Offset, l.LogStartOffset()), w)
 	if err := l.ResetTo(end.Offset, end.State); err != nil {
@@ -271,8 +278,8 @@ func (p *Partition) resetTo(l *storage.Log, end *RemoteEnd, w *wakeups) error {
 	return nil
 }
 
-// LoadRemoteEnd returns the position at which a follower continues if it must skip the records below offset. It returns
-// nil if the remote log ends below offset. It blocks on the object store.
+// LoadRemoteEnd returns the position at which a follower continues if it must skip the records below the given offset.
+// It returns nil if the remote log ends below that offset. It blocks on the object store.
 func (p *Partition) LoadRemoteEnd(ctx context.Context, offset int64) (*RemoteEnd, error) {
 	if p.host.Tier == nil {
 		return nil, nil //nolint:nilnil // without a store there is no remote log
@@ -284,8 +291,7 @@ func (p *Partition) LoadRemoteEnd(ctx context.Context, offset int64) (*RemoteEnd
 // this leader epoch. It is called when the object store fails.
 func (p *Partition) FetchRemoteRecords(leaderEpoch int32) { p.noSkipBefore.Store(leaderEpoch + 1) }
 
-// StartAtRemoteEnd drops a follower's log and continues it at the end of the remote log. Errors are those of
-// Replicated.
+// StartAtRemoteEnd drops a follower's log and restarts it at the end of the remote log. Errors are those of Replicated.
 func (p *Partition) StartAtRemoteEnd(leaderEpoch int32, end *RemoteEnd) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error { return p.resetTo(l, end, &w) })

@@ -25,7 +25,7 @@ func (io *PendingIO) End(nowMillis func() int64) {
 	io.count.Add(-1)
 }
 
-// WaitMillis returns for how long operations have been pending without any of them completing.
+// WaitMillis returns how long operations have been pending without any of them completing.
 func (io *PendingIO) WaitMillis(now int64) int64 {
 	if io.count.Load() == 0 {
 		return 0

@@ -9,8 +9,8 @@ type SyncFollower struct {
 	End int64
 }
 
-// SyncFollowers lists the in-sync followers whose log has the offset or ends there (KIP-392). Other followers would
-// delay the consumer. The list is empty if this node doesn't lead.
+// SyncFollowers lists the in-sync followers whose log contains the given offset or ends at it (KIP-392). Fetching from
+// any other follower would delay the consumer. The list is empty if this node isn't the leader.
 func (p *Partition) SyncFollowers(offset int64) []SyncFollower {
 	isr := p.state.Load().info.ISR
 	p.mu.Lock()

@@ -6,10 +6,10 @@ import (
 	"sync"
 )
 
-// ReplicationQuota limits how fast throttled partitions are replicated, in bytes per second, with a burst of one
-// second's worth. When the rate is exceeded, the next fetch is delayed. Leaders and followers have one quota each
-// (leader.replication.throttled.rate, follower.replication.throttled.rate), shared by all connections. A nil quota
-// limits nothing.
+// ReplicationQuota limits how fast throttled partitions are replicated, in bytes per second. It allows bursts of up to
+// one second's worth of bytes. When the rate is exceeded, the next fetch is delayed. A broker has one quota as a leader
+// and one as a follower (leader.replication.throttled.rate, follower.replication.throttled.rate), each shared by all
+// connections. A nil quota limits nothing.
 type ReplicationQuota struct {
 	mu             sync.Mutex
 	limited        bool
@@ -40,7 +40,7 @@ func (q *ReplicationQuota) Limited() bool {
 	return q.limited
 }
 
-// Take counts bytes that were sent or received at the time now, in milliseconds.
+// Take counts bytes that were sent or received. The parameter now is the current time in milliseconds.
 func (q *ReplicationQuota) Take(now, bytes int64) {
 	if q == nil || bytes <= 0 {
 		return

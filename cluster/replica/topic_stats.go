@@ -2,8 +2,8 @@ package replica
 
 import "sync/atomic"
 
-// TopicStats counts a topic's incoming and outgoing traffic since this process began to host it. All partitions of a
-// topic share one. Each counter is exported as a metric through httpapi's topicCounters.
+// TopicStats counts a topic's incoming and outgoing traffic since this process began to host the topic. All partitions
+// of a topic share one TopicStats. Each counter is exported as a metric through httpapi's topicCounters.
 type TopicStats struct {
 	// MessagesIn and BytesIn count appended records and the bytes their batches take in the log.
 	MessagesIn, BytesIn atomic.Int64

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// pollConn applies an idle timeout instead of the per-request timeout of interbroker.Client, because the leader parks
-// fetches, and a large response may take a long time on a slow network.
+// pollConn applies an idle timeout instead of the per-request timeout of interbroker.Client, because the leader holds a
+// fetch until it has records, and a large response may take a long time on a slow network.
 type pollConn struct {
 	net.Conn
 	timeout time.Duration

@@ -54,12 +54,12 @@ type Config struct {
 	Fsync bool
 	// BrokerEpoch returns this broker's epoch in the latest image.
 	BrokerEpoch func() int64
-	// Throttled reports whether the topic's settings throttle replication of this partition to this broker. It applies
-	// only while the replica isn't in sync.
+	// Throttled reports whether the topic's configs throttle replication of this partition to this broker. The throttle
+	// applies only while the replica isn't in sync.
 	Throttled func(tp storage.TopicPartition) bool
 	// Fetcher is the configuration that all fetchers share.
 	Fetcher fetcher.Config
-	// SocketTimeout is how long a leader may be unresponsive, at most maxResponseDelay. MaxRequestBytes is
+	// SocketTimeout is how long a leader may be unresponsive. It is capped at maxResponseDelay. MaxRequestBytes is
 	// socket.request.max.bytes.
 	SocketTimeout   time.Duration
 	MaxRequestBytes int
@@ -160,8 +160,8 @@ func (r *Replicator) Run(ctx context.Context) {
 	}
 }
 
-// place assigns a partition to the fetcher of its leader, or to none. Fetchers that may now have a request to send are
-// added to touched.
+// place assigns a partition to the fetcher of its leader, or removes it from its fetcher if it is no longer followed.
+// Fetchers that may now have a request to send are added to the touched set.
 func (r *Replicator) place(ctx context.Context, key fetcher.Key, p *replica.Partition,
 	touched map[*leaderFetcher]bool) {
 	var at replica.FollowerPosition
@@ -200,7 +200,8 @@ func (r *Replicator) place(ctx context.Context, key fetcher.Key, p *replica.Part
 	touched[f] = true
 }
 
-// follows reports whether a partition is already being fetched from the leader and in the epoch given by at.
+// follows reports whether a partition is already being fetched from the given position's leader, in that position's
+// leader epoch.
 func (r *Replicator) follows(key fetcher.Key, p *replica.Partition, at replica.FollowerPosition) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -267,7 +268,7 @@ type leaderFetcher struct {
 	core       *fetcher.Fetcher
 	partitions map[fetcher.Key]*replica.Partition
 	conn       *interbroker.Conn // nil while there is none
-	sending    bool              // a goroutine is in send, and will notice new requests
+	sending    bool              // a goroutine is running the send method, and will notice new requests
 	timer      *time.Timer
 
 	// The fields below are used only by the goroutine of run.
@@ -435,7 +436,8 @@ func (f *leaderFetcher) done(w *fetcher.Work, p *replica.Partition, err error) {
 	}
 }
 
-// send writes the fetcher's pending requests. If another goroutine is in send, that one will write them.
+// send writes the fetcher's pending requests. If another goroutine is already running this method, that goroutine
+// writes them.
 func (f *leaderFetcher) send() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -464,7 +466,7 @@ func (f *leaderFetcher) send() {
 	}
 }
 
-// wakeAt schedules a call of send at a time in milliseconds, 0 for none. f.mu is held.
+// wakeAt schedules a call of the send method at a time in milliseconds. 0 means that no call is needed. f.mu is held.
 func (f *leaderFetcher) wakeAt(at int64) {
 	if at == 0 {
 		return

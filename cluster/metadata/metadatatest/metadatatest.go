@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// Operation is an operation whose Decide method is the function itself.
+// Operation adapts a function to the metadata.Operation interface.
 type Operation func(img *metadata.Image, env metadata.Env) (metadata.Decision, error)
 
 // Decide calls the function.
@@ -30,7 +30,7 @@ func Env() metadata.Env {
 		NewUUID: func() metadata.TopicID { n++; return metadata.TopicID{0: 9, 3: byte(n), 15: byte(n)} }}
 }
 
-// Image returns the image of a cluster with the given number of brokers and further records.
+// Image returns the image of a cluster with the given number of brokers, after applying any additional records.
 func Image(t testing.TB, brokers int, more ...metadata.Record) *metadata.Image {
 	t.Helper()
 	records := []metadata.Record{metadata.ClusterRecord{ClusterID: "adminadminadminadminaQ"},
@@ -71,7 +71,8 @@ func ID(n int) metadata.TopicID {
 	return metadata.TopicID{0: 1, 7: byte(n * 31), 14: byte(n >> 8), 15: byte(n)}
 }
 
-// TopicRecords returns the records of a topic with ID ID(n), whose only replica is broker 1.
+// TopicRecords returns the records that create a topic whose topic ID is ID(n). Broker 1 has the only replica of each
+// partition.
 func TopicRecords(name string, n, partitions int) []metadata.Record {
 	records := []metadata.Record{metadata.TopicRecord{Name: name, ID: ID(n)}}
 	for p := range partitions {
