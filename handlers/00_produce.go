@@ -309,6 +309,7 @@ func (p *produceCall) respond() {
 	for _, t := range p.topics {
 		rt := kmsg.NewProduceResponseTopic()
 		rt.Topic, rt.TopicID = t.name, t.id
+		rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, 0, len(t.rows))
 		for _, row := range t.rows {
 			rp := kmsg.NewProduceResponseTopicPartition()
 			rp.Partition, rp.ErrorCode = row.partition, row.code

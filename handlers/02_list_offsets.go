@@ -61,7 +61,11 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 		topic     string
 		partition int32
 	}
-	times := map[name]int{}
+	rows := 0
+	for i := range req.Topics {
+		rows += len(req.Topics[i].Partitions)
+	}
+	times := make(map[name]int, rows)
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
 			times[name{req.Topics[i].Topic, req.Topics[i].Partitions[j].Partition}]++
@@ -100,6 +104,7 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 				rowsOf[t.Topic] = at
 				rt := kmsg.NewListOffsetsResponseTopic()
 				rt.Topic = t.Topic
+				rt.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(t.Partitions)-j)
 				resp.Topics = append(resp.Topics, rt)
 			}
 			n := len(resp.Topics[at].Partitions)
