@@ -7,6 +7,6 @@
 // the metadata never lists a missing object, and that the store has no other objects once the faults have stopped.
 //
 // The seed determines only the brokers' faults. Unlike in the other simulations, the store's faults are random and the
-// Go scheduler orders concurrent events, so a seed may have to be repeated to reproduce a failure. By default
-// TestTiering therefore runs one seed; -seeds N and make sim run more.
+// Go scheduler orders concurrent events, so a seed may have to be repeated to reproduce a failure. -seeds N and
+// make sim run more seeds.
 package tiering

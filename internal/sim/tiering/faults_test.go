@@ -40,7 +40,7 @@ type run struct {
 }
 
 func TestTiering(t *testing.T) {
-	for seed := range uint64(seeds.Count(1)) {
+	for seed := range uint64(seeds.Count(3)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := &run{world: newWorld(t, 2, "local.retention.bytes=1"), started: time.Now(),
