@@ -25,7 +25,8 @@ func eachBatch(batches []byte) iter.Seq2[batch.Header, []byte] {
 // readMarker reports whether a batch is a commit marker, and returns its coordinator epoch.
 func readMarker(h batch.Header, b []byte) (commits bool, coordinatorEpoch int32) {
 	if h.IsControl() {
-		_ = batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error { // a log rejects malformed markers
+		// The log never contains malformed markers.
+		_ = batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
 			kind, err := batch.ParseControl(r.Key)
 			commits = err == nil && kind == batch.ControlCommit
 			coordinatorEpoch, _ = batch.ParseEndTxnValue(r.Value)

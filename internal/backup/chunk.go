@@ -24,10 +24,11 @@ var errCorrupt = errors.New("corrupt")
 // chunk is a file that holds consecutive record batches of one partition.
 type chunk struct {
 	SHA256 string `json:"sha256"`
-	// Suffix is appended to the file name if a pruner had marked the name without a suffix for deletion.
+	// Suffix is appended to the file name if the plain name was marked for deletion by a pruner when the chunk was
+	// written.
 	Suffix string `json:"suffix,omitempty"`
 	Bytes  int64  `json:"bytes"`
-	// First is the offset of its first batch, and End the offset after its last.
+	// First is the base offset of the chunk's first batch. End is the offset that follows its last batch.
 	First int64 `json:"first"`
 	End   int64 `json:"end"`
 	// LastCRC and LastEpoch are the checksum and leader epoch of the last batch. A later backup uses them to detect
@@ -130,7 +131,7 @@ func (f chunkFiles) checkAll(partitions []*partition) error {
 	return nil
 }
 
-// offsets formats the offset range from first up to, but not including, end for a message.
+// offsets formats the half-open offset range [first, end) for use in a message.
 func offsets(first, end int64) string {
 	if end == first+1 {
 		return fmt.Sprintf("offset %d", first)

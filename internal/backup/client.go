@@ -22,8 +22,8 @@ const (
 	// minBackoff and maxBackoff limit the time between two attempts.
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = 2 * time.Second
-	// renewInterval is how often the client renews the compaction pause. It is short because a broker loses the pause when
-	// it restarts.
+	// renewInterval is how often the client renews the compaction pause. It is short because a broker that restarts
+	// forgets the pause and resumes compaction.
 	renewInterval = service.PauseLease / 6
 	// maxResponseBytes limits the size of a response, which may contain the entire cluster metadata.
 	maxResponseBytes = 1 << 30
@@ -121,7 +121,7 @@ func (c *Client) postWithRetries(ctx context.Context, route string, request any)
 func (c *Client) post(ctx context.Context, route string, request any) (resp service.Response, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	body, _ := json.Marshal(request) // it has only numbers and strings
+	body, _ := json.Marshal(request) // cannot fail for numbers and strings
 	httpRequest, err := http.NewRequestWithContext(ctx, http.MethodPost, c.URL+"/backup/"+route, bytes.NewReader(body))
 	if err != nil {
 		return resp, permanentError{err}

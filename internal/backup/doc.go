@@ -2,7 +2,7 @@
 // docs/running/backup.md is the manual. Package service implements the broker side, and explains how a consistent point
 // (the end offsets of a backup) is found.
 //
-// Every operation compares its result with what was requested. It succeeds only if they are equal, or if the caller has
+// Every operation compares its result with what was requested. It succeeds only if the two match, or if the caller has
 // accepted the differences, which the operation then lists.
 //
 // # Format
@@ -20,20 +20,20 @@
 // Compaction can make a backup inconsistent in two ways. It can remove a record because a newer one with the same key
 // exists beyond the consistent point. It can also remove a tombstone or an abort marker after the backup has copied the
 // records that the tombstone or marker applies to. Take pauses the log cleaner and copies compacted partitions first,
-// so both cases are rare. partitionCopy detects both, even if the pause was lost.
+// so both cases are rare. partitionCopy detects both, even if a broker resumed compaction early.
 //
 // # Concurrent commands
 //
 // No command waits for a lock or depends on conditional writes.
 //
-// A backup is deleted only by a pruner that has seen enough intact backups with later names, so the latest backups are
-// always kept.
+// A pruner is the step of a backup command that deletes expired backups and unused chunks. A backup is deleted only by
+// a pruner that has seen enough intact backups with later names, so the latest backups are always kept.
 //
 // To protect chunks, backups and pruners first record their intent and then check for each other. A committing backup
 // writes its manifest to locks/, then lists the deletion marks, then checks that its chunks exist. A pruner writes its
-// marks, then reads the manifests in locks/, then those in backups/, and deletes only chunks that none of them uses. At
-// least one of the two sees the other. A backup that finds a chunk marked or missing copies it again, and adds a suffix
-// to the name if the mark still exists.
+// marks, then reads the manifests in locks/, then those in backups/, and deletes only chunks that none of them uses.
+// This order guarantees that either the backup sees the marks or the pruner sees the manifest. A backup that finds a
+// chunk marked or missing copies it again, and adds a suffix to the name if the mark still exists.
 //
 // The lock files of a killed process are removed after lockExpiry. A slow process stops relying on its own lock files
 // after lockValidity, which is much shorter.

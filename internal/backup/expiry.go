@@ -60,8 +60,8 @@ func (s *expiryScan) expired(timestamp int64) bool {
 	return isExpired(timestamp, s.retentionMillis, s.now)
 }
 
-// skip reports whether a chunk can be skipped. The only chunk that has to be read is the first one that hasn't expired
-// completely, and only if part of it may have expired.
+// skip reports whether a chunk can be skipped. Only the first chunk that hasn't expired completely has to be read, and
+// even that chunk is read only if part of it may have expired.
 func (s *expiryScan) skip(c chunk) bool {
 	if s.found {
 		return true
@@ -113,7 +113,7 @@ func (pl *planner) findExpiring(run scanner) {
 	}
 }
 
-// oversizedTopics returns the topics that exceed retention.bytes because two backups were joined.
+// oversizedTopics returns the topics that exceed retention.bytes because they combine records from two backups.
 func (pl *planner) oversizedTopics() (topics []string) {
 	for _, p := range pl.plan.partitions {
 		if pl.plan.joins[p.TopicPartition()] == nil {

@@ -17,7 +17,7 @@ import (
 // backup before the target time, and lists those that neither backup contains.
 type history struct {
 	*plan
-	// rewound are the plan's partitions except those of __transaction_state.
+	// rewound holds all of the plan's partitions except those of __transaction_state.
 	rewound             []*partition
 	until, backupMillis int64
 	decidedAtBackup     map[int64]kmsg.TxnMetadataValue
@@ -59,7 +59,7 @@ func (h *history) rewind(run scanner) bool {
 	if !h.truncate(run) || !h.recoverRemoved(run) {
 		return false
 	}
-	return len(h.joins) == 0 || h.truncate(run) // the added chunks may have markers near the target time
+	return len(h.joins) == 0 || h.truncate(run) // truncate again: the added chunks may have markers near the target time
 }
 
 // removal describes what was deleted or compacted in a partition between the target time and the backup.
@@ -125,7 +125,8 @@ func (h *history) recoverRemoved(run scanner) bool {
 func (h *history) removalScans(r *removal) (scans []*scan) {
 	p := r.partition
 	if p.Start != r.earlierStart {
-		// If even the first remaining batch had expired by the target time, no record that matters was deleted later.
+		// If the first remaining batch had already expired at the target time, so had the deleted records before it, and they
+		// don't need to be restored.
 		retention := h.retentionMillis(p)
 		r.deleted = true
 		scans = append(scans, &scan{chunks: p.Chunks, visit: func(b batch.Header, _ []byte) bool {
@@ -187,7 +188,8 @@ type compactionScan struct {
 }
 
 func (s *compactionScan) visit(h batch.Header, _ []byte) bool {
-	if h.BaseOffset > s.next { // even just after the end: the missing records' timestamps are unknown
+	// A gap directly after the planned end counts too, because the timestamps of the missing records are unknown.
+	if h.BaseOffset > s.next {
 		s.addGap(s.next, h.BaseOffset)
 	}
 	s.next = max(s.next, h.NextOffset())

@@ -8,7 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// inventory tracks which chunks a backup can use without writing them. It is safe for concurrent use.
+// inventory tracks the chunks in the store that a backup can reuse instead of writing them again. It is safe for
+// concurrent use.
 type inventory struct {
 	store objectstore.Store
 

@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// The package comment explains the protocol.
+// The package comment explains how the lock files are used.
 const (
 	lockDir       = "locks"
 	pendingSuffix = ".backup"
@@ -47,8 +47,8 @@ func markedChunks(locks []objectstore.Object) map[string]bool {
 	return marked
 }
 
-// commit publishes a manifest under a name that sorts after previous, unless one of its chunks is missing or marked for
-// deletion. It sets m.Name.
+// commit publishes a manifest under a name that sorts after previous, and sets m.Name. It fails if any of the
+// manifest's chunks is missing or marked for deletion.
 func (t *taker) commit(ctx context.Context, m *Manifest, previous string) error {
 	file, pending, started := m.encode(), lockDir+"/"+t.env.uniqueID()+pendingSuffix, t.env.now()
 	defer t.removeLock(ctx, pending)

@@ -36,13 +36,14 @@ var ErrNoBackups = errors.New("there are no backups in this location")
 
 // Manifest describes one backup.
 type Manifest struct {
-	// Name is the backup's name in its store: its Time, unless that would sort before an earlier backup.
+	// Name is the backup's name in its store: normally its Time, adjusted if necessary so that the name sorts after those
+	// of earlier backups.
 	Name    string `json:"-"`
 	Version int    `json:"version"`
-	// Time is the consistent point.
+	// Time is the time of the backup's consistent point.
 	Time    time.Time `json:"time"`
 	Cluster string    `json:"cluster"`
-	// Brokers are the node IDs.
+	// Brokers are the node IDs of the cluster's brokers.
 	Brokers []int32 `json:"brokers"`
 	// Metadata is an encoded metadata.Image.
 	Metadata   []byte       `json:"metadata"`
@@ -67,8 +68,8 @@ func (p *partition) nextOffset() int64 {
 	return max(p.Start, p.Chunks[len(p.Chunks)-1].End)
 }
 
-// mayBeCompacted reports whether the partition may be compacted. It also checks Cleaned, because older brokers don't
-// report the cleanup policy.
+// mayBeCompacted reports whether the partition might be a compacted one. It also checks Cleaned, because older brokers
+// don't report the cleanup policy.
 func (p *partition) mayBeCompacted() bool { return p.Compact || p.Cleaned > 0 }
 
 func totalBytes(chunks []chunk) (n int64) {

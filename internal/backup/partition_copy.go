@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/service"
 )
 
-// partitionCopy checks that the batches read from a partition add up to the partition's state at the consistent point,
-// although they are read over time and possibly from different replicas. It does no I/O.
+// partitionCopy checks that the batches read from a partition together represent the partition's state at the
+// consistent point, even though they are read at different times and possibly from different replicas. It does no I/O.
 type partitionCopy struct {
 	service.Extent
 	// next is the offset of the next read. The batches from Start up to next, which are already copied, are called the
@@ -26,7 +26,7 @@ type partitionCopy struct {
 type verdict int
 
 const (
-	// appendBatches: the batches continue the prefix.
+	// appendBatches: the batches directly follow the prefix.
 	appendBatches verdict = iota
 	// startMoved: the prefix and the records up to the new Start were deleted at the source.
 	startMoved
@@ -37,7 +37,7 @@ const (
 	compactedPastPoint
 	// topicDeleted: the topic was deleted, so a new consistent point is needed.
 	topicDeleted
-	// corrupt: the batches continue the prefix, but nothing after them can be read.
+	// corrupt: the batches directly follow the prefix, but the data after them is corrupt.
 	corrupt
 )
 
@@ -79,7 +79,7 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 		if defect != "" {
 			return outcome{verdict: corrupt, defect: defect}
 		}
-		scan.Next = c.End // compaction has removed the rest
+		scan.Next = c.End // compaction has removed the remaining records
 	}
 	if c.next == c.Start {
 		c.cleaner, c.uniform, c.compactedBelow = r.CleanerState, true, r.Cleaned
@@ -104,11 +104,11 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 	return outcome{verdict: appendBatches, batches: r.Batches}
 }
 
-// reusableChunks returns the chunks from a partition's previous backup that may still match the start of its log. If
-// the last chunk is smaller than smallBytes, it is copied again together with the new records; otherwise each backup
-// would add a file for each partition.
+// reusableChunks returns the chunks from a partition's previous backup that may still match the start of the
+// partition's current log. If the last chunk is smaller than smallBytes, it is copied again together with the new
+// records; otherwise each backup would add a file for each partition.
 func reusableChunks(previous *partition, now service.Extent, smallBytes int64) (chunks []chunk) {
-	if previous.Start > now.Start { // the cluster was restored, and has older records again
+	if previous.Start > now.Start { // the log start offset went back, so the cluster was restored
 		return nil
 	}
 	for _, c := range previous.Chunks {

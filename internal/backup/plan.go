@@ -15,8 +15,8 @@ import (
 // plan describes what a restore writes: the end offset of each partition, and the outcome of each transaction. It is
 // the same for all brokers.
 type plan struct {
-	// partitions are the partitions to restore. They are copies of the manifest's, and may include chunks of an earlier
-	// backup.
+	// partitions are the partitions to restore. They are copies of the manifest's entries, and may include chunks of an
+	// earlier backup.
 	partitions []*partition
 	// omitted are the backup's topics that aren't restored.
 	omitted map[string]bool
@@ -58,8 +58,8 @@ func newPlan(m *Manifest, wanted func(topic string) bool) *plan {
 // commits reports whether the coordinator had decided to commit a transaction that is open at the end of a partition.
 func (pl *plan) commits(tp storage.TopicPartition, producerID int64, epoch int16) bool {
 	d, ok := pl.decided[producerID]
-	// With transaction version 2, the decision bumps the epoch, and the next transaction may begin without a new record in
-	// __transaction_state.
+	// With transaction version 2, the commit decision bumps the producer epoch, and the next transaction may begin without
+	// a new record in __transaction_state.
 	if !ok || d.ClientTransactionVersion >= 2 && epoch >= d.ProducerEpoch {
 		return false
 	}

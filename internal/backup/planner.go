@@ -16,14 +16,15 @@ import (
 
 // RestoreRequest describes what to restore.
 type RestoreRequest struct {
-	// Name is the backup to restore. If it is empty, the first backup after Until is used, or else the latest one.
+	// Name is the backup to restore. If it is empty, the first backup after Until is used. If Until is not set or there is
+	// no such backup, the latest backup is used.
 	Name string
 	// Until is the target time of a point-in-time restore: later records are omitted. The zero value omits nothing.
 	Until time.Time
 	// Topics are the topics to restore; empty means all. Internal topics and SchemasTopic are always restored.
 	Topics       []string
 	SchemasTopic string
-	// AcceptLoss lets the restore proceed even if some of the requested records are in no backup.
+	// AcceptLoss lets the restore proceed even if some of the requested records are not in any backup.
 	AcceptLoss bool
 	Expired    ExpiredPolicy
 	// NodeID is the broker to restore, or -1 if the backup has only one broker.
@@ -83,7 +84,8 @@ type planner struct {
 	brokers []int32
 	plan    *plan
 	splits  splitPoints
-	// losses describes the requested records that are in no backup. expiring describes those that retention would delete.
+	// losses describes the requested records that are not in any backup. expiring describes those that retention would
+	// delete.
 	losses, expiring []string
 	notes            []string
 }
@@ -91,7 +93,8 @@ type planner struct {
 // scanner runs scans to completion, and reports whether it succeeded.
 type scanner func([]*scan) bool
 
-// newPlanner checks a request against the chosen backup. earlier is needed only if the request rewinds that backup.
+// newPlanner checks a request against the chosen backup. earlier is needed only if the target time is before the chosen
+// backup's consistent point.
 func newPlanner(r RestoreRequest, backup, earlier *Manifest, now time.Time) (*planner, error) {
 	source, err := metadata.DecodeSnapshot(backup.Metadata)
 	if err != nil {

@@ -37,8 +37,9 @@ type retention struct {
 	complete, restorable int
 }
 
-// expires reports whether the next older backup should be deleted. Only newer complete backups count against a complete
-// or corrupt backup, which may contain records that an incomplete backup is missing.
+// expires reports whether the next older backup should be deleted. A complete or corrupt backup expires only when there
+// are enough newer complete backups. Newer incomplete backups don't count, because the older backup may contain records
+// that they are missing.
 func (r *retention) expires(c backupState) bool {
 	later := r.complete
 	if c == incomplete {
@@ -60,13 +61,13 @@ type pruner struct {
 	env   environment
 	keep  int
 	warn  func(format string, args ...any)
-	// reclaim deletes unused files regardless of their age, except the chunks of inUse, which may be nil. A concurrent
-	// backup then has to copy its files again.
+	// reclaim makes the pruner delete unused files regardless of their age, except the chunks of inUse, which may be nil.
+	// A concurrent backup then has to copy its files again.
 	reclaim bool
 	inUse   *Manifest
 }
 
-// run returns the names of the backups that it has deleted.
+// run prunes the store, and returns the names of the backups that it deleted.
 func (p pruner) run(ctx context.Context) (pruned []string, err error) {
 	locks, err := p.deleteAbandonedFiles(ctx)
 	if err != nil {
@@ -121,7 +122,8 @@ func (p pruner) deleteAbandonedFiles(ctx context.Context) (locks []objectstore.O
 	return locks, nil
 }
 
-// plan returns the expired backups, latest first, and the chunks that appear to be unused once these are deleted.
+// plan returns the expired backups, latest first, and the chunks that appear to be unused once those backups are
+// deleted.
 func (p pruner) plan(ctx context.Context, marked map[string]bool) (expired, unused []string, err error) {
 	names, err := Names(ctx, p.store)
 	if err != nil {
@@ -133,7 +135,7 @@ func (p pruner) plan(ctx context.Context, marked map[string]bool) (expired, unus
 	}
 	candidates, kept := map[string]bool{}, map[string]bool{}
 	for name, o := range files {
-		// A recent chunk without a manifest probably belongs to a running backup, or is useful to the next one.
+		// A recent chunk without a manifest probably belongs to a running backup, or can be reused by the next backup.
 		if isChunkName(name) && (p.reclaim || marked[name] || p.abandoned(o)) {
 			candidates[name] = true
 		}
@@ -187,12 +189,12 @@ func (p pruner) inspect(ctx context.Context, name string, files chunkFiles) (*Ma
 	return m, complete, nil
 }
 
-// deleteChunks marks chunks, and deletes those that no backup uses. It returns how many of the names it has processed,
-// which is fewer than all if the store has no space for all the marks.
+// deleteChunks marks chunks for deletion, and then deletes those that no backup uses. It returns the number of names
+// that it has processed. That number is less than len(names) if the store has no space for all the deletion marks.
 func (p pruner) deleteChunks(ctx context.Context, names []string) (int, error) {
 	id, started := p.env.uniqueID(), p.env.now()
-	// attempted holds the chunks whose deletion returned an error. The deletion may still take effect, so their marks are
-	// kept until they expire.
+	// attempted holds the chunks whose deletion returned an error. Such a deletion may still take effect, so the marks of
+	// these chunks are left in place until the marks expire.
 	var attempted sync.Map
 	removeMarks := func(names []string) error {
 		return forEach(context.WithoutCancel(ctx), p.env, deleteWorkers, names, func(ctx context.Context, name string) error {

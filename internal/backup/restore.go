@@ -47,7 +47,7 @@ type Restored struct {
 	Partitions int
 	// Accepted are the differences from the request that the options allowed.
 	Accepted []string
-	// Notes are complete sentences.
+	// Notes are messages for the user, as complete sentences.
 	Notes []string
 }
 
@@ -60,8 +60,9 @@ type restorer struct {
 	plan  *plan
 }
 
-// Restore creates a broker's directories from a backup. They must be empty, or contain only the files of an interrupted
-// Restore. The error is a *LossError if the result would differ from the request; nothing is restored then.
+// Restore creates a broker's directories from a backup. The directories must be empty, or contain only the files of an
+// interrupted Restore. The error is a *LossError if the result would differ from the request; in that case nothing is
+// restored.
 func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
 	return (&restorer{RestoreOptions: o}).restore(ctx)
 }

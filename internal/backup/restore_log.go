@@ -29,7 +29,8 @@ type logWriter struct {
 func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *partition) error {
 	tp := p.TopicPartition()
 	cfg := metadata.LogConfig(r.image.Layers(r.Static, r.NodeID, p.Topic))
-	cfg.FlushMessages = storage.DefaultLogConfig().FlushMessages // closing syncs everything
+	// No periodic flushes are needed: closing the log syncs it.
+	cfg.FlushMessages = storage.DefaultLogConfig().FlushMessages
 	l, err := manager.Open(tp, storage.TopicID(r.image.Topic(p.Topic).ID), cfg)
 	if err != nil || p.Topic == metadata.TransactionStateTopic {
 		return err
@@ -70,7 +71,8 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 	return nil
 }
 
-// append appends a batch unchanged. Appending one at a time gives the same segments and indexes as on a leader.
+// append appends a batch unchanged. Appending one batch at a time produces the same segments and indexes as on a
+// leader.
 func (w *logWriter) append(h batch.Header, b []byte) error {
 	if !w.started && h.BaseOffset > 0 {
 		if err := w.log.Reset(min(h.BaseOffset, w.start)); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/restored"
 )
 
-// epochIncrement is added to the leader and partition epochs. Clients that keep running across the restore have seen
-// later epochs than the backup has, and would ignore metadata with earlier ones.
+// epochIncrement is added to the leader and partition epochs. Clients that keep running across the restore may have
+// seen higher epochs than those in the backup, and would ignore metadata with lower epochs.
 const epochIncrement = 1000
 
 // restoredImage returns the metadata with which the brokers start. It contains none of the original cluster's

@@ -85,7 +85,7 @@ func (r *restorer) loadRequested(ctx context.Context, names []string) (*Manifest
 	}
 }
 
-// loadEarlier returns the latest readable backup that was taken at or before Until, or nil.
+// loadEarlier returns the latest readable backup that was taken at or before Until, or nil if there is none.
 func (r *restorer) loadEarlier(ctx context.Context, older []string) (*Manifest, error) {
 	for _, name := range slices.Backward(older) {
 		m, err := Load(ctx, r.From, name)
@@ -96,8 +96,8 @@ func (r *restorer) loadEarlier(ctx context.Context, older []string) (*Manifest, 
 	return nil, nil
 }
 
-// lastBackupWith returns a suffix for an error message. It names the latest of the older backups that contains the
-// topic.
+// lastBackupWith returns a suffix for an error message. The suffix names the latest of the older backups that contains
+// the topic.
 func (r *restorer) lastBackupWith(ctx context.Context, topic string, older []string) string {
 	for _, name := range slices.Backward(older[max(len(older)-maxSearchedBackups, 0):]) {
 		m, err := Load(ctx, r.From, name)

@@ -45,7 +45,7 @@ func (s *Stream) commit(ctx context.Context, m *Manifest) error {
 	return s.archive.Close()
 }
 
-// readStream calls found for each chunk and manifest in an archive, and ignores other files.
+// readStream calls the found callback for each chunk and manifest in an archive, and ignores other files.
 func readStream(ctx context.Context, r io.Reader, found func(dir, name string, data []byte) error) error {
 	archive, hasManifest := tar.NewReader(r), false
 	for ctx.Err() == nil {

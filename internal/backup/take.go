@@ -22,8 +22,8 @@ const (
 	// small.
 	defaultChunkBytes = 16 << 20
 	smallChunkRatio   = 64
-	// maxRounds is the maximum number of attempts of a backup, each with a new consistent point. Each round reuses the
-	// chunks that the previous one has copied.
+	// maxRounds is the maximum number of rounds per backup. A round is one attempt to copy the cluster, with its own
+	// consistent point. Each round reuses the chunks that the previous round copied.
 	maxRounds = 12
 )
 
@@ -69,7 +69,7 @@ type Taken struct {
 	// Pruned are the backups that were deleted. This can include Backup itself, if concurrent commands have taken later
 	// backups.
 	Pruned []string
-	// Warnings are complete sentences.
+	// Warnings are messages for the user, as complete sentences.
 	Warnings []string
 }
 
@@ -198,8 +198,8 @@ func (t *taker) latestReadable(ctx context.Context, names []string) (*Manifest, 
 	return &Manifest{}, nil
 }
 
-// copyAndCommit copies the cluster until a round can be committed. After an error in a round, it returns what that
-// round has copied.
+// copyAndCommit runs rounds until one of them can be committed. If a round fails, it returns the manifest of what that
+// round has copied, together with the error.
 func (t *taker) copyAndCommit(ctx context.Context, previous *Manifest,
 	commit func(context.Context, *Manifest) error) (*Manifest, error) {
 	for round := 1; ; round++ {
@@ -290,11 +290,12 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 	return m, nil
 }
 
-// inherit gives a partition the chunks from its previous backup that may be reusable. previous may be nil.
+// inherit initializes a partition's chunks with those chunks of the previous backup that may be reusable. previous may
+// be nil.
 func (t *taker) inherit(p, previous *partition, compactionChecked bool) {
 	switch {
 	case previous == nil:
-	case p.Unavailable != "": // the previous copy is better than none
+	case p.Unavailable != "": // keep the previous backup's data rather than nothing
 		reason := p.Unavailable
 		p.Extent, p.Chunks = previous.Extent, slices.Clone(previous.Chunks)
 		p.Unavailable = reason
@@ -303,7 +304,7 @@ func (t *taker) inherit(p, previous *partition, compactionChecked bool) {
 	}
 }
 
-// expectedBytes estimates how much is read for a partition, from the store and from the source.
+// expectedBytes estimates how many bytes will be read for a partition, from the store and the source combined.
 func (t *taker) expectedBytes(p *partition) (n int64) {
 	if !t.SkipVerify {
 		n = totalBytes(p.Chunks)

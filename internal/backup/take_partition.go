@@ -15,7 +15,7 @@ import (
 // maxRestarts is the maximum number of times that the copy of a partition is restarted within one round.
 const maxRestarts = 3
 
-// copyPartition copies a partition up to its end offset, or sets p.Missing.
+// copyPartition copies a partition up to its end offset, or sets p.Missing if some records can't be copied.
 func (t *taker) copyPartition(ctx context.Context, p *partition, round int) error {
 	if p.Unavailable != "" {
 		err := t.checkChunks(ctx, p)
@@ -62,8 +62,9 @@ func (t *taker) dropDivergedChunks(ctx context.Context, p *partition) error {
 	return nil
 }
 
-// checkChunks makes sure that the inherited chunks are intact. It copies a corrupt or missing chunk again if the source
-// still has the same batches, which also repairs the earlier backups. Otherwise it drops that chunk and all later ones.
+// checkChunks makes sure that the chunks inherited from the previous backup are intact. It copies a corrupt or missing
+// chunk again if the source still has the same batches, which also repairs the earlier backups. Otherwise it drops that
+// chunk and all later ones.
 func (t *taker) checkChunks(ctx context.Context, p *partition) error {
 	for i, c := range p.Chunks {
 		ok, err := t.isIntact(ctx, c)
@@ -111,7 +112,7 @@ func (t *taker) isIntact(ctx context.Context, c chunk) (bool, error) {
 	return err == nil, err
 }
 
-// reportBadChunk warns about an unusable chunk, unless a pruner has marked it.
+// reportBadChunk warns about an unusable chunk, unless a pruner has marked it for deletion.
 func (t *taker) reportBadChunk(p *partition, c chunk, repairable bool) {
 	if t.inventory.isMarked(c) {
 		return
@@ -156,9 +157,9 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 		case appendBatches:
 		case startMoved:
 			p.Chunks, buffer = nil, nil
-			// A new consistent point would make the backup exact again. With short retention, however, every round would lose
-			// this race, so later rounds accept the loss of the deleted records. Share group state always needs a new point,
-			// because its deleted records were replaced by newer ones beyond the current point.
+			// A new consistent point would make the backup exact again. With short retention, however, records would be deleted
+			// during every round, so later rounds accept the loss of the deleted records. Share group state always needs a new
+			// point, because its deleted records were replaced by newer ones beyond the current point.
 			if round == 1 || p.Topic == metadata.ShareGroupStateTopic {
 				t.needNewPoint("records of %v were deleted during the copy", p)
 			} else {
@@ -228,7 +229,7 @@ func (t *taker) addChunk(ctx context.Context, p *partition, batches []byte) erro
 	return err
 }
 
-// write stores a chunk under a name that no pruner has marked. After an error it returns c unchanged.
+// write stores a chunk under a name that no pruner has marked for deletion. After an error it returns c unchanged.
 func (t *taker) write(ctx context.Context, c chunk, batches []byte) (chunk, error) {
 	written := c
 	if t.inventory.isMarked(c) {

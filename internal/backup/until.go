@@ -14,8 +14,8 @@ import (
 // keep transactions atomic, each producer's commit markers near the target time are split at a transaction boundary:
 // the earlier ones are kept, and the later ones are revoked (restored as abort markers).
 const (
-	// nearMillis is how far before and after the target time to search for the markers of a transaction that spans
-	// it.
+	// nearMillis is how far before and after the target time to search for the markers of a transaction whose commit spans
+	// the target time.
 	nearMillis = 120_000
 	// gapSearchMillis is how far back to search for a time gap between two transactions, if nothing else marks the
 	// boundary.
@@ -58,7 +58,7 @@ func (h *history) truncate(run scanner) bool {
 		return false
 	}
 	commits := map[int64][]commitMarker{}  // by producer ID
-	for id, d := range h.decidedAtBackup { // their missing markers were written after the backup
+	for id, d := range h.decidedAtBackup { // the missing markers of these transactions were written after the backup
 		commits[id] = []commitMarker{{millis: h.backupMillis, epoch: d.ProducerEpoch,
 			bumped: d.ClientTransactionVersion >= 2}}
 	}
@@ -125,7 +125,7 @@ func (s *endScan) skip(c chunk) bool {
 
 func (s *endScan) visit(h batch.Header, b []byte) bool {
 	if !s.found && h.MaxTimestamp > s.until && h.NextOffset() > s.known {
-		s.found, s.end = true, s.previousEnd // in a compacted log, this can be below the batch's offset
+		s.found, s.end = true, s.previousEnd // compaction gaps can put this below the batch's base offset
 	}
 	s.previousEnd = h.NextOffset()
 	if !h.IsControl() {
@@ -138,7 +138,8 @@ func (s *endScan) visit(h batch.Header, b []byte) bool {
 	delete(s.epochs, h.ProducerID)
 	switch commits, _ := readMarker(h, b); {
 	case !commits || h.MaxTimestamp > s.until+nearMillis:
-	case h.MaxTimestamp < s.until-nearMillis: // the broker's timestamp proves that all earlier records existed
+	case h.MaxTimestamp < s.until-nearMillis:
+		// The broker sets marker timestamps, so all records up to this marker existed at the target time.
 		s.end = max(s.end, h.NextOffset())
 	default:
 		s.near[h.ProducerID] = append(s.near[h.ProducerID], commitMarker{

@@ -157,7 +157,7 @@ func (v *verifier) readChunks(ctx context.Context, m *Manifest) error {
 
 const isMissing = "is missing"
 
-// indexOf finds a backup by the name that the user gave.
+// indexOf returns the index of the backup that the user named.
 func indexOf(names []string, name string) (int, error) {
 	i := slices.Index(names, name)
 	switch {

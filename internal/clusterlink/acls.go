@@ -16,17 +16,17 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// maxUsersListed is how many users a usersNote names.
+// maxUsersListed is the maximum number of user names in a usersNote.
 const maxUsersListed = 50
 
 var (
-	// errUnsupported reports that the source does not have an API.
+	// errUnsupported means that the source does not support the API for listing ACLs or quotas.
 	errUnsupported = errors.New("the source cluster does not support the API for listing ACLs or quotas")
-	// errRejected reports that this cluster does not accept an ACL or quota of the source.
+	// errRejected means that this cluster rejected an ACL or quota that was copied from the source.
 	errRejected = errors.New("was rejected by this cluster")
 )
 
-// isPermanent reports whether an error in copying ACLs or quotas is not retriable.
+// isPermanent reports whether an error from copying ACLs or quotas is non-retriable.
 func isPermanent(err error) bool {
 	kafka, responded := errors.AsType[*kerr.Error](err)
 	return responded && !kafka.Retriable || errors.Is(err, errUnsupported) || errors.Is(err, errRejected)
@@ -146,8 +146,8 @@ func (l *link) syncQuotas(ctx context.Context) error {
 	})
 }
 
-// doEach applies a batch operation, and returns its errors by key. Entry i of the operation's result belongs to the
-// keys in keys[i].
+// doEach applies a metadata operation that has several entries, and returns the errors by key. keys[i] lists the keys
+// that are affected if entry i fails.
 func (l *link) doEach(ctx context.Context, op metadata.Operation, keys [][]string) (map[string]error, error) {
 	result, err := l.do(ctx, op)
 	if err != nil {
@@ -165,7 +165,8 @@ func (l *link) doEach(ctx context.Context, op metadata.Operation, keys [][]strin
 }
 
 // reconcile compares the source's entries (wanted) with the notes that record what was copied. It passes the
-// differences to apply, and updates the notes. An empty value in the changes means a deletion.
+// differences to apply, and updates the notes. In those differences, an empty value means that the entry must be
+// deleted.
 func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]string,
 	apply func(changes map[string]string) (rejected map[string]error, err error)) (first error) {
 	copied := l.Node.Image().LinkNotes(l.Name, prefix)
@@ -196,10 +197,11 @@ func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]s
 	return first
 }
 
-// syncUsers records which of the source's SCRAM users have no credentials in this cluster. They can't be copied,
-// because Kafka returns only user names.
+// syncUsers records which of the source's SCRAM users have no credentials in this cluster. The credentials can't be
+// copied, because Kafka returns only user names.
 func (l *link) syncUsers(ctx context.Context) error {
-	own := l.newSource(l.Link) // a separate connection: if access is denied, Kafka 4.4 stops responding on it
+	// Use a separate connection, because Kafka 4.4 stops responding on a connection after it denies this request.
+	own := l.newSource(l.Link)
 	defer own.close()
 	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, own)
 	if err == nil {

@@ -63,8 +63,8 @@ func checkRegistry(ctx context.Context, l metadata.Link) error {
 	return nil
 }
 
-// Start creates a link if its source responds, and returns after its first sync. Starting the same link again changes
-// nothing.
+// Start creates a link if its source responds, and returns after the link's first sync. Starting an existing link with
+// the same settings is a no-op.
 func (s *Service) Start(ctx context.Context, name string, a Start) error {
 	l, err := a.link(name, time.Now())
 	if err != nil {
@@ -109,7 +109,8 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 		return unusableSource(err)
 	}
 	if _, err := s.do(ctx, metadata.SetLink{Link: l, New: !exists}); err != nil {
-		if _, created := s.Node.Image().Link(name); !created || exists { // otherwise another broker created it first
+		// Ignore the error if another broker created the link first.
+		if _, created := s.Node.Image().Link(name); !created || exists {
 			return err
 		}
 	}
@@ -225,7 +226,7 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 	return err
 }
 
-// Stop is the request to remove a link.
+// Stop holds the arguments of a request to remove a link.
 type Stop struct {
 	// AcceptLoss removes the link even if the source has late records: records that were written there after the
 	// promotion.
@@ -236,7 +237,7 @@ type Stop struct {
 type Stopped struct {
 	// NotCompared are the topics that had not been promoted. They may be missing records.
 	NotCompared []string `json:"notCompared,omitempty"`
-	// Late describes the records that the source received after the promotion, and that were not recovered.
+	// Late describes the late records that were not recovered.
 	Late []string `json:"late,omitempty"`
 }
 
@@ -295,8 +296,8 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 	})
 }
 
-// promote promotes either all requested topics or none, and returns when they accept writes. The promotion continues if
-// ctx is canceled; repeating the request waits for it.
+// promote promotes either all requested topics or none, and returns once they are writable. The promotion continues
+// even if ctx is canceled, and a repeated request waits for that promotion to finish.
 func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 	spec, err := s.linkNamed(ctx, name)
 	if err != nil {
@@ -338,7 +339,7 @@ func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 	return l.promoteStopped(ctx, a, p, differences)
 }
 
-// requestedTopics returns the sorted topics of a request that are in one of the states.
+// requestedTopics returns the requested topics that are in one of the given states, sorted by name.
 func (l *link) requestedTopics(a Promote, states ...metadata.MirrorState) []string {
 	return slices.DeleteFunc(topicsIn(l.Node.Image(), l.Name, states...), func(name string) bool {
 		return len(a.Topics) > 0 && !slices.Contains(a.Topics, name)
@@ -358,7 +359,7 @@ func (l *link) startPromotion(ctx context.Context, a Promote, p metadata.Promoti
 		if !errors.Is(err, kerr.InvalidRequest) {
 			break
 		}
-		_ = l.Node.CatchUp(ctx) // if this fails, so does the next attempt
+		_ = l.Node.CatchUp(ctx) // if this fails, the next attempt fails too and reports the error
 	}
 	return err
 }

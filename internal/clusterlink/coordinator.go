@@ -13,7 +13,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// A link syncs these parts separately. Each has its own line in the status.
+// The parts of a link: the kinds of metadata that it copies from the source. Each part is synced separately, and has
+// its own line in the status.
 const (
 	partTopics   = "topics"
 	partSettings = "settings"
@@ -73,7 +74,7 @@ func (l *link) coordinate(ctx context.Context) {
 }
 
 // syncAll syncs each part and records its result; a failing part does not stop the others. It returns false after a
-// possibly transient error, so that it is retried soon.
+// possibly transient error, so that the caller retries the sync soon.
 func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 	complete = true
 	record := func(part string, differences []string, err error) {
@@ -86,7 +87,8 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		for _, part := range requiredParts(l.Link)[1:] {
 			notes[partNote+part] = notChecked + ": the topics could not be synced"
 		}
-		if !errors.Is(err, kerr.UnsupportedVersion) { // the controller returns this until all brokers have confirmed
+		// UNSUPPORTED_VERSION comes from this cluster's controller, until all brokers have confirmed that they support links.
+		if !errors.Is(err, kerr.UnsupportedVersion) {
 			notes[unreachableNote] = "true"
 		}
 		_ = l.writeNotes(ctx, notes) // retried with the next sync
@@ -118,7 +120,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 	return complete
 }
 
-// recordPart stores the result of syncing a part, and logs it if it is a new problem.
+// recordPart stores the result of syncing a part. If the result is a new problem, it is also logged.
 func (l *link) recordPart(ctx context.Context, part string, differences []string, err error) {
 	result := partOK
 	if err != nil {
@@ -147,7 +149,7 @@ func (s *Service) awaitFirstSync(ctx context.Context, link string, parts []strin
 	defer cancel()
 	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // the status shows what is still missing
 		if result, _ := img.LinkNote(link, partNote+partTopics); strings.Contains(result, kerr.UnsupportedVersion.Message) {
-			return false // the brokers are about to confirm the link
+			return false // keep waiting: not all brokers have confirmed the link yet
 		}
 		_, unreachable := img.LinkNote(link, unreachableNote)
 		for _, part := range parts {

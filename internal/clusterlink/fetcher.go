@@ -31,12 +31,12 @@ type fetcher struct {
 	mirrors []*mirror
 	// sinceMillis is metadata.Link.SinceMillis.
 	sinceMillis int64
-	// maxBytes limits a fetch.
+	// maxBytes is the maximum size of a fetch response.
 	maxBytes int32
 	now      func() time.Time
 
-	// sessionID and sessionEpoch identify the fetch session (KIP-227), and session holds each partition's position in it.
-	// An incremental fetch lists only the partitions whose position has changed.
+	// sessionID and sessionEpoch identify the fetch session (KIP-227), and session holds each partition's fetch position
+	// in that session. An incremental fetch lists only the partitions whose position has changed.
 	sessionID, sessionEpoch int32
 	session                 map[*mirror]replica.MirrorPosition
 	byName                  map[partition]*mirror
@@ -86,7 +86,8 @@ func (f *fetcher) backOffOnError(ctx context.Context, m *mirror, err error) {
 	}
 }
 
-// locate looks up the offset at which to start fetching, for new mirrors and for those whose offset is out of range.
+// locate looks up the offset at which to start fetching, both for new mirrors and for mirrors whose fetch offset is out
+// of range.
 func (f *fetcher) locate(ctx context.Context, mirrors []*mirror) {
 	all, recent := map[partition]int32{}, map[partition]int32{}
 	for _, m := range mirrors {
@@ -114,8 +115,8 @@ func (f *fetcher) locate(ctx context.Context, mirrors []*mirror) {
 	}
 }
 
-// verify checks the mirrors for divergence by requesting the end offset of their last leader epoch. Fetch requests
-// include the same check, but only since Kafka 2.7.
+// verify checks the mirrors for divergence by asking the source for the end offset of each mirror's last leader epoch.
+// Fetch requests perform the same check, but only on Kafka 2.7 and later.
 func (f *fetcher) verify(ctx context.Context, mirrors []*mirror) {
 	if len(mirrors) == 0 {
 		return
@@ -143,7 +144,7 @@ func (f *fetcher) verify(ctx context.Context, mirrors []*mirror) {
 	}
 	for _, m := range mirrors {
 		switch p, found := results[m.tp]; {
-		// Before Kafka 2.3 only brokers may send this request, and some other implementations do not have it.
+		// Before Kafka 2.3, only brokers may send this request. Some Kafka-compatible brokers don't support it at all.
 		case p.ErrorCode == kerr.ClusterAuthorizationFailed.Code, errors.Is(err, kafkaclient.ErrUnsupportedAPI):
 			m.verifiedEpoch = m.epoch
 		case !found:
@@ -167,7 +168,7 @@ func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
 	}
 	if err != nil {
 		f.endSession()
-		if r.SessionEpoch == 0 { // an incremental fetch may have failed only because of its session
+		if r.SessionEpoch == 0 { // an incremental fetch may just have lost its session
 			for _, m := range mirrors {
 				f.backOffOnError(ctx, m, err)
 			}
@@ -192,7 +193,8 @@ func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
 	f.sessionID, f.sessionEpoch = resp.SessionID, max(f.sessionEpoch+1, 1)
 	if resp.SessionID == 0 {
 		f.endSession()
-		f.mirrors = append(f.mirrors[1:], f.mirrors[0]) // without a session, the source does not rotate partitions
+		// Without a fetch session, the source does not rotate the partition order, so rotate it here for fairness.
+		f.mirrors = append(f.mirrors[1:], f.mirrors[0])
 	}
 	return bytes
 }

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// reasonLocalWrite is the reason that is recorded when a write promotes a topic of a writable link.
+	// reasonLocalWrite is the reason that is recorded when a topic of a writable link is promoted because a client
+	// produced to it.
 	reasonLocalWrite = "a client produced to the topic in this cluster, so it is no longer mirrored"
 	// maxHold is how long a promotion may delay the writes of a forwarding link. After that, the writes are rejected, well
 	// before a producer with the default request timeout would give up and resend them.
@@ -44,7 +45,8 @@ func (s *Service) Route(ctx context.Context, topic string) (forward bool, err er
 }
 
 // rejectShadowingTopic returns an error if a local topic prevents a forwarding link from mirroring the source's topic
-// of the same name. The topic's producers expect their records to reach the source.
+// of the same name. Writes to the local topic are rejected because its producers expect their records to reach the
+// source.
 func (s *Service) rejectShadowingTopic(topic string) error {
 	for _, l := range s.runningLinks() {
 		if l.Link.Forward && l.note(rejectedNote+topic) != "" && !isFullyPromoted(s.Node.Image(), l.Name) {
@@ -73,18 +75,19 @@ func (s *Service) awaitWritable(ctx context.Context, topic string) {
 	})
 }
 
-// awaitPromotion waits until the topic's promotion has finished, for at most maxHold after its start, and returns the
-// topic's state. Returning an error instead would delay producers for longer, because some wait five seconds before
-// they retry.
+// awaitPromotion waits until the topic's promotion has finished, but no longer than maxHold after the promotion
+// started. It returns the topic's state. Failing the write immediately would delay producers more than this wait does,
+// because some of them back off for five seconds before they retry.
 func (l *link) awaitPromotion(ctx context.Context, topic string, state metadata.MirrorState) metadata.MirrorState {
 	if !state.InPromotion() {
 		return state
 	}
 	f, _ := l.Node.Image().MirrorTopic(topic)
-	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0) // set by another broker's clock
+	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0) // BegunMillis comes from another broker's clock
 	ctx, cancel := context.WithTimeout(ctx, maxHold-age)
 	defer cancel()
-	_ = l.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // on a timeout, state is still in promotion
+	// After a timeout, the returned state shows that the promotion is still in progress.
+	_ = l.Node.AwaitImage(ctx, func(img *metadata.Image) bool {
 		state, _ = img.MirrorState(topic)
 		return !state.InPromotion()
 	})
@@ -128,7 +131,7 @@ func (s *Service) Forward(ctx context.Context, client any, partitions []storage.
 	}
 }
 
-// prepareBatch fills in a batch, and returns the address of its leader at the source.
+// prepareBatch fills in the fields of b, and returns the address of the partition's leader at the source.
 func (l *link) prepareBatch(b *forwardedBatch, records []byte) (address string, err error) {
 	if b.header, err = batch.ParseHeader(records); err != nil {
 		return "", err
@@ -173,15 +176,17 @@ func (l *link) reportDrained(ctx context.Context) {
 func (l *link) drainReportOf(topics []string) (r drainReport) {
 	for _, m := range l.mirrors.shared.Load().mirrors {
 		if _, found := slices.BinarySearch(topics, m.tp.Topic); found {
-			r.Offsets += m.local.LogEndOffset() // read first, so that the time below covers these offsets
+			// Read the offset before directWriteAt, so that the reported time accounts for all records below this offset.
+			r.Offsets += m.local.LogEndOffset()
 			r.DirectWriteMillis = max(r.DirectWriteMillis, m.currentReport().directWriteAt.UnixMilli())
 		}
 	}
 	return r
 }
 
-// drainReports returns the brokers' reports for a promotion, or an error until all have reported. Older brokers write
-// no reports and need none, because such a broker acknowledges a forwarded batch only once the mirror has it.
+// drainReports returns the brokers' reports for a promotion, or an error if any broker has not reported yet. Older
+// brokers write no reports and need none, because such a broker acknowledges a forwarded batch only after the batch has
+// been mirrored back.
 func (l *link) drainReports(p metadata.Promotion) (reports []drainReport, err error) {
 	for _, b := range l.Node.Image().Brokers() {
 		if !l.Link.Forward || b.Fenced || l.note(metadata.BrokerNote(b.ID)) != confirmedWithDrain {

@@ -39,7 +39,7 @@ const (
 // order, and gives it the same throughput as a direct connection.
 type forwarder struct {
 	link *link
-	// released is signaled after each completed request.
+	// released is signaled whenever a request completes and frees capacity.
 	released *wake.Broadcaster
 
 	mu     sync.Mutex
@@ -84,7 +84,7 @@ type forwardRequest struct {
 	key     leaseKey
 	batches []forwardedBatch
 	bytes   int
-	// deadline is when the client stops waiting, and may send the batches again.
+	// deadline is the time after which the client stops waiting for a response and may resend the batches.
 	deadline time.Time
 	produce  *kmsg.ProduceRequest
 }
@@ -105,7 +105,7 @@ func newForwarder(l *link) *forwarder {
 		leases: map[leaseKey]*lease{}, inFlight: map[string]int{}, forwarded: map[fingerprint]int{}}
 }
 
-// send queues one request. It waits only while there is no capacity for it.
+// send queues one request. It blocks only while the limits on in-flight requests and bytes leave no room for it.
 func (f *forwarder) send(ctx context.Context, client any, address string, batches []forwardedBatch) {
 	r := &forwardRequest{key: leaseKey{client, address}, batches: batches, deadline: time.Now().Add(forwardTimeout)}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -139,7 +139,8 @@ func (r *forwardRequest) fail(err error) {
 func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	img := f.link.Node.Image() // read under the mutex, so that idle sees every batch that passes this check
+	// Read the metadata under the mutex, so that idle sees every batch that passes the state check below.
+	img := f.link.Node.Image()
 	for _, b := range r.batches {
 		if state, _ := img.MirrorState(b.tp.Topic); state != metadata.Following || f.closed {
 			return false, replica.ErrNotLeader
@@ -341,8 +342,8 @@ func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPar
 		}
 		return storage.AppendInfo{}, &metadata.APIError{Kafka: metadata.KafkaError(row.ErrorCode), Message: message}
 	}
-	// A promotion does not wait for this broker if it is forced, or if the broker is fenced. The batch may then never be
-	// mirrored, so the producer has to send it again.
+	// A promotion does not wait for this broker if the promotion is forced or the broker is fenced. In those cases the
+	// batch may never be mirrored, so the producer has to resend it.
 	img := f.link.Node.Image()
 	self := img.Broker(f.link.Node.NodeID())
 	if _, err := b.local.MirrorPosition(); err != nil && (self == nil || self.Fenced || b.isLedBy(img, self.ID)) ||
@@ -353,8 +354,8 @@ func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPar
 		LogAppendTimeMillis: row.LogAppendTime, LogStartOffset: row.LogStartOffset}, nil
 }
 
-// isLedBy reports whether a broker is the partition's leader according to the metadata. If such a leader cannot serve
-// the partition, it has lost its lease.
+// isLedBy reports whether a broker is the partition's leader according to the metadata. A broker that is the leader but
+// cannot serve the partition has lost its leadership lease.
 func (b forwardedBatch) isLedBy(img *metadata.Image, broker int32) bool {
 	p := img.Partition(b.tp.Topic, b.tp.Partition)
 	return p != nil && p.Leader == broker
@@ -381,7 +382,8 @@ func (f *forwarder) wasForwarded(tp partition, h batch.Header) bool {
 	return count > 0
 }
 
-// close rejects new requests and waits for those in flight, so that their producers need not send them again.
+// close rejects new requests and waits for in-flight requests to complete, so that their producers need not send them
+// again.
 func (f *forwarder) close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()

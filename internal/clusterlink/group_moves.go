@@ -16,7 +16,7 @@ import (
 const (
 	// moveInterval is how often the source is polled while a group's first member is waiting to join in this cluster.
 	moveInterval = 250 * time.Millisecond
-	// abandonedAfter is the time without a join attempt after which a group's move is abandoned.
+	// abandonedAfter is how long a group's move continues after the last join attempt before it is abandoned.
 	abandonedAfter = 30 * time.Second
 	// maxMoves is the number of groups that a broker moves at a time; further groups wait. maxLocalGroups limits the size
 	// of groupMoves.local.
@@ -88,10 +88,10 @@ func (l *link) holdsJoin(group string) bool {
 	return true
 }
 
-// isKnown reports whether a sync has seen the group at the source.
+// isKnown reports whether an earlier sync found the group at the source.
 func (l *link) isKnown(group string) bool { return l.note(groupStateNote+group) != "" }
 
-// moveGroup returns once members may join the group in this cluster, or once they have stopped trying.
+// moveGroup returns once members may join the group in this cluster, or once they have stopped trying to join.
 func (l *link) moveGroup(ctx context.Context, group string) {
 	m, waiting := &l.moves, l.ownNote(waitingNote)+group
 	for {
@@ -148,8 +148,8 @@ func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
 }
 
 func (l *link) moveViewOf(group string, g *copiedGroup) moveView {
-	// An error code from a source broker, other than an authorization error, is transient. It doesn't show whether the
-	// group exists, so assume that it does.
+	// An error code from a source broker, other than an authorization error, is transient. Such an error doesn't reveal
+	// whether the group exists at the source, so assume that the group exists.
 	_, responded := errors.AsType[*kerr.Error](g.err)
 	return moveView{err: g.err, known: l.isKnown(group) || len(g.source) > 0 || responded && !isAuthError(g.err),
 		finished: g.err != nil && isFullyPromoted(l.Node.Image(), l.Name), behind: g.behind()}
@@ -174,8 +174,8 @@ func (l *link) activeAtSource(ctx context.Context, group string) (bool, error) {
 	}), err
 }
 
-// awaitsOffsets reports whether a group has not been used in this cluster, so that its offsets still come from the
-// source.
+// awaitsOffsets reports whether a group's offsets are still copied from the source, which is the case until the group
+// is first used in this cluster.
 func (l *link) awaitsOffsets(group string) bool {
 	local, _ := l.moves.isLocal(group)
 	return l.copiesGroups() && l.note(joinedNote+group) == "" && l.note(committedNote+group) == "" &&
@@ -216,7 +216,8 @@ func (l *link) copyUnlessUnreachable(ctx context.Context, groups []string) map[s
 }
 
 // OffsetsCommitted records, in the background, that a client has committed offsets for a group in this cluster. From
-// then on, the group's offsets are not copied, and any progress at the source is reported as a conflict.
+// then on, the group's offsets are not copied, and any further progress of the group at the source is reported as a
+// conflict.
 func (s *Service) OffsetsCommitted(group string) {
 	for _, l := range s.runningLinks() {
 		if l.awaitsOffsets(group) {

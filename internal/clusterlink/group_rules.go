@@ -9,7 +9,7 @@ import (
 const (
 	// groupSynced: the group has the same offsets in both clusters.
 	groupSynced = "synced"
-	// groupBehind: the group has offsets at the source that the mirror has not reached yet.
+	// groupBehind: the group's committed offsets at the source are beyond the mirror's end offset.
 	groupBehind = "behind"
 	// groupWaiting: a member is waiting to join the group in this cluster.
 	groupWaiting = "waiting"
@@ -35,15 +35,15 @@ type GroupStatus struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-// isProblem reports whether the group would skip or repeat records.
+// isProblem reports whether the group's consumers would skip or reprocess records in this cluster.
 func (g GroupStatus) isProblem() bool {
 	return g.State == groupUnread || g.State == groupAhead || g.State == groupConflict || g.State == groupNotCopied
 }
 
-// String returns the text of a groupStateNote.
+// String formats the status as it is stored in a groupStateNote.
 func (g GroupStatus) String() string { return strings.TrimSuffix(g.State+": "+g.Detail, ": ") }
 
-// committed is a group's offset in a partition.
+// committed is a group's committed offset for a partition.
 type committed struct {
 	offset   int64
 	metadata *string
@@ -51,7 +51,7 @@ type committed struct {
 
 type groupOffsets map[partition]committed
 
-// mirroredRange is the offset range of a partition that is mirrored.
+// mirroredRange is the range of a partition's offsets that has been mirrored.
 type mirroredRange struct {
 	// sourceStart is the source's log start offset; start and end are the mirror's.
 	sourceStart, start, end int64
@@ -73,7 +73,8 @@ type groupView struct {
 	baseline baseline
 }
 
-// currentBaseline returns the baseline of the offsets from which the group can resume in this cluster.
+// currentBaseline returns the baseline that the group would have if it moved now: for each topic, the sum of the
+// source's committed offsets, each capped at the mirror's end offset.
 func (v groupView) currentBaseline() baseline {
 	sums := baseline{}
 	for tp, o := range v.source {
@@ -84,8 +85,9 @@ func (v groupView) currentBaseline() baseline {
 	return sums
 }
 
-// offsetsToCommit returns those of the source's offsets, capped at the mirror's end offset, that are higher than the
-// local ones. If renew is set, it includes unchanged offsets, to keep them from expiring.
+// offsetsToCommit returns the offsets to commit in this cluster. It caps each of the source's committed offsets at the
+// mirror's end offset, and keeps those that are higher than the local committed offset. If renew is set, it also
+// includes unchanged offsets, so that they don't expire.
 func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	next := groupOffsets{}
 	for tp, o := range v.source {
@@ -109,7 +111,7 @@ func (v groupView) behind() bool {
 	return false
 }
 
-// status returns the group's state once offsetsToCommit are committed.
+// status returns the state that the group will have once the result of offsetsToCommit has been committed.
 func (v groupView) status() GroupStatus {
 	var ahead GroupStatus
 	sums := baseline{}
@@ -143,7 +145,7 @@ func (v groupView) status() GroupStatus {
 	return GroupStatus{State: groupSynced}
 }
 
-// compare returns the state of a moved group, given its current sums at the source.
+// compare returns the state of a moved group, given the current per-topic sums of its offsets at the source.
 func (b baseline) compare(sums baseline) GroupStatus {
 	repeated := int64(0)
 	for topic, sum := range sums {
@@ -158,16 +160,17 @@ func (b baseline) compare(sums baseline) GroupStatus {
 
 // moveView holds the inputs for deciding whether a consumer may start reading in this cluster.
 type moveView struct {
-	// err is why the source's offsets could not be copied.
+	// err is the reason why the source's offsets could not be copied.
 	err error
-	// known is set if a sync has seen the group at the source. finished is set if the link's topics are all promoted.
+	// known is set if an earlier sync found the group at the source. finished is set if the link's topics are all
+	// promoted.
 	known, finished bool
 	// active is set if the group has members at the source that may read the link's topics.
 	active, behind bool
 }
 
-// waitsFor returns why the consumer has to wait, or "" if it may start. There is no timeout, because starting early
-// would process records twice.
+// waitsFor returns the reason why the consumer has to wait, or "" if it may start. There is no timeout, because
+// starting early would process records twice.
 func (v moveView) waitsFor() string {
 	switch {
 	case v.err != nil && v.known && !v.finished:

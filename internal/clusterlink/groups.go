@@ -23,13 +23,14 @@ const (
 	offsetRenewalInterval = 12 * time.Hour
 	// maxGroupsPerRequest limits the number of groups in one OffsetFetch request.
 	maxGroupsPerRequest = 200
-	// probeGroup is a group name for testing permissions: only an ACL for all groups matches it.
+	// probeGroup is a made-up group name that is used to test permissions. In practice, only an ACL for all groups matches
+	// it.
 	probeGroup = "~kbroker-follow-probe"
 )
 
 type groupSyncOptions struct {
-	// renew also commits unchanged offsets. stable makes the sync fail while a transaction at the source has pending
-	// offsets.
+	// If renew is set, unchanged offsets are committed too. If stable is set, the sync fails while a transaction at the
+	// source has pending offset commits.
 	renew, stable bool
 }
 
@@ -41,7 +42,7 @@ type groupSync struct {
 	hidden bool
 }
 
-// problems returns how the groups differ from the source's.
+// problems describes the differences between the groups in this cluster and at the source.
 func (s groupSync) problems() (problems []string) {
 	if s.hidden {
 		problems = append(problems, "the link's user cannot list all groups. Grant it Describe on the cluster or on all "+
@@ -55,7 +56,7 @@ func (s groupSync) problems() (problems []string) {
 	return problems
 }
 
-// syncGroups copies the offsets that the source's groups have in the topics, which must be sorted.
+// syncGroups copies the committed offsets of the source's groups for the given topics. topics must be sorted.
 func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptions) (groupSync, error) {
 	result := groupSync{states: map[string]GroupStatus{}}
 	listed, err := l.listSourceGroups(ctx)
@@ -106,8 +107,8 @@ func (l *link) listSourceGroups(ctx context.Context) ([]kmsg.ListGroupsResponseG
 }
 
 // groupsAreHidden reports whether ListGroups may omit groups. Without Describe on the cluster, ListGroups silently
-// lists only the groups that the user may describe. DescribeAcls requires the same permission, so it serves as the
-// test.
+// lists only the groups that the user may describe. DescribeAcls requires the same permission, so it is used to test
+// for that permission.
 func (l *link) groupsAreHidden(ctx context.Context) (bool, error) {
 	r := describeAllACLs()
 	r.ResourceType, r.ResourceName = kmsg.ACLResourceTypeGroup, new(probeGroup)
@@ -122,7 +123,7 @@ func (l *link) groupsAreHidden(ctx context.Context) (bool, error) {
 	return false, err
 }
 
-// shareGroupReads reports whether a share group has, or may have, progress in the topics.
+// shareGroupReads reports whether a share group has consumed, or may have consumed, any of the topics.
 func (l *link) shareGroupReads(ctx context.Context, group string, topics []string) bool {
 	r := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
 	resp, err := r.RequestWith(ctx, l.source)
@@ -140,7 +141,7 @@ type copiedGroup struct {
 	err         error
 }
 
-// copyGroups copies the groups' offsets in the topics, and returns a result for each group.
+// copyGroups copies the groups' committed offsets for the given topics, and returns a result for each group.
 func (l *link) copyGroups(ctx context.Context, groups, topics []string, o groupSyncOptions) map[string]*copiedGroup {
 	all := l.sourceOffsets(ctx, groups, topics, o.stable)
 	ranges, failures := l.mirroredRanges(ctx, all)
@@ -191,7 +192,7 @@ func (l *link) baselineOf(group string) (moved bool, b baseline) {
 	return text != "", b
 }
 
-// sourceOffsets returns each group's offsets in the topics, which must be sorted.
+// sourceOffsets returns each group's committed offsets at the source for the given topics. topics must be sorted.
 func (l *link) sourceOffsets(ctx context.Context, groups, topics []string, stable bool) map[string]*copiedGroup {
 	r, all := kmsg.NewPtrOffsetFetchRequest(), make(map[string]*copiedGroup, len(groups))
 	r.RequireStable = stable
@@ -208,7 +209,7 @@ func (l *link) sourceOffsets(ctx context.Context, groups, topics []string, stabl
 	for _, shard := range requestSharded(ctx, l.source, r) {
 		if shard.Err != nil {
 			failed := cmp.Or(shard.Req, kmsg.Request(r)).(*kmsg.OffsetFetchRequest)
-			all[failed.Group] = &copiedGroup{err: shard.Err} // before version 8, a request has one group
+			all[failed.Group] = &copiedGroup{err: shard.Err} // before OffsetFetch v8, each request covers one group
 			for _, g := range failed.Groups {
 				all[g.Group] = &copiedGroup{err: shard.Err}
 			}
@@ -224,7 +225,8 @@ func (l *link) sourceOffsets(ctx context.Context, groups, topics []string, stabl
 	return all
 }
 
-// offsetsOf returns a group's offsets in the wanted partitions, and whether it has offsets in others.
+// offsetsOf returns a group's offsets in the wanted partitions, and reports whether the group also has offsets in other
+// partitions.
 func offsetsOf(g kmsg.OffsetFetchResponseGroup, wanted func(partition) bool) (_ groupOffsets, others bool, err error) {
 	offsets := groupOffsets{}
 	if g.ErrorCode != kerr.GroupIDNotFound.Code {
@@ -287,7 +289,7 @@ func (l *link) mirroredRanges(ctx context.Context, groups map[string]*copiedGrou
 	return ranges, failures
 }
 
-// localOffsets returns a group's coordinator in this cluster, and its offsets.
+// localOffsets returns a group's coordinator and its committed offsets in this cluster.
 func (s *Service) localOffsets(ctx context.Context, group string) (localBroker, groupOffsets, error) {
 	id, err := s.Coordinator(ctx, metadata.ConsumerOffsetsTopic, group)
 	coordinator := localBroker{s, id}

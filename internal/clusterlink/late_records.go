@@ -23,7 +23,8 @@ const (
 	// lateWatchTime is how long after a promotion the coordinator keeps checking the source for late records, which are
 	// records that producers wrote to the source after the promotion. A status request always checks.
 	lateWatchTime = time.Hour
-	// recoveryLockTime is how long a recovery that makes no progress blocks other recoveries.
+	// recoveryLockTime is how long the recovery lock stays valid without being extended. A stalled recovery blocks other
+	// recoveries for this long.
 	recoveryLockTime = time.Minute
 	// maxEmptyFetchTime is how long a source may return empty fetch responses below its end offset. It is well below
 	// recoveryLockTime.
@@ -40,7 +41,7 @@ type recoveredOffsets struct {
 	Next         []int64 `json:"next"`
 }
 
-// recoveredOf returns, for each of the source's partitions, the first offset that this cluster does not have.
+// recoveredOf returns, for each of the source's partitions, the first offset that has not been copied to this cluster.
 func (l *link) recoveredOf(topic string, partitions int) recoveredOffsets {
 	f, _ := l.Node.Image().MirrorTopic(topic)
 	var r recoveredOffsets
@@ -61,7 +62,7 @@ type lateTopic struct {
 	gone string
 }
 
-// findLateRecords compares the source with the topics that the operator promoted after sinceMillis.
+// findLateRecords checks the source for late records in the topics that the operator promoted after sinceMillis.
 func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[string]*lateTopic, error) {
 	img, followed := l.Node.Image(), map[string]metadata.MirrorTopic{}
 	for _, name := range topicsIn(img, l.Name, metadata.Promoted) {
@@ -124,8 +125,8 @@ func (l *link) lateRecords(ctx context.Context) map[string]lateTopic {
 	return all
 }
 
-// recordLateRecords stores the result of findLateRecords. An earlier finding is cleared only if the result is complete.
-// The finding for a topic that the source no longer has is cleared only by Recover.
+// recordLateRecords stores the result of findLateRecords. A topic's existing lateNote is cleared only if the result is
+// complete. If the source no longer has the topic, only Recover clears the note.
 func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTopic, complete bool) error {
 	notes := map[string]string{}
 	for name, t := range topics {
@@ -139,9 +140,9 @@ func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTop
 	return l.writeNotes(ctx, notes)
 }
 
-// Recover appends the committed records that the source has received since the promotion to the promoted topics, at new
-// offsets. If it is interrupted, the next call may repeat the last batch. If the source has deleted late records,
-// Recover copies the remaining ones and reports the loss as an error; later calls don't report it again.
+// Recover copies the committed late records from the source into the promoted topics, where they get new offsets. If it
+// is interrupted, the next call may repeat the last batch. If the source has deleted late records, Recover copies the
+// remaining ones and reports the loss as an error; later calls don't report it again.
 func (s *Service) Recover(ctx context.Context, name string) error {
 	spec, err := s.linkNamed(ctx, name)
 	if err != nil {
@@ -161,7 +162,8 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	if err := r.checkpoint(ctx, map[string]string{}); err != nil {
 		return err
 	}
-	defer func() { _ = r.swapNote(context.WithoutCancel(ctx), recoveryLockNote, r.lock, "") }() // the lock also expires
+	// If releasing fails, the lock expires.
+	defer func() { _ = r.swapNote(context.WithoutCancel(ctx), recoveryLockNote, r.lock, "") }()
 	topics, err := r.findLateRecords(ctx, 0)
 	if err != nil {
 		return fmt.Errorf("the source could not be checked for late records: %s", describe(err))
@@ -206,7 +208,7 @@ func (r *recovery) withLosses(err error) error {
 		summary(r.lost, "; "), rest)
 }
 
-// checkpoint writes notes and extends the lock, unless another recovery has taken it.
+// checkpoint writes the notes and extends the recovery lock, unless another recovery has taken over the lock.
 func (r *recovery) checkpoint(ctx context.Context, notes map[string]string) error {
 	notes[recoveryLockNote] = strconv.FormatInt(time.Now().Add(recoveryLockTime).UnixMilli(), 10)
 	_, err := r.do(ctx, metadata.SetLinkNotes{Link: r.Name, Notes: notes, If: map[string]string{recoveryLockNote: r.lock}})
@@ -265,7 +267,7 @@ func (r *recovery) recoverTopic(ctx context.Context, name string, t *lateTopic) 
 	return nil
 }
 
-// appendRecords writes as many of the records as fit into one batch, and returns how many.
+// appendRecords writes as many of the records as fit into one batch, and returns the number of records written.
 func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.Record) (int, error) {
 	b := batch.NewBuilder()
 	for _, r := range records {
@@ -296,9 +298,9 @@ func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.R
 	return count, err
 }
 
-// readSource passes a partition's committed records to handle, from an offset up to the current last stable offset.
-// next is the offset after those records. If the source's log start offset is above the given offset, it first calls
-// deleted.
+// readSource passes a partition's committed records to handle, from an offset up to the current last stable offset. The
+// callback's next argument is the offset that follows the records that it receives. If the source's log start offset is
+// above the given offset, readSource first calls deleted with the missing range.
 func (l *link) readSource(ctx context.Context, tp partition, address string, offset int64,
 	deleted func(first, end int64), handle func(records []*kgo.Record, next int64) error) error {
 	one := map[partition]int32{tp: -1}
@@ -337,7 +339,7 @@ func (l *link) readSource(ctx context.Context, tp partition, address string, off
 		row.RecordBatches = slices.Clone(row.RecordBatches)
 		fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset,
 			IsolationLevel: kgo.ReadCommitted()}, row, kgo.DefaultDecompressor(), nil)
-		// A source responds without records while it downloads them from tiered storage.
+		// A source broker returns empty fetch responses while it is downloading the records from tiered storage.
 		if fetched.Err == nil && next <= offset && time.Since(progressAt) < maxEmptyFetchTime &&
 			sleep(ctx, fetchMaxWait, nil) {
 			continue

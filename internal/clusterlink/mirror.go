@@ -54,14 +54,15 @@ type mirror struct {
 	origin
 	// wasForwarded reports whether this broker has forwarded a batch. It is nil if the link does not forward.
 	wasForwarded func(partition, batch.Header) bool
-	// at is the position of the log when it was last read.
+	// at is the position of the local log when it was last checked.
 	at replica.MirrorPosition
 	// verifiedEpoch is the source's leader epoch in which the mirror was found to be a prefix of the source's log.
 	verifiedEpoch int32
 	// initialized is set once the log's start offset has been determined. outOfRange is set if the mirror's end offset is
 	// out of range at the source.
 	initialized, outOfRange bool
-	// targetStart is the target log start offset. It is applied once the records before it are committed.
+	// targetStart is the value to which the local log start offset must advance. It is applied once the records below it
+	// are committed.
 	targetStart int64
 
 	// syncedAt is a lower bound for when the source wrote, or first cleaned, any tombstone that the mirror has not fetched
@@ -72,7 +73,7 @@ type mirror struct {
 		at  time.Time
 		end int64
 	}
-	// initialCopy is set while a log that started empty has not caught up.
+	// initialCopy is set during the initial copy: the log started out empty and has not caught up yet.
 	initialCopy bool
 
 	retryAt time.Time
@@ -88,7 +89,7 @@ type report struct {
 	lag         int64
 	caughtUpAt  time.Time
 	truncations int64
-	// directWriteAt is when the latest batch arrived that this broker had not forwarded.
+	// directWriteAt is when the mirror last received a batch that this broker had not forwarded.
 	directWriteAt time.Time
 	// problem is the reason why the mirror currently makes no progress. stopReason is the reason why it has stopped
 	// permanently. event describes something that the operator should know about.
@@ -120,7 +121,7 @@ func (m *mirror) currentReport() (r report) {
 	return r
 }
 
-// ready reads the log's position and reports whether the partition may be fetched from the source now.
+// ready reads the local log's position and reports whether the partition may be fetched from the source now.
 func (m *mirror) ready(now time.Time) bool {
 	r := m.currentReport()
 	if now.Before(m.retryAt) || r.stopReason != "" {
@@ -173,7 +174,8 @@ func (m *mirror) fail(now time.Time, err error) {
 	})
 }
 
-// initialize starts an empty log at the first offset to mirror. wanted is -1 if no record is recent enough.
+// initialize sets the start offset of an empty log to the first offset that must be mirrored. wanted is -1 if no record
+// is recent enough for --since.
 func (m *mirror) initialize(start, end, wanted int64) error {
 	if wanted < 0 {
 		wanted = end
@@ -188,7 +190,7 @@ func (m *mirror) initialize(start, end, wanted int64) error {
 	return nil
 }
 
-// handleOutOfRange continues after OFFSET_OUT_OF_RANGE, given the source's start and end offsets.
+// handleOutOfRange recovers from OFFSET_OUT_OF_RANGE, given the source's log start and end offsets.
 func (m *mirror) handleOutOfRange(start, end int64) error {
 	from := m.at.End
 	switch {
@@ -254,7 +256,7 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 	return nil
 }
 
-// reset empties the log and continues at offset.
+// reset empties the log, so that mirroring continues at offset.
 func (m *mirror) reset(offset int64) error {
 	if err := m.local.RestartMirror(m.at, offset); err != nil {
 		return err
@@ -287,10 +289,10 @@ func (m *mirror) handleFetched(now time.Time, row *kmsg.FetchResponseTopicPartit
 		return m.truncate(storage.EpochEnd{Epoch: row.DivergingEpoch.Epoch, EndOffset: row.DivergingEpoch.EndOffset})
 	}
 	switch {
-	case m.at.End == m.at.Start: // an empty log has no key that a tombstone would have to delete
+	case m.at.End == m.at.Start: // an empty log has no keys, so it can't have missed a tombstone
 		m.syncedAt, m.checkpoint.at, m.initialCopy = now, time.Time{}, true
 	case !m.tombstonesMayHaveExpired(now) || !hasGap(row.RecordBatches, m.at.End):
-	case m.initialCopy: // starting over would take as long again
+	case m.initialCopy: // don't start over: a second copy would be just as slow
 		m.updateReport(func(r *report) { r.tombstones = tombstonesMissed })
 	default:
 		m.recordEvent("the partition is being copied again, because the source compacted it while the mirror lagged by " +
@@ -317,7 +319,8 @@ func (m *mirror) tombstonesMayHaveExpired(now time.Time) bool {
 	return m.deleteRetention >= 0 && age > m.deleteRetention && (!m.initialCopy || age > minInitialCopyTime)
 }
 
-// fetchCompleted is called after each fetch that included the partition, even if the response omits it as unchanged.
+// fetchCompleted is called after each fetch that included the partition, even if the response omitted the partition
+// because nothing had changed.
 func (m *mirror) fetchCompleted(now time.Time) {
 	if m.backoff > 0 || m.outOfRange || m.verifiedEpoch != m.epoch {
 		return

@@ -20,8 +20,8 @@ import (
 const (
 	// reportInterval is how often the mirrorManager reads the mirrors' reports.
 	reportInterval = 100 * time.Millisecond
-	// deletionGrace is how long the source must report a topic as unknown before it counts as deleted, because a source
-	// broker may have stale metadata.
+	// deletionGrace is how long the source must report a topic as unknown before the topic is considered deleted. The
+	// delay is needed because a source broker may have stale metadata.
 	deletionGrace = 5 * time.Second
 
 	// The texts of a tombstonesNote.
@@ -36,7 +36,7 @@ type mirrorManager struct {
 	fetchers map[string]*runningFetcher
 	// problems holds this broker's problemNotes, and tombstones holds all tombstonesNotes, as stored in the metadata.
 	problems, tombstones map[string]string
-	// unknownSince holds the topics that the source reports as unknown, and since when.
+	// unknownSince holds, by topic, the time at which the source started to report the topic as unknown.
 	unknownSince map[string]time.Time
 	limiter      rateLimiter
 	// shared is replaced, never modified.
@@ -105,7 +105,7 @@ func isMirrored(img *metadata.Image, topic string) bool {
 	return state == metadata.Following
 }
 
-// findMirrors finds the partitions that this broker has to mirror, and reports whether any is new.
+// findMirrors finds the partitions that this broker has to mirror, and reports whether any of them is new.
 func (c *mirrorManager) findMirrors(img *metadata.Image) (added bool) {
 	mirrors, brokers := map[partition]*mirror{}, 0
 	for _, name := range img.MirrorTopics(c.Name) {
@@ -228,7 +228,8 @@ func (c *mirrorManager) refresh(ctx context.Context, img *metadata.Image) bool {
 	return complete && err == nil
 }
 
-// stopReasons returns the topics that were deleted or re-created at the source.
+// stopReasons returns the topics that were deleted or re-created at the source, each with the reason for stopping its
+// mirror.
 func (c *mirrorManager) stopReasons(img *metadata.Image, topics map[string]sourceTopic) map[string]string {
 	stops, unknownSince := map[string]string{}, map[string]time.Time{}
 	for name, t := range topics {
@@ -251,7 +252,7 @@ func (c *mirrorManager) stopReasons(img *metadata.Image, topics map[string]sourc
 	return stops
 }
 
-// origins returns where each mirror is fetched from, by the address of the source's broker.
+// origins returns the origin of each mirror, grouped by the address of the source broker.
 func (c *mirrorManager) origins(img *metadata.Image) map[string]map[*mirror]origin {
 	all, topics := map[string]map[*mirror]origin{}, c.shared.Load().topics
 	retentions := map[string]time.Duration{}
@@ -326,9 +327,9 @@ func (c *mirrorManager) fetch(ctx context.Context, address string, mirrors []*mi
 // rateLimiter limits the bytes per second of all of a link's fetchers on one broker.
 type rateLimiter struct {
 	mu sync.Mutex
-	// perSecond is 0 without a limit.
+	// perSecond is 0 if the rate is unlimited.
 	perSecond int64
-	// paidUntil is the time at which the bytes fetched so far will be within the limit.
+	// paidUntil is the earliest time at which more data can be fetched without exceeding the rate limit.
 	paidUntil time.Time
 }
 
@@ -348,7 +349,7 @@ func (r *rateLimiter) fetchBytes() int32 {
 	return int32(min(max(r.perSecond/4, 1), fetchBytes))
 }
 
-// take returns how long to wait after fetching bytes.
+// take records that the given number of bytes was fetched, and returns how long to wait before the next fetch.
 func (r *rateLimiter) take(now time.Time, bytes int) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,15 +15,15 @@ import (
 // The notes of a link: key-value pairs in the cluster metadata, through which brokers share the link's state. Their
 // names are stored, so they must not change. A broker ignores notes that it does not know.
 const (
-	// partNote + PART is the result of the latest sync of a part: partOK, or what is wrong.
+	// partNote + PART is the result of the latest sync of a part: partOK, or a description of the problem.
 	partNote = "part/"
 	// unreachableNote is set while the source's metadata cannot be read.
 	unreachableNote = "unreachable"
 	// brokersNote holds a knownBrokers value as JSON.
 	brokersNote = "brokers"
-	// rejectedNote + TOPIC is why a selected topic has no mirror.
+	// rejectedNote + TOPIC is the reason why a selected topic has no mirror.
 	rejectedNote = "refused/"
-	// problemNote + BROKER/TOPIC is why that broker makes no progress with the topic.
+	// problemNote + BROKER/TOPIC is the reason why that broker makes no progress with the topic.
 	problemNote = "trouble/"
 	// eventNote + TOPIC is the latest event that the operator should know about.
 	eventNote = "event/"
@@ -35,7 +35,7 @@ const (
 	recoveredNote = "recovered/"
 	// recoveryLockNote is the time, in Unix milliseconds, until which one command may recover late records.
 	recoveryLockNote = "recovering"
-	// drainedNote + BROKER/BEGUN is that broker's drainReport for the promotion that started at BEGUN.
+	// drainedNote + BROKER/BEGUN is that broker's drainReport for the promotion whose start time is BEGUN.
 	drainedNote = "drained/"
 	// acceptedNote + BEGUN lists the differences that were accepted for the promotion that started at BEGUN.
 	acceptedNote = "accepted/"
@@ -55,19 +55,20 @@ const (
 	aclNote, quotaNote = "acl/", "quota/"
 	// usersNote lists the source's SCRAM users that have no password here.
 	usersNote = "users"
-	// schemaConflictNote + SUBJECT/VERSION is why a schema could not be imported unchanged.
+	// schemaConflictNote + SUBJECT/VERSION is the reason why a schema could not be imported unchanged.
 	schemaConflictNote = "schema/"
 	// localSchemasNote is set if a schema was registered in this cluster before the source's schemas topic was mirrored.
 	localSchemasNote = "localschemas"
 
-	// confirmedWithDrain is the metadata.BrokerNote of a broker that writes drain reports.
+	// confirmedWithDrain is the metadata.BrokerNote with which a broker confirms the link and announces that it writes
+	// drain reports.
 	confirmedWithDrain = "confirmed, drains"
 )
 
 const (
 	// maxNotesPerWrite limits the number of notes in one metadata change.
 	maxNotesPerWrite = 1000
-	// maxListed is how many items a message names.
+	// maxListed is the maximum number of items that are listed in a message.
 	maxListed = 8
 )
 
@@ -105,7 +106,7 @@ func (l *link) note(name string) string {
 	return text
 }
 
-// replaceNotes returns the changes that replace all notes with the given prefix by the wanted ones.
+// replaceNotes returns the changes that make the notes with the given prefix equal to wanted.
 func replaceNotes(img *metadata.Image, link, prefix string, wanted map[string]string) map[string]string {
 	notes := map[string]string{}
 	for name := range img.LinkNotes(link, prefix) {
@@ -117,7 +118,7 @@ func replaceNotes(img *metadata.Image, link, prefix string, wanted map[string]st
 	return notes
 }
 
-// ownNote returns this broker's name prefix for a per-broker kind of note.
+// ownNote returns the name prefix of this broker's notes of the given kind.
 func (s *Service) ownNote(kind string) string { return brokerPrefix(kind, s.Node.NodeID()) }
 
 func brokerPrefix(kind string, broker int32) string { return kind + strconv.Itoa(int(broker)) + "/" }
@@ -139,7 +140,7 @@ func asJSON(v any) string {
 	return string(b)
 }
 
-// firstOf returns at most limit items, followed by the number of the others.
+// firstOf returns at most limit items, followed by an entry that says how many were omitted.
 func firstOf(items []string, limit int) []string {
 	if len(items) <= limit {
 		return items

@@ -133,7 +133,8 @@ func partitionsOf(img *metadata.Image, topics []string) map[partition]int32 {
 	return all
 }
 
-// firstError returns the error of the first partition that has one. where names the cluster.
+// firstError returns the first per-partition error in offsets. The where argument names the cluster in the error
+// message.
 func firstError(offsets map[partition]listed, where string) error {
 	for _, tp := range sortedPartitions(offsets) {
 		if err := offsets[tp].err; err != nil {
@@ -177,7 +178,7 @@ func (s *Service) byLeader(partitions map[partition]int32) map[localBroker]map[p
 	return led
 }
 
-// listLocal lists offsets at the leaders in this cluster.
+// listLocal sends ListOffsets to the partitions' leaders in this cluster.
 func (s *Service) listLocal(ctx context.Context, partitions map[partition]int32, timestamp int64) map[partition]listed {
 	found := make(map[partition]listed, len(partitions))
 	for leader, led := range s.byLeader(partitions) {
@@ -186,7 +187,7 @@ func (s *Service) listLocal(ctx context.Context, partitions map[partition]int32,
 	return found
 }
 
-// listSource lists offsets at the source.
+// listSource sends ListOffsets to the source.
 func (l *link) listSource(ctx context.Context, partitions map[partition]int32, timestamp int64) map[partition]listed {
 	return listOffsets{partitions: partitions, timestamp: timestamp}.send(ctx, l.source)
 }

@@ -23,7 +23,8 @@ const (
 	maxWait     = time.Hour
 	// DefaultQuiet is the default quiet period: how long the source must have received no writes before a promotion.
 	DefaultQuiet = 10 * time.Second
-	// forwardingQuiet is the final part of the quiet period, during which forwarded writes are paused too.
+	// forwardingQuiet is the final part of the quiet period, during which the link also pauses the writes that it
+	// forwards.
 	forwardingQuiet = time.Second
 
 	maxNameLength = 64
@@ -41,9 +42,9 @@ type Start struct {
 	// Topics and Exclude are regular expressions that match whole names.
 	Topics  []string `json:"topics,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// Since is the maximum age of the records at which a new mirror starts.
+	// Since makes a new mirror skip records that are older than this duration.
 	Since string `json:"since,omitempty"`
-	// Rate is the maximum bytes per second.
+	// Rate is the maximum mirroring throughput, in bytes per second.
 	Rate     string `json:"rate,omitempty"`
 	Interval string `json:"interval,omitempty"`
 	NoGroups bool   `json:"noGroups,omitempty"`
@@ -53,7 +54,7 @@ type Start struct {
 }
 
 // Update changes a link. Its fields are those of Start; a nil field keeps its value, and an empty one restores the
-// default. Since applies to partitions that have no records here yet.
+// default. Since applies only to partitions that have no records in this cluster yet.
 type Update struct {
 	From       *[]string          `json:"from,omitempty"`
 	Properties *map[string]string `json:"properties,omitempty"`
@@ -90,7 +91,7 @@ func parseDuration(name, value string, fallback, least, most time.Duration) (tim
 	}
 }
 
-// link validates the request and returns its link.
+// link validates the request and returns the link that it describes.
 func (a Start) link(name string, now time.Time) (metadata.Link, error) {
 	if len(name) > maxNameLength || metadata.CheckTopicName(name) != nil {
 		return metadata.Link{}, invalid("%q is not a valid link name. Use up to %d letters, digits, '.', '_' and '-'", name,
@@ -166,7 +167,7 @@ func (u Update) properties(old map[string]string) map[string]string {
 }
 
 // nonEmpty returns the items that are not empty. It returns nil if there are none, so that the result compares equal to
-// a stored link's.
+// the same field of a stored link.
 func nonEmpty(items []string) (kept []string) {
 	for _, item := range items {
 		if item != "" {
@@ -176,7 +177,7 @@ func nonEmpty(items []string) (kept []string) {
 	return kept
 }
 
-// Promote selects the topics to promote, and how.
+// Promote holds the arguments of a promotion request: the topics to promote, and the options.
 type Promote struct {
 	// Topics are topic names. If it is empty, all of the link's topics are promoted.
 	Topics []string `json:"topics,omitempty"`
@@ -185,11 +186,11 @@ type Promote struct {
 	Quiet string `json:"quiet,omitempty"`
 	// Force promotes the topics without waiting for them to catch up, for example because the source is gone.
 	Force bool `json:"force,omitempty"`
-	// AcceptLoss promotes despite differences that waiting would not resolve.
+	// AcceptLoss promotes the topics even if they differ from the source in ways that waiting would not resolve.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
 }
 
-// promotion validates the request and returns its promotion.
+// promotion validates the request and returns the promotion that it describes.
 func (a Promote) promotion(l metadata.Link, now time.Time) (p metadata.Promotion, err error) {
 	p = metadata.Promotion{BegunMillis: now.UnixMilli(), Force: a.Force, AcceptLoss: a.AcceptLoss, All: len(a.Topics) == 0}
 	quiet := DefaultQuiet

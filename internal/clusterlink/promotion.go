@@ -28,8 +28,8 @@ const (
 	notPromoted = "not promoted: "
 )
 
-// runPromotions takes topics from Promoting to Promoted while this broker is the coordinator, and removes a link that
-// is being stopped.
+// runPromotions takes topics from Promoting to Promoted while this broker is the coordinator, and removes the link if
+// it is being stopped.
 func (l *link) runPromotions(ctx context.Context) {
 	attempts := map[metadata.Promotion]*attempt{}
 	for {
@@ -46,7 +46,7 @@ func (l *link) runPromotions(ctx context.Context) {
 	}
 }
 
-// promotionsOf returns the topics of each promotion that has not sealed them yet.
+// promotionsOf returns the topics that are being promoted but are not sealed yet, grouped by promotion.
 func promotionsOf(img *metadata.Image, link string) map[metadata.Promotion][]string {
 	promotions := map[metadata.Promotion][]string{}
 	for _, name := range topicsIn(img, link, metadata.Promoting) {
@@ -101,7 +101,8 @@ func withReason(topics []string, reason string) []metadata.MovedTopic {
 	return moved
 }
 
-// advance seals the topics if that is safe or forced. It gives up at the deadline, and as soon as it finds differences.
+// advance seals the topics if it is safe to do so, or if the promotion is forced. It abandons the promotion when the
+// deadline passes, or as soon as it finds differences from the source.
 func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 	move := metadata.MoveFollowed{Link: l.Name, From: []metadata.MirrorState{metadata.Promoting}, To: metadata.Sealed,
 		Promotion: a.Promotion}
@@ -189,7 +190,8 @@ func (l *link) prepare(ctx context.Context, a *attempt, topics []string) ([]meta
 	return withEnds(topics, ends), differences, nil
 }
 
-// includeNewTopics adds new mirrors to a promotion of all topics. It returns an error if there were any.
+// includeNewTopics adds newly created mirrors to a promotion that covers all topics. It returns an error if it found
+// any new mirrors.
 func (l *link) includeNewTopics(ctx context.Context, a *attempt) error {
 	added := topicsIn(l.Node.Image(), l.Name, metadata.Following)
 	if !a.All || len(added) == 0 {
@@ -220,7 +222,7 @@ func withEnds(topics []string, ends map[partition]listed) []metadata.MovedTopic 
 
 // compare syncs everything except records once more, and returns how the topics would differ from the source if they
 // were promoted. If all is set, it includes the topics that have no active mirror. If final is set, it requires stable
-// group offsets and reads the compatibility levels of all subjects. An error may be temporary.
+// group offsets and reads the compatibility levels of all subjects. A returned error may be transient.
 func (l *link) compare(ctx context.Context, topics []string, all, final bool) (differences []string, err error) {
 	add := func(prefix string, items ...string) {
 		for _, item := range items {
@@ -281,8 +283,9 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 	return differences, ctx.Err()
 }
 
-// prepareForced returns the topics with their local end offsets, and their differences from the source, as far as it is
-// reachable. Force accepts all differences except a possibly split transaction, which also requires AcceptLoss.
+// prepareForced returns the topics with their local end offsets, and any differences from the source that can still be
+// determined. Force accepts all differences except a transaction that may be only partly mirrored, which also requires
+// AcceptLoss.
 func (l *link) prepareForced(ctx context.Context, a *attempt,
 	topics []string) ([]metadata.MovedTopic, []string, error) {
 	partitions := partitionsOf(l.Node.Image(), topics)
@@ -332,7 +335,7 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 }
 
 // makeWritable makes sealed topics writable. First it aborts the transactions that were open at the source, and lowers
-// any committed offsets that are beyond the end offset, because consumers would skip new records.
+// any committed offsets that are beyond the end offset, because consumers would otherwise skip new records.
 func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []string) error {
 	partitions, forced, recent := map[partition]int32{}, false, false
 	for _, name := range topics {
@@ -343,7 +346,8 @@ func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []s
 			partitions[partition{Topic: name, Partition: int32(n)}] = p.LeaderEpoch
 		}
 	}
-	ends := l.listLocal(ctx, partitions, latest) // in the sealed leader epoch, so all leaders have stopped mirroring
+	// The request carries the leader epochs of the seal, so a response proves that the leader has stopped mirroring.
+	ends := l.listLocal(ctx, partitions, latest)
 	if err := firstError(ends, "in this cluster"); err != nil {
 		return err
 	}
@@ -366,7 +370,8 @@ func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []s
 	return err
 }
 
-// lowerOffsets caps group offsets at the end offsets. An offset can be higher only if its mirror was truncated.
+// lowerOffsets caps committed group offsets at the log end offsets. A committed offset can exceed the end offset only
+// if the mirror was truncated.
 func (l *link) lowerOffsets(ctx context.Context, ends map[partition]listed) error {
 	img := l.Node.Image()
 	if img.Topic(metadata.ConsumerOffsetsTopic) == nil {
@@ -379,7 +384,7 @@ func (l *link) lowerOffsets(ctx context.Context, ends map[partition]listed) erro
 		}
 		for _, g := range listed.Groups {
 			if g.GroupState != "Empty" || g.ProtocolType == "share" {
-				continue // members detect the truncation by the leader epoch
+				continue // active consumers detect the truncation through the leader epoch
 			}
 			coordinator, offsets, err := l.localOffsets(ctx, g.Group)
 			if err != nil {

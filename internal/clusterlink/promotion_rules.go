@@ -18,7 +18,7 @@ type attempt struct {
 	unchangedSince time.Time
 	// writer is the partition whose end offset changed most recently.
 	writer string
-	// waitsFor is why the latest step did not seal the topics.
+	// waitsFor is the reason why the latest step did not seal the topics.
 	waitsFor string
 }
 
@@ -107,8 +107,8 @@ func (a *attempt) checkNoDirectWrites(now time.Time, reports []drainReport) erro
 	return nil
 }
 
-// missingOffsets describes the offsets of a topic that the source has beyond the local end offsets; "" if there are
-// none.
+// missingOffsets describes the topic's offsets that exist at the source but are beyond the local end offsets. It
+// returns "" if there are none.
 func missingOffsets(topic string, local []int64, source map[partition]listed) string {
 	var ranges []string
 	total := int64(0)
@@ -199,7 +199,7 @@ func otherThan(tp partition, among []partition) (partition, bool) {
 	return partition{}, false
 }
 
-// maxDifferences is how many differences an error or the status lists.
+// maxDifferences is the maximum number of differences that are listed in an error or in the status.
 const maxDifferences = 50
 
 // differencesError lists the differences that make a promotion fail. Waiting would not resolve them.
@@ -225,5 +225,5 @@ func rejectDifferences(p metadata.Promotion, differences []string) error {
 	return differencesError(differences)
 }
 
-// errNotPromoted reports that the topics are still mirrors.
+// errNotPromoted means that the promotion failed and the topics are still mirrors.
 var errNotPromoted = errors.New("nothing was promoted")

@@ -23,14 +23,14 @@ import (
 const (
 	// firstLocalSchemaID is the lowest ID for schemas that are registered locally while the source may still assign IDs.
 	firstLocalSchemaID = 1_000_000_000
-	// reasonLocalSchemas is why the schemas topic is promoted early.
+	// reasonLocalSchemas is the reason that is recorded when a local change promotes the schemas topic.
 	reasonLocalSchemas = "the topic also holds schemas that were registered locally, so the source's new schemas are " +
 		"imported instead of mirrored"
 )
 
 // Registry is what links need from the schema registry.
 type Registry interface {
-	// Read calls read with the current catalog, which it must not keep.
+	// Read calls the read callback with the current catalog. The callback must not retain the catalog.
 	Read(ctx context.Context, read func(*catalog.Catalog) error) error
 	// Write appends records to the registry's topic.
 	Write(ctx context.Context, records []catalog.Record) error
@@ -187,7 +187,7 @@ func planImport(c *catalog.Catalog, records []catalog.Record, link string) ([]ca
 				"this cluster",
 				key.Version, key.Subject, value.ID)
 		case exists && local.ID != value.ID:
-			moved := key.Subject + ".from-" + link // so that consumers can still look the ID up
+			moved := key.Subject + ".from-" + link // keep it under another subject, so that its ID still resolves
 			conflicts[name] = fmt.Sprintf("version %d of %s was registered both here and at the source; the source's version "+
 				"is stored under subject %s", key.Version, key.Subject, moved)
 			planned = append(planned, catalog.Record{Key: withSubject(r.Key, moved), Value: withSubject(r.Value, moved)})

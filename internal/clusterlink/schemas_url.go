@@ -20,7 +20,8 @@ import (
 // registryURLProperty is the property with the URL of the source's registry, as in Confluent's serializers.
 const registryURLProperty = "schema.registry.url"
 
-// newRegistryClient returns a client of the registry that the properties name, and the function that closes it.
+// newRegistryClient returns a client for the registry that is configured in properties, and a function that closes the
+// client.
 func newRegistryClient(properties map[string]string) (*sr.Client, func(), error) {
 	o, err := kafkaclient.RegistryOptions(properties)
 	if err != nil {
@@ -132,8 +133,8 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 	return records, nil
 }
 
-// changedLevel returns the record that sets the source's compatibility level for a subject, or globally, if the local
-// level differs.
+// changedLevel returns the record that sets the source's compatibility level for a subject, or the global level. The
+// record is needed only if the local level differs.
 func (l *link) changedLevel(ctx context.Context, client *sr.Client, subject string) ([]catalog.Record, error) {
 	result := client.Compatibility(ctx, subject)[0]
 	if isNotFound(result.Err) || result.Err == nil && result.Level.String() == "" {

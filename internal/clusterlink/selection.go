@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// schemasTopic is selected unless it is excluded: consumers need it to decode the records.
+// schemasTopic is mirrored unless it is explicitly excluded, because consumers need the schemas to decode records.
 const schemasTopic = "_schemas"
 
 // selection decides which of the source's topics a link mirrors.

@@ -132,8 +132,8 @@ type link struct {
 	tasks sync.WaitGroup
 }
 
-// newLink returns a link that runs no tasks yet. Admin commands create a separate instance, so that they do not depend
-// on the running instance. The caller must stop it.
+// newLink returns a link that runs no tasks yet. Admin commands create their own instance, so that they do not depend
+// on the one that Run manages. The caller must stop the returned link.
 func (s *Service) newLink(ctx context.Context, spec metadata.Link) *link {
 	l := &link{Link: spec, Service: s, log: s.Log.With("link", spec.Name), source: s.newSource(spec)}
 	l.selection, _ = newSelection(spec) // validated before it was stored
@@ -175,8 +175,7 @@ func (l *link) stop() {
 }
 
 // confirm acknowledges that this broker treats mirror topics as read-only. Mirroring starts only after all brokers have
-// acknowledged. It also clears the notes, left by an earlier run, about groups whose first member this broker was
-// delaying.
+// acknowledged. confirm also clears any waitingNotes that an earlier run of this broker left behind.
 func (l *link) confirm(ctx context.Context) {
 	notes := replaceNotes(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
 	notes[metadata.BrokerNote(l.Node.NodeID())] = confirmedWithDrain
@@ -202,7 +201,7 @@ func (s *Service) isCoordinator(img *metadata.Image) bool {
 	return false
 }
 
-// topicsIn returns a link's topics that are in one of the states, sorted.
+// topicsIn returns the link's topics that are in one of the given states, sorted by name.
 func topicsIn(img *metadata.Image, link string, states ...metadata.MirrorState) []string {
 	return slices.DeleteFunc(img.MirrorTopics(link), func(name string) bool {
 		state, _ := img.MirrorState(name)
@@ -211,7 +210,7 @@ func topicsIn(img *metadata.Image, link string, states ...metadata.MirrorState) 
 }
 
 // isFullyPromoted reports whether the operator has promoted all of a link's topics. The source may then be shut down,
-// so nothing in this cluster waits for it any more.
+// so nothing in this cluster waits for the source any more.
 func isFullyPromoted(img *metadata.Image, link string) (requested bool) {
 	for _, name := range img.MirrorTopics(link) {
 		if state, _ := img.MirrorState(name); state != metadata.Promoted {

@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// sourceSettings returns the topic configs that the mirrors should have, and how these differ from the source's. A
-// topic whose configs cannot be read appears only in differences.
+// sourceSettings returns the topic configs that the mirrors should have, and how those configs differ from the
+// source's. A topic whose configs cannot be read appears only in differences.
 func (l *link) sourceSettings(ctx context.Context, img *metadata.Image, topics []string) (
 	settings map[string]map[string]string, differences map[string]string) {
 	settings, differences = map[string]map[string]string{}, map[string]string{}
@@ -97,8 +97,8 @@ func isTieringSetting(name string) bool {
 	return known && (strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention."))
 }
 
-// keepDefaultTiering keeps tiered storage enabled for a mirror topic that got it from config.TieredByDefault, unless
-// the topic has become compacted. mirror holds the topic's current configs.
+// keepDefaultTiering keeps tiered storage enabled for a mirror topic if it was enabled by config.TieredByDefault,
+// unless the topic has become compacted. mirror holds the topic's current configs.
 func keepDefaultTiering(settings map[string]string, mirror config.Layers) {
 	enable, has := mirror.Topic[metadata.RemoteStorageEnable]
 	if !has || !mirror.Bool(config.Broker, config.TieredByDefault) {

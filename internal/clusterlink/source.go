@@ -28,10 +28,12 @@ const (
 	// maxResponseBytes limits the size of a response from the source. A fetch returns at least one batch, whatever its
 	// size.
 	maxResponseBytes = 256 << 20
-	// requestRetries lets a request move on to other brokers when one is down.
+	// requestRetries is the number of retries per request. Retries let a request fail over to another broker when one is
+	// down.
 	requestRetries = 3
 
-	// The highest versions that identify topics by name. A source may advertise higher ones and still have no topic IDs.
+	// The highest request versions that identify topics by name. A source may advertise higher versions even though its
+	// topics have no IDs.
 	fetchByName, produceByName, offsetFetchByName = 12, 12, 9
 )
 
@@ -88,7 +90,7 @@ type source struct {
 	clientID string
 	// stored returns the link's brokersNote.
 	stored func() string
-	// connecting is held by the goroutine that connects.
+	// connecting is a lock that is held while a connection is being established.
 	connecting chan struct{}
 	client     atomic.Pointer[clusterClient]
 	// single is set while the source has a single broker, which is reached at the bootstrap address.
@@ -153,7 +155,7 @@ func (s *source) connected(ctx context.Context) (clusterClient, error) {
 	return c, nil
 }
 
-// close disconnects permanently.
+// close closes the client. The source does not reconnect afterwards.
 func (s *source) close() {
 	s.closed.Store(true)
 	s.disconnect()
@@ -219,7 +221,7 @@ type sourceMetadata struct {
 	topics    map[string]sourceTopic
 }
 
-// topics returns the metadata of the named topics, or of all topics for nil.
+// topics returns the metadata of the named topics, or of all topics if names is nil.
 func (s *source) topics(ctx context.Context, names []string) (map[string]sourceTopic, error) {
 	m, err := s.metadata(ctx, names, false)
 	return m.topics, err

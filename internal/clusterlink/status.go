@@ -74,7 +74,8 @@ type TopicStatus struct {
 	// the age of the latest local record. Both are omitted if either cluster does not respond.
 	RecordsBehind *int64   `json:"recordsBehind,omitempty"`
 	SecondsBehind *float64 `json:"secondsBehind,omitempty"`
-	// Trouble is the reason why the topic makes no progress. After a promotion, it describes the topic's late records.
+	// Trouble is the reason why mirroring of the topic makes no progress. After a promotion, it describes the topic's late
+	// records.
 	Trouble string `json:"trouble,omitempty"`
 	// Note is the latest event.
 	Note string `json:"note,omitempty"`
@@ -265,7 +266,7 @@ func (v lagView) measure(now time.Time, t *TopicStatus) (problem string) {
 // Measure holds a broker's metrics for a topic of a link.
 type Measure struct {
 	Link, Topic string
-	// State is empty unless this broker is the coordinator, so that one broker of the cluster reports it.
+	// State is empty unless this broker is the coordinator, so that only one broker of the cluster reports the state.
 	State string
 	// Late reports that the source has received records since the promotion. It is set only with State.
 	Late bool

@@ -17,7 +17,8 @@ const (
 	// maxTopicsPerRequest limits the topics in one DescribeConfigs request or metadata change. maxPartitionsPerWrite
 	// limits the partitions in one metadata change.
 	maxTopicsPerRequest, maxPartitionsPerWrite = 200, 5000
-	// claimTimeout is how long the creation of a topic waits for the source.
+	// claimTimeout is how long a topic creation request waits while the link checks whether the topic exists at the
+	// source.
 	claimTimeout = 5 * time.Second
 )
 
@@ -112,7 +113,7 @@ func isSelf(img *metadata.Image, link string, m sourceMetadata) bool {
 }
 
 // nextTopicState returns the state and reason that a link's topic should have, given the source's list of topics. A
-// topic that is not listed may just be hidden; the mirrorManager finds out whether it was deleted.
+// topic that is not listed may just be hidden by an ACL; the mirrorManager finds out whether it was deleted.
 func nextTopicState(f metadata.MirrorTopic, t sourceTopic, listed, selected bool) (metadata.MirrorState, string) {
 	stopped := f.State == metadata.Stopped
 	switch {
@@ -202,7 +203,7 @@ func differs(img *metadata.Image, link string, t metadata.SourceTopic) bool {
 	return t.Configs != nil && len(metadata.ChangedSettings(img, t.Name, t.Configs)) > 0
 }
 
-// applyTopics sends topics to the controller, and returns why it rejected some of them.
+// applyTopics sends topics to the controller, and returns the reason for each topic that the controller rejected.
 func (l *link) applyTopics(ctx context.Context, topics []metadata.SourceTopic) (map[string]string, error) {
 	rejected := map[string]string{}
 	for len(topics) > 0 {

@@ -89,7 +89,7 @@ func (l *link) abortTransactions(ctx context.Context, partitions map[partition]i
 	return err
 }
 
-// recordTransactions writes a note for each transactional ID whose producer has written to the partitions, so that the
+// recordTransactions writes a note for each transactional ID whose producer has written to the partitions, so that this
 // producer can continue in this cluster without a restart. No notes are written if the source is too old for
 // ListTransactions, or doesn't let the link's user see the IDs.
 func (l *link) recordTransactions(ctx context.Context, partitions map[partition]int32) error {
@@ -129,8 +129,9 @@ func (l *link) recordTransactions(ctx context.Context, partitions map[partition]
 	return l.writeNotes(ctx, notes)
 }
 
-// importTransactionalIDs imports the recorded transactional IDs that this broker coordinates, once a topic is sealed.
-// Before that, the promotion may still fail, in which case the producers continue at the source.
+// importTransactionalIDs imports the recorded transactional IDs for which this broker is the coordinator. It does so
+// only after a topic has been sealed. Until then, the promotion may still fail, in which case the producers continue at
+// the source.
 func (l *link) importTransactionalIDs(ctx context.Context) {
 	for {
 		changed, img, wait := l.changed.Wait(), l.Node.Image(), l.interval()
@@ -154,7 +155,7 @@ func (l *link) importTransactionalIDs(ctx context.Context) {
 var errNotTxnCoordinator = errors.New("another broker is the coordinator of the transactional ID")
 
 // importTransactionalID imports one transactional ID. It skips an ID that this cluster already knows, because that
-// producer has moved earlier.
+// producer has already moved to this cluster.
 func (l *link) importTransactionalID(ctx context.Context, id, text string) error {
 	var p movedProducer
 	if json.Unmarshal([]byte(text), &p) != nil {

@@ -31,8 +31,9 @@ func isBitnamiCredential(name string) bool {
 	return false
 }
 
-// ImageUsers returns the users defined by the variables of Bitnami's image, with their passwords. They can use PLAIN,
-// and get SCRAM credentials at startup. There are none unless a listener requires SASL. The map must not be changed.
+// ImageUsers returns the users defined by the variables of Bitnami's image, with their passwords. These users can
+// authenticate with PLAIN, and get SCRAM credentials at startup. The map is empty unless a listener requires SASL. The
+// map must not be changed.
 func (c *Config) ImageUsers() map[string]Secret { return c.imageUsers }
 
 // bitnamiUsers reads the users from Bitnami's environment variables. Bitnami's default password is not used, because it

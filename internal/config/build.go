@@ -128,7 +128,7 @@ func (b *builder) build() (*Config, error) {
 	}
 	c.users = b.users
 	if roles, _ := b.get("process.roles"); controllerOnly(roles.Value) {
-		c.Control, c.AdvertisedAtRunTime = false, false // these apply only to brokers
+		c.Control, c.AdvertisedAtRunTime = false, false // a dedicated controller has neither
 		b.own[ownControl] = ownValue{values: []string{"off"}, origin: roles.Origin}
 	} else if c.Listeners, err = b.resolveListeners(); err != nil {
 		return nil, err
@@ -293,9 +293,9 @@ func (b *builder) nodeID(c *Config) error {
 	return nil
 }
 
-// dataDir reads --data-dir, or log.dirs or log.dir if they have a higher precedence. Container images set
-// KBROKER_DATA_DIR, so that KAFKA_LOG_DIRS in a compose file can't name a directory that doesn't exist in the
-// container.
+// dataDir reads --data-dir, or log.dirs or log.dir if they have a higher precedence. The container images set
+// KBROKER_DATA_DIR to override KAFKA_LOG_DIRS, because a Compose file may point that variable at a directory that
+// doesn't exist in the container.
 func (b *builder) dataDir(c *Config) error {
 	v := b.own[ownDataDir]
 	for _, name := range []string{"log.dirs", "log.dir"} {
@@ -390,7 +390,7 @@ func (b *builder) static(c *Config) error {
 	slices.Sort(c.Ignored)
 	c.Ignored = append(c.Ignored, b.unknown...)
 	listening := endpointsOf(c.Listeners)
-	if listening != "" { // a dedicated controller has none
+	if listening != "" { // a dedicated controller has no client listeners
 		b.kafka["listeners"] = Setting{Name: "listeners", Value: listening, Origin: b.listenFrom}
 	}
 	b.own[ownListen] = ownValue{values: []string{withoutDefault(listening)},
@@ -421,7 +421,7 @@ func (b *builder) static(c *Config) error {
 	return cmp.Or(c.Static.crossValidate(), c.Static.checkLocalRetention())
 }
 
-// withoutDefault omits the name of the default listener from a list of NAME://HOST:PORT.
+// withoutDefault removes the default listener's NAME:// prefix from a list of NAME://HOST:PORT.
 func withoutDefault(endpoints string) string {
 	list := strings.Split(endpoints, ",")
 	for i := range list {
@@ -430,7 +430,7 @@ func withoutDefault(endpoints string) string {
 	return strings.Join(list, ",")
 }
 
-// ownsProperty reports whether a property is used only while the Config is built. Such a property doesn't count as
+// ownsProperty reports whether a property is used only while the Config is built. Such a property is not reported as
 // ignored.
 func (c *Config) ownsProperty(name string) bool { return name == "inter.broker.listener.name" }
 

@@ -152,7 +152,8 @@ func (r rule) checkString(k *Key, s string) *valueError {
 	return &valueError{Problem: "String must be one of: " + strings.Join(r.oneOf, ", ")}
 }
 
-// checkDuration validates a share group's by_duration reset: an ISO 8601 duration that isn't negative.
+// checkDuration validates the by_duration form of share.auto.offset.reset, which takes a non-negative ISO 8601
+// duration.
 func (r rule) checkDuration(k *Key, s string) *valueError {
 	duration, ok := strings.CutPrefix(s, r.durationPrefix)
 	if _, valid := ISODuration(duration); !ok || !valid {

@@ -70,7 +70,8 @@ const (
 	defaultGossip   = ":7946"
 	defaultInternal = ":9093"
 
-	// DefaultRebalanceThrottle is how many bytes per second each broker copies for a rebalance or a decommission.
+	// DefaultRebalanceThrottle is the default replication throttle, in bytes per second per broker, for a rebalance or a
+	// decommission.
 	DefaultRebalanceThrottle = 50 << 20
 	// minClusterKey is the minimum length of a cluster's key, in bytes.
 	minClusterKey = 16
@@ -124,8 +125,8 @@ type Cluster struct {
 	BootstrapExpect int
 	// AssignNodeID is true if the node was given no ID, so the cluster assigns one.
 	AssignNodeID bool
-	// AutoRebalance rebalances partitions when a broker joins, throttled to AutoRebalanceThrottle bytes per second per
-	// broker.
+	// AutoRebalance enables a partition rebalance whenever a broker joins. The rebalance is throttled to
+	// AutoRebalanceThrottle bytes per second per broker.
 	AutoRebalance         bool
 	AutoRebalanceThrottle int64
 }
@@ -325,7 +326,7 @@ func (v ownValue) advertisedHost() (string, error) {
 	return host, nil
 }
 
-// clusterKey returns the key, given directly or in a file. No error text contains any part of it.
+// clusterKey returns the key, given directly or in a file. Errors never contain any part of the key.
 func (b *builder) clusterKey() (secret Secret, note string, err error) {
 	v, name := b.own[ownClusterKey], ownClusterKey
 	key := strings.TrimSpace(v.joined())
@@ -390,7 +391,7 @@ func (c *Config) WithNodeID(id int32) (*Config, error) {
 }
 
 // sizeDefault describes the default of a setting that depends on the number of brokers. ok is false for other settings,
-// for settings that are set, and for a single broker.
+// for settings that are set, and for a standalone broker.
 func (c *Config) sizeDefault(name string) (text string, ok bool) {
 	if c.Cluster == nil || c.Static.IsSet(name) {
 		return "", false

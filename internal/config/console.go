@@ -14,7 +14,7 @@ type UI string
 const (
 	// UIOff disables the console.
 	UIOff UI = "off"
-	// UIRead makes it read-only.
+	// UIRead makes the console read-only.
 	UIRead UI = "read"
 	// UIWrite also allows producing records and changing configs and offsets.
 	UIWrite UI = "write"
@@ -24,7 +24,8 @@ const (
 func (b *builder) console(c *Config) (UI, error) {
 	v, given := b.own[ownUI]
 	switch {
-	case len(c.Listeners) == 0, given && normalizeBool(v.joined()) == "false": // a dedicated controller, or YAML's off
+	case len(c.Listeners) == 0, given && normalizeBool(v.joined()) == "false":
+		// The console is off on a dedicated controller, and for a false value, which is how YAML parses an unquoted off.
 		v.values = []string{string(UIOff)}
 	case !given:
 		v = ownValue{values: []string{string(UIOff)}, origin: b.own[ownControl].origin}

@@ -16,8 +16,8 @@ func (b *builder) metadataDir() (string, error) {
 	return cmp.Or(c.MetadataDir, c.DataDirs[0]), nil
 }
 
-// checkDataLocation rejects a URL in place of a directory, and warns of settings for the location of data that have no
-// effect. It must run before dataDir, which overwrites log.dirs.
+// checkDataLocation rejects a URL in place of a directory, and warns about data directory settings that have no effect.
+// It must run before dataDir, which overwrites log.dirs.
 func (b *builder) checkDataLocation() error {
 	const notLocal = "%q is a URL, but logs are stored only in local directories. Specify a path; --tiered-storage " +
 		"and kbroker backup copy records to S3"
@@ -43,7 +43,8 @@ func (b *builder) checkDataLocation() error {
 	return nil
 }
 
-// isURL reports whether a path starts with SCHEME://. A single letter is a Windows drive.
+// isURL reports whether a path starts with SCHEME://. A single letter before the colon is a Windows drive, not a
+// scheme.
 func isURL(path string) bool {
 	scheme, _, found := strings.Cut(filepath.ToSlash(path), "://")
 	return found && len(scheme) > 1 && scheme+":" != MemoryDataDir && isName(scheme, len(scheme), "+-")

@@ -101,7 +101,8 @@ var continuation = sync.OnceValue(func() *regexp.Regexp { return regexp.MustComp
 
 // valueOfVariable returns a property's value. Kafka's images write variables into a properties file, where a backslash
 // continues a line or escapes the next character. Line continuations are therefore resolved in all values. Other
-// backslashes are kept, as in C:\data, unless the value was evidently written for a properties file.
+// backslashes are kept, as in C:\data, unless the value contains escapes that show it was written for a properties
+// file.
 func valueOfVariable(property, value string) string {
 	if !strings.Contains(value, `\`) {
 		return value
@@ -109,7 +110,7 @@ func valueOfVariable(property, value string) string {
 	joined := continuation().ReplaceAllString(value, "")
 	escaped := false
 	switch _, base := SplitListenerName(property); base {
-	case "sasl.jaas.config": // YAML's > folds lines, leaving the backslashes between spaces
+	case "sasl.jaas.config": // YAML's folded style (>) turns a line continuation into " \ "
 		escaped = joined != value || strings.Contains(value, `=\"`) || strings.Contains(value, ` \ `)
 	case "ssl.principal.mapping.rules":
 		escaped = strings.Contains(value, `\\`)
@@ -128,8 +129,8 @@ func valueOfVariable(property, value string) string {
 const maxTypos = 2
 
 // unknownVariable returns the name of a KBROKER_ variable that isn't a setting, with a hint at the setting that was
-// probably meant. It returns "" for valid settings. A likely misspelling is an error. Other unknown variables are not,
-// because they may be meant for another program.
+// probably meant. It returns "" for valid settings. A likely misspelling is an error. Other unknown variables are not
+// errors, because they may be meant for another program.
 func unknownVariable(name, own string) (hint string, err error) {
 	for _, o := range ownSettings {
 		switch d := editDistance(name, Environment(o.name), maxTypos+1); {

@@ -25,7 +25,8 @@ type fileSettings struct {
 	kafka []Setting
 	// properties is set if the file is a server.properties.
 	properties bool
-	// latin1 is the first line that has a setting and isn't valid UTF-8. Its line number is 0 if there is none.
+	// latin1 is the location of the first setting that isn't valid UTF-8. Its line number is 0 if there is no such
+	// setting.
 	latin1 Origin
 }
 
@@ -67,8 +68,8 @@ func readFile(path string) (s fileSettings, err error) {
 	return s, nil
 }
 
-// firstNotUTF8 returns the number of the first line of a properties file that is neither UTF-8 nor a comment, or 0 if
-// there is none.
+// firstNotUTF8 returns the number of the first non-comment line in a properties file that is not valid UTF-8, or 0 if
+// there is no such line.
 func firstNotUTF8(content string) int {
 	number := 0
 	for line := range strings.Lines(content) {
@@ -96,7 +97,8 @@ func fileProblem(path string, err error) error {
 	return fmt.Errorf("--config: can't read %s: %w", path, err)
 }
 
-// assignment matches the start of a line in a properties file. No line of a YAML file matches.
+// assignment matches the start of a line in a properties file. It does not match the lines of a YAML configuration
+// file.
 var assignment = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?m)^[ \t]*[\w.-]+[ \t]*=`)
 })

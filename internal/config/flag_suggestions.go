@@ -67,7 +67,7 @@ func suggestSetting(name string) (ownSetting, bool) {
 // IsProperty reports whether name is one of Kafka's broker properties.
 func IsProperty(name string) bool { return strings.Contains(name, ".") && isKnownProperty(name) }
 
-// FlagHint suggests a flag for an unknown one; "" if none is similar.
+// FlagHint returns a suggestion for an unknown flag name, or "" if no known flag is similar.
 func FlagHint(name string) string {
 	if property := strings.ReplaceAll(strings.ToLower(name), "-", "."); IsProperty(property) &&
 		settingAliases[plainName(name)] == "" {
@@ -79,7 +79,8 @@ func FlagHint(name string) string {
 	return ""
 }
 
-// unknownOwn returns the error for an unknown setting in a YAML file. It suggests the one that was probably meant.
+// unknownOwn returns the error for an unknown setting in a YAML file. The error suggests the setting that was probably
+// meant.
 func unknownOwn(at Origin, name string) error {
 	hint := fmt.Sprintf(". Keys must be flag names without --, Kafka properties, or %s for a map of them", kafkaMap)
 	switch o, found := suggestSetting(name); {

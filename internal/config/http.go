@@ -20,7 +20,8 @@ var httpSettings = []ownSetting{
 }
 
 // httpPaths decides which HTTP APIs are enabled besides health checks and metrics. If Kafka clients are authenticated
-// or authorized but HTTP has no users, the profile enables none of them, because they would bypass those checks.
+// or authorized but HTTP has no users, none of these APIs is enabled by default, because they would bypass Kafka's
+// authentication and ACLs.
 func (b *builder) httpPaths(c *Config) (err error) {
 	hosts := b.own[ownHTTPHost]
 	for _, name := range hosts.values {

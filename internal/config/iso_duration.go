@@ -14,8 +14,9 @@ var durationPattern = sync.OnceValue(func() *regexp.Regexp {
 		`(?:[Tt](?:(\+?[0-9]+)[Hh])?(?:(\+?[0-9]+)[Mm])?(?:(\+?[0-9]+(?:[.,][0-9]{0,9})?)[Ss])?)?$`)
 })
 
-// ISODuration parses an ISO 8601 duration exactly as strictly as Java does, such as "P1DT2H3M4.5S", for values that
-// Kafka validates. A duration that overflows is capped. ok is false if s is invalid or negative.
+// ISODuration parses an ISO 8601 duration such as "P1DT2H3M4.5S". It accepts exactly the syntax that Java accepts,
+// because it is used for values that Kafka validates. A duration that overflows is capped. ok is false if s is invalid
+// or negative.
 func ISODuration(s string) (d time.Duration, ok bool) {
 	m := durationPattern().FindStringSubmatch(s)
 	if m == nil || strings.ContainsAny(s[len(s)-1:], "PpTt") {

@@ -29,11 +29,12 @@ type JAASFile struct {
 	Text  Secret
 	// Err is the error from reading the file. It matters only if the file is needed.
 	Err error
-	// Properties are the Java system properties in the options, even if there is no file. The file may refer to them.
+	// Properties holds the Java system properties from the JVM options, which the file may refer to. It is set even if
+	// there is no file.
 	Properties map[string]Secret
 }
 
-// JAAS returns the JAAS file. It is read when the configuration is loaded, if a listener uses SASL.
+// JAAS returns the JAAS file. If a listener uses SASL, the file was read when the configuration was loaded.
 func (c *Config) JAAS() JAASFile { return c.jaas }
 
 // jaasFile reads the JAAS file that the JVM options specify.

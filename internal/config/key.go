@@ -86,13 +86,14 @@ func (t Type) String() string {
 	return "UNKNOWN"
 }
 
-// UpdateMode is the level at which a broker setting can be changed dynamically. Other scopes are always dynamic.
+// UpdateMode is the level at which a broker setting can be changed dynamically. Settings of other scopes can always be
+// changed dynamically.
 type UpdateMode int8
 
 const (
 	ReadOnly    UpdateMode = iota // only by a restart
-	PerBroker                     // for a single broker, not for the whole cluster
-	ClusterWide                   // for a single broker or the whole cluster
+	PerBroker                     // per broker, but not cluster-wide
+	ClusterWide                   // per broker or cluster-wide
 )
 
 // String returns the mode's name as in Kafka's documentation.
@@ -113,10 +114,11 @@ type Key struct {
 	Scope Scope
 	Name  string
 	Type  Type
-	// Default is the value if nothing is set. Without HasDefault, the default is null.
+	// Default is the value if nothing is set. If HasDefault is false, the default is null.
 	Default    string
 	HasDefault bool
-	// Valid describes the valid values in Kafka's notation, which Check parses. Empty allows all values of the type.
+	// Valid describes the valid values in Kafka's notation, which Check parses. An empty string allows all values of the
+	// type.
 	Valid string
 	// UpdateMode applies only to broker settings.
 	UpdateMode UpdateMode
@@ -136,7 +138,7 @@ type Key struct {
 	// Own is set if Apache Kafka doesn't have the setting. Its name starts with "kbroker.", "confluent." or "redpanda.".
 	// DescribeConfigs returns it only if it is set, so that tools don't copy it to a Kafka cluster.
 	Own bool
-	// DynamicOnly settings can be set at run time, but not in the program's configuration.
+	// DynamicOnly settings can be set only as dynamic configs, not in the startup configuration.
 	DynamicOnly bool
 }
 

@@ -103,7 +103,8 @@ func (l Layers) value(k *Key) (string, bool) {
 		}
 		return l.Static.defaultOf(k), k.HasDefault
 	}
-	for _, name := range k.Synonyms { // synonym order takes precedence over layer order: hours never override ms
+	// Synonym order takes precedence over layer order, so a setting in hours never overrides its counterpart in ms.
+	for _, name := range k.Synonyms {
 		if v, ok := l.brokerValue(name); ok {
 			return convert(name, k, v), true
 		}
@@ -116,8 +117,8 @@ func (l Layers) value(k *Key) (string, bool) {
 	return l.Static.defaultOf(k), k.HasDefault
 }
 
-// shadowed reports whether a static setting is overridden by a dynamic synonym with a different unit, such as
-// log.roll.hours by log.roll.ms.
+// shadowed reports whether a static setting is overridden by a dynamic synonym with a different unit, as when a dynamic
+// log.roll.ms overrides a static log.roll.hours.
 func (l Layers) shadowed(k *Key) bool {
 	dynamic := func(name string) bool {
 		_, broker := l.Broker[name]
@@ -127,7 +128,8 @@ func (l Layers) shadowed(k *Key) bool {
 	return !dynamic(k.Name) && slices.ContainsFunc(brokerNames(k), dynamic)
 }
 
-// convert converts the value of a broker config to the unit of k, the topic or group config whose default it provides.
+// convert converts the value of a broker config to the unit of k. k is the topic or group config that takes its default
+// from that broker config.
 func convert(broker string, k *Key, value string) string {
 	var unit int64
 	switch {
@@ -190,9 +192,10 @@ func synonym(k *Key, name, value string, source Source) Synonym {
 	return s
 }
 
-// chain lists the values of a setting in the broker's layers, in Kafka's order. Like Kafka, it omits everything before
-// the first value under the setting's own name, or under its first synonym for topics and groups. For example, a
-// topic's retention.ms that comes from log.retention.hours has no synonyms.
+// chain lists the values of a setting in the broker's layers, in Kafka's order. As in Kafka, the list starts at the
+// first value that is set under the setting's own name; for topic and group settings, that name is the first broker
+// synonym. Earlier values are omitted. For example, a topic's retention.ms that comes from log.retention.hours has no
+// synonyms.
 func (l Layers) chain(k *Key) []Synonym {
 	names := brokerNames(k)
 	if len(names) == 0 {
@@ -243,8 +246,9 @@ func brokerNames(k *Key) []string {
 	return []string{k.Name}
 }
 
-// brokerFamilies lists groups of broker settings (names) that configure the same thing in different units, in order of
-// precedence. For the settings in members, all names count as synonyms. For the others, only the setting itself does.
+// brokerFamilies lists groups of broker settings that configure the same thing in different units. names holds a
+// group's settings in order of precedence. A setting that is listed in members has all of names as its synonyms. Any
+// other setting is its own only synonym.
 var brokerFamilies = []struct{ names, members []string }{
 	{[]string{"log.roll.ms", "log.roll.hours"}, []string{"log.roll.ms", "log.roll.hours"}},
 	{[]string{"log.roll.jitter.ms", "log.roll.jitter.hours"}, []string{"log.roll.jitter.ms", "log.roll.jitter.hours"}},

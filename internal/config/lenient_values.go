@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// lenientValue normalizes an unambiguous value that Kafka would reject: one in quotes that no shell has removed, yes
-// for true, GZIP for gzip, 1GiB or 1_000_000 for a number, or a list with a trailing comma. It applies to the startup
-// configuration only. Values from clients are validated as in Kafka.
+// lenientValue normalizes an unambiguous value that Kafka would reject. Examples are a value that still has its quotes
+// because no shell processed it, "yes" instead of "true", "GZIP" instead of "gzip", a number written as 1GiB or
+// 1_000_000, and a list with a trailing comma. It applies to the startup configuration only. Values from clients are
+// validated as in Kafka.
 func (k *Key) lenientValue(value string) (string, bool) {
 	plain := unquote(value)
 	switch k.Type {
@@ -40,7 +41,7 @@ func listEntries(value string, allowed []string) (list []string) {
 	return list
 }
 
-// matchCase returns the allowed value that equals s, ignoring case, or else s.
+// matchCase returns the allowed value that equals s, ignoring case. If there is none, it returns s.
 func matchCase(s string, allowed []string) string {
 	for _, a := range allowed {
 		if strings.EqualFold(s, a) {

@@ -44,8 +44,8 @@ func ListenerName(listener, base string) string {
 	return listenerPrefix + strings.ToLower(listener) + "." + base
 }
 
-// LookupBroker returns a broker's setting by its name, including settings of single listeners. A listener without its
-// own value uses the broker's.
+// LookupBroker returns a broker's setting by its name, including listener-prefixed settings. A listener without its own
+// value uses the broker-wide value.
 func LookupBroker(name string) (*Key, bool) {
 	if k, ok := Lookup(Broker, name); ok {
 		return k, true
@@ -60,7 +60,7 @@ func LookupBroker(name string) (*Key, bool) {
 	}
 	own := *k
 	own.Name, own.Hidden, own.Synonyms = name, true, []string{name, base}
-	own.UpdateMode = ReadOnly // as Kafka shows it, although some can be changed
+	own.UpdateMode = ReadOnly // Kafka reports these as read-only, although some are dynamic
 	own.Effect = slices.Contains(effectiveListenerKeys, base) ||
 		k.Effect && (strings.HasPrefix(base, "ssl.") || strings.HasPrefix(base, "sasl."))
 	return &own, true

@@ -33,8 +33,8 @@ func parseEndpoint(s string) (endpoint, error) {
 }
 
 // resolveListeners builds the listeners, either from --listen and --advertise or from Kafka's listeners and
-// advertised.listeners. Kafka's properties are more detailed, so they take precedence, unless only --listen or
-// --advertise was given as a flag.
+// advertised.listeners. Kafka's properties are more detailed, so they take precedence, except when --listen or
+// --advertise is given on the command line and the corresponding property is not.
 func (b *builder) resolveListeners() ([]Listener, error) {
 	endpoints, problem, err := b.listenEndpoints()
 	if err != nil {
@@ -103,7 +103,7 @@ func (b *builder) warnOfOverridden(listeners []Listener) {
 	}
 }
 
-// listenersWithout returns the names of the listeners whose protocol doesn't satisfy has.
+// listenersWithout returns the names of the listeners for whose protocol the has callback returns false.
 func listenersWithout(listeners []Listener, has func(Protocol) bool) (names []string) {
 	for _, l := range listeners {
 		if !has(l.Protocol) {
@@ -191,7 +191,8 @@ func isIPv6(host string) bool {
 	return err == nil && a.Is6()
 }
 
-// protocols reads listener.security.protocol.map. If it isn't set, each protocol is also the name of a listener.
+// protocols reads listener.security.protocol.map. If it isn't set, each protocol name maps to itself, so a listener
+// must be named after its protocol.
 func (b *builder) protocols() (map[string]Protocol, error) {
 	protocols := map[string]Protocol{}
 	s, set := b.get("listener.security.protocol.map")

@@ -9,9 +9,9 @@ import (
 	"sync"
 )
 
-// MachineMemory returns how much memory the process may use, in bytes. That is the limit of its container (cgroup
-// version 2 or 1), or else the machine's memory, or 0 if unknown. contained reports whether a container limits it. The
-// result is cached.
+// MachineMemory returns how much memory the process may use, in bytes. That is its cgroup limit (v2 or v1) if it has
+// one, and otherwise the machine's memory. It is 0 if neither is known. contained reports whether the result is a
+// cgroup limit. The result is cached.
 func MachineMemory() (limit int64, contained bool) { return machineMemory() }
 
 var machineMemory = sync.OnceValues(func() (int64, bool) { return memoryUnder("/") })

@@ -51,7 +51,7 @@ const (
 	ownReadyText    = "ready-text"
 )
 
-// settingGroups lists kbroker's own settings by topic, in the order of the help.
+// settingGroups lists kbroker's own settings in groups, in the order in which the help text shows them.
 var settingGroups = []struct {
 	title    string
 	settings []ownSetting
@@ -82,7 +82,7 @@ type FlagGroup struct {
 	Flags []string
 }
 
-// FlagGroups returns the names of the flags of AddFlags by topic, in the order of the help.
+// FlagGroups returns the names of the flags that AddFlags defines, grouped and ordered as in the help text.
 func FlagGroups() []FlagGroup {
 	groups := make([]FlagGroup, len(settingGroups))
 	for i, g := range settingGroups {
@@ -266,8 +266,8 @@ func (b *builder) level() (slog.Level, error) {
 	return l, l.UnmarshalText([]byte(name))
 }
 
-// isName reports whether s consists of 1 to maxLen ASCII letters, digits and characters of others. A regular expression
-// with such a repeat count would be slow to compile at every start.
+// isName reports whether s consists of 1 to maxLen characters, each of which is an ASCII letter, a digit, or listed in
+// the others argument. A regular expression with such a repeat count would be slow to compile at every start.
 func isName(s string, maxLen int, others string) bool {
 	return s != "" && len(s) <= maxLen && !strings.ContainsFunc(s, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune(others, r)
@@ -307,8 +307,8 @@ func (v ownValue) memoryBudget() (int64, error) {
 	return n, nil
 }
 
-// minDiskBudget is the smallest disk budget, in bytes, that leaves space for records besides the reserve for internal
-// topics.
+// minDiskBudget is the smallest disk budget, in bytes, that leaves space for records in addition to the space that is
+// reserved for internal topics.
 const minDiskBudget = 16 << 20
 
 func (v ownValue) diskBudget() (int64, error) {

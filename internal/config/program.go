@@ -36,7 +36,7 @@ const (
 	LogJSON LogFormat = "json"
 )
 
-// MemoryDataDir, given as data directory, keeps everything in memory.
+// MemoryDataDir is the special data directory value that keeps all data in memory.
 const MemoryDataDir = "memory:"
 
 // defaultListener is the name of the listener that --listen opens.
@@ -49,9 +49,11 @@ type Config struct {
 	Profile Profile
 	// NodeID is -1 until the cluster has assigned a node ID.
 	NodeID int32
-	// ClusterID is the ID for new data directories. Existing ones must match it. Empty accepts any.
+	// ClusterID is the ID for new data directories. Existing directories must have the same ID. If it is empty, any ID is
+	// accepted.
 	ClusterID string
-	// DataDirs are the directories for logs, at least one. MemoryDataDir, as the only one, keeps everything in memory.
+	// DataDirs are the log directories; there is at least one. If the only entry is MemoryDataDir, all data is kept in
+	// memory.
 	DataDirs []string
 	// MetadataDir is the directory for the metadata log; empty means the first of DataDirs.
 	MetadataDir string
@@ -66,9 +68,10 @@ type Config struct {
 	Durability Durability
 	// Topics are created before the broker is ready, if they don't exist.
 	Topics []SeedTopic
-	// MemoryBudget bounds the memory for requests, and for records with MemoryDataDir, in bytes; 0 if it isn't known.
+	// MemoryBudget is the memory limit for in-flight requests, in bytes. On an in-memory broker, it also covers the stored
+	// records. It is 0 if the limit isn't known.
 	MemoryBudget int64
-	// DiskBudget bounds the logs on disk, in bytes; 0 means no limit.
+	// DiskBudget is the maximum total size of the logs on disk, in bytes; 0 means no limit.
 	DiskBudget int64
 	// DiskSoftPercent is the percentage of DiskBudget above which records are deleted early, unless their topic has its
 	// own retention config.
@@ -81,7 +84,7 @@ type Config struct {
 	ClampReplicas bool
 	// Control enables the control API.
 	Control bool
-	// Follow is the cluster link of --follow, and whether links can be managed over HTTP.
+	// Follow describes the cluster link that --follow configures, and whether links can be managed over HTTP.
 	Follow Follow
 	// Backups lets kbroker backup read all data over HTTP.
 	Backups bool
@@ -89,7 +92,7 @@ type Config struct {
 	UI UI
 	// Registry is the schema registry's configuration.
 	Registry Registry
-	// HTTPHosts are additional names under which browsers may reach HTTP.
+	// HTTPHosts are additional host names that browsers may use to reach the HTTP listener.
 	HTTPHosts []string
 	// NoHTTPLogin is set if Kafka clients are authenticated or authorized, but HTTP has no users.
 	NoHTTPLogin bool

@@ -14,8 +14,8 @@ import (
 )
 
 // A value may refer to a secret that is kept elsewhere, as ${PROVIDER:PATH:KEY} or ${PROVIDER:KEY} (KIP-297, KIP-421).
-// Kafka leaves a reference that it can't resolve in place, so its text becomes the password. In kbroker, an
-// unresolvable reference is an error.
+// Kafka leaves a reference that it can't resolve in place, so the literal text of the reference ends up being used as
+// the password. In kbroker, an unresolvable reference is an error.
 
 // The Java classes of Kafka's built-in config providers.
 const (
@@ -84,8 +84,8 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 	return nil
 }
 
-// commonProviderNames are common provider names. If no provider is configured, a reference with any other name is left
-// unchanged, because it may be part of a password.
+// commonProviderNames lists the names that providers are usually given. If no provider is configured, text that looks
+// like a reference but uses any other name is left unchanged, because it may be part of a password.
 var commonProviderNames = []string{"file", "dir", "directory", "env"}
 
 // resolve replaces the references in a value. It doesn't resolve references in the results.
@@ -171,7 +171,7 @@ func (p *providers) fromEnvironment(provider, path, name string) (string, error)
 	return value, nil
 }
 
-// checkPath rejects a path outside those that the provider is confined to.
+// checkPath rejects a path that is outside the provider's allowed.paths.
 func (p *providers) checkPath(provider, path string) error {
 	setting := parameterOf(provider, "allowed.paths")
 	allowed := SplitList(p.property(setting))

@@ -20,7 +20,8 @@ type quorum struct {
 	setting Setting
 	// controllers are the endpoints that this node contacts to discover the cluster.
 	controllers []voter
-	// bootstrapNodes is how many nodes bootstrap the cluster if this node is one of them, and 0 if it only joins.
+	// bootstrapNodes is the number of nodes that bootstrap the cluster. It is 0 if this node is not one of them and only
+	// joins.
 	bootstrapNodes int
 }
 
@@ -138,8 +139,9 @@ func (b *builder) addInitialControllers(q *quorum, f formatted) error {
 	return nil
 }
 
-// isBootstrapServer reports whether this node is one of the servers. With several non-loopback servers, it assumes that
-// it is: the first nodes to discover each other bootstrap the cluster, and later ones join it.
+// isBootstrapServer reports whether this node is one of the bootstrap servers. If several non-loopback servers are
+// listed, this node is assumed to be one of them. The first nodes to discover each other then bootstrap the cluster,
+// and later nodes join it.
 func (b *builder) isBootstrapServer(servers []voter) bool {
 	if IsLoopback(servers[0].host) {
 		return slices.ContainsFunc(servers, func(v voter) bool { return v.port == b.controllerPort() })

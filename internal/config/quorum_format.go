@@ -38,8 +38,8 @@ type formatted struct {
 	origin Origin
 }
 
-// SaveQuorumFormat stores f for the node that flags and the environment configure. It stores nothing if the node has
-// run before, or if it would be a single node anyway.
+// SaveQuorumFormat stores f in the metadata directory of the node that is configured by flags and the environment. It
+// stores nothing if the node has run before, or if it would run standalone anyway.
 func SaveQuorumFormat(flags *pflag.FlagSet, f QuorumFormat) error {
 	b, err := readSources(flags, os.Environ())
 	if err != nil {

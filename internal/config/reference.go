@@ -97,7 +97,7 @@ func keyTables(keysOf func(Scope) []*Key) string {
 	return b.String()
 }
 
-// ignoredTables returns a table of the keys without effect for each scope that has any.
+// ignoredTables returns, for each scope, a table of the keys that have no effect. Scopes without such keys are omitted.
 func ignoredTables() string {
 	var b strings.Builder
 	for _, s := range referenceScopes {

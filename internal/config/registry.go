@@ -46,7 +46,7 @@ type Registry struct {
 	IfFree []string
 	// Topic stores the schemas. Level is the default compatibility level.
 	Topic, Level string
-	// AllowOrigins are the origins whose pages may call the registry, with AllowMethods.
+	// AllowOrigins and AllowMethods are the origins and HTTP methods that are allowed in CORS requests.
 	AllowOrigins, AllowMethods []string
 }
 
@@ -59,7 +59,8 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 	encrypted, _ := tlsOf(b.own) // its errors are reported elsewhere
 	for _, given := range listen.values {
 		address := withoutScheme(given)
-		if name, rest, named := strings.Cut(address, "://"); named { // the syntax of other registries' listeners
+		// Other registries configure listeners as SCHEME://HOST:PORT.
+		if name, rest, named := strings.Cut(address, "://"); named {
 			address = rest
 			if strings.EqualFold(name, "https") && !encrypted.HTTP {
 				continue // never serve an https address without TLS

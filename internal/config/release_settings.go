@@ -37,8 +37,9 @@ func (s *Static) defaultOf(k *Key) string {
 	return k.Default
 }
 
-// isELRDefault reports whether a cluster-wide value is only the copy of the broker's min.insync.replicas that eligible
-// leader replicas require. Releases before 4.1 have no such value.
+// isELRDefault reports whether a cluster-wide min.insync.replicas must be ignored when an older release is emulated.
+// Eligible leader replicas (ELR) require a cluster-wide value, which is a copy of the broker's static value. Releases
+// before 4.1 don't create that copy.
 func (s *Static) isELRDefault(name, value string) bool {
 	if name != "min.insync.replicas" || s.KafkaVersion() >= Kafka41 {
 		return false
@@ -47,7 +48,8 @@ func (s *Static) isELRDefault(name, value string) bool {
 	return value == static
 }
 
-// topicKeysAdded holds the release that added a topic setting, if it is later than OldestKafka.
+// topicKeysAdded holds the release that introduced each topic setting, for the settings that are newer than
+// OldestKafka.
 var topicKeysAdded = map[string]KafkaVersion{
 	"local.retention.bytes": Kafka36, "local.retention.ms": Kafka36, "remote.storage.enable": Kafka36,
 	"message.timestamp.after.max.ms": Kafka36, "message.timestamp.before.max.ms": Kafka36,
@@ -65,7 +67,7 @@ const (
 	timestampDifferenceMax = "message.timestamp.difference.max.ms"
 )
 
-// removedTopicKeys returns the topic settings of a release that Kafka 4.0 removed.
+// removedTopicKeys returns the topic settings that exist in this release but were removed in Kafka 4.0.
 func (v KafkaVersion) removedTopicKeys() []*Key {
 	if v >= Kafka40 {
 		return nil
@@ -94,8 +96,8 @@ var interBrokerProtocols = map[KafkaVersion]string{
 	Kafka39: "3.9-IV0",
 }
 
-// RemovedBrokerKeys returns the broker settings from which tools read the version of a release before 4.0.
-// DescribeConfigs returns them, but they have no effect.
+// RemovedBrokerKeys returns the broker settings that tools read to detect the version of a broker older than 4.0.
+// DescribeConfigs returns these settings, but they have no effect.
 func (v KafkaVersion) RemovedBrokerKeys() []*Key {
 	if v >= Kafka40 {
 		return nil

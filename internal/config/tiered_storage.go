@@ -56,8 +56,8 @@ type TieredStorage struct {
 func (t TieredStorage) IsS3() bool { return strings.HasPrefix(t.Location, "s3://") }
 
 // tieredStorage reads --tiered-storage, or else the properties of a plug-in. It sets remote.log.storage.system.enable
-// to whether there is a store, and removes the plug-in properties that it has used, so that their secrets are not
-// exposed elsewhere.
+// according to whether a store is configured, and removes the plug-in properties that it has used, so that their
+// secrets are not exposed elsewhere.
 func (b *builder) tieredStorage(c *Config) (err error) {
 	enable, _ := b.get(tieringEnable)
 	v := b.own[ownTieredStorage]
@@ -94,7 +94,7 @@ func (b *builder) tieredStorage(c *Config) (err error) {
 	return nil
 }
 
-// take removes a plug-in's property, and returns it.
+// take removes a plug-in's property from the builder, and returns it.
 func (b *builder) take(name string) Setting {
 	s := b.kafka[name]
 	delete(b.kafka, name)
@@ -102,8 +102,8 @@ func (b *builder) take(name string) Setting {
 	return s
 }
 
-// pluginLocation returns the store that a plug-in's properties describe. If kbroker can't use it, the broker starts
-// without tiered storage, so that any Kafka server.properties can be used.
+// pluginLocation returns the store that a plug-in's properties describe. If kbroker can't use that store, the broker
+// starts without tiered storage, so that any Kafka server.properties can be used.
 func (b *builder) pluginLocation(c *Config, enable Setting) ownValue {
 	const consequence = "so tiered storage is disabled, and topics with remote.storage.enable=true are rejected"
 	backend, hasBackend := b.get(rsmBackend)

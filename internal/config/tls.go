@@ -66,7 +66,7 @@ func (b *builder) checkTLS(c *Config) error {
 	}
 	v, name := b.own[ownTLS], ownTLS
 	requested, _ := strconv.ParseBool(v.joined()) // checked by tlsOf
-	if !requested && t.On && !t.HTTP {            // with --http-tls, the certificate may be only for HTTP
+	if !requested && t.On && !t.HTTP {            // with --http-tls, the certificate may be meant only for HTTP
 		v, name, requested = b.own[ownTLSCert], ownTLSCert, true
 	}
 	switch plain := listenersWithout(c.Listeners, Protocol.TLS); {

@@ -21,7 +21,7 @@ type SeedTopic struct {
 const (
 	// maxSeedPartitions is the largest number of partitions that --topic accepts.
 	maxSeedPartitions = 10_000
-	// maxTopicName is the length of the longest topic name that Kafka allows.
+	// maxTopicName is the maximum length of a topic name in Kafka.
 	maxTopicName = 249
 	// createTopics is the variable with which Kafka container images create topics.
 	createTopics = "KAFKA_CREATE_TOPICS"

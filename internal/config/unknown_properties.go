@@ -35,7 +35,8 @@ func (b *builder) addFromKafka(s Setting) {
 func (b *builder) warnOfUnknown() {
 	for _, s := range b.unknownProperties[:min(len(b.unknownProperties), maxWarnings+1)] {
 		switch k, ok := Lookup(Broker, s.Name); {
-		case s.Origin.Kind == FromEnvironment && b.provided[s.Origin.Name]: // a provider's value, not a property
+		case s.Origin.Kind == FromEnvironment && b.provided[s.Origin.Name]:
+			// The variable was read by a config provider, and is not a property.
 		case ok && k.DynamicOnly:
 			b.warn(s.Origin, "%s is ignored at startup. Set it on a running broker with kafka-configs", s.Name)
 		case s.Origin.Kind == FromFile && !looksLikeName(s.Name):
@@ -46,8 +47,8 @@ func (b *builder) warnOfUnknown() {
 	}
 }
 
-// maxWord is the maximum length of a name without a dot that is shown in a warning. Longer ones may be lines of a
-// private key.
+// maxWord is the maximum length of a dotless property name that may be shown in a warning. Longer names may actually be
+// lines of a private key.
 const maxWord = 40
 
 // looksLikeName reports whether the start of a line is safe to show as a property name.
@@ -59,7 +60,7 @@ func looksLikeName(s string) bool {
 // settings, or, if nothing else configures the broker, one without any broker property.
 func checkPropertiesFile(lines []Setting, alone bool) error {
 	for _, s := range lines {
-		// Single words such as topic and user also appear in other programs' files.
+		// Only hyphenated flag names and tls count: single words such as topic and user also appear in other programs' files.
 		if isOwn(s.Name) && (strings.Contains(s.Name, "-") || s.Name == ownTLS) {
 			return fmt.Errorf("%s: %s is a kbroker flag, but a properties file can contain only Kafka properties. "+
 				"Set it as %s, as --%s, or in a YAML file", s.Origin.place(), s.Name, Environment(s.Name), s.Name)

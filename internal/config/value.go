@@ -134,8 +134,8 @@ func (k *Key) distinct(list []string) []string {
 	return once
 }
 
-// normal returns a valid value as Kafka shows it after parsing: trimmed, and numbers without a plus sign or leading
-// zeros.
+// normal returns a valid value as Kafka shows it after parsing: white space is trimmed, and numbers lose their plus
+// sign and leading zeros.
 func (k *Key) normal(value string) string {
 	p, problem := parse(k.Type, value)
 	if problem != "" {

@@ -9,7 +9,7 @@ import (
 // fileSuffix marks a variable that holds a file name instead of a setting's value.
 const fileSuffix = "_FILE"
 
-// withFiles returns the environment by name. If NAME_FILE is set, NAME gets that file's content, as is common for
+// withFiles converts the environment to a map. If NAME_FILE is set, NAME gets that file's content, as is common for
 // secrets in container images. Setting both is an error.
 func withFiles(environ []string) (map[string]string, error) {
 	variables := make(map[string]string, len(environ))

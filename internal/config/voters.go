@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// Kafka's configs list the controllers of a cluster (quorum.go). This file converts them to kbroker's own settings.
-// Between machines, the listed controller ports are not used: nodes discover each other on gossipPort.
+// Kafka's configs list the controllers of a cluster (quorum.go). This file converts them to kbroker's own settings. If
+// the nodes run on different machines, the listed controller ports are not used, and the nodes discover each other on
+// gossipPort.
 //
 // If all nodes run on one machine, each needs its own ports. In that case, a controller's port becomes its --internal
 // port, and its --gossip port is lower by gossipPortOffset, so that the other nodes can derive it. Brokers without the
@@ -35,8 +36,8 @@ type voter struct {
 	port int
 }
 
-// clusterOfVoters makes the node part of the cluster that Kafka's settings describe, and reports whether there is one.
-// An explicit --gossip or --internal is kept.
+// clusterOfVoters makes the node part of the cluster that Kafka's settings describe, and reports whether the settings
+// describe a cluster at all. An explicit --gossip or --internal is kept.
 //
 // Kafka's settings contain no secret, so the cluster key is derived from the cluster ID, with a warning. Kafka does not
 // protect a PLAINTEXT controller port either.
@@ -79,7 +80,8 @@ func (b *builder) clusterOfVoters() (bool, error) {
 }
 
 // checkSecuredControllers rejects a controller listener with TLS or SASL if the cluster would be open to anyone:
-// Kafka's keys and credentials do not apply between kbroker nodes, and every client learns the cluster ID.
+// Kafka's keys and credentials do not apply between kbroker nodes, and every client can read the cluster ID, from which
+// the default cluster key is derived.
 func (b *builder) checkSecuredControllers() error {
 	if b.hasKey() || b.own[ownInternalCert].joined() != "" || b.insecureCluster() {
 		return nil
@@ -192,8 +194,8 @@ func votersOf(entries []string) (voters []voter, err error) {
 	return voters, nil
 }
 
-// avoidClientPort moves --internal to another port if a client listener uses its default port. A Kafka node with only
-// the broker role has no controller listener, so its configuration may legitimately use that port.
+// avoidClientPort moves --internal to another port if a client listener uses the default --internal port. A Kafka node
+// with only the broker role has no controller listener, so its configuration may legitimately use that port.
 func (b *builder) avoidClientPort() {
 	endpoints, _, err := b.listenEndpoints()
 	if err != nil || b.own[ownInternal].joined() != "" {

@@ -16,7 +16,7 @@ type BatchLimit struct{ bytes atomic.Int32 }
 const (
 	// DefaultBatchBytes is the default maximum batch size.
 	DefaultBatchBytes = 1_000_012
-	// The client library rejects a limit outside this range.
+	// franz-go rejects a batch size limit outside this range.
 	smallestBatch, largestBatch = 512, 90 << 20
 )
 

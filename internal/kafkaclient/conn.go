@@ -29,7 +29,7 @@ type Conn struct {
 	maxBytes int
 	// versions holds the highest usable version of each API.
 	versions map[int16]int16
-	// renewAt is shortly before the SASL session expires; zero if it never does.
+	// renewAt is a time shortly before the SASL session expires, or zero if the session never expires.
 	renewAt time.Time
 	// sent and received are the latest correlation IDs.
 	sent, received int32

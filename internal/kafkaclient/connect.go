@@ -49,14 +49,14 @@ type Settings struct {
 	Credentials *sasl.Password
 	// ConnectTimeout is how long to wait for the first response; 0 for DefaultConnectTimeout.
 	ConnectTimeout time.Duration
-	// HandshakeTimeout, if longer than the connect timeout, is how long a broker that accepts the connection may take to
-	// respond.
+	// HandshakeTimeout is how long a broker may take to respond once it has accepted the connection. It applies only if it
+	// is longer than the connect timeout.
 	HandshakeTimeout time.Duration
 	// Waiting, if not nil, is called once with the reason if the first response is delayed.
 	Waiting func(error)
 }
 
-// Addresses splits a list such as host1:9092,host2:9092. A missing port is 9092.
+// Addresses splits a list such as host1:9092,host2:9092. The port defaults to 9092.
 func Addresses(list string) (addresses []string, err error) {
 	for a := range strings.SplitSeq(list, ",") {
 		a = strings.TrimSpace(a)
@@ -104,7 +104,7 @@ func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mecha
 	return d, mechanisms, err
 }
 
-// New connects, and returns once a broker has responded.
+// New creates a client, and returns once a broker has responded.
 func New(ctx context.Context, s Settings, opts ...kgo.Opt) (*kgo.Client, error) {
 	d, mechanisms, err := s.dialerAndMechanisms()
 	if err != nil {
@@ -141,8 +141,8 @@ func (s Settings) Property(name string) string {
 	return ""
 }
 
-// dialer connects to brokers. A single-broker cluster is always reached at the bootstrap address: the address that it
-// advertises may be reachable only from elsewhere, for example from outside the container that the tool runs in.
+// dialer connects to brokers. A single-broker cluster is always reached at the bootstrap address: the address that the
+// broker advertises may be reachable only from elsewhere, for example from outside the container that the tool runs in.
 type dialer struct {
 	bootstrap []string
 	tls       func(host string) *tls.Config // nil for plaintext
@@ -201,7 +201,7 @@ func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) erro
 	}
 }
 
-// Merge returns a copy of properties with the entries of over added.
+// Merge returns a copy of properties with the entries of the second map added or overwritten.
 func Merge(properties, over map[string]string) map[string]string {
 	all := maps.Clone(properties)
 	if all == nil {

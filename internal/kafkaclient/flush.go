@@ -12,7 +12,7 @@ import (
 // deliveryTimeout is how long Flush waits for acknowledgements: the Java producer's delivery.timeout.ms.
 const deliveryTimeout = 2 * time.Minute
 
-// Flush waits until all records are acknowledged or have failed. If that is slow, it prints a notice to errs.
+// Flush waits until all records are acknowledged or have failed. If that takes a while, it prints a notice to errs.
 func Flush(ctx context.Context, client *kgo.Client, errs io.Writer) error {
 	notice := time.AfterFunc(noticeDelay, func() {
 		fmt.Fprintf(errs, "waiting for the broker to acknowledge %d records\n", client.BufferedProduceRecords())

@@ -13,7 +13,7 @@ import (
 // probeBytes is the fetch size used to find a partition's next record. A larger batch is still returned in full.
 const probeBytes = 64 << 10
 
-// NextRecord returns the first offset that may hold a record, starting at the offset at. Compaction and aborted
+// NextRecord returns the first offset, at or after the given one, that may hold a record. Compaction and aborted
 // transactions leave gaps, which a consumer skips silently. Without this check, the consumer can't tell that it has
 // reached the end offset.
 func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, partition int32, at int64,

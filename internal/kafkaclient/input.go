@@ -17,12 +17,12 @@ func IsTerminal(stream any) bool {
 	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
 		return false
 	}
-	null, err := os.Stat(os.DevNull) // also a character device
+	null, err := os.Stat(os.DevNull) // the null device is a character device too
 	return err != nil || !os.SameFile(info, null)
 }
 
-// Input returns a reader for in that fails with context.Canceled once ctx is canceled, for example by Ctrl-C, even
-// while a read is blocked.
+// Input wraps a reader so that reads fail with context.Canceled once ctx is canceled, for example by Ctrl-C. This also
+// interrupts a read that is blocked.
 func Input(ctx context.Context, in io.Reader) io.Reader {
 	r, w := io.Pipe()
 	go func() {

@@ -171,6 +171,6 @@ func (c *clientCredentials) request(ctx context.Context) (token string, lifetime
 	if body.Token == "" {
 		return "", 0, errors.New("the response has no access_token")
 	}
-	seconds, _ := body.ExpiresIn.Int64() // without it the token is not reused
+	seconds, _ := body.ExpiresIn.Int64() // without expires_in, the token is not reused
 	return body.Token, time.Duration(seconds) * time.Second, nil
 }

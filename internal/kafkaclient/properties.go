@@ -12,7 +12,8 @@ import (
 // maxProperties is the maximum size of a properties file.
 const maxProperties = 1 << 20
 
-// ReadText reads a file of limited size in any common text encoding. It may be a pipe, such as a shell's <(...).
+// ReadText reads a file of at most limit bytes, in any common text encoding. The file may be a pipe, such as a shell's
+// <(...).
 func ReadText(file string, limit int64) (string, error) {
 	path, err := config.Path(file)
 	if err != nil {
@@ -50,7 +51,7 @@ func ReadProperties(file string) (map[string]string, error) {
 	return properties, nil
 }
 
-// ReadSettings reads a properties file without resolving config providers, which is left to the broker.
+// ReadSettings reads a properties file without resolving config providers, so that the broker can resolve them later.
 func ReadSettings(file string) (map[string]string, error) {
 	decoded, err := ReadText(file, maxProperties)
 	if err != nil {

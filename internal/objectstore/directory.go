@@ -64,7 +64,7 @@ func (d Directory) write(ctx context.Context, name string, data []byte, publish 
 		err = publish(file.Name(), d.path(name))
 	}
 	if err != nil {
-		_ = os.Remove(file.Name()) // if this fails, List shows the file
+		_ = os.Remove(file.Name()) // if this fails, List returns the leftover file
 		return fileError(err)
 	}
 	return fileError(vfs.OS().SyncDir(dir))

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// Memory is a Store in memory. The zero value is empty and ready to use. Don't change its fields during a call.
+// Memory is an in-memory Store. The zero value is empty and ready to use. Its fields must not be changed while a method
+// is running.
 type Memory struct {
 	// Now returns the modification time of new objects; nil means time.Now.
 	Now func() time.Time

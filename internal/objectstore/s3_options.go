@@ -13,7 +13,7 @@ type S3Options struct {
 	// Encryption is the server-side encryption of new objects: "AES256", "aws:kms" or "aws:kms:dsse". Empty means the
 	// bucket's default, or aws:kms if KMSKeyID is set.
 	Encryption, KMSKeyID string
-	// Endpoint, Region and the access key replace those of the environment if they are set.
+	// Endpoint, Region and the access key override the values from the environment if they are not empty.
 	Endpoint, Region, AccessKeyID, SecretAccessKey string
 	// IdleTimeout and MaxBackoff replace the defaults if they are positive.
 	IdleTimeout, MaxBackoff time.Duration

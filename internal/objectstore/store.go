@@ -4,7 +4,7 @@
 // and listings see every write and deletion that has returned. A call that failed may still have taken effect. Stores
 // don't detect corruption at rest, so callers keep checksums of their own.
 //
-// Package s3store has the store for S3, and storetest a store that injects faults.
+// Package s3store has the store for S3, and package storetest has a store that injects faults.
 package objectstore
 
 import (
@@ -18,21 +18,21 @@ import (
 )
 
 // Store is a set of named objects. Names are slash-separated paths, as fs.ValidPath defines them. A Store is safe for
-// concurrent use, also by several processes. It doesn't access a slice argument after the call has returned, and only
-// ReadAt modifies one.
+// concurrent use, even by several processes. Its methods don't retain slice arguments, and only ReadAt modifies its
+// slice argument.
 type Store interface {
-	// Put stores an object, and replaces an existing one.
+	// Put stores an object, replacing any existing object with the same name.
 	Put(ctx context.Context, name string, data []byte) error
 	// Create is like Put, but returns ErrExists if an object with that name and different contents exists. Some S3 servers
 	// and file systems can't guarantee that, so Create guards against accidents and must not be used as a lock.
 	Create(ctx context.Context, name string, data []byte) error
-	// Get returns an object. It returns ErrTooLarge if the object has more than maxBytes.
+	// Get returns an object. It returns ErrTooLarge if the object is larger than maxBytes.
 	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
 	// ReadAt fills buf, which must not be empty, with the object's bytes starting at offset. It returns ErrRange if the
 	// object is too short. After an error, the contents of buf are undefined.
 	ReadAt(ctx context.Context, name string, buf []byte, offset int64) error
-	// List returns the objects below a directory, at any depth, sorted by name. A missing directory is empty. An
-	// object that exists during the whole call is always listed.
+	// List returns the objects below a directory, at any depth, sorted by name. A directory that doesn't exist is treated
+	// as empty. An object that exists during the whole call is always listed.
 	List(ctx context.Context, dir string) ([]Object, error)
 	// Delete removes an object durably. Deleting a missing object is not an error.
 	Delete(ctx context.Context, name string) error
@@ -90,8 +90,8 @@ func TooLarge(name string, maxBytes int64) error {
 	return fmt.Errorf("%s has more than %d bytes: %w", name, maxBytes, ErrTooLarge)
 }
 
-// CompareExisting completes a Create whose object already exists, by comparing the contents. The object may be the
-// caller's own, from an attempt whose response was lost.
+// CompareExisting determines the result of a Create call that found an existing object, by comparing the contents. The
+// caller may have written that object itself, in an earlier attempt whose response was lost.
 func CompareExisting(ctx context.Context, s Store, name string, data []byte) error {
 	existing, err := s.Get(ctx, name, int64(len(data)))
 	if errors.Is(err, ErrTooLarge) || err == nil && !slices.Equal(existing, data) {

@@ -16,7 +16,7 @@ import (
 // responds with a JSON error.
 const callKind = 128
 
-// readTimeout bounds one read from the leader. After it, the read is retried with the current leader.
+// readTimeout is the timeout of one read from the leader. A read that times out is retried with the current leader.
 const readTimeout = 2 * time.Second
 
 // call is a request to the topic's leader. Exactly one of Read and Change is set.

@@ -8,7 +8,7 @@ import (
 )
 
 // IDHistory remembers, in memory, the schema IDs that test resets have removed from the topic. The brokers of an
-// in-process cluster share one. The zero value is empty and ready to use.
+// in-process cluster share one IDHistory. The zero value is empty and ready to use.
 type IDHistory struct {
 	mu      sync.Mutex
 	archive *catalog.Archive
@@ -51,8 +51,8 @@ func KeepIDs(ctx context.Context, all []*Registry, replace func() error) error {
 	return replace()
 }
 
-// mostAdvanced returns the registry that has read the most of the topic, or nil if the topic does not exist. The leader
-// first catches up to the log end, which does not involve other brokers.
+// mostAdvanced returns the registry that has read the most of the topic, or nil if the topic does not exist. The
+// registry on the partition leader first reads up to the log end, which it can do without contacting other brokers.
 func mostAdvanced(ctx context.Context, all []*Registry) (latest *Registry) {
 	furthest := int64(0)
 	for _, r := range all {
@@ -72,7 +72,7 @@ func mostAdvanced(ctx context.Context, all []*Registry) (latest *Registry) {
 	return latest
 }
 
-// readAfterWrites reads the topic to its end once a write that is in progress has finished.
+// readAfterWrites waits for any write in progress to finish, and then reads the topic to its end.
 func (r *Registry) readAfterWrites(ctx context.Context, b Broker) error {
 	if err := r.writeLock.lock(ctx); err != nil {
 		return err

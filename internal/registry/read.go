@@ -18,7 +18,7 @@ import (
 const (
 	// chunkBytes is how much of the topic is read in one step.
 	chunkBytes = 512 << 10
-	// maxDecompressedBytes bounds one compressed batch.
+	// maxDecompressedBytes limits the decompressed size of one batch.
 	maxDecompressedBytes = 256 << 20
 	// maxWarnings bounds how many skipped records are logged per scan of the topic.
 	maxWarnings = 10
@@ -46,7 +46,8 @@ type chunk struct {
 
 // scan is one pass through the topic, with the catalog that it has built.
 type scan struct {
-	// node distinguishes this scan from one before a reset. The pointer is weak, so that the old node's data can be freed.
+	// node is the cluster node that was read. A broker reset replaces the node, which makes earlier scans stale. The
+	// pointer is weak, so that the old node's data can be freed.
 	node    weak.Pointer[cluster.Node]
 	at      position
 	catalog *catalog.Catalog
@@ -64,7 +65,8 @@ func (r *Registry) catchUp(ctx context.Context, b Broker) error {
 		return err
 	}
 	defer r.readLock.unlock()
-	if r.readDone > startedBefore && r.known.isOf(b.Node) { // a read that started later than this call is already complete
+	// A read that started after this call has already finished, so the catalog is up to date.
+	if r.readDone > startedBefore && r.known.isOf(b.Node) {
 		return nil
 	}
 	number := r.readsStarted.Add(1)
@@ -108,7 +110,7 @@ func (r *Registry) catchUp(ctx context.Context, b Broker) error {
 	return nil
 }
 
-// restartScan starts a new scan. Queries use the previous catalog until it is complete.
+// restartScan starts a new scan. Queries use the previous catalog until the new scan is complete.
 func (r *Registry) restartScan(b Broker, at position) *scan {
 	g := &scan{node: weak.Make(b.Node), at: at, catalog: catalog.New(r.cfg.DefaultLevel)}
 	if last := cmp.Or(r.loading, r.known); last.isOf(b.Node) && last.at.Topic == at.Topic {
@@ -119,8 +121,8 @@ func (r *Registry) restartScan(b Broker, at position) *scan {
 	return g
 }
 
-// apply applies a chunk's records to a scan. whole is false if log compaction has passed the scan's position and may
-// have removed a tombstone that the scan needs. This is not checked during the initial load, which is brief.
+// apply applies a chunk's records to a scan. The whole result is false if log compaction has passed the scan's position
+// and may have removed a tombstone that the scan needs. This is not checked during the initial load, which is brief.
 func (r *Registry) apply(g *scan, p chunk) (whole bool, err error) {
 	if len(p.Batches) == 0 && g.at.Next >= p.End {
 		return true, nil

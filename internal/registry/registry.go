@@ -17,10 +17,10 @@
 //
 // # Writing
 //
-// Only the partition's leader writes; other brokers forward changes to it (calls.go). It applies one change at a time:
-// it waits until its whole log is committed, computes the change from that state, appends in the same leader epoch, and
-// responds once the records are committed. The next leader has every committed record, so no ID or version is assigned
-// twice. The first change that needs a record creates the topic.
+// Only the partition's leader writes; other brokers forward changes to it (calls.go). The leader applies one change at
+// a time: it waits until its whole log is committed, computes the change from that state, appends in the same leader
+// epoch, and responds once the records are committed. The next leader has every committed record, so no ID or version
+// is assigned twice. The first change that needs a record creates the topic.
 //
 // # Locks
 //
@@ -81,13 +81,13 @@ type Config struct {
 // Registry serves queries about schemas and applies changes. It is safe for concurrent use.
 type Registry struct {
 	cfg Config
-	// Changes are forwarded one at a time, so that they never starve requests to the controller.
+	// forwardLock ensures that changes are forwarded one at a time, so that they never starve requests to the controller.
 	readLock, writeLock, forwardLock ctxLock
-	// readsStarted counts the calls that started to read the topic. readDone is the number of the last one that reached
-	// the end.
+	// readsStarted counts the calls that started to read the topic. readDone is the sequence number of the last such call
+	// that reached the end of the topic.
 	readsStarted atomic.Uint64
 	readDone     uint64
-	// loading is the scan in progress, or nil. It replaces known once it reaches the end of the topic.
+	// loading is the scan in progress, or nil. It replaces the known field once it reaches the end of the topic.
 	loading *scan
 	// keepsInProgress counts the calls of Keep in progress.
 	keepsInProgress atomic.Int32
@@ -108,7 +108,7 @@ func New(cfg Config) *Registry {
 		created: time.Now()}
 }
 
-// ctxLock is a lock whose wait can be canceled.
+// ctxLock is a lock that a caller can stop waiting for by canceling a context.
 type ctxLock chan struct{}
 
 func (t ctxLock) lock(ctx context.Context) error {

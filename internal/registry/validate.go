@@ -29,7 +29,8 @@ const (
 	validationRefresh = 5 * time.Second
 	// maxRecordErrors is the maximum number of invalid records reported per batch. Validation stops at this limit.
 	maxRecordErrors = 1000
-	// maxRejectionSeries bounds the metric's label sets. Further topics are counted under the empty topic name.
+	// maxRejectionSeries limits the number of label combinations in the rejected-records metric. Further topics are
+	// counted under the empty topic name.
 	maxRejectionSeries = 10_000
 )
 
@@ -113,7 +114,8 @@ func (r *Registry) Validate(ctx context.Context, topic string, rules ingest.Sche
 			}
 			r.validation.count(Rejection{topic, invalid.reason})
 			failures = append(failures, storage.RecordError{BatchIndex: int32(i), Message: invalid.message})
-			if len(failures) == maxRecordErrors || time.Since(start) > validationTimeout { // patterns can be slow
+			// Also stop after the timeout, because JSON Schema patterns can be slow.
+			if len(failures) == maxRecordErrors || time.Since(start) > validationTimeout {
 				return errTooManyErrors
 			}
 			return nil
@@ -282,7 +284,8 @@ func (v *validator) requireRegistered(p *partValidator, subject string) error {
 	})
 }
 
-// query runs fn on the cached catalog. If that fails, it reads the topic to its end, once per batch, and runs fn again.
+// query runs fn on the cached catalog. If fn fails, query reads the schemas topic to its end and runs fn again. The
+// topic is read at most once per batch.
 func (v *validator) query(fn func(*catalog.Catalog) error) error {
 	r, state := v.registry, &v.registry.validation
 	now, last := int64(time.Since(r.created)), state.refreshedAt.Load()

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// recordOverhead bounds the bytes that a record takes in a batch besides its key and value.
+// recordOverhead is an upper bound for the size of a record in a batch, excluding its key and value.
 const recordOverhead = 64
 
 var (
@@ -24,7 +24,7 @@ var (
 )
 
 // Permissions reports whether a caller has the Write permission on a topic. Write on _schemas allows every change.
-// Write on another topic allows registering schemas under its name, with or without the suffix -key or -value.
+// Write on another topic allows registering schemas under the subjects TOPIC, TOPIC-key and TOPIC-value.
 type Permissions func(topic string) bool
 
 // Unrestricted grants all permissions. It is used for the broker's own changes.
@@ -135,7 +135,9 @@ func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.
 		return o, err
 	}
 	start, end, err := p.LogRange()
-	if err == nil && end > start { // include the last records of an earlier leader or of a change that timed out
+	// Wait until the whole log is committed, including the last records of an earlier leader or of a change that timed
+	// out.
+	if err == nil && end > start {
 		err = awaitCommitted(ctx, p, end-1, epoch)
 	}
 	if err == nil {
@@ -154,7 +156,8 @@ func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.
 	if err := r.write(ctx, b, p, epoch, next); err != nil {
 		return o, err
 	}
-	_ = r.catchUp(ctx, b) // cache the new ID before it can be deleted; on failure, the next query retries
+	// Read the new ID into the cache before it can be deleted. If this fails, the next query retries.
+	_ = r.catchUp(ctx, b)
 	return next.Outcome, nil
 }
 
@@ -194,8 +197,8 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 	return nil
 }
 
-// batchesOf packs records into as few batches as the topic allows. Every change except a very large deletion fits into
-// one batch, and is therefore atomic.
+// batchesOf packs records into as few batches as max.message.bytes allows. Every change except a very large deletion
+// fits into one batch, and is therefore atomic.
 func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches []batch.Batch, err error) {
 	left := make([]ingest.Record, len(records))
 	for i, r := range records {

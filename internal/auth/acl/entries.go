@@ -120,7 +120,7 @@ type rules struct {
 	ranges   map[netip.Prefix]rule
 	// lengths holds the distinct prefix lengths in ranges. There are at most 33 for IPv4 and 129 for IPv6.
 	lengths []rangeLength
-	// ranged is the union of all operations in ranges.
+	// ranged is the union of the operations of all entries in the ranges field.
 	ranged operations
 }
 
@@ -150,7 +150,8 @@ func (r *rules) add(e metadata.ACLEntry) {
 	}
 }
 
-// hostRange parses an ACL's host as a CIDR range. A single address is a range with one address.
+// hostRange parses an ACL's host as a CIDR range. A plain IP address is treated as a range that contains only that
+// address.
 func hostRange(host string) (netip.Prefix, bool) {
 	if strings.Contains(host, "/") {
 		p, err := metadata.ParseHostRange(host)

@@ -16,7 +16,7 @@ type prefixes struct {
 type prefix struct {
 	name    string
 	entries *entries
-	// shorter is the index of the longest other prefix that this one starts with, or -1 if there is none.
+	// shorter is the index of the longest entry that is a proper prefix of this one, or -1 if there is none.
 	shorter int
 }
 
@@ -57,7 +57,7 @@ func (p *prefixes) longestOf(name string) int {
 	return at
 }
 
-// evaluate applies the entries of a prefix, and of all shorter ones, to a check.
+// evaluate applies the entries of a prefix, and of all shorter matching prefixes, to a check.
 func (p *prefixes) evaluate(q *accessCheck, longest int) {
 	for at := longest; at >= 0 && !q.denied; at = p.list[at].shorter {
 		p.list[at].entries.evaluate(q)

@@ -105,7 +105,7 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	return u, nil
 }
 
-// Save writes the users into a metadata directory, which it creates if necessary. They replace any users that are
+// Save writes the users into a metadata directory, which it creates if necessary. The given users replace any that are
 // already stored there.
 func Save(dir string, users []User) error {
 	content, err := json.Marshal(users)

@@ -203,8 +203,8 @@ func readKeySet(r io.Reader) ([]byte, error) {
 	return b, err
 }
 
-// verify checks a token's signature and reads its claims. If its key is unknown, the keys are refreshed, and a later
-// authentication may succeed.
+// verify checks a token's signature and reads its claims. If the token's signing key is unknown, the keys are
+// refreshed, and a later authentication may succeed.
 func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 	select {
 	case <-k.firstFetchDone:

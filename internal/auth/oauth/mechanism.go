@@ -57,7 +57,7 @@ func (m mechanism) Run(ctx context.Context) error {
 }
 
 // exchange is one authentication. If the token is invalid, the server first sends the reason, and fails the
-// authentication only after the client has acknowledged it.
+// authentication only after the client has acknowledged that response.
 type exchange struct {
 	checker   Checker
 	sentError string // the reason that was sent to the client

@@ -3,7 +3,7 @@
 //
 // A tracker holds the quotas and each client's usage. It has no clock; the time is passed in. Quotas wraps a tracker
 // with a lock and a clock. As in Kafka, quotas are enforced per broker (QUOTA-12), so a client may use its full quota
-// on every broker.
+// on every broker. The QUOTA rules are listed in docs/contributing/kafka-rules.md.
 //
 // For each quota type, the most specific matching entity applies (QUOTA-02), in this order:
 //

@@ -6,13 +6,13 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// tokenBucket tracks a client's controller mutation quota, like Kafka's TokenBucket. It refills at the quota rate, up
-// to a burst of the quota multiplied by the total length of all windows, and starts full. A single request may overdraw
-// it.
+// tokenBucket tracks a client's controller mutation quota, like Kafka's TokenBucket. The bucket starts full and refills
+// at the quota rate. Its capacity is the quota multiplied by the total length of all windows. A single request may
+// overdraw it.
 type tokenBucket struct {
 	tokens      float64
 	refilledAt  time.Duration // time of the last refill
-	initialized bool          // false until first use; the bucket is then full
+	initialized bool          // false until first use, when the bucket starts out full
 }
 
 // refill adds the tokens that have accrued since the last call.

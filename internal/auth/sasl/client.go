@@ -14,8 +14,8 @@ import (
 
 // Password holds a client's credentials for PLAIN or SCRAM.
 type Password struct {
-	// Mechanisms lists the mechanisms to try, in order. PLAIN sends the password. SCRAM doesn't, and it also authenticates
-	// the server.
+	// Mechanisms lists the mechanisms to try, in order. PLAIN sends the password. SCRAM doesn't send it, and also
+	// authenticates the server.
 	Mechanisms     []string
 	User, Password string
 }

@@ -82,7 +82,7 @@ func fakeCredential(key []byte, mechanism, name string) Credential {
 	return c
 }
 
-// NewSaltKey derives the key for the fake salts of unknown users. secret must be unknown to clients and unguessable,
+// NewSaltKey derives the key for the fake salts of unknown users. The secret must be unguessable, unknown to clients,
 // identical on all brokers of a cluster, and stable across restarts.
 func NewSaltKey(secret string) []byte {
 	return mac(sha256.New, []byte(secret), "salts of unknown users")

@@ -50,7 +50,7 @@ func (f *failure) Error() string { return f.Text }
 // ClientError returns an authentication error whose message is sent to the client.
 func ClientError(format string, args ...any) error { return &failure{fmt.Sprintf(format, args...)} }
 
-// ClientText returns the error message to send to the client for an error of Next. again is true for a
+// ClientText returns the error message to send to the client for an error of Next. The again argument is true for a
 // reauthentication.
 func ClientText(err error, mechanism string, again bool) string {
 	if f, ok := errors.AsType[*failure](err); ok {

@@ -14,13 +14,14 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// Credentials looks up SCRAM credentials. It is called for each authentication, so changes apply to the next one.
+// Credentials looks up SCRAM credentials. It is called for each authentication, so a changed credential applies from
+// the next authentication on.
 type Credentials interface {
 	// User returns a user's credential for one of the SCRAM mechanisms.
 	User(mechanism, name string) (Credential, bool)
 	// Token returns the credential of a delegation token, and the Login that it grants.
 	Token(mechanism, id string) (Credential, Login, bool)
-	// SaltKey returns the key that derives the salts of unknown users (NewSaltKey).
+	// SaltKey returns the key from which the fake salts of unknown users are derived (see NewSaltKey).
 	SaltKey() []byte
 }
 
@@ -38,8 +39,8 @@ func (m *scramMechanism) Name() string { return m.name }
 
 func (m *scramMechanism) Begin() Exchange { return &scramExchange{mechanism: m} }
 
-// scramExchange is a SCRAM authentication: the client sends its name, the server a salt, the client its proof, and the
-// server its signature (RFC 5802). Channel binding is not supported.
+// scramExchange is a SCRAM authentication: the client sends its user name, the server responds with a salt, the client
+// sends its proof, and the server responds with its signature (RFC 5802). Channel binding is not supported.
 type scramExchange struct {
 	mechanism *scramMechanism
 	// header is the GS2 header of the client-first message. It contains the authorization ID.
@@ -50,7 +51,8 @@ type scramExchange struct {
 	// nonce is the combined client and server nonce. It is empty until the first message.
 	nonce string
 	// clientNonce is the client's part of the nonce. librdkafka before 2.6.1, which most packaged versions of kcat use,
-	// prepends it to the nonce a second time. Accepting that is safe, since the proof covers the whole message.
+	// prepends the client nonce to the combined nonce a second time. Accepting that is safe, since the proof covers the
+	// whole message.
 	clientNonce string
 	// firstMessages holds the client-first and server-first messages, which both sides sign.
 	firstMessages string

@@ -141,7 +141,7 @@ func parseReplacement(s string, pattern *regexp.Regexp) (pieces []replacementPar
 				end++
 			}
 			group, known := -1, false
-			for ; end > i+1 && !known; end-- { // without a group 12, $12 is group 1 followed by "2"
+			for ; end > i+1 && !known; end-- { // if there is no group 12, $12 means group 1 followed by "2"
 				n, err := strconv.Atoi(s[i+1 : end])
 				known = err == nil && n <= pattern.NumSubexp()
 				if known {

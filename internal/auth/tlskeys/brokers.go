@@ -11,15 +11,16 @@ import (
 
 // Brokers distinguishes the certificates of a cluster's brokers from other certificates issued by the same CA.
 type Brokers struct {
-	// Names are patterns for broker names, in which * matches any text without a dot. If Names is not empty, no other rule
-	// applies.
+	// Names are patterns for broker names, in which * matches any characters except a dot. If Names is not empty, no other
+	// rule applies.
 	Names []string
 	// Hosts, if not empty, lists the hosts for which a broker's certificate may be issued.
 	Hosts []string
 }
 
 // Check returns an error if peer is not a broker's certificate. If Names is empty, peer is compared with this broker's
-// own certificate: if own allows server authentication or has a host name, peer must too.
+// own certificate: if the broker's certificate allows server authentication or has a host name, the same must be true
+// of peer.
 func (b Brokers) Check(own, peer *x509.Certificate) error {
 	var problem string
 	switch {

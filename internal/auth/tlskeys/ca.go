@@ -43,9 +43,9 @@ const (
 // CAFileIn returns the path of the CA certificate that Generate has created in a directory.
 func CAFileIn(dir string) string { return filepath.Join(dir, caFile) }
 
-// Generate creates a CA and a server certificate for the given host names and addresses in a directory. Existing files
-// are kept, unless they expire soon or the names have changed. A renewed CA keeps its key and its name, so that clients
-// with the previous CA certificate still accept the certificates that it issues.
+// Generate creates a CA, and a server certificate for the given host names and addresses, and stores both in dir.
+// Existing files are kept, unless they expire soon or the names have changed. A renewed CA keeps its key and its name,
+// so that clients with the previous CA certificate still accept the certificates that it issues.
 func Generate(dir string, names []string, now time.Time) (Generated, error) {
 	m := Generated{CAFile: CAFileIn(dir), Certificate: filepath.Join(dir, certificateFile),
 		Key: filepath.Join(dir, keyFile)}
@@ -82,7 +82,7 @@ func Generate(dir string, names []string, now time.Time) (Generated, error) {
 
 // Renew is like Generate, for a running broker. The certificate keeps its existing names, which clients may be using.
 func (m Generated) Renew(names []string, now time.Time) error {
-	if _, err := os.Stat(m.CAFile); err != nil { // clients would not trust a new CA
+	if _, err := os.Stat(m.CAFile); err != nil { // don't generate a new CA, which clients would not trust
 		return err
 	}
 	if _, err := os.Stat(m.caKeyPath()); err != nil {
@@ -110,7 +110,7 @@ func renewCA(path string, ca *x509.Certificate, signer crypto.Signer, now time.T
 }
 
 func generateCA(certificate, key string, now time.Time) (*x509.Certificate, crypto.Signer, error) {
-	host, _ := os.Hostname() // only to distinguish several CAs
+	host, _ := os.Hostname() // used only to tell several CAs apart
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "kbroker authority " + host},
 		NotAfter: now.Add(caLifetime),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true}

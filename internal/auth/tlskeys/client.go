@@ -10,7 +10,7 @@ import (
 // EndpointIdentification is the config that enables host name verification: "https" enables it, and "" disables it.
 const EndpointIdentification = "ssl.endpoint.identification.algorithm"
 
-// Client returns the TLS configuration of a Kafka client. Its caller sets ServerName for each connection.
+// Client returns the TLS configuration of a Kafka client. The caller sets ServerName for each connection.
 func Client(s Settings) (*tls.Config, error) {
 	pairs, err := keyStore(s)
 	if err != nil {

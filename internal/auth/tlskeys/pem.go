@@ -27,7 +27,7 @@ const (
 )
 
 // pemBlocks parses PEM text. Like Kafka, it ignores line breaks, because config values often have everything on one
-// line, separated by spaces or a literal \ followed by n.
+// line, separated by spaces or the two characters backslash and n.
 func pemBlocks(text string) (blocks []pemBlock, err error) {
 	if decoded, err := saved.Decode([]byte(text)); err == nil { // on failure, no block will be found
 		text = decoded

@@ -17,7 +17,8 @@ import (
 )
 
 // The PKCS#12 library reads only stores with a single key, or with nothing but trusted certificates. Java keystores may
-// have any number of both (RFC 7292). This file parses those, after the library has verified the store password.
+// have any number of both (RFC 7292). This file parses such mixed stores, after the library has verified the store
+// password.
 
 // contents holds the entries of a PKCS#12 store.
 type contents struct {

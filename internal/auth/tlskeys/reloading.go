@@ -75,8 +75,8 @@ func (k *Reloader) Replace(s Settings) error {
 	return k.replace(s, stat(s))
 }
 
-// Refresh reloads the files if any of them has changed, and reports whether one had. After an error, the old keys stay
-// in use, and the next call retries.
+// Refresh reloads the files if any of them has changed, and reports whether it found a change. After an error, the old
+// keys stay in use, and the next call retries.
 func (k *Reloader) Refresh() (changed bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -133,7 +133,7 @@ func (k *Reloader) next(s Settings) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// firstSet returns the name of the first of the settings that is set, or else the first name.
+// firstSet returns the first of the names whose setting has a value. If none of them is set, it returns the first name.
 func firstSet(s Settings, names ...string) string {
 	for _, name := range names {
 		if s(name) != "" {

@@ -104,9 +104,9 @@ func Server(s Settings) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// caPool returns the pool of trusted certificates. If there are none, it returns nil, and the system's CAs apply, like
-// the JDK's in Kafka. As in Java, a CA in the truststore remains trusted after its own certificate has expired; only
-// the certificates that it issued have to be valid.
+// caPool returns the pool of trusted certificates. If there are none, it returns nil, and the system's CAs are used,
+// just as Kafka falls back to the JDK's default truststore. As in Java, a CA in the truststore remains trusted after
+// its own certificate has expired; only the certificates that it issued have to be valid.
 func caPool(trusted []*x509.Certificate) *x509.CertPool {
 	if len(trusted) == 0 {
 		return nil
@@ -194,7 +194,7 @@ func filePair(certificates, key, password string) ([]tls.Certificate, error) {
 	return pemPair(KeyFile, CertificateFile, string(keyText), string(chainText), password)
 }
 
-// pemPassword returns the error for a store password on a PEM store, which Kafka rejects too.
+// pemPassword returns the error for a store password that is set for a PEM store. Kafka rejects that combination too.
 func pemPassword(setting string) error {
 	return settingErrorf(setting, "a PEM store has no password; leave it empty, and use %s for the key's password", KeyPassword)
 }
@@ -244,7 +244,7 @@ func orDefault(value, fallback string) string {
 }
 
 // protocols sets the TLS versions and cipher suites. Names that Java supports but kbroker doesn't are skipped as long
-// as others remain, just as Java skips those that its security policy forbids.
+// as at least one supported name remains, just as Java skips those that its security policy forbids.
 func protocols(cfg *tls.Config, s Settings) error {
 	var lowest, highest uint16
 	for _, name := range list(s(EnabledProtocols)) {
@@ -273,7 +273,8 @@ func protocols(cfg *tls.Config, s Settings) error {
 	return suites(cfg, s(CipherSuites))
 }
 
-// errSuites13 is returned for a subset of the TLS 1.3 cipher suites, because Go always enables all three.
+// errSuites13 is returned if only some of the TLS 1.3 cipher suites are configured, because Go always enables all
+// three.
 var errSuites13 = errors.New(
 	"a subset of the TLS 1.3 cipher suites is not supported; list all three or none, or add TLS 1.2 suites, in which " +
 		"case only TLS 1.2 is used")

@@ -71,8 +71,8 @@ func (m Generated) Has(s Shared) bool {
 	return err == nil && err2 == nil && bytes.Equal(own[0].RawSubjectPublicKeyInfo, shared[0].RawSubjectPublicKeyInfo)
 }
 
-// Adopt installs the shared CA in the directory, and reports whether it replaced another. Renew then issues a
-// certificate from it. The previous CA, which clients may still trust, is kept under a different file name.
+// Adopt installs the shared CA in the directory, and reports whether it replaced a different CA. Renew then issues a
+// certificate from the shared CA. The previous CA, which clients may still trust, is kept under a different file name.
 func (m Generated) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 	aead, err := sealer(clusterKey)
 	if err != nil {

@@ -91,8 +91,8 @@ func storePairs(content []byte, path, password, keyPassword string) (pairs []tls
 	return pairs, nil
 }
 
-// pkcs12Pairs reads the keys of a PKCS#12 file. If there are several, a client gets the first key that matches its SNI
-// name and that it supports, or else the first key in the file.
+// pkcs12Pairs reads the keys of a PKCS#12 file. If there are several, a client gets the first key that matches the
+// client's SNI name and supported algorithms. If none matches, it gets the first key in the file.
 func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tls.Certificate, err error) {
 	key, own, others, err := pkcs12.DecodeChain(content, password)
 	if err == nil {
@@ -125,7 +125,8 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 	return pairs, nil
 }
 
-// mixedStore parses a PKCS#12 file that the library has rejected, in case it merely has several entries.
+// mixedStore parses a PKCS#12 file that the library has rejected, in case the file was rejected only because it has
+// several entries.
 func mixedStore(content []byte, password string, rejection error) (contents, error) {
 	if errors.Is(rejection, pkcs12.ErrIncorrectPassword) {
 		return contents{}, rejection

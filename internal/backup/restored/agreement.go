@@ -17,7 +17,7 @@ const request = "\xb0" + `{"restore_id":true}`
 // Request returns the request for another broker's restore ID.
 func Request() []byte { return []byte(request) }
 
-// IsRequest reports whether another broker's request is the result of Request.
+// IsRequest reports whether b, a request from another broker, is a request for the restore ID.
 func IsRequest(b []byte) bool { return string(b) == request }
 
 type response struct {
@@ -41,7 +41,8 @@ func ParseResponse(b []byte) (id string, ok bool) {
 
 // Agreement is the result of Identity.Compare.
 type Agreement struct {
-	// Reached is set if the broker may start. Impossible is set if a majority can no longer be reached.
+	// Reached is set if a majority of the brokers have this broker's restore ID, so that it may start. Impossible is set
+	// if too many brokers have a different ID for such a majority to form.
 	Reached, Impossible bool
 	// Differences describes the brokers with a different restore ID, for an error message.
 	Differences string

@@ -26,7 +26,7 @@ const (
 	maxIdentityBytes = 1 << 20
 )
 
-// Unfinished reports whether a restore has started to fill a broker's directories and has not written the metadata.
+// Unfinished reports whether a restore has started to fill a broker's directories but has not written the metadata yet.
 func Unfinished(fsys vfs.FS, metadataDir string) bool {
 	_, markerErr := fsys.Stat(metadataDir + "/" + InProgressFile)
 	_, logErr := fsys.Stat(metadataDir + "/" + MetadataLog)

@@ -14,7 +14,7 @@
 // If steps 1 and 4 return the same offsets, no transaction was committed or aborted in between. Every decided
 // transaction then has all its records below the end offsets, and no other transaction has a marker below them. If the
 // offsets differ, the coordinators delay EndTxn and the broker tries again. Correctness depends only on the comparison,
-// so a coordinator that moves or ignores the delay does no harm.
+// so it is harmless if a coordinator moves to another broker or ignores the delay.
 //
 // # Reading
 //
@@ -25,6 +25,6 @@
 // # Protocol
 //
 // Clients use POST /backup/{cut,read,pause,done}, and brokers call each other on the internal port. A request is JSON.
-// A response is one line of JSON, followed by batches. Older brokers ignore unknown fields, and have only the first two
-// routes.
+// A response is one line of JSON, followed by batches. Older brokers ignore unknown fields, and support only the cut
+// and read routes.
 package service

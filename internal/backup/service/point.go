@@ -36,7 +36,7 @@ const (
 type byLeader map[int32][]PartitionID
 
 // pointSearch is the state machine that finds a consistent point. It does no I/O: the caller executes the current step
-// and calls advance, until the step is found or gaveUp.
+// and calls advance, until the state machine reaches one of its final steps, found or gaveUp.
 type pointSearch struct {
 	step step
 	// partitions holds the partitions to read in each of the first four steps.
@@ -45,8 +45,8 @@ type pointSearch struct {
 
 	// transactions holds the results of the current attempt's first step. others holds the results of the next two steps.
 	transactions, others []Extent
-	// holdEnds is the time at which the delay of EndTxn expires. It is zero during the first attempt, which delays
-	// nothing.
+	// holdEnds is the time at which the delay of EndTxn expires. It is zero during the first attempt, which does not delay
+	// EndTxn.
 	holdEnds time.Time
 }
 

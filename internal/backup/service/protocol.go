@@ -44,7 +44,7 @@ type Extent struct {
 	// Start is the log start offset, and End the high watermark.
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
-	// Unstable is the distance from the last stable offset to End. Older brokers don't set it.
+	// Unstable is End minus the last stable offset. Older brokers don't set it.
 	Unstable int64 `json:"unstable,omitempty"`
 	// Bytes is the size of the log, including tiered storage.
 	Bytes int64 `json:"bytes"`
@@ -105,7 +105,8 @@ type Response struct {
 	CleanerState
 	// Gap means that offsets are missing before or between the batches.
 	Gap bool `json:"gap,omitempty"`
-	// Corrupt describes the corruption that follows the returned batches. It is set if no replica is intact there.
+	// Corrupt describes the corruption that follows the returned batches. It is set only if no replica has an intact copy
+	// of that data.
 	Corrupt string `json:"corrupt,omitempty"`
 	// CorruptReplicas are the brokers whose corrupt replica was skipped in favor of an intact one.
 	CorruptReplicas []int32 `json:"corrupt_replicas,omitempty"`

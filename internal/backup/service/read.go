@@ -57,7 +57,7 @@ func ReadLog(l *storage.Log, broker int32, r ReadRequest, maxBytes int64) (Respo
 	return validated(resp, r), nil
 }
 
-// validated checks a response's batches, and trims them to the valid part that fits into one response.
+// validated checks a response's batches, and truncates them at the first invalid batch or at the response size limit.
 func validated(resp Response, r ReadRequest) Response {
 	scan := ScanBatches(resp.Batches, r.Offset, r.End)
 	resp.Batches, resp.Gap, resp.Corrupt = resp.Batches[:scan.Bytes], scan.Gap, scan.Defect

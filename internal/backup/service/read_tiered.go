@@ -14,7 +14,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// remoteReadTimeout is how long a read waits for the object store. The download continues, so a retry finds it cached.
+// remoteReadTimeout is how long a read waits for the object store. The download continues after the timeout, so a retry
+// finds the data in the cache.
 const remoteReadTimeout = callTimeout - 2*time.Second
 
 // readTiered is like ReadLog, but also reads from tiered storage.
@@ -46,8 +47,8 @@ func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest
 	return validated(resp, r), nil
 }
 
-// isUnreadable reports whether the object that a read of an offset needs is missing or corrupt. Other failures of the
-// store are retried.
+// isUnreadable reports whether the remote object that contains an offset is missing or corrupt. Other object store
+// errors are retried.
 func (s *Service) isUnreadable(p *replica.Partition, offset int64) bool {
 	stats, _ := s.Node.RemoteReadStats()
 	needed := p.RemoteLog().From(offset)

@@ -221,7 +221,7 @@ func corruptError(id PartitionID, resp Response) error {
 	return fmt.Errorf("%v is corrupt: %s", id, resp.Corrupt)
 }
 
-// read serves a read from the partition's leader, or from another replica if the leader's is corrupt.
+// read serves a read from the partition's leader, or from another replica if the leader's replica is corrupt.
 func (s *Service) read(ctx context.Context, r ReadRequest) (Response, error) {
 	find := func() *metadata.PartitionInfo {
 		img := s.Node.Image()
@@ -319,7 +319,7 @@ func (s *Service) pause(ctx context.Context, r PauseRequest) (Response, error) {
 
 func (s *Service) done(ctx context.Context, r DoneRequest) (Response, error) {
 	_, err := s.Node.Do(ctx, metadata.RecordBackup{Millis: r.Millis})
-	if refusal, ok := errors.AsType[*metadata.APIError](err); ok { // an older controller: don't retry
+	if refusal, ok := errors.AsType[*metadata.APIError](err); ok { // rejected by an older controller, so don't retry
 		return Response{Error: refusal.Error()}, nil
 	}
 	return Response{}, err

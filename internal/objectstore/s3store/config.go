@@ -35,7 +35,7 @@ const (
 	// number.
 	defaultAttempts   = 5
 	defaultMaxBackoff = 5 * time.Second
-	// maxIdleConnections is above the number of concurrent requests of any caller.
+	// maxIdleConnections is larger than the number of concurrent requests that any caller makes.
 	maxIdleConnections = 32
 )
 
@@ -66,7 +66,8 @@ func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store
 			c.BaseEndpoint = new(strings.TrimSpace(*c.BaseEndpoint))
 		}
 		c.UsePathStyle = o.Addressing == "path" || o.Addressing == "" && c.BaseEndpoint != nil
-		// Many servers reject the SDK's default, a CRC in a trailer. All accept Content-MD5, which upload sends.
+		// Many S3-compatible servers reject the SDK's default checksum, a CRC in an HTTP trailer. All of them accept
+		// Content-MD5, so the upload method sends that instead.
 		c.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		c.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 		c.ContinueHeaderThresholdBytes = -1
@@ -148,7 +149,7 @@ type idleConn struct {
 }
 
 func (c idleConn) Read(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.timeout)) // fails only on a closed connection, and then so does Read
+	_ = c.SetDeadline(time.Now().Add(c.timeout)) // fails only if the connection is closed, which Read reports
 	return c.Conn.Read(b)
 }
 

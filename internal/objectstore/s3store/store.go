@@ -1,7 +1,7 @@
-// Package s3store is the object store in an S3 bucket.
+// Package s3store implements objectstore.Store on top of an S3 bucket.
 //
-// The AWS SDK adds 120 packages to a build. Users compile kbrokertest in their CI, so nothing that it imports may
-// import this package: cmd/kbroker opens the bucket and passes it to the broker.
+// The AWS SDK adds 120 packages to a build. Users compile kbrokertest in their CI, so kbrokertest must not depend on
+// this package, directly or indirectly. Instead, cmd/kbroker opens the bucket and passes it to the broker.
 package s3store
 
 import (
@@ -27,12 +27,12 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// downloadAttempts is how often a download is started if its body breaks off. The SDK retries only until the headers
-// have arrived.
+// downloadAttempts is the maximum number of attempts for a download whose response body is cut off. The SDK itself
+// retries only errors that occur before the response headers have arrived.
 const downloadAttempts = 3
 
 // Store is an object store in a bucket of Amazon S3 or of a compatible server. It uses no multipart uploads, whose
-// abandoned parts are billed but not listed, so an object can have at most 5 GB.
+// abandoned parts are billed but not listed, so the maximum object size is 5 GB.
 type Store struct {
 	client         *s3.Client
 	bucket, prefix string
@@ -120,8 +120,8 @@ func (s *Store) ReadAt(ctx context.Context, name string, buf []byte, offset int6
 	return nil
 }
 
-// readBody reads a response body into buf and returns its size, or len(buf)+1 if it is larger than buf. Unlike
-// io.ReadFull, it distinguishes a short body from a broken connection.
+// readBody reads a response body into buf and returns the body's size, or len(buf)+1 if the body is larger than buf.
+// Unlike io.ReadFull, it distinguishes a short body from a broken connection.
 func readBody(body io.Reader, buf []byte) (int64, error) {
 	for size := 0; ; {
 		rest := buf[size:]
@@ -176,7 +176,7 @@ func (s *Store) List(ctx context.Context, dir string) ([]objectstore.Object, err
 		}
 		for _, o := range page.Contents {
 			name := strings.TrimPrefix(aws.ToString(o.Key), *in.Prefix)
-			if name != "" && !strings.HasSuffix(name, "/") { // consoles create such placeholders for directories
+			if name != "" && !strings.HasSuffix(name, "/") { // S3 web consoles create such objects as directory placeholders
 				objects = append(objects, objectstore.Object{Name: name, Bytes: aws.ToInt64(o.Size),
 					Modified: aws.ToTime(o.LastModified)})
 			}
@@ -214,7 +214,7 @@ func statusOf(err error) int {
 	return 0
 }
 
-// explain shortens an error of the SDK, and maps it to the errors of objectstore. It returns nil for nil.
+// explain shortens an SDK error, and maps it to the corresponding objectstore error. It returns nil if err is nil.
 func (s *Store) explain(action, name string, err error) error {
 	if err == nil {
 		return nil

@@ -14,7 +14,7 @@ var ErrInjected = errors.New("injected fault")
 // Fault is what happens to one call.
 type Fault int
 
-// The faults.
+// The faults that can be injected.
 const (
 	None Fault = iota
 	// Fail returns ErrInjected without any effect.
@@ -25,7 +25,7 @@ const (
 	FlipBit
 )
 
-// Call describes a call of a store.
+// Call describes a call to a Store method.
 type Call struct {
 	// Method is put, create, get, list or delete.
 	Method string
@@ -34,11 +34,11 @@ type Call struct {
 
 func (c Call) String() string { return c.Method + " " + c.Name }
 
-// Faulty is a store whose calls can be delayed, fail or corrupt data.
+// Faulty wraps a store, so that a test can delay calls, make them fail, or corrupt their data.
 type Faulty struct {
 	Store objectstore.Store
-	// Before is called before each call, and returns its fault. It may block, so that a simulation decides when the
-	// call happens.
+	// Before is called before each call, and returns the fault to inject. It may block, so that a simulation decides when
+	// the call happens.
 	Before func(Call) Fault
 }
 

@@ -14,14 +14,14 @@ const (
 	// archiveSubject is the prefix of the subjects under which archived schemas are served when other schemas reference
 	// them. The original subject may no longer exist, or may have a different schema under that version.
 	archiveSubject = "__archived_schema_"
-	// maxArchiveBytes bounds the text of the schemas in an Archive. Beyond this limit, IDs are still reserved, but their
-	// schemas are not kept.
+	// maxArchiveBytes limits the total size of the text of the schemas in an Archive. Beyond this limit, IDs are still
+	// reserved, but their schemas are not kept.
 	maxArchiveBytes = 64 << 20
 )
 
 // Archive holds the schema IDs of catalogs that a test reset has discarded. Clients cache IDs, so a catalog with an
-// Archive keeps serving them, reuses them for the same schemas, and never assigns them to others. An Archive is
-// immutable, and a nil Archive is empty.
+// Archive keeps serving these IDs, reuses each ID if its schema is registered again, and never assigns it to a
+// different schema. An Archive is immutable, and a nil Archive is empty.
 type Archive struct {
 	all       []*archived // the index is part of the archive subject's name
 	ids       map[contextID]*archived
@@ -119,7 +119,7 @@ func (s *archived) forClients() Version {
 	return v
 }
 
-// archivedByID returns the archived schema with an ID, unless c has used the ID itself.
+// archivedByID returns the archived schema with an ID, unless c itself has already used that ID.
 func (c *Catalog) archivedByID(context string, id int32) *archived {
 	if x := c.contexts[context]; c.archive == nil || x != nil && (x.ids[id] != nil || x.purged[id]) {
 		return nil

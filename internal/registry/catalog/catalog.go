@@ -14,7 +14,8 @@ import (
 type Catalog struct {
 	contexts map[string]*context
 	subjects map[string]*subject
-	// settings and modes are keyed by subject, by context (":.name:"), or by "" for the whole registry.
+	// settings (Schema Registry's configs) and modes are keyed by subject, by context (":.name:"), or by "" for the whole
+	// registry.
 	settings     map[string]*storedSettings
 	modes        map[string]Mode
 	referrers    map[key]map[*version]struct{}
@@ -32,7 +33,7 @@ type Catalog struct {
 // context is a namespace of subjects and IDs.
 type context struct {
 	name      string
-	declared  bool // it has a CONTEXT record
+	declared  bool // set if the context has a CONTEXT record
 	ids       map[int32]*entry
 	byContent map[digest][]*entry
 	highestID int32
@@ -47,7 +48,8 @@ type entry struct {
 	guid    GUID
 	digest  digest
 	Content
-	// uses are the versions that have this ID, oldest first. The entry is removed when its last version is removed.
+	// uses are the versions that have this ID, oldest first. The entry is removed when the last of these versions is
+	// removed.
 	uses []*version
 	// canonical is set if the text was produced by this kbroker version, and is therefore known to be in canonical form.
 	canonical bool
@@ -211,7 +213,7 @@ func (c *Catalog) add(k key, e *entry) *version {
 	return v
 }
 
-// remove deletes a version, and also its ID and its subject if no other version uses them.
+// remove deletes a version. It also deletes the version's ID and subject if no other version uses them.
 func (c *Catalog) remove(v *version) {
 	s, e := v.subject, v.entry
 	at, _ := s.search(v.number)
@@ -225,7 +227,9 @@ func (c *Catalog) remove(v *version) {
 			delete(c.referrers, target)
 		}
 	}
-	if len(c.referrers[v.key()]) > 0 { // only other writers do this; references now resolve differently
+	// Only another writer of the topic can remove a version that is still referenced. References then resolve differently,
+	// so the parsed schemas are stale.
+	if len(c.referrers[v.key()]) > 0 {
 		c.parsed.clearSchemas()
 	}
 	if e.uses = slices.DeleteFunc(e.uses, func(use *version) bool { return use == v }); len(e.uses) == 0 {
@@ -251,7 +255,7 @@ func (c *Catalog) applyDeleteSubject(name string, r Record) error {
 	if r.Value == nil {
 		return nil
 	}
-	value := deleteSubjectValue{Version: math.MaxInt32} // without a version, all are deleted
+	value := deleteSubjectValue{Version: math.MaxInt32} // if the record has no version, all versions are deleted
 	if err := json.Unmarshal(r.Value, &value); err != nil {
 		return fmt.Errorf("invalid value: %w", err)
 	}
@@ -323,7 +327,8 @@ func (v *version) public() Version {
 		Millis: v.millis, Deleted: v.deleted}
 }
 
-// target returns the key of the version that the reference points to, when it is used by a schema in the given context.
+// target returns the key of the version that the reference points to, when the reference is used by a schema in the
+// given context.
 func (r Reference) target(context string) key {
 	return versionKey(Qualify(context, r.Subject), int32(r.Version))
 }

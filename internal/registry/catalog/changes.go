@@ -4,9 +4,9 @@ import "encoding/json"
 
 // Limits on what clients may add. Records that other writers put into the topic are always applied.
 const (
-	// maxItems bounds the total number of versions, settings and modes.
+	// maxItems limits the total number of schema versions, configs and modes.
 	maxItems = 2_000_000
-	// maxStoredBytes bounds the records of all versions.
+	// maxStoredBytes limits the total size of the records that store schema versions.
 	maxStoredBytes = 1 << 30
 )
 
@@ -23,7 +23,7 @@ const (
 	SetMode        Kind = "setMode"
 	DeleteMode     Kind = "deleteMode"
 	DeleteContext  Kind = "deleteContext"
-	// Replay writes records that the topic contained before a reset, regardless of the mode.
+	// Replay rewrites the records that the schemas topic held before a broker reset, even in READONLY mode.
 	Replay Kind = "replay"
 )
 
@@ -35,7 +35,7 @@ func (k Kind) Idempotent() bool {
 // Change is a client's request to change the registry. Brokers exchange it as JSON.
 type Change struct {
 	Kind Kind `json:"kind"`
-	// Subject is a qualified name (see Qualify). For settings and modes, it may also be a context, or "" for the whole
+	// Subject is a qualified name (see Qualify). For configs and modes, it may also be a context, or "" for the whole
 	// registry.
 	Subject string `json:"subject,omitempty"`
 	// Draft and Normalize are used by Register.
@@ -48,7 +48,7 @@ type Change struct {
 	Permanent bool  `json:"permanent,omitempty"`
 	// Settings holds the request fields of SetSettings.
 	Settings map[string]json.RawMessage `json:"settings,omitempty"`
-	// Mode is used by SetMode. Force allows SetMode to enter IMPORT mode although subjects exist, and makes Register skip
+	// Mode is used by SetMode. Force allows SetMode to enter IMPORT mode even if subjects exist, and makes Register skip
 	// the compatibility check.
 	Mode  Mode `json:"mode,omitempty"`
 	Force bool `json:"force,omitempty"`
@@ -62,7 +62,7 @@ type Outcome struct {
 	Version *Version `json:"version,omitempty"`
 	// Deleted are the numbers of deleted versions.
 	Deleted []int32 `json:"deleted,omitempty"`
-	// Taken holds the fields of the request that were applied.
+	// Taken holds the request fields that were applied.
 	Taken map[string]json.RawMessage `json:"taken,omitempty"`
 	// Settings holds the settings that were deleted.
 	Settings *Settings `json:"settings,omitempty"`
@@ -70,8 +70,8 @@ type Outcome struct {
 	Mode Mode `json:"mode,omitempty"`
 }
 
-// Decision holds the records that a Change needs, if any. The Outcome is valid once they have been appended directly
-// after the records that the catalog has applied.
+// Decision holds the records that must be written for a Change, if any. Outcome is valid only after Records have been
+// appended to the topic, with no other write between them and the last record that the catalog applied.
 type Decision struct {
 	Records []Record
 	Outcome Outcome

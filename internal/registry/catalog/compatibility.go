@@ -7,7 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// ByLevel is a version number that selects all versions that the subject's compatibility level checks.
+// ByLevel is a special version number that selects all versions against which the subject's compatibility level
+// requires a check.
 const ByLevel = 0
 
 // Incompatibilities returns the reasons why a schema is incompatible with a version of a subject, if any. number may be

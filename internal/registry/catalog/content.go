@@ -54,7 +54,7 @@ type Version struct {
 	ID      int32  `json:"id,omitempty"`
 	GUID    GUID   `json:"guid"`
 	Content
-	// Millis is the timestamp of its latest record.
+	// Millis is the timestamp of the version's latest record.
 	Millis  int64    `json:"ts,omitempty"`
 	Deleted bool     `json:"deleted"`
 	Aliases []string `json:"aliases,omitempty"`

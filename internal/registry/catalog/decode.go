@@ -14,7 +14,7 @@ import (
 
 var errNotObject = errors.New("not a JSON object")
 
-// decodeKey parses a key. ours is true if the key is known to be encoded exactly as kbroker would encode it.
+// decodeKey parses a key. The ours result is true if the key is known to be encoded exactly as kbroker would encode it.
 func decodeKey(b []byte) (k key, ours bool, err error) {
 	rest, begins := bytes.CutPrefix(b, []byte(`{"keytype":"SCHEMA","subject":"`))
 	rest, ends := bytes.CutSuffix(rest, []byte(`,"magic":1}`))
@@ -42,7 +42,7 @@ func decodeSchema(b []byte) (v schemaValue, unknownFields []byte, err error) {
 			return json.Unmarshal(raw, into)
 		}
 		switch name {
-		case "subject": // the key's value takes precedence
+		case "subject": // ignored: the subject in the record key takes precedence
 			_, err = unquote(raw)
 		case "version":
 			_, err = integer(raw)

@@ -81,7 +81,8 @@ func (c *Catalog) decideDeletion(s *subject, toDelete []*version, permanent bool
 	return d, nil
 }
 
-// checkUnreferenced fails if a remaining version that matches blocking references one of the versions to delete.
+// checkUnreferenced returns an error if one of the versions to delete is referenced by a version that is not being
+// deleted. Only referrers that match the blocking filter count.
 func (c *Catalog) checkUnreferenced(toDelete []*version, blocking Filter) error {
 	goes := make(map[*version]bool, len(toDelete))
 	for _, v := range toDelete {

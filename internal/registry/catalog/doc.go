@@ -17,10 +17,11 @@
 // # Records
 //
 // Keys and values are the JSON that Confluent's registry writes (records.go). Keys are compared after parsing, not byte
-// by byte. A record that replaces or removes another reuses the bytes of its key, so that log compaction matches them,
-// and preserves unknown fields. Unreadable records and records of unknown types are skipped.
+// by byte. A record that replaces or removes another reuses the exact bytes of the earlier record's key, so that log
+// compaction treats both as the same key. It also preserves unknown fields. Unreadable records and records of unknown
+// types are skipped.
 //
 // One record is specific to kbroker. When the version with a context's highest ID is permanently deleted, compaction
 // would remove every trace of that ID. A DELETE_SUBJECT record for the subject __highest_id, which deletes nothing,
-// preserves it in the field highestId.
+// preserves the ID in its highestId field.
 package catalog

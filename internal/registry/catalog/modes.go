@@ -19,7 +19,7 @@ const (
 	ReadOnlyOverride Mode = "READONLY_OVERRIDE"
 	// Import takes IDs and versions from requests and skips compatibility checks.
 	Import Mode = "IMPORT"
-	// Forwarding means that another registry handles changes. In kbroker it behaves like ReadOnly.
+	// Forwarding means that changes are forwarded to another registry. In kbroker it behaves like ReadOnly.
 	Forwarding Mode = "FORWARD"
 )
 

@@ -15,7 +15,7 @@ const (
 	globalContext = ":.__GLOBAL:"
 	// highestIDSubject is the subject of the record that keeps a context's highest ID.
 	highestIDSubject = "__highest_id"
-	// maxSubjectBytes bounds a subject's name, with its context.
+	// maxSubjectBytes is the maximum length of a subject name, including its context prefix.
 	maxSubjectBytes = 4096
 )
 
@@ -36,8 +36,8 @@ func join(context, subject string) string {
 	return ":" + context + ":" + subject
 }
 
-// Qualify returns the canonical name of a subject within a context. A name that has a context keeps it. Names in the
-// default context are unqualified.
+// Qualify returns the canonical name of a subject within a context. A name that already has a context prefix keeps that
+// prefix. Names in the default context are unqualified.
 func Qualify(context, name string) string {
 	for strings.HasPrefix(name, ":.") {
 		if context, name = Split(name); context != DefaultContext {
@@ -52,7 +52,7 @@ func contextOf(name string) string {
 	return context
 }
 
-// hasPrefix reports whether a subject is in the prefix's context and starts with the rest of it.
+// hasPrefix reports whether a subject is in the context that prefix names, and starts with the remainder of prefix.
 func hasPrefix(name, prefix string) bool {
 	context, subject := Split(name)
 	if rest, all := strings.CutPrefix(prefix, AllContexts); all {

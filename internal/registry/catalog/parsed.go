@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// parsedBytes bounds the schema text in one generation of parsedSchemas. Each schema counts as at least
-	// minParsedBytes, since even a short one takes some memory.
+	// parsedBytes limits the total size of the schema text in one generation of parsedSchemas. Each schema counts as at
+	// least minParsedBytes, since even a short one takes some memory.
 	parsedBytes, minParsedBytes = 1 << 20, 1 << 10
 	// scanBytes bounds how much stored text one registration parses while searching for the same schema in a
 	// non-canonical form.
 	scanBytes = 256 << 10
 )
 
-// forms holds the digests of a stored schema's canonical forms. They are zero if the schema cannot be parsed.
+// forms holds the digests of a stored schema's canonical forms. The digests are zero if the schema cannot be parsed.
 type forms struct {
 	canonical digest
 	// identity is the digest that determines whether two schemas in a subject are the same.
@@ -30,7 +30,8 @@ type forms struct {
 // parsedSchemas caches the results of parsing stored texts. Queries fill it, so it has its own lock.
 type parsedSchemas struct {
 	mu sync.Mutex
-	// young and old are two generations of recently used schemas. When young is full, it replaces old.
+	// young and old are two generations of recently used schemas. When the young generation is full, it replaces the old
+	// one.
 	young, old map[*entry]*schema.Schema
 	youngBytes int
 	// unscanned lists the entries that may be in a non-canonical form, oldest first; unscannedIndex indexes the list.
@@ -146,7 +147,7 @@ func missingReference(r Reference) error {
 
 func (c *Catalog) versionAt(k key) *version { return c.subjects[k.Subject].version(k.Version) }
 
-// formsOf returns the forms of an entry, parsing it if needed.
+// formsOf returns the forms of an entry, parsing the entry's schema if needed.
 func (c *Catalog) formsOf(e *entry) *forms {
 	p := &c.parsed
 	p.mu.Lock()

@@ -24,7 +24,8 @@ const (
 
 func (f Filter) matches(v *version) bool { return f == All || v.deleted == (f == OnlyDeleted) }
 
-// Subjects returns the sorted names of the subjects with a prefix. A subject is deleted if all of its versions are.
+// Subjects returns the sorted names of the subjects with a prefix. A subject counts as deleted if all of its versions
+// are deleted.
 func (c *Catalog) Subjects(prefix string, f Filter) (names []string) {
 	for _, s := range c.subjectsWith(prefix) {
 		if deleted := s.latest(Live) == nil; f == All || deleted == (f == OnlyDeleted) {
@@ -157,8 +158,8 @@ func (c *Catalog) entry(context string, id int32) *entry {
 	return nil
 }
 
-// versionWithID returns a version that has an ID, preferring the subject given in hint. hint also selects the ID's
-// context; an unqualified subject is searched in all contexts.
+// versionWithID returns a version that has an ID, preferring the subject given in hint. hint also selects the context
+// of the ID. If hint is an unqualified subject, all contexts are searched.
 func (c *Catalog) versionWithID(id int32, hint string) (*version, error) {
 	context, bare := Split(hint)
 	e := c.entry(context, id)
@@ -198,7 +199,8 @@ func (c *Catalog) versionInSubject(e *entry, name string) *version {
 // anyVersion returns the entry's first version that is not deleted, or its first version if all are deleted.
 func (e *entry) anyVersion() *version { return e.uses[max(0, slices.IndexFunc(e.uses, Live.matches))] }
 
-// ByID returns a version that has an ID, deleted or not. hint is a subject or a context, or empty.
+// ByID returns a version that has the given ID, even if that version is soft-deleted. hint is a subject, a context, or
+// empty.
 func (c *Catalog) ByID(id int32, hint string) (Version, error) {
 	v, err := c.versionWithID(id, hint)
 	if err == nil {
@@ -210,7 +212,8 @@ func (c *Catalog) ByID(id int32, hint string) (Version, error) {
 	return Version{}, err
 }
 
-// Uses returns all versions that have an ID, sorted by subject and number. hint is as for ByID.
+// Uses returns all versions that have the given ID, sorted by subject and version number. hint has the same meaning as
+// in ByID.
 func (c *Catalog) Uses(id int32, hint string, f Filter) (found []Version, err error) {
 	one, err := c.versionWithID(id, hint)
 	if err != nil {

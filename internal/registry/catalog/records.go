@@ -87,14 +87,14 @@ func (f fields) with(name string, value any) fields {
 	return changed
 }
 
-// keyEncodings remembers the bytes of keys that other writers serialized differently than kbroker would, for as long as
-// the keys have a value. The latest encoding comes last.
+// keyEncodings remembers the exact bytes of each key that another writer serialized differently than kbroker would. An
+// entry is kept until the key is deleted. The latest encoding comes last.
 type keyEncodings map[key][]string
 
 // maxKeyEncodings is the number of encodings remembered per key. Redpanda uses a new one for each write.
 const maxKeyEncodings = 256
 
-// observe is called before each record is applied. had reports whether the key currently has a value.
+// observe is called before each record is applied. The had argument reports whether the key currently has a value.
 func (s keyEncodings) observe(k key, r Record, had bool) {
 	if r.Value == nil {
 		delete(s, k)
@@ -114,7 +114,7 @@ func (s keyEncodings) observe(k key, r Record, had bool) {
 // put returns the record that sets a key to a value.
 func (s keyEncodings) put(k key, value any) Record {
 	for _, encoding := range slices.Backward(s[k]) {
-		if _, pinned := sequenceOf([]byte(encoding)); !pinned { // a key with a seq field is invalid at any other offset
+		if _, pinned := sequenceOf([]byte(encoding)); !pinned { // a key with a seq field can't be reused at another offset
 			return Record{Key: []byte(encoding), Value: compact(value)}
 		}
 	}

@@ -61,7 +61,8 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 	return n, nil
 }
 
-// parse parses a candidate once. It may reference the versions that match a filter.
+// parse parses a candidate's schema, unless it is already parsed. The schema may reference only versions that match the
+// usable filter.
 func (c *Catalog) parse(n *candidate, usable Filter) error {
 	if n.parsed != nil {
 		return nil
@@ -245,7 +246,7 @@ func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision,
 	}
 	d := c.decideAddition(n.subject, number, e)
 	for _, v := range c.subjects[n.subject].all() {
-		if v.entry == e && v.deleted && len(c.referrers[v.key()]) == 0 { // the new version replaces it
+		if v.entry == e && v.deleted && len(c.referrers[v.key()]) == 0 { // the new version replaces this soft-deleted one
 			d.Records = append(d.Records, c.keyEncodings.remove(v.key())...)
 		}
 	}
@@ -306,12 +307,12 @@ func (c *Catalog) decideAddition(name string, number int32, e *entry) Decision {
 	}
 	value := schemaValue{Subject: name, Version: number, ID: e.id, Content: e.Content}
 	r := c.keyEncodings.put(versionKey(name, number), value)
-	r.OurForm = e.context == nil // it is a new entry
+	r.OurForm = e.context == nil // only a new entry is known to be in canonical form
 	d.Records = append(d.Records, r)
 	return d
 }
 
-// LookUp returns the version of a subject that has a schema.
+// LookUp returns the version under which a schema is registered in a subject.
 func (c *Catalog) LookUp(name string, d Draft, normalize bool, among Filter) (Version, error) {
 	if c.subjects[name].latest(among) == nil {
 		return Version{}, subjectNotFound(name)

@@ -9,7 +9,8 @@ import (
 )
 
 // ParseRequestBody recognizes a file that holds a request or response of the registry's API, {"schema": "..."}, instead
-// of a schema. Parsed as a JSON Schema, such a file would allow anything. The Type is empty if the body has none.
+// of a schema. Parsed as a JSON Schema, such a file would accept any record. The result's Type is empty if the body has
+// no schemaType.
 func ParseRequestBody(text string) (c Content, ok bool) {
 	var body fields
 	if json.Unmarshal([]byte(text), &body) != nil || body["schema"] == nil {

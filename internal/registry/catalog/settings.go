@@ -13,8 +13,8 @@ import (
 // direction.
 type Level string
 
-// The compatibility levels. Backward means that the new schema can read old data, and Forward that old schemas can read
-// new data.
+// The compatibility levels. Backward means that the new schema can read old data, and Forward means that old schemas
+// can read new data.
 const (
 	None               Level = "NONE"
 	Backward           Level = "BACKWARD"
@@ -34,7 +34,8 @@ func (l Level) transitive() bool { return strings.HasSuffix(string(l), "_TRANSIT
 func (l Level) backward() bool   { return l != None && l != Forward && l != ForwardTransitive }
 func (l Level) forward() bool    { return l != None && l != Backward && l != BackwardTransitive }
 
-// Settings is the configuration of a subject, a context or the whole registry. Empty fields are unset.
+// Settings is what the REST API calls a config: the configuration of a subject, a context or the whole registry. Empty
+// fields are unset.
 type Settings struct {
 	// Alias is the subject to which requests for this one are redirected.
 	Alias              string `json:"alias,omitempty"`
@@ -45,7 +46,8 @@ type Settings struct {
 	Level              Level  `json:"compatibilityLevel,omitempty"`
 	// Policy is STRICT or LENIENT, for JSON Schema.
 	Policy string `json:"compatibilityPolicy,omitempty"`
-	// Group names a metadata property. Only versions with the same value are compared.
+	// Group names a metadata property. Compatibility is checked only between versions that have the same value for that
+	// property.
 	Group            string    `json:"compatibilityGroup,omitempty"`
 	DefaultMetadata  *Metadata `json:"defaultMetadata,omitempty"`
 	OverrideMetadata *Metadata `json:"overrideMetadata,omitempty"`

@@ -49,7 +49,7 @@ type Client struct {
 }
 
 // New returns a Client without connecting. urls is a comma-separated list of one registry's URLs, which are tried in
-// order. Each may have a path and user:password; without a scheme it is http, or https if Options has TLS.
+// order. Each URL may have a path and user:password. The scheme defaults to http, or to https if Options.TLS is set.
 func New(urls string, options Options) (*Client, error) {
 	c := &Client{options: options}
 	c.options.Timeout = cmp.Or(options.Timeout, defaultTimeout)

@@ -74,7 +74,7 @@ type subjectVersion struct {
 	version int
 }
 
-// resolution follows the references of one schema, and fetches each once.
+// resolution follows the references of one schema, and fetches each referenced schema only once.
 type resolution struct {
 	client *Client
 	// parsed caches the parsed schemas. The value is nil while a schema's own references are being resolved.

@@ -18,7 +18,7 @@ import (
 // Latest selects a subject's latest version.
 const Latest = -1
 
-// Reference names a schema that another one uses.
+// Reference identifies a schema that another schema uses.
 type Reference = sr.SchemaReference
 
 // Definition is a schema as it is sent to a registry.
@@ -74,7 +74,7 @@ func (c *Client) Version(ctx context.Context, subject string, version int) (Vers
 
 // ByID returns the schema with an ID. subject, which may be empty, selects the context.
 func (c *Client) ByID(ctx context.Context, id int, subject string) (Version, error) {
-	// sr.Client.SchemaByID drops the subject, whose context is needed to resolve references.
+	// sr.Client.SchemaByID can't be used, because it discards the subject, whose context is needed to resolve references.
 	get := func(ctx context.Context, cl *sr.Client) (s sr.SubjectSchema, err error) {
 		err = cl.Do(ctx, http.MethodGet, "/schemas/ids/"+strconv.Itoa(id), nil, &s)
 		return s, err
@@ -88,7 +88,8 @@ func (c *Client) ByID(ctx context.Context, id int, subject string) (Version, err
 	return v, err
 }
 
-// Level returns the compatibility level in effect for a subject, such as BACKWARD, or the global one for "".
+// Level returns the compatibility level in effect for a subject, such as BACKWARD, or the global level if subject is
+// "".
 func (c *Client) Level(ctx context.Context, subject string) (string, error) {
 	level, err := call(ctx, c, func(ctx context.Context, cl *sr.Client) (sr.CompatibilityLevel, error) {
 		if subject != "" {
@@ -125,7 +126,8 @@ func (c *Client) Register(ctx context.Context, subject string, d Definition) (Ve
 	if subject == "" || subject == "." || subject == ".." {
 		return Version{}, fmt.Errorf("%q is not a valid subject name", subject)
 	}
-	// sr.Client.RegisterSchema drops the version, and CreateSchema fetches the schema once for each subject that has it.
+	// Neither method of sr.Client fits: RegisterSchema discards the version, and CreateSchema fetches the schema once for
+	// each subject that has it.
 	v, err := c.callForVersion(ctx, func(ctx context.Context, cl *sr.Client) (s sr.SubjectSchema, err error) {
 		err = cl.Do(ctx, http.MethodPost, "/subjects/"+url.PathEscape(subject)+"/versions", d.request(), &s)
 		return s, err
@@ -153,7 +155,7 @@ type CompatibilityResult struct {
 	Reasons []string
 }
 
-// allVersions makes sr check against all versions that the subject's level covers.
+// allVersions is the version argument that makes package sr check against all versions that the subject's level covers.
 const allVersions = -2
 
 // Check reports whether a subject would accept the schema as its next version. It changes nothing. A subject that does

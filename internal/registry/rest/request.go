@@ -24,7 +24,8 @@ type request struct {
 	arguments []string
 }
 
-// subject returns the subject in the path. Without one it returns the context, or "" for the whole registry.
+// subject returns the subject in the path. If the path has no subject, it returns the schema context, or "" for the
+// whole registry.
 func (q *request) subject() string {
 	if len(q.arguments) == 0 {
 		return catalog.Qualify(q.context, "")

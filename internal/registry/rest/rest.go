@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	// maxBodyBytes bounds a request's body. The largest schema fits.
+	// maxBodyBytes is the maximum size of a request body. It is large enough for the largest allowed schema.
 	maxBodyBytes = 10 << 20
-	// bodyBudget bounds the total body size of all requests in progress. Each counts as at least minBodyBytes, which
-	// bounds how many schemas are parsed concurrently.
+	// bodyBudget bounds the total body size of all requests in progress. Each request counts as at least minBodyBytes,
+	// which bounds how many schemas are parsed concurrently.
 	bodyBudget, minBodyBytes = 128 << 20, 256 << 10
 	// budgetTimeout is how long a request waits for its share of the budget.
 	budgetTimeout = 5 * time.Second

@@ -72,8 +72,8 @@ func routes() []route {
 	}
 }
 
-// match finds the request's route, and records its context and wildcard segments. If no route has the method, allowed
-// lists the path's methods; it is nil for an unknown path.
+// match finds the request's route, and records its context and wildcard segments. If no route matches the request's
+// method, allowed lists the methods that the path supports. allowed is nil for an unknown path.
 func (q *request) match(all []route) (found *route, allowed []string) {
 	var segments []string
 	for raw := range strings.FieldsFuncSeq(q.http.URL.EscapedPath(), func(r rune) bool { return r == '/' }) {
@@ -110,7 +110,8 @@ func (q *request) match(all []route) (found *route, allowed []string) {
 	return nil, allowed
 }
 
-// contextNamed returns the context that a path names, with or without its dot and colons.
+// contextNamed returns the schema context that a path segment names. The segment may omit the leading dot and the
+// colons.
 func contextNamed(name string) string {
 	return "." + strings.TrimPrefix(strings.Trim(name, ":"), ".")
 }

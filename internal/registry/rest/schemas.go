@@ -102,7 +102,7 @@ func (q *request) versionsOfID() (any, error) {
 	return page(q, uses, err)
 }
 
-// withGUID returns a version for each ID of the GUID that the path names.
+// withGUID returns one version for each schema ID that has the GUID given in the path.
 func (q *request) withGUID(c *catalog.Catalog) ([]catalog.Version, error) {
 	var guid catalog.GUID
 	if err := guid.UnmarshalText([]byte(q.arguments[0])); err != nil {

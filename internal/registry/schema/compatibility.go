@@ -15,7 +15,7 @@ type Policy uint8
 const (
 	// Strict assumes that an open object may have had any additional property.
 	Strict Policy = iota
-	// Lenient assumes that records have only the properties that their schema names, so that optional ones can be
+	// Lenient assumes that records have only the properties that their schema names, so that optional properties can be
 	// added and removed.
 	Lenient
 )

@@ -28,10 +28,9 @@ func (s Style) avro() avro.Style {
 }
 
 // ToJSON converts a record's data, without the schema ID prefix, to JSON on one line. indexes are the path to a
-// Protobuf message in its file; an empty path means the first. The other languages ignore them.
+// Protobuf message in its file; an empty path means the first message. The other languages ignore them.
 //
-// If a part of the record cannot be decoded or violates the schema, ToJSON returns both an error and what it could
-// read.
+// If part of the record cannot be decoded or violates the schema, ToJSON returns both an error and what it could read.
 func (s *Schema) ToJSON(data []byte, indexes []int, style Style) ([]byte, error) {
 	switch parsed := s.parsed.(type) {
 	case *avro.Schema:

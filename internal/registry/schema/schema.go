@@ -44,7 +44,7 @@ const byteOrderMark = "\uFEFF"
 // ErrTooLarge is wrapped in the errors for schemas beyond MaxBytes, MaxReferences or MaxTotalBytes.
 var ErrTooLarge = errors.New("the schema is too large")
 
-// Reference is a schema that another one uses.
+// Reference is a schema that another schema uses.
 type Reference struct {
 	// Name is the type's full name in Avro, the import's path in Protobuf, and the $ref in JSON Schema.
 	Name   string
@@ -63,7 +63,7 @@ type Schema struct {
 	refs       []Reference
 	parsed     language
 	normalized func() string
-	// referredBytes is the total length of its references.
+	// referredBytes is the total length of the schema's references.
 	referredBytes int
 }
 
@@ -167,7 +167,7 @@ func parseAvro(text string, refs []Reference, strict bool) (language, error) {
 	return avro.ParseStored(text, others)
 }
 
-// byName returns the references by their names. Of two with the same name, the nearer one wins.
+// byName returns the references by their names. If two references have the same name, the more direct one wins.
 func byName[T language](refs []Reference) map[string]T {
 	all := make(map[string]T, len(refs))
 	for _, ref := range slices.Backward(refs) {
@@ -199,12 +199,13 @@ func (s *Schema) TotalBytes() int { return len(s.Canonical()) + s.referredBytes 
 // Canonical returns the form that a registry stores and serves. Canonicalization is idempotent.
 func (s *Schema) Canonical() string { return s.parsed.Canonical() }
 
-// Normalized returns the form for normalize=true. If it is parsed again, it is both the canonical and the normalized
-// form of the result.
+// Normalized returns the form that is used for normalize=true. Parsing that text again yields a schema whose canonical
+// and normalized forms are both equal to the text.
 func (s *Schema) Normalized() string { return s.normalized() }
 
 // Identity returns a text that is equal for schemas that count as the same within a subject. For Avro it ignores the
-// order of custom attributes and whether a type is referenced or inlined. For the others it is the canonical form.
+// order of custom attributes and whether a type is referenced or inlined. For the other languages it is the canonical
+// form.
 func (s *Schema) Identity() string {
 	if a, ok := s.parsed.(*avro.Schema); ok {
 		return a.Identity()

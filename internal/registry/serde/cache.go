@@ -10,11 +10,12 @@ import (
 )
 
 const (
-	// maxCached bounds the lookups that a Codec caches, and maxCachedBytes the text of their schemas.
+	// maxCached limits the number of lookups that a Codec caches. maxCachedBytes limits the total size of the cached
+	// schema texts.
 	maxCached      = 4096
 	maxCachedBytes = 32 << 20
-	// failureLifetime is how long a failed lookup is cached, so that a series of records with an unknown ID does not
-	// cause a request each.
+	// failureLifetime is how long a failed lookup is cached, so that a series of records with an unknown ID does not cause
+	// one request per record.
 	failureLifetime = 5 * time.Second
 )
 
@@ -40,7 +41,7 @@ type lookupResult struct {
 	expires time.Time
 }
 
-// cache evicts the least recently used entry.
+// cache is an LRU cache of lookup results.
 type cache struct {
 	mu      sync.Mutex
 	results map[lookup]*list.Element

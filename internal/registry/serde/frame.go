@@ -14,7 +14,7 @@ import (
 const (
 	magicID, idBytes     = 0, 4
 	magicGUID, guidBytes = 1, 16
-	// maxIndexes bounds the path to a Protobuf message. Messages cannot nest that deeply.
+	// maxIndexes is the maximum number of Protobuf message indexes. No valid schema nests messages more deeply.
 	maxIndexes = 100
 )
 
@@ -23,7 +23,8 @@ type frame struct {
 	// Exactly one of id and guid is set.
 	id   int
 	guid string
-	// rest holds the bytes after the ID or GUID: a Protobuf message's indexes, then the payload unless it is in payload.
+	// rest holds the bytes after the ID or GUID: the message indexes (for Protobuf), followed by the payload. If a header
+	// identifies the schema, the payload is in the payload field instead.
 	rest []byte
 	// payload is set only if a header identifies the schema.
 	payload []byte

@@ -18,7 +18,7 @@ import (
 // ErrNotFound is wrapped in a Source's error if the registry has no such schema or subject.
 var ErrNotFound = errors.New("not found in the registry")
 
-// ErrNoSchema is Decode's error for a key or value without a schema ID: plain text or bytes, or nil.
+// ErrNoSchema is returned by Decode for a key or value that has no schema ID, such as plain text, raw bytes or nil.
 var ErrNoSchema = errors.New("it has no schema ID")
 
 // Registered is a schema in a registry.
@@ -132,7 +132,8 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 	return d, nil
 }
 
-// Target selects the schema to encode with: by ID if that is not 0, otherwise the Subject's latest version.
+// Target selects the schema to encode with. If ID is not 0, the schema with that ID is used; otherwise, the latest
+// version of Subject is used.
 type Target struct {
 	Subject string
 	ID      int

@@ -16,8 +16,8 @@ type Windows struct {
 // maxWindows is the maximum number of windows. If more are configured, fewer and larger windows are used instead.
 const maxWindows = 60
 
-// Normal returns normalized windows: zero values are replaced by Kafka's defaults, and more than maxWindows by fewer,
-// larger windows.
+// Normal returns normalized windows: zero values are replaced by Kafka's defaults, and if there are more than
+// maxWindows windows, they are replaced by fewer, larger ones.
 func (w Windows) Normal() Windows {
 	if w.Number <= 0 {
 		w.Number = 11

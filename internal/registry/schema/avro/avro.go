@@ -19,7 +19,8 @@ type Schema struct {
 // Canonical returns the schema as the Java library prints it. Referenced types appear by name.
 func (s *Schema) Canonical() string { return s.canonical }
 
-// Name returns the full name of a record, enum or fixed, and otherwise the type, such as "string".
+// Name returns the full name of a record, enum or fixed type. For any other type, it returns the type name, such as
+// "string".
 func (s *Schema) Name() string { return s.root.label() }
 
 type kind uint8

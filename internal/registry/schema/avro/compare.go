@@ -10,8 +10,9 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// Compare reports why reader cannot read what writer wrote, following the schema resolution in Avro's specification.
-// Names are compared without their namespace, only the reader's aliases apply, and logical types are ignored.
+// Compare adds to the report any reasons why the reader schema cannot read data written with the writer schema,
+// following the schema resolution in Avro's specification. Names are compared without their namespace, only the
+// reader's aliases apply, and logical types are ignored.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	c := comparison{report: report, reported: map[pair]bool{}, unions: map[*node]*branchIndex{}}
 	c.reportReasons(reader.root, writer.root, nil)
@@ -171,7 +172,7 @@ func missingSymbols(r, w *node) (missing []string) {
 	return missing
 }
 
-// writtenAs returns the fields of the record w that have the name of f, or one of its aliases.
+// writtenAs returns the fields of the writer's record w whose name is the name of f or one of f's aliases.
 func (c *comparison) writtenAs(f *field, w *node) (found []*field) {
 	c.report.Spend(len(f.aliases))
 	if i, ok := w.position[f.name]; ok {

@@ -39,7 +39,7 @@ const undecodable = `"<undecodable>"`
 var errOutputLimit = errors.New("the limit for an input of this size")
 
 // ToJSON converts a record in Avro's binary encoding. As with Confluent's serializers, a record of the schema "bytes"
-// has no length prefix. If only a part can be decoded, it returns that part and an error.
+// has no length prefix. If only part of the record can be decoded, it returns that part and an error.
 func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	d := decoder{data: data, style: style, limit: jsontree.OutputLimit(len(data))}
 	if s.root.kind == kindBytes {
@@ -315,7 +315,7 @@ func (d *decoder) union(n *node, depth int) error {
 	return err
 }
 
-// isAmbiguous reports whether the JSON of a union's branch could be mistaken for another branch.
+// isAmbiguous reports whether the JSON value of one union branch could be mistaken for a value of another branch.
 func (n *node) isAmbiguous(branch *node, value []byte) bool {
 	switch value[0] {
 	case '{':

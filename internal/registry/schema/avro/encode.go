@@ -20,8 +20,8 @@ const (
 // nullable.
 //
 // In the Readable style a value is stored exactly or rejected. The Standard style behaves like Java's JSON decoder: it
-// rounds floats, and interprets a string as the raw bytes of a decimal or UUID. Each style also accepts the other's
-// representation of unions and times.
+// rounds floats, and interprets a string as the raw bytes of a decimal or UUID. Each style also accepts the other
+// style's representation of unions and times.
 func (s *Schema) FromJSON(text []byte, style Style) ([]byte, error) {
 	v, err := jsontree.ParseExact(string(text))
 	if err != nil {
@@ -55,7 +55,8 @@ type encoder struct {
 	fatal error
 }
 
-// typeMismatch is the error for a value that does not match its type. Most are discarded, so the text is built lazily.
+// typeMismatch is the error for a value that does not match its type. Most of these errors are discarded, so the text
+// is built lazily.
 type typeMismatch struct {
 	typ   *node
 	value *jsontree.Value
@@ -193,7 +194,7 @@ func (e *encoder) float(n *node, v *jsontree.Value) error {
 	return nil
 }
 
-// binary returns the content of bytes or a fixed.
+// binary returns the content of a value of type bytes or fixed.
 func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
 	if n.logical == logicalDecimal && (v.Kind == jsontree.Number || e.exact()) {
 		if jsontree.IsNumber(v.Text) {

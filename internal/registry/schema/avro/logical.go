@@ -32,7 +32,8 @@ var logicalNames = [...]string{"", "decimal", "uuid", "date", "time-millis", "ti
 	"timestamp-micros", "timestamp-nanos", "local-timestamp-millis", "local-timestamp-micros", "local-timestamp-nanos"}
 
 const (
-	// maxDecimalDigits is the largest precision of a decimal that is shown as a number; a larger one stays bytes.
+	// maxDecimalDigits is the largest precision of a decimal that is shown as a number; a decimal with a larger precision
+	// is shown as bytes.
 	maxDecimalDigits = jsontree.MaxNumberLength - len("-0.")
 	uuidBytes        = 16
 	secondsPerDay    = 24 * 60 * 60
@@ -198,7 +199,7 @@ func specialFloat(v *jsontree.Value) (float64, bool) {
 	return 0, false
 }
 
-// countJSONKinds records in a union which JSON kinds a branch accepts.
+// countJSONKinds adds the JSON kinds that a branch accepts to the union's jsonKinds counts.
 func (n *node) countJSONKinds(branch *node) {
 	for k := range n.jsonKinds {
 		if branch.acceptsJSONKind(jsontree.Kind(k)) {

@@ -12,15 +12,17 @@ import (
 )
 
 const (
-	// maxNameBytes bounds a full name. A namespace is written once but is part of every name inside it.
+	// maxNameBytes is the maximum length of a full name. The limit is needed because a namespace is written only once, but
+	// is repeated in every full name inside it.
 	maxNameBytes = 4096
 	// maxAllNamesBytes bounds the total length of a schema's full names.
 	maxAllNamesBytes = 16 << 20
-	// maxDefaultSteps bounds the check of all defaults, which tries each branch of each union.
+	// maxDefaultSteps limits the work of validating all default values, which may try each branch of each union.
 	maxDefaultSteps = 10_000_000
 )
 
-// Parse parses a schema that may use the named types of others, which are its direct and indirect references.
+// Parse parses a schema. The others argument holds the schema's direct and indirect references, whose named types it
+// may use.
 func Parse(text string, others []*Schema) (*Schema, error) { return parse(text, others, true) }
 
 // ParseStored is Parse without the checks of names and defaults, which older registries did not perform.
@@ -142,7 +144,7 @@ func (p *parser) use(written, space string) (*node, error) {
 	return n, nil
 }
 
-// count applies the name limits to a new name.
+// count checks a new name against the limits on name length.
 func (p *parser) count(n name) error {
 	length := len(n.space) + len(n.short)
 	if length > maxNameBytes {
@@ -489,7 +491,7 @@ func (p *parser) isValidDefault(n *node, v *jsontree.Value, depth int) bool {
 	return v.Kind == jsontree.String
 }
 
-// bits returns the size of a number.
+// bits returns the size of a numeric type, in bits.
 func (n *node) bits() int {
 	if n.kind == kindInt || n.kind == kindFloat {
 		return 32

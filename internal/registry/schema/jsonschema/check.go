@@ -59,7 +59,7 @@ func (s *Schema) check(v *jsontree.Value, bytes int) error {
 	return nil
 }
 
-// failure is a violated rule. Most are discarded, so the text is built lazily.
+// failure is a violated rule. Most failures are discarded, so the text is built lazily.
 type failure struct {
 	at    *verdict.Path
 	value *jsontree.Value
@@ -81,7 +81,8 @@ type checker struct {
 	// steps is the remaining work budget. Once it is negative, results are meaningless.
 	steps int64
 	depth int
-	// undecided is set if a pattern could not be evaluated. That ends the check, whatever keyword the pattern is under.
+	// undecided is set if a pattern could not be evaluated. That ends the validation, regardless of the keyword that
+	// contains the pattern.
 	undecided    error
 	backtracking time.Duration
 	// scope is the dynamic scope: the schema resources that validation has entered, outermost first.
@@ -89,7 +90,7 @@ type checker struct {
 }
 
 // evaluated holds the indexes of the items or properties that keywords have evaluated. It is nil if no keyword needs
-// it.
+// this information.
 type evaluated map[int]bool
 
 func (e evaluated) add(i int) {
@@ -103,7 +104,7 @@ func (c *checker) spend(steps int) bool {
 	return c.steps >= 0
 }
 
-// check returns nil if v matches n, in which case it adds the evaluated items or properties to seen.
+// check returns nil if v matches n, in which case it adds the evaluated items or properties to the seen set.
 func (c *checker) check(n *node, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
 	if n == nil {
 		return nil
@@ -375,8 +376,8 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 	return c.check(n.otherwise, v, at, seen)
 }
 
-// branches counts the branches that v matches, and stops once it has found enough. If only one branch has v's type,
-// that branch's failure is also returned.
+// branches counts the branches that v matches, and stops once the count reaches the enough argument. If only one branch
+// has v's type, that branch's failure is also returned.
 func (c *checker) branches(all []*node, enough int, v *jsontree.Value, at *verdict.Path,
 	seen evaluated) (fitting int, intended *failure) {
 	candidates := 0

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// Compare reports why reader may reject a record that writer allows. Like Confluent's registry, it compares keyword by
-// keyword, and ignores format, propertyNames and the schema in contains. Of if/then/else it only considers whether they
-// are present.
+// Compare adds to the report any reasons why the reader schema may reject a record that the writer schema allows. Like
+// Confluent's registry, it compares keyword by keyword, and ignores format, propertyNames and the schema in contains.
+// Of if/then/else it only considers whether they are present.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	(&comparison{report: report}).run(reader, writer)
 }
@@ -40,7 +40,7 @@ func (c *comparison) run(reader, writer *Schema) {
 	c.reportReasons(c.shapes.of(reader.root), c.shapes.of(writer.root), nil)
 }
 
-// accepts reports whether r allows all that w allows.
+// accepts reports whether r accepts every value that w accepts.
 func (c *comparison) accepts(r, w *shape) bool {
 	if r == w || r.kind == shapeAnything || w.kind == shapeNothing {
 		return c.report.Spend(1)
@@ -176,8 +176,8 @@ func (j *rulePass) anyBranchAccepts(r, w *shape) bool {
 }
 
 // productToUnion compares a writer that has several conditions, such as a type and an enum, with a reader that has
-// several branches. Confluent's registry pairs the conditions with the branches, so it rejects the reader even if one
-// of its branches is the entire writer schema.
+// several branches. Confluent's registry pairs the conditions with the branches, so it reports an incompatibility even
+// if one of the reader's branches is identical to the entire writer schema.
 func (j *rulePass) productToUnion(r, w *shape, at *verdict.Path) {
 	for _, p := range w.parts {
 		if union := j.shapes.ofPart(p); union.isUnion() && j.accepts(r, union) {

@@ -7,7 +7,7 @@ import (
 )
 
 // Rules for the content of objects and arrays. A schema's content model describes the properties or items that it does
-// not name: open if they may be anything, closed if there may be none, and otherwise partially open.
+// not name: the model is open if they may have any value, closed if they are forbidden, and otherwise partially open.
 
 // member is "property" or "item", as used in error type names.
 type member string
@@ -195,7 +195,7 @@ func (j *rulePass) hasDefault(n *node) bool {
 	return false
 }
 
-// patternProperties compares the schemas of the patterns that both have.
+// patternProperties compares the schemas of the patterns that both r and w have.
 func (j *rulePass) patternProperties(r, w *objectRules, at *verdict.Path) {
 	written := make(map[string]*node, len(w.patterns))
 	for _, p := range w.patterns {

@@ -1,6 +1,6 @@
 // Package jsonschema parses JSON Schemas of the drafts 4, 6, 7, 2019-09 and 2020-12, prints and compares them as
-// Confluent's registry does, and checks records against them. It does no I/O: a $ref is found in the schema or its
-// references, never at its URL. A Schema is immutable.
+// Confluent's registry does, and checks records against them. It does no I/O: a $ref is resolved within the schema and
+// its references, and is never fetched from its URL. A Schema is immutable.
 //
 // A schema without $schema is treated as draft 7. "format" is an annotation, not a rule. Comparisons read $dynamicRef
 // and $recursiveRef as $ref. A record is rejected if a pattern cannot be evaluated within its time limit.
@@ -24,7 +24,7 @@ type Schema struct {
 	nodes map[*jsontree.Value]*node
 	// named holds the subschemas that have a URI: the root, those with an $id, and anchors.
 	named map[string]*node
-	// references are its direct and indirect references, by name.
+	// references holds the schema's direct and indirect references, by name.
 	references map[string]*Schema
 }
 
@@ -140,7 +140,7 @@ type node struct {
 	multipleOf *jsontree.Decimal
 	pattern    *pattern
 
-	// array and object are nil if the schema has none of their keywords.
+	// array and object are nil if the schema has no array keywords or no object keywords, respectively.
 	array  *arrayRules
 	object *objectRules
 

@@ -60,7 +60,7 @@ func parse(text string, references map[string]*Schema, strict bool) (*Schema, er
 	return s, nil
 }
 
-// failIfNew records an error that makes a new schema invalid.
+// failIfNew records an error that makes a schema invalid for registration, but is tolerated in a stored schema.
 func (p *parser) failIfNew(at *verdict.Path, format string, args ...any) {
 	if p.strict {
 		p.fail(at, format, args...)
@@ -131,7 +131,7 @@ type keywords struct {
 	at *verdict.Path
 }
 
-// get returns a keyword's value if it is of the kind.
+// get returns a keyword's value if that value has the given JSON kind.
 func (k keywords) get(keyword string, kind jsontree.Kind) *jsontree.Value {
 	v := k.n.source.Get(keyword)
 	if v != nil && v.Kind != kind {
@@ -150,7 +150,8 @@ func (k keywords) child(v *jsontree.Value, path ...string) *node {
 	return k.node(v, k.n.lexicalContext, k.at.To(path...))
 }
 
-// schemaSince returns the schema of a keyword that was introduced in the draft, or nil.
+// schemaSince returns the subschema of a keyword that was introduced in draft d. It returns nil if the keyword is
+// absent or the node's draft is older.
 func (k keywords) schemaSince(d draft, keyword string) *node {
 	if !k.since(d, keyword) {
 		return nil
@@ -264,7 +265,8 @@ func (k keywords) numbers() {
 		switch {
 		case l.of != typeNumber:
 			_, ok = k.count(keyword)
-		case l.exclusive && source.Get(keyword).Is(jsontree.Bool): // as in draft 4, where it modifies the inclusive limit
+		case l.exclusive && source.Get(keyword).Is(jsontree.Bool):
+			// In draft 4, an exclusive limit is a boolean that modifies the inclusive limit.
 			keyword = limits[i-2].keyword
 			ok = source.Get(l.keyword).IsTrue() && source.Get(keyword).Is(jsontree.Number)
 		default:

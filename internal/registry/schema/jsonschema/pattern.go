@@ -18,13 +18,14 @@ import (
 const (
 	// maxPatternBytes is the length of the longest pattern that can be evaluated.
 	maxPatternBytes = 16 << 10
-	// maxFoldingPatternBytes is the same for a case-insensitive pattern with non-ASCII characters, which is slow to
-	// compile.
+	// maxFoldingPatternBytes is the length of the longest case-insensitive pattern with non-ASCII characters. Such
+	// patterns are slow to compile.
 	maxFoldingPatternBytes = 256
-	// maxPatternSize bounds all compiled patterns of a schema, in instructions of about 40 bytes.
+	// maxPatternSize limits the total size of a schema's compiled patterns, in instructions. An instruction takes about 40
+	// bytes.
 	maxPatternSize = 1 << 20
-	// backtrackingTime bounds one match of the backtracking engine. It also bounds the total for one record or comparison:
-	// once that is exceeded, no further match starts.
+	// backtrackingTime is the time limit for one match of the backtracking engine. It also limits the total backtracking
+	// time for one record or comparison: once that total is exceeded, no further match starts.
 	backtrackingTime = time.Second
 )
 
@@ -39,7 +40,7 @@ type pattern struct {
 	backtracking func() (*regexp2.Regexp, error)
 }
 
-// cost returns the steps that matching s may take.
+// cost returns the number of steps that matching s may take.
 func (p *pattern) cost(s string) int {
 	return 1 + int(min(int64(len(s))*int64(max(p.size, 1))/32, 1<<30))
 }
@@ -76,7 +77,8 @@ func isUnusualSpace(r rune) bool {
 }
 
 // compileBacktracking tries ECMAScript's Unicode mode, which JSON Schema asks for, then its more tolerant legacy mode.
-// Java's extensions, which Confluent's serializers accept, come last unless the legacy mode would misread them.
+// A mode with Java's extensions, which Confluent's serializers accept, is tried last, unless the legacy mode would
+// misread the pattern.
 func compileBacktracking(text string) (engine *regexp2.Regexp, err error) {
 	if len(text) > maxPatternBytes || len(text) > maxFoldingPatternBytes && foldsWideRanges(translate(text)) {
 		return nil, errPatternTooLarge
@@ -132,7 +134,8 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 		return result
 	}
 	tree, err := syntax.Parse(translated, syntax.Perl)
-	// In ECMAScript, [] and [^] are complete classes and [[:alpha:]] is not one. Go has no surrogate pairs.
+	// Go's engine can't be used where the two syntaxes disagree: in ECMAScript, [] and [^] are complete character classes
+	// and [[:alpha:]] is not a POSIX class, and Go has no surrogate pairs.
 	linear := err == nil && !strings.Contains(text, "[]") && !strings.Contains(text, "[^]") &&
 		!strings.Contains(text, "[:") && !strings.Contains(strings.ToLower(text), `\ud`)
 	if linear {
@@ -153,7 +156,7 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 	return result
 }
 
-// translate rewrites ECMAScript's \uXXXX, which Go writes differently.
+// translate rewrites ECMAScript's \uXXXX escapes in Go's syntax.
 func translate(text string) string {
 	var out strings.Builder
 	for i := 0; i < len(text); i++ {
@@ -171,8 +174,8 @@ func translate(text string) string {
 	return out.String()
 }
 
-// foldsWideRanges reports whether a pattern may ignore case in a range beyond ASCII, which Go parses letter by letter.
-// ECMAScript has no flags inside a pattern.
+// foldsWideRanges reports whether a pattern may ignore case in a range beyond ASCII, which is slow because Go expands
+// such a range character by character. ECMAScript has no flags inside a pattern.
 func foldsWideRanges(text string) bool {
 	folds := false
 	for _, group := range strings.Split(text, "(?")[1:] {

@@ -15,7 +15,8 @@ import (
 const (
 	// ownScheme is the URI scheme of a schema without an $id.
 	ownScheme = "schema"
-	// maxURIBytes bounds a resolved $id. Each $ref below it is resolved against it.
+	// maxURIBytes is the maximum length of a resolved $id. The limit is needed because every $ref below an $id is resolved
+	// against that URI.
 	maxURIBytes = 2048
 	// maxAllURIsBytes bounds the total length of a schema's resolved URIs.
 	maxAllURIsBytes = 16 << 20
@@ -25,7 +26,8 @@ type unresolved struct {
 	n   *node
 	ref string
 	at  *verdict.Path
-	// dynamicAnchor is the anchor that makes the reference dynamic if its target has it; empty for $ref.
+	// dynamicAnchor is the anchor name that makes the reference dynamic, provided that the target declares that anchor. It
+	// is empty for $ref.
 	dynamicAnchor string
 }
 
@@ -57,7 +59,8 @@ func (p *parser) countURI(uri string, at *verdict.Path) string {
 // identifiers records the URIs that a node declares.
 func (k keywords) identifiers() {
 	n, named := k.n, k.schema.named
-	if n.document != k.schema { // part of a referenced document that only this schema treats as a schema
+	// The node is in a referenced document that doesn't itself treat the node as a schema, so its URIs are not recorded.
+	if n.document != k.schema {
 		named = map[string]*node{}
 	}
 	keyword := "$id"
@@ -108,7 +111,7 @@ func (k keywords) references() {
 		if !ok || k.n.draft < draft2019 {
 			continue
 		}
-		if holder == nil { // a node holds one reference; further ones go into allOf
+		if holder == nil { // a node holds only one reference; the others go into allOf
 			holder = &node{lexicalContext: k.n.lexicalContext}
 			k.n.allOf = append(k.n.allOf, holder)
 		}
@@ -122,7 +125,7 @@ func (k keywords) references() {
 }
 
 func (p *parser) resolveAll() {
-	for i := 0; i < len(p.unresolved) && p.err == nil; i++ { // resolving one may add more
+	for i := 0; i < len(p.unresolved) && p.err == nil; i++ { // resolving a reference may append more of them
 		u := p.unresolved[i]
 		if _, isMetaSchema := draftOf(u.ref); isMetaSchema {
 			continue
@@ -191,7 +194,8 @@ func (p *parser) resolveRef(u unresolved) *node {
 	return p.node(v, in, u.at) // under an unknown keyword, such as OpenAPI's "components"
 }
 
-// findByID finds a referenced schema whose name is the URI, or a subschema of one whose $id is the URI.
+// findByID returns the referenced schema whose name is the URI, or else the subschema of a referenced schema whose $id
+// is the URI.
 func (p *parser) findByID(uri string) *node {
 	if p.byID == nil {
 		p.byID = map[string]*node{}

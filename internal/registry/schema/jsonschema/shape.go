@@ -22,7 +22,7 @@ const (
 )
 
 // shape is a schema in the form used for comparison, with one constraint at a time. A node with several constraints is
-// an allOf of them, a list of types is an anyOf, and a $ref is its target.
+// an allOf of them, a list of types is an anyOf, and a $ref is replaced by its target.
 type shape struct {
 	kind shapeKind
 	n    *node

@@ -36,7 +36,8 @@ func builtIn(path string) (protoreflect.FileDescriptor, error) {
 	return first.(protoreflect.FileDescriptor), nil
 }
 
-// builtInText returns the declarations of a built-in file as clients ship it, without comments and options, or "".
+// builtInText returns the declarations of a built-in file as clients ship it, without comments and options. It returns
+// "" if the path is not that of a built-in file.
 func builtInText(path string) string {
 	name, isProto := strings.CutSuffix(path, ".proto")
 	folder, name := name[:max(strings.LastIndexByte(name, '/'), 0)], name[strings.LastIndexByte(name, '/')+1:]
@@ -207,7 +208,7 @@ func confluentText(name string) string {
 		return `message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`
 	case "confluent/type/variant":
 		return `message Variant { bytes metadata = 1; bytes value = 2; }`
-	case "confluent/types/decimal": // the path that the Python and Go clients have used for it
+	case "confluent/types/decimal": // an alternative path that the Python and Go clients have used
 		return `import public "confluent/type/decimal.proto";`
 	}
 	return ""

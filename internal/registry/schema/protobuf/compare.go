@@ -10,7 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/verdict"
 )
 
-// Compare reports why reader cannot read what writer wrote. Messages are matched by name, and fields by number.
+// Compare adds to the report any reasons why the reader schema cannot read data written with the writer schema.
+// Messages are matched by name, and fields by number.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	c := comparison{report: report, reader: reader.file, writer: writer.file,
 		seen: map[[2]protoreflect.FullName]bool{}}
@@ -33,7 +34,8 @@ type comparison struct {
 	seen     map[[2]protoreflect.FullName]bool
 }
 
-// localName returns a name without its package if it is from one of the two files, whose packages may differ.
+// localName returns a descriptor's name. The package is omitted if the descriptor is declared in the reader's or the
+// writer's file, because the packages of those two files may differ.
 func (c *comparison) localName(d protoreflect.Descriptor) string {
 	if file := d.ParentFile(); (file == c.reader || file == c.writer) && file.Package() != "" {
 		return string(d.FullName()[len(file.Package())+1:])
@@ -117,9 +119,10 @@ func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 }
 
 // oneof reports an incompatibility if the writer could set two of the oneof's fields at the same time, since the reader
-// would lose one.
+// would lose one of the values.
 func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.MessageDescriptor) {
-	// Count each field that was outside a oneof, and each oneof that fields come from.
+	// Count where the oneof's fields were in the writer: each field outside a oneof counts once, and so does each of the
+	// writer's oneofs.
 	origins, fromOneof := map[protoreflect.Descriptor]bool{}, false
 	for i := range r.Fields().Len() {
 		switch written := w.Fields().ByNumber(r.Fields().Get(i).Number()); {
@@ -141,7 +144,7 @@ func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.Messag
 	}
 }
 
-// wireFamily returns the same kind for all kinds that can read each other's values.
+// wireFamily maps all kinds that are wire-compatible with each other to the same kind.
 func wireFamily(k protoreflect.Kind) protoreflect.Kind {
 	switch k {
 	case protoreflect.Int32Kind, protoreflect.Uint32Kind, protoreflect.Uint64Kind, protoreflect.BoolKind,

@@ -24,7 +24,7 @@ type input struct {
 
 func (in *input) message(m protoreflect.MessageDescriptor, v *jsontree.Value, at *verdict.Path) error {
 	if m.ParentFile().Path() == "google/protobuf/wrappers.proto" && v.Kind != jsontree.Null {
-		// protojson's error names the wrapper's own field, which does not appear in the input.
+		// Check the value here, because protojson's error names the wrapper's own field, which does not appear in the input.
 		if protojson.Unmarshal(jsontree.Form{}.Append(nil, v), dynamicpb.NewMessage(m)) != nil {
 			return fmt.Errorf("at %s: %s is not a valid %s", at, jsontree.Describe(v), m.FullName())
 		}

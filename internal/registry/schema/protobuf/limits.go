@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// maxNameBytes bounds a full name. A package is written once but is part of every name in the file.
+	// maxNameBytes is the maximum length of a full name. The limit is needed because a package is written only once, but
+	// is repeated in every full name in the file.
 	maxNameBytes = 1024
 	// maxScopes bounds the number of components in a package name, because each adds a scope in which types are looked up.
 	maxScopes = 32
@@ -21,7 +22,7 @@ const (
 	maxTypeSearches = 1 << 28
 )
 
-// sizeCheck applies the limits that keep the runtime's work proportional to the text.
+// sizeCheck applies the limits that keep the Protobuf runtime's work proportional to the size of the schema text.
 type sizeCheck struct {
 	declarations int
 	err          error

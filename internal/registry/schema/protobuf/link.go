@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// maxNamesKept bounds the number of paths under which a schema caches its file.
+// maxNamesKept is the maximum number of import paths for which a schema caches its file descriptor.
 const maxNamesKept = 4
 
 // importer finds the files that a schema imports.
@@ -49,7 +49,8 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 		return nil, err
 	}
 	s.types = sync.OnceValue(func() *dynamicpb.Types {
-		files, _ := register(append([]protoreflect.FileDescriptor{s.file}, imports...)) // a name conflict only hides a file
+		// Ignore name conflicts: they only hide a file from type lookups.
+		files, _ := register(append([]protoreflect.FileDescriptor{s.file}, imports...))
 		return dynamicpb.NewTypes(files)
 	})
 	return s, nil
@@ -101,7 +102,7 @@ func indexSet(indexes []int32) map[int]bool {
 	return set
 }
 
-// find returns a file, or nil.
+// find returns the file with the given import path, or nil if there is none.
 func (from importer) find(path string) (protoreflect.FileDescriptor, error) {
 	if given := from.given[path]; given != nil {
 		return given.fileNamed(path)
@@ -160,12 +161,12 @@ func (s *Schema) build(path string) (_ protoreflect.FileDescriptor, err error) {
 		return nil, wrapLibraryError(err)
 	}
 	file := protoimpl.DescBuilder{RawDescriptor: raw, FileRegistry: s.outside}.Build().File
-	file.Imports() // most of the work is deferred to the first use
+	file.Imports() // force the initialization that the runtime defers until first use
 	return file, nil
 }
 
-// register returns the files with all their imports, and the first name conflict among them. Of two files with the same
-// path, the nearer one wins.
+// register returns the files with all their imports, and the first name conflict among them. If two files have the same
+// path, the one that is nearer to the roots wins.
 func register(roots []protoreflect.FileDescriptor) (files *protoregistry.Files, clash error) {
 	files = new(protoregistry.Files)
 	queue, seen := slices.Clone(roots), map[string]bool{}

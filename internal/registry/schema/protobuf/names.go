@@ -39,8 +39,8 @@ type names struct {
 	err error
 }
 
-// resolveNames checks the names that a file declares, and qualifies those that it uses. It returns the types that come
-// from other files.
+// resolveNames checks the names that a file declares, and fully qualifies the type names that the file uses. It returns
+// the types that come from other files.
 func resolveNames(file *descriptorpb.FileDescriptorProto,
 	imports []protoreflect.FileDescriptor, strict bool) (map[fullName]protoreflect.Descriptor, error) {
 	n := names{own: map[fullName]fieldType{}, visible: map[string]bool{}, used: map[fullName]protoreflect.Descriptor{},
@@ -79,7 +79,7 @@ func (n *names) fail(format string, args ...any) {
 	}
 }
 
-// markVisible makes a file visible, and those that it imports publicly.
+// markVisible marks a file as visible, together with the files that it imports publicly.
 func (n *names) markVisible(file protoreflect.FileDescriptor) {
 	if n.visible[file.Path()] {
 		return

@@ -86,7 +86,7 @@ type resolver interface {
 	protoregistry.MessageTypeResolver
 }
 
-// interpret sets options through the text format, in which (a).b = 1 is [a] { b: 1 }.
+// interpret sets options through the text format, in which the option (a).b = 1 is written as [a] { b: 1 }.
 func interpret(options optionsMessage, extension func(name string) string, types resolver) {
 	var left []*descriptorpb.UninterpretedOption
 	for _, o := range options.GetUninterpretedOption() {
@@ -122,7 +122,8 @@ func interpret(options optionsMessage, extension func(name string) string, types
 // types were known.
 func readCustomOptions(file *descriptorpb.FileDescriptorProto, types func() *dynamicpb.Types) (err error) {
 	eachOptions(file, func(scope string, options optionsMessage) {
-		setUninterpreted(options, nil) // protoc leaves no uninterpreted options, and they are unvalidated
+		// Drop uninterpreted options: protoc never emits any, and they have not been validated.
+		setUninterpreted(options, nil)
 		unknown := options.ProtoReflect().GetUnknown()
 		if len(unknown) == 0 || err != nil {
 			return
@@ -229,7 +230,8 @@ type option struct {
 	value value
 }
 
-// interpreted returns the options that are set in their fields, by number. A repeated option appears once per item.
+// interpreted returns the interpreted options, which are set as fields of the options message, ordered by field number.
+// A repeated option appears once per item.
 func interpreted(options optionsMessage) (all []option) {
 	for _, field := range fieldsOf(options.ProtoReflect(), "(%s)") {
 		switch {
@@ -245,7 +247,8 @@ func interpreted(options optionsMessage) (all []option) {
 	return all
 }
 
-// fieldsOf returns the fields that are set, by number. extension is the format of an extension's name.
+// fieldsOf returns the fields that are set, ordered by field number. extension is the format string for the name of an
+// extension.
 func fieldsOf(m protoreflect.Message, extension string) []option {
 	var set []protoreflect.FieldDescriptor
 	m.Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {

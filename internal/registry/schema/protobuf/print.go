@@ -133,7 +133,8 @@ func (p printer) imports(file *descriptorpb.FileDescriptorProto) {
 	}
 }
 
-// scope holds the messages of a file or a message that are printed as part of a field: groups and the entries of maps.
+// scope tracks the messages, within a file or a message, that are printed as part of a field instead of on their own:
+// groups and map entries.
 type scope struct {
 	inside map[*fieldProto]*messageProto
 	taken  map[*messageProto]bool

@@ -46,14 +46,15 @@ type Schema struct {
 	named map[string]protoreflect.FileDescriptor
 }
 
-// Parse parses .proto text, or a FileDescriptorProto in base64. imports holds the files that it may import besides the
-// built-in ones, by their paths. Any other import is ignored, which is harmless if it is only needed for options.
+// Parse parses .proto text, or a FileDescriptorProto in base64. imports holds, by path, the files that the schema may
+// import in addition to the built-in ones. Any other import is ignored, which is harmless if that import is only needed
+// for options.
 func Parse(text string, imports map[string]*Schema) (*Schema, error) {
 	return parse(text, importer{given: imports, strict: true})
 }
 
-// ParseStored is like Parse, but accepts what older registries did not check: types that nothing defines, and
-// declarations that break protoc's rules, such as a field number that is used twice.
+// ParseStored is like Parse, but accepts what older registries did not check: undefined types, and declarations that
+// break protoc's rules, such as a field number that is used twice.
 func ParseStored(text string, imports map[string]*Schema) (*Schema, error) {
 	return parse(text, importer{given: imports})
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
-// Names selects the field names in JSON.
+// Names selects how field names are spelled in JSON.
 type Names uint8
 
 const (
@@ -30,7 +30,7 @@ const (
 
 var errNoMessage = errors.New("the schema has no message")
 
-// message returns the message at the end of a path of indexes. No path means the first message.
+// message returns the message at the end of a path of indexes. An empty path selects the first message.
 func (s *Schema) message(indexes []int) (protoreflect.MessageDescriptor, error) {
 	if s.file.Messages().Len() == 0 {
 		return nil, errNoMessage
@@ -97,9 +97,9 @@ func (s *Schema) pathTo(name string) (path []int) {
 	return path
 }
 
-// ToJSON converts a message by Protobuf's JSON mapping, including fields that have their zero value. It skips fields
-// whose numbers the schema does not know, as every reader does. If only a part can be decoded, it returns that part and
-// an error. An Any of an unknown type is shown with its payload in base64.
+// ToJSON converts a message to JSON according to Protobuf's JSON mapping, including fields that have their zero value.
+// It skips fields whose numbers the schema does not know, as every reader does. If only part of the message can be
+// decoded, it returns that part and an error. An Any of an unknown type is shown with its payload in base64.
 func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err error) {
 	defer recoverAsError(&err)
 	in, m, err := s.inspect(data, indexes)
@@ -140,7 +140,8 @@ func (s *Schema) inspect(data []byte, indexes []int) (*inspection, proto.Message
 	return in, m, err
 }
 
-// anyResolver resolves unknown types to BytesValue, into which an inspection has wrapped their payloads.
+// anyResolver resolves unknown types to BytesValue. This works because an inspection has already wrapped the payloads
+// of unknown types in a BytesValue.
 type anyResolver struct{ *dynamicpb.Types }
 
 func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, error) {
@@ -167,7 +168,7 @@ func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byt
 	// The check for required fields visits all fields of each message, so it is deferred until the limits are checked.
 	format := proto.UnmarshalOptions{Resolver: in.types, RecursionLimit: maxDepth, AllowPartial: true}
 	if err := format.Unmarshal(data, m); err != nil {
-		in.softErr = cmp.Or(in.softErr, wrapLibraryError(err)) // m has the fields before the error
+		in.softErr = cmp.Or(in.softErr, wrapLibraryError(err)) // m still has the fields that precede the error
 	}
 	return m, in.message(m, depth)
 }
@@ -302,8 +303,8 @@ func (in *inspection) single(f protoreflect.FieldDescriptor, v protoreflect.Valu
 	return nil
 }
 
-// FromJSON converts JSON with either kind of names to a message. If exact is set, it rejects numbers that would be
-// rounded.
+// FromJSON converts JSON to a message. Field names may be written as in the .proto file or in lowerCamelCase. If exact
+// is set, it rejects numbers that would be rounded.
 func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) (_ []byte, err error) {
 	defer recoverAsError(&err)
 	descriptor, err := s.message(indexes)

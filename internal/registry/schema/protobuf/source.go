@@ -18,15 +18,16 @@ const (
 	// maxSyntaxDepth bounds the depth of the syntax tree. Each nesting level of an option's value takes two levels of the
 	// tree.
 	maxSyntaxDepth = 3 * maxDepth
-	// maxCopiedTokens bounds the options of statements with several extension ranges: each range gets a copy.
+	// maxCopiedTokens limits the total size of the options in statements that declare several extension ranges, because
+	// each range gets its own copy of the options.
 	maxCopiedTokens = 10_000
-	// maxRescannedBytes bounds the number of reserved names, imports and map entries multiplied by the length of the
-	// longest line, because the parser rescans the line to find the column of each.
+	// maxRescannedBytes limits a product: the number of reserved names, imports and map entries, times the length of the
+	// longest line. The parser rescans the line to find the column of each such item.
 	maxRescannedBytes = 1 << 27
 )
 
-// source is a parsed text: a descriptor whose names are as they were written and whose options are uninterpreted, and
-// the syntax tree for what a descriptor does not keep.
+// source is a parsed .proto text. It consists of a descriptor, with names as they were written and uninterpreted
+// options, and of the syntax tree, which has the details that a descriptor does not keep.
 type source struct {
 	file   *descriptorpb.FileDescriptorProto
 	result parser.Result
@@ -53,7 +54,8 @@ func parseSource(text string, strict bool) (*source, error) {
 	if err := checkSize(file); err != nil {
 		return nil, err
 	}
-	eachField(file, func(f *descriptorpb.FieldDescriptorProto) { f.JsonName = nil }) // keep only explicit ones
+	// Keep only explicit json_name options.
+	eachField(file, func(f *descriptorpb.FieldDescriptorProto) { f.JsonName = nil })
 	return &source{file, result}, nil
 }
 
@@ -104,8 +106,8 @@ func withPosition(err error) error {
 	return wrapLibraryError(err)
 }
 
-// checkTree rejects a tree that is too deep for recursion or too costly to convert to a descriptor, and invalid field
-// labels that would not be visible in the descriptor.
+// checkTree rejects a tree that is too deep for recursion or too costly to convert to a descriptor, and also rejects
+// invalid field labels that would not be visible in the descriptor.
 func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	proto2 := tree.Edition == nil && (tree.Syntax == nil || tree.Syntax.Syntax.AsString() == "proto2")
 	copied, longestLine, rescanned := 0, 0, int64(0)
@@ -146,7 +148,8 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	return visit(tree, nil, 0)
 }
 
-// columnLookups returns how often the parser computes a column for the node, even if the node is valid.
+// columnLookups returns how many times the parser computes a column number for the node. It does so even if the node is
+// valid.
 func columnLookups(n ast.Node) int {
 	switch n := n.(type) {
 	case *ast.ReservedNode:
@@ -179,8 +182,8 @@ func (s *source) isMapShorthand(m *descriptorpb.DescriptorProto) bool {
 	return created
 }
 
-// putMapEntriesLast gives each nested message the index that it has in the text, by which Java's serializer identifies
-// it.
+// putMapEntriesLast moves generated map entries after the other nested messages. Each nested message then has the index
+// that it has in the text, which is how Java's serializer identifies it.
 func (s *source) putMapEntriesLast() {
 	eachMessage(s.file.MessageType, func(m *descriptorpb.DescriptorProto) {
 		var written, created []*descriptorpb.DescriptorProto

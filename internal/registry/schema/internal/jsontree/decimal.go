@@ -10,8 +10,8 @@ import (
 // maxExponent caps exponents, so that sums of exponents cannot overflow.
 const maxExponent = 1 << 40
 
-// Decimal is a number's exact value: Digits times ten to the power of Exponent. Equal numbers are equal structs, and no
-// operation takes longer for a huge exponent.
+// Decimal is a number's exact value: Digits times ten to the power of Exponent. Equal numbers are equal structs, and
+// the cost of an operation does not grow with the exponent.
 type Decimal struct {
 	Negative bool
 	// Digits has no leading or trailing zeros, and is empty for 0.

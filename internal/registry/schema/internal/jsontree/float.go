@@ -5,7 +5,8 @@ import (
 	"strconv"
 )
 
-// doubleDigits is the number of significant digits that identifies any double. C's printf("%.17g") prints that many.
+// doubleDigits is the number of significant digits that is enough to identify any double uniquely. C's printf("%.17g")
+// prints that many.
 const doubleDigits = 17
 
 // CheckFloat returns an error if storing a number as a float of 32 or 64 bits would change it. The literal must equal

@@ -1,5 +1,5 @@
-// Package jsontree holds JSON as it was written: keys keep their order and numbers their digits. Canonical forms of
-// schemas depend on both, and encoding/json's maps and floats keep neither.
+// Package jsontree represents JSON as it was written, preserving the order of keys and the digits of numbers. The
+// canonical form of a schema depends on both, and encoding/json loses both when it decodes into maps and floats.
 package jsontree
 
 import (
@@ -13,7 +13,7 @@ import (
 const (
 	// MaxDepth is how deeply arrays and objects may nest, in schemas and in records. Java's parser has the same limit.
 	MaxDepth = 1000
-	// MaxNumberLength bounds the length of a number's literal. Arithmetic on longer ones would be slow.
+	// MaxNumberLength bounds the length of a number's literal. Arithmetic on longer literals would be slow.
 	MaxNumberLength = 1000
 	// indexedKeys is the number of keys at which an object switches to a map for lookups.
 	indexedKeys = 12

@@ -6,7 +6,7 @@ const stepsPerPair = 4
 type outcome uint8
 
 const (
-	// pending pairs are being compared. assumed pairs are pending pairs that a cycle has reached again.
+	// A pair is pending while it is being compared. It becomes assumed if a cycle reaches it again during that comparison.
 	pending outcome = iota + 1
 	assumed
 	yes
@@ -20,8 +20,9 @@ type Memo[Pair comparable] struct {
 	accepted []Pair
 }
 
-// Decide reports whether a pair is compatible, calling compare unless it is cached. A pair that is reached again while
-// it is being compared is assumed to be compatible. If that proves wrong, the conclusions drawn from it are discarded.
+// Decide reports whether a pair is compatible, calling compare unless the result is cached. A pair that is reached
+// again while it is being compared is assumed to be compatible. If that assumption proves wrong, the cached results
+// that may depend on it are discarded.
 func (m *Memo[Pair]) Decide(r *Report, pair Pair, compare func() bool) bool {
 	if known := m.known[pair]; known != 0 {
 		if known == pending {

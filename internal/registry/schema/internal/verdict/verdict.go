@@ -1,4 +1,5 @@
-// Package verdict collects the reasons why one schema cannot read what another wrote, and bounds the comparison's work.
+// Package verdict collects the reasons why one schema cannot read data written with another schema, and bounds the
+// comparison's work.
 package verdict
 
 import (
@@ -14,7 +15,7 @@ const (
 	MaxDepth = 10_000
 	// MaxReasons bounds the number of reported reasons.
 	MaxReasons = 100
-	// maxPathBytes is how much of the end of a path is reported.
+	// maxPathBytes is the maximum length of a reported path. Only the end of a longer path is shown.
 	maxPathBytes = 1000
 )
 
@@ -78,7 +79,8 @@ func (r *Report) Reasons() []string {
 		"within %d steps and %d levels; the compatibility level NONE skips the comparison'}", MaxSteps, MaxDepth))
 }
 
-// Path is a position in a schema or a record. Descending costs the same at any depth. nil is the root.
+// Path is a position in a schema or a record. Appending to a path takes constant time at any depth. A nil Path is the
+// root.
 type Path struct {
 	parent *Path
 	name   string
