@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the operations on the local log that tiered storage needs. The log doesn't track which segments have
-// been copied to remote storage; callers pass in the offset up to which they have.
+// been copied to remote storage. Instead, callers pass in the offset up to which the log has been copied.
 
 // SegmentInfo describes a segment, or the part of a segment from a given offset on.
 type SegmentInfo struct {
