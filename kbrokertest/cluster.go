@@ -27,8 +27,8 @@ type Cluster struct {
 
 // StartCluster starts a cluster of n brokers and returns when all are ready. Each broker keeps its data until the test
 // ends, so that it can be stopped and started again. The options apply to all brokers. By default, new topics have as
-// many replicas as there are brokers, up to three. With acks=all, records are acknowledged once two of three brokers
-// have them.
+// many replicas as there are brokers, up to three. With acks=all, a write then needs at least two of three replicas to
+// be in sync.
 func StartCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, brokers: make([]*Broker, n)}

@@ -57,7 +57,7 @@ type (
 	Moment = faults.Moment
 	// Sender is the type of [Fault.From]: FromClients or FromBrokers.
 	Sender = faults.Sender
-	// Rule is the name under which FaultState embeds a Fault.
+	// Rule is an alias of Fault. It is the name of the embedded field in FaultState.
 	Rule = Fault
 	// FaultHit is a request that a fault has hit: its Time, Broker, API, Version, ClientID, Address and Request.
 	FaultHit = faults.Hit

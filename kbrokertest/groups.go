@@ -48,8 +48,8 @@ func (c *Control) Rebalance(t testing.TB, group string) {
 	check(t, err)
 }
 
-// Evict removes a member, as if its session had timed out. member is a member ID, instance ID or client ID; "" means
-// all members.
+// Evict removes a member, as if its session had timed out. The member argument is a member ID, instance ID or client
+// ID; "" means all members.
 func (c *Control) Evict(t testing.TB, group, member string) {
 	t.Helper()
 	_, err := c.c.Evict(t.Context(), control.Eviction{Group: group, Member: member})

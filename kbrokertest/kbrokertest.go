@@ -1,6 +1,6 @@
 // Package kbrokertest starts a broker for a Go test: in the test's process, in memory, on a free port of 127.0.0.1,
-// within milliseconds. Any number of brokers can run side by side. They read neither the environment nor configuration
-// files. When the test ends, the broker stops and leaves nothing behind: no goroutine and no file.
+// within milliseconds. Any number of brokers can run side by side. These brokers read neither the environment nor
+// configuration files. When the test ends, the broker stops and leaves nothing behind: no goroutine and no file.
 //
 //	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 3))
 //	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
@@ -23,8 +23,8 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// DefaultMemoryBudget is how much memory a broker's records may take, in bytes. Requests may use an additional quarter
-// of that amount.
+// DefaultMemoryBudget is how much memory a broker's records may take, in bytes. In-flight requests may use an
+// additional 25%.
 const DefaultMemoryBudget = localcluster.DefaultMemoryBudget
 
 // Broker is a running broker.
@@ -65,14 +65,15 @@ func Flag(name string, values ...string) Option {
 	return func(o *options) { o.given.Own[name] = values }
 }
 
-// KafkaVersion makes the broker behave as a Kafka release, such as "3.6": its request versions, features and defaults.
+// KafkaVersion makes the broker emulate a Kafka release, such as "3.6", with that release's API versions, features and
+// defaults.
 func KafkaVersion(version string) Option { return Flag("kafka-version", version) }
 
 // MemoryBudget limits the memory for records, in bytes. The default is DefaultMemoryBudget.
 func MemoryBudget(bytes int64) Option { return Flag("memory-budget", strconv.FormatInt(bytes, 10)) }
 
 // Dir keeps the data on disk, in this directory, instead of in memory. A broker that is later started with the same
-// directory loads it. In a cluster, each broker uses a subdirectory.
+// directory loads that data. In a cluster, each broker uses a subdirectory.
 func Dir(path string) Option { return Flag("data-dir", path) }
 
 // TieredStorage lets topics set remote.storage.enable=true. The object store is in memory, and all brokers of a cluster
@@ -86,8 +87,8 @@ func Port(port int) Option { return Flag("listen", net.JoinHostPort("127.0.0.1",
 // anything outside the process, so the broker and its clients can run in a testing/synctest bubble.
 func NoPort() Option { return func(o *options) { o.noPort = true } }
 
-// Logger makes the broker log to log, at every level that log accepts, unless Flag("log-level") restricts it. Without
-// Logger, only warnings and errors are logged, to the test's log.
+// Logger sends the broker's log to the given logger, at every level that the logger accepts, unless Flag("log-level")
+// sets a higher level. Without Logger, only warnings and errors are logged, to the test's log.
 func Logger(log *slog.Logger) Option { return func(o *options) { o.log = log } }
 
 // Start starts a broker and returns when it is ready. The broker stops when the test ends. If it can't start, the test

@@ -57,8 +57,8 @@ func exit(err error) {
 	os.Exit(1)
 }
 
-// noTest stands in for the testing.TB of a cluster that is shared by a whole package. It panics where a test would
-// fail, so that the stack trace shows the caller.
+// noTest stands in for the testing.TB of a cluster that is shared by a whole package. It panics instead of failing a
+// test, so that the stack trace shows the caller.
 type noTest struct{ testing.TB }
 
 func (noTest) Helper()                           {}

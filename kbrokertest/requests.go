@@ -16,15 +16,16 @@ type RequestFilter = journal.Filter
 type Request = journal.Request
 
 // ClearRequests clears the request log, so that counts start at 0. Call it before Produce and Fetch requests that you
-// want to count: recording them is expensive, so it starts only with the first call that uses the request log.
+// want to count: recording them is expensive, so the broker starts recording them only at the first call that uses the
+// request log.
 func (c *Control) ClearRequests(t testing.TB) {
 	t.Helper()
 	_, err := c.c.ClearRequests(t.Context(), rest.Nothing{})
 	check(t, err)
 }
 
-// Requests returns the latest matching requests, oldest first. A request appears as soon as its client has the
-// response.
+// Requests returns the latest matching requests, oldest first. A request is included by the time its client has
+// received the response.
 func (c *Control) Requests(t testing.TB, f RequestFilter) []Request {
 	t.Helper()
 	list, err := c.c.ListRequests(t.Context(), control.RequestQuery{Filter: f, Limit: 1 << 30})
@@ -32,7 +33,8 @@ func (c *Control) Requests(t testing.TB, f RequestFilter) []Request {
 	return list.Requests
 }
 
-// CountRequests returns how many requests match. It fails the test if the log has already dropped some.
+// CountRequests returns how many requests match. It fails the test if requests have already been evicted from the
+// request log.
 //
 //	if n := b.CountRequests(t, kbrokertest.RequestFilter{API: "OffsetCommit", Group: "billing"}); n != 1 {
 func (c *Control) CountRequests(t testing.TB, f RequestFilter) int {

@@ -29,8 +29,9 @@ func (c *Control) Reset(t testing.TB, keep ...string) {
 }
 
 // ResetAndWait resets the broker and waits until groups have rejoined and are ready for records. Offsets start at 0
-// again. If no groups are given, it waits for all groups that had members. For a given group, it waits for at least one
-// member, so the service under test may still be starting. The test fails after 10 seconds.
+// again. If no groups are given, it waits for all groups that had members. For each group that is passed explicitly, it
+// waits for at least one member, so it can be called while the service under test is still starting. The test fails
+// after 10 seconds.
 func (c *Control) ResetAndWait(t testing.TB, groups ...string) {
 	t.Helper()
 	c.ResetWith(t, ResetRequest{Comeback: Comeback{Await: true, Groups: groups}})
@@ -57,7 +58,8 @@ func (c *Control) ResetWith(t testing.TB, r ResetRequest) {
 	check(t, err)
 }
 
-// Baseline makes resets return to the current data until t ends. Call it after the setup that subtests share.
+// Baseline takes a snapshot of the current data, and makes every reset return to that snapshot until t ends. Call it
+// after the setup that subtests share.
 func (c *Control) Baseline(t testing.TB) {
 	t.Helper()
 	snapshot := c.Snapshot(t)
@@ -66,7 +68,7 @@ func (c *Control) Baseline(t testing.TB) {
 }
 
 // Snapshot returns all data of the broker or cluster. All brokers must be running. The snapshot can be restored on any
-// cluster with the same number of brokers. A single broker's snapshot also works with kbroker --restore.
+// cluster with the same number of brokers. A snapshot of a standalone broker also works with kbroker --restore.
 func (c *Control) Snapshot(t testing.TB) []byte {
 	t.Helper()
 	file, err := c.in.Snapshot(t.Context())

@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// Control controls a broker or all brokers of a cluster. Broker and Cluster both embed it. If a call fails, it fails
-// the test that is passed to it.
+// Control controls a broker or all brokers of a cluster. Broker and Cluster both embed it. If a method fails, it fails
+// the test that was passed to the method.
 type Control struct {
 	c  *control.Control
 	in *localcluster.Cluster
@@ -35,7 +35,8 @@ type Condition struct {
 	within time.Duration
 }
 
-// Group starts a condition for a group of any type. It needs at least one more method call.
+// Group starts a condition for a group of any type. The condition is incomplete until you call at least one of its
+// methods, such as CaughtUp.
 func Group(id string) Condition { return Condition{of: control.Condition{Group: id}} }
 
 // CaughtUp expects that the group has no lag: its committed offsets cover all records of the topics that it reads.
@@ -56,7 +57,8 @@ func (c Condition) Members(n int) Condition { c.of.Members = &n; return c }
 // Stable expects that the group isn't rebalancing.
 func (c Condition) Stable() Condition { return c.State("Stable") }
 
-// State expects the group to be in a state, by Kafka's name for it. "Dead" means that the group doesn't exist.
+// State expects the group to be in the given state, such as "Stable" or "Empty". "Dead" means that the group doesn't
+// exist.
 func (c Condition) State(state string) Condition { c.of.State = state; return c }
 
 // Assigned expects that the group's members have exactly n partitions in total.
@@ -65,7 +67,7 @@ func (c Condition) Assigned(n int) Condition { c.of.Assigned = &n; return c }
 // Committed expects that the sum of the group's committed offsets is offset or more.
 func (c Condition) Committed(offset int64) Condition { c.of.Committed = &offset; return c }
 
-// Records expects n records or more in a topic. Those of open and aborted transactions don't count.
+// Records expects n records or more in a topic. Records of open and aborted transactions don't count.
 func Records(topic string, n int64) Condition {
 	return Condition{of: control.Condition{Topic: topic, Records: &n}}
 }

@@ -148,7 +148,7 @@ func (c *call) internal(topic string) bool {
 }
 
 // listTopics fetches offsets and sizes only for the topics on the requested page, unless the list is sorted by record
-// count or size.
+// count, size or lag.
 func (c *call) listTopics() (any, error) {
 	img := c.Image()
 	names := c.findTopics(img)

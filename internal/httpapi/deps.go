@@ -17,7 +17,7 @@ type Topic struct {
 	Name       string
 	Partitions int
 	// Elsewhere is true if another broker exports the topic's partition count. Exactly one broker of the cluster exports
-	// it, so that sums over all brokers are correct.
+	// that metric, so that sums over all brokers are correct.
 	Elsewhere bool
 	// Stats is nil if this broker hosts none of the topic's partitions.
 	Stats *replica.TopicStats
@@ -27,8 +27,9 @@ type Topic struct {
 type Partition struct {
 	Topic     string
 	Partition int32
-	// Elsewhere is true if another broker exports the partition: its leader or, if it has none, the first active broker.
-	// This keeps sums over all brokers correct. This broker still exports the metrics of its own log.
+	// Elsewhere is true if another broker exports the partition's metrics. They are exported by the partition's leader or,
+	// if there is no leader, by the first active broker. This keeps sums over all brokers correct. This broker still
+	// exports the metrics of its own log.
 	Elsewhere        bool
 	Leader           int32 // -1 if there is none
 	PreferredLeader  int32
@@ -107,7 +108,7 @@ type LoginStats struct{ Succeeded, Failed, Expired uint64 }
 
 // Budget is a limit on memory.
 type Budget struct {
-	// Name is what the memory is for: requests or records.
+	// Name identifies what the budget covers: requests or records.
 	Name string
 	// State returns how many bytes are in use, and the limit.
 	State func() (used, limit int64)
@@ -118,11 +119,11 @@ type Disk interface{ Disk() DiskStats }
 
 // DiskStats are the metrics of the logs on this broker's disks.
 type DiskStats struct {
-	// UsedBytes is the size of batches, indexes and files that are pending deletion. BudgetBytes is 0 if there is no
-	// budget.
+	// UsedBytes is the total size of segments, indexes, and files that are pending deletion. BudgetBytes is 0 if there is
+	// no budget.
 	UsedBytes, BudgetBytes int64
-	// EarlyDroppedBytes counts bytes that were deleted before their retention time to free space. RefusedWrites counts
-	// writes that were rejected for lack of space. Both count since the start of the process.
+	// EarlyDroppedBytes counts bytes that were deleted early, before their retention time had elapsed, to free space.
+	// RefusedWrites counts writes that were rejected for lack of space. Both counters start at 0 when the process starts.
 	EarlyDroppedBytes, RefusedWrites int64
 	// OfflineDirs is the number of data directories that have failed.
 	OfflineDirs int

@@ -26,8 +26,8 @@ var pages = []page{
 const intro = "Kafka clients connect to another port, 9092 by default. This port serves:"
 
 // index serves GET /, which lists the available paths as text. Browsers get the console, whose footer has the same
-// list, or an HTML list if the console is disabled. A request without an Accept header gets status 404, because that is
-// how testcontainers-go detects a running Redpanda, which kbroker can replace.
+// list, or an HTML list if the console is disabled. A request without an Accept header gets status 404, because
+// testcontainers-go waits for that status when it starts Redpanda, and kbroker can stand in for Redpanda.
 func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Vary", "Accept")

@@ -12,8 +12,9 @@ type CORS struct {
 	Origins, Methods []string
 }
 
-// wrap exempts requests from the allowed origins from next's cross-site check, and responds to their preflight
-// requests, which carry no credentials. The checks of the host name and of credentials still apply.
+// wrap adds CORS support to the handler next. Requests from an allowed origin skip the handler's cross-site check, and
+// wrap itself responds to their preflight requests, which carry no credentials. The checks of the host name and of
+// credentials still apply.
 func (c CORS) wrap(next http.Handler) http.Handler {
 	if len(c.Origins) == 0 {
 		return next
@@ -33,7 +34,7 @@ func (c CORS) wrap(next http.Handler) http.Handler {
 			return
 		}
 		header.Set("Access-Control-Allow-Origin", "*")
-		if listed { // only named origins may use the credentials that a browser has stored
+		if listed { // only explicitly listed origins, not *, may use the browser's stored credentials
 			header.Set("Access-Control-Allow-Origin", origin)
 			header.Set("Access-Control-Allow-Credentials", "true")
 		}

@@ -47,7 +47,7 @@ func samples(add func(*prom.Metric, float64, ...string), m *prom.Metric) sample 
 // maxLabel bounds the length of a label, in bytes. Clients may choose group names of up to 32 KiB.
 const maxLabel = 256
 
-// label converts a name that a client chose into a valid label. It is idempotent.
+// label converts a client-chosen name to a valid label. It is idempotent.
 func label(name string) string {
 	shown := text.Printable(name[:min(len(name), maxLabel)])
 	if len(name) <= maxLabel && len(shown) <= maxLabel {

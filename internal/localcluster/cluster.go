@@ -54,8 +54,8 @@ type member struct {
 	forClients, forBrokers gate
 
 	turn sync.Mutex // held while the broker starts or stops
-	// links holds the inter-broker listener. All listeners are opened before the first broker starts, because it connects
-	// to the others immediately.
+	// links holds the inter-broker listener. All listeners are opened before the first broker starts, because that broker
+	// connects to the others immediately.
 	links   broker.Cluster
 	mu      sync.Mutex // guards the fields below
 	running *broker.Broker
@@ -330,7 +330,7 @@ func (m *member) start(ctx context.Context) error {
 }
 
 // Stop performs a controlled shutdown, like SIGTERM: leadership moves to other brokers first. If too few brokers are
-// running for that, it behaves like Kill.
+// running to elect a controller, Stop behaves like Kill.
 func (c *Cluster) Stop(id int) error {
 	m, err := c.member(id)
 	if err != nil {
@@ -461,7 +461,7 @@ func (c *Cluster) Pause(id int) error {
 	})
 }
 
-// Resume ends a pause. Requests that arrived during it are handled now.
+// Resume ends a pause. Requests that arrived during the pause are then handled.
 func (c *Cluster) Resume(id int) error {
 	return c.change(id, func(m *member) {
 		m.forClients.resume()

@@ -157,7 +157,7 @@ func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, e
 	return c, nil
 }
 
-// validName reports whether an ID can be used in a path. "" is valid, and means that one is generated.
+// validName reports whether an ID can be used in a path. "" is valid, and means that an ID is generated.
 func validName(id string) bool {
 	return len(id) <= maxClusterName && !strings.ContainsFunc(id, func(r rune) bool {
 		return (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z') && r != '-' && r != '_'

@@ -86,8 +86,8 @@ func (m *member) connect() {
 	m.applyGateState()
 }
 
-// applyGateState applies the gate's state to the clients of a broker with Spec.Plain, whose connections bypass the
-// gate.
+// applyGateState tells the broker itself to pause or cut off its clients to match the gate. This is needed with
+// Spec.Plain, because client connections then bypass the gate.
 func (m *member) applyGateState() {
 	if b := m.cluster.Broker(m.id); b != nil && m.spec.Plain {
 		b.Disturb(m.forClients.paused.Load(), m.forClients.isCut())

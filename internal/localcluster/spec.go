@@ -21,13 +21,13 @@ const (
 	DefaultMemoryBudget = 256 << 20
 )
 
-// Spec describes a cluster. The zero Spec is a single broker with the default settings.
+// Spec describes a cluster. The zero Spec is a one-broker cluster with the default settings.
 type Spec struct {
 	// Brokers is the number of brokers, at most MaxBrokers; 0 means one. Their node IDs are 1, 2, and so on.
 	Brokers int
 	// Topics are created before Start returns, and again after each reset.
 	Topics []config.SeedTopic
-	// Filled is like Topics, but its topics may have configs and records.
+	// Filled is like Topics, but these topics may also have configs and records.
 	Filled []control.NewTopic
 	// Schemas are registered before Start returns, and again after each reset.
 	Schemas []Schema
@@ -36,7 +36,8 @@ type Spec struct {
 	Flags    map[string][]string
 	// Security is the security.protocol for clients; see NewSecurity.
 	Security string
-	// Port is the port of broker 1; the others use the following ones. 0 means the configured ports, or free ones.
+	// Port is the port of broker 1; the other brokers use consecutive ports. 0 means the configured ports or, if there are
+	// none, free ports.
 	Port int
 	// InProcess restricts access to clients that use Dial. No port is used, and no goroutine waits for anything outside
 	// the process, so a testing/synctest bubble can contain the cluster and its clients.

@@ -43,7 +43,7 @@ var tuning = []string{"core_balancing_continuous", "core_balancing_on_core_count
 	"topic_memory_per_partition", "topic_partitions_per_shard", "topic_partitions_reserve_shard0",
 	"write_caching_default"}
 
-// fixed maps properties that can't be configured in kbroker to the value that matches its behavior.
+// fixed maps each property that can't be configured in kbroker to the value that matches kbroker's behavior.
 var fixed = map[string]string{"enable_idempotence": "true", "enable_transactions": "true"}
 
 // Setting returns the broker setting for a property.

@@ -19,8 +19,8 @@ type absentMembers struct {
 	// rejoined.
 	absent map[string]map[string]int
 	newIDs map[string]bool
-	// unseenOldIDs holds the old member IDs that no request has used since the reset. Once a request uses one, it moves to
-	// oldIDs, which is keyed by connection, until the member rejoins.
+	// unseenOldIDs holds the old member IDs that no request has used since the reset. Once a request uses such an ID, the
+	// ID moves to oldIDs, which is keyed by connection, and stays there until the member rejoins.
 	unseenOldIDs map[string]bool
 	oldIDs       map[groupConnection]string
 }

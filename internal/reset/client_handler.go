@@ -24,8 +24,8 @@ const (
 	fastHeartbeatMillis = 100
 )
 
-// ClientHandler handles the requests for one state, and adjusts them so that clients that connected to an earlier state
-// can continue.
+// ClientHandler handles a broker's requests after a reset, and adjusts them so that clients that connected before the
+// reset can continue. Each state has its own ClientHandler.
 type ClientHandler struct {
 	history   *History
 	carryover *Carryover
@@ -36,8 +36,8 @@ type ClientHandler struct {
 	loaded    loadedCoordinators
 }
 
-// NewClientHandler returns the ClientHandler for a state that starts with p. Install must be called before it handles
-// requests.
+// NewClientHandler returns the ClientHandler for a new state that inherits the Carryover p. Install must be called
+// before the handler is used.
 func NewClientHandler(p *Carryover, node *cluster.Node, transactions *txncoord.Service,
 	log *slog.Logger) *ClientHandler {
 	rt := &ClientHandler{history: p.history, carryover: p, node: node, log: log,
@@ -46,7 +46,7 @@ func NewClientHandler(p *Carryover, node *cluster.Node, transactions *txncoord.S
 	return rt
 }
 
-// Transactions returns the transaction coordinator that re-creates earlier transactional IDs on demand.
+// Transactions returns the transaction coordinator that re-creates transactional IDs from before the reset on demand.
 func (rt *ClientHandler) Transactions() txncoord.Coordinator { return rt.producers }
 
 // Install wraps the coordinators of h.
@@ -96,8 +96,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	case *kmsg.ShareGroupHeartbeatRequest:
 		rt.modernHeartbeat(r, req.GroupID)
 	case *kmsg.StreamsGroupHeartbeatRequest:
-		// Keep the configured heartbeat interval. Frequent heartbeats would make the race that acknowledgeOldCommit describes
-		// more likely for transactional applications, whose commits must fail.
+		// Keep the configured heartbeat interval. Frequent heartbeats would increase the risk of the race described at
+		// acknowledgeOldCommit. Transactional applications remain exposed to that race, because their commits must fail.
 		rt.memberRequest(r, req.Group)
 	case *kmsg.LeaveGroupRequest, *kmsg.TxnOffsetCommitRequest, *kmsg.AddOffsetsToTxnRequest,
 		*kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.DeleteGroupsRequest:
@@ -108,8 +108,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 
 // acknowledgeOldCommit responds to the offset commit of a removed streams member with success, as if the commit had
 // arrived just before the reset and been erased by it. This avoids a race: after a rejected commit, Kafka Streams
-// leaves its group. If a heartbeat response fences it at the same time, it also loses its next subscription, and the
-// stream thread dies.
+// leaves its group. If a heartbeat response fences the member at the same time, the member also loses its next
+// subscription, and the stream thread dies.
 func acknowledgeOldCommit(a *wire.Completion) {
 	resp, _ := a.Response()
 	committed, ok := resp.(*kmsg.OffsetCommitResponse)
@@ -161,8 +161,8 @@ func (rt *ClientHandler) modernHeartbeat(r *wire.Request, group string) {
 	})
 }
 
-// keepCoordinator re-creates __consumer_offsets for a client that has cached its coordinator. It would otherwise get
-// NOT_COORDINATOR, after which librdkafka can wait forever for the result of a commit.
+// keepCoordinator re-creates __consumer_offsets for a client that has cached its coordinator. The client would
+// otherwise get NOT_COORDINATOR, after which librdkafka can wait forever for the result of a commit.
 func (rt *ClientHandler) keepCoordinator(r *wire.Request) {
 	if !rt.carryover.hadGroups || rt.loaded.has(groupcoord.OffsetsTopic) {
 		return

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// responseTimeout is how long the outgoing state may take to respond to its pending requests. Connections that are
-	// still waiting after that are closed.
+	// responseTimeout is how long the old state may take to respond to its pending requests. Connections that are still
+	// waiting after that are closed.
 	responseTimeout = time.Second
 	// startTimeout is how long the new states may take to start.
 	startTimeout = 30 * time.Second
@@ -88,7 +88,7 @@ const (
 // as a single-node cluster, and needs only the field Running.
 //
 // Clients stay connected. Pending requests fail with retriable errors, and requests that arrive during the replacement
-// are handled by the new states. After a method has returned, no earlier request is acknowledged.
+// are handled by the new states. Once a method has returned, no request from before the replacement is acknowledged.
 type Cluster struct {
 	// Running lists the running brokers by node ID. There is at least one.
 	Running []Broker
@@ -105,7 +105,7 @@ type Cluster struct {
 	// fails, it stops them all. StopOthers stops them if a new state has failed.
 	StartOthers func(context.Context) error
 	StopOthers  func() error
-	// Fill creates the initial data other than --topic and --restore. Reset calls it before clients are served.
+	// Fill creates any initial data that doesn't come from --topic or --restore. Reset calls it before clients are served.
 	Fill func(context.Context) error
 }
 
@@ -169,7 +169,8 @@ func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all 
 	return c.rollBack(ctx, all, err)
 }
 
-// rollBack starts new states with the old data and returns cause. If that fails too, the brokers stop.
+// rollBack starts new states with the old data, and returns the error that caused the rollback. If the rollback fails
+// too, the brokers stop.
 func (c *Cluster) rollBack(ctx context.Context, all swaps, cause error) error {
 	running := Cluster{Running: c.Running, Reconnect: c.Reconnect}
 	if err := running.start(ctx, all, SameData); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// formerProducer is the producer that a transactional ID had before a reset.
+// formerProducer is the producer that used a transactional ID before a reset.
 type formerProducer struct {
 	txncoord.Owner
 	// adopting is set while the coordinator re-creates the transactional ID. waiting holds the requests that arrived in
@@ -29,8 +29,8 @@ type formerProducers struct {
 }
 
 // adopt re-creates the transactional ID in the coordinator, and calls the continuation on success. It calls reject
-// instead if another broker is the coordinator, or if the ID had an open transaction before the reset and aborts is
-// false.
+// instead in two cases: if another broker is the coordinator, or if the ID had an open transaction before the reset and
+// the request does not abort it (aborts is false).
 func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func(code int16)) {
 	f.carryover.mu.Lock()
 	p := f.carryover.producers[id]
@@ -104,8 +104,9 @@ func (f *formerProducers) InitProducerID(r txncoord.InitProducerID) {
 		func(code int16) { r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, code) })
 }
 
-// EndTxn implements handlers.Transactions. If a commit is the producer's first request after the reset, it belongs to a
-// transaction from before the reset. That holds even if the transaction had completed and only the response was lost.
+// EndTxn implements handlers.Transactions. If a commit is the producer's first request after the reset, the commit
+// belongs to a transaction from before the reset. That holds even if the transaction had completed and only the
+// response was lost.
 func (f *formerProducers) EndTxn(r txncoord.EndTxn) {
 	if r.Commit && f.carryover.isPending(r.ID) {
 		r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, kerr.TransactionAbortable.Code)

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// maxFormerTopics is how many topics of replaced states are remembered.
+	// maxFormerTopics is the maximum number of topics from before a reset that are remembered.
 	maxFormerTopics = 10_000
-	// maxFormerProducers is how many transactional IDs of replaced states are remembered.
+	// maxFormerProducers is the maximum number of transactional IDs from before a reset that are remembered.
 	maxFormerProducers = 10_000
 )
 
-// History holds what clients may have cached from replaced states. All brokers of a cluster share it, and it outlives
-// them. The zero value is ready to use.
+// History holds what clients may have cached from before a reset or restore. All brokers of a cluster share it, and it
+// outlives them. The zero value is ready to use.
 type History struct {
 	// Inherited is set as long as the broker uses the data that it found in its directories at startup. That data may be a
-	// copy of another broker's, in which case the objects in tiered storage belong to the other broker.
+	// copy of another broker's data, in which case the objects in tiered storage belong to the other broker.
 	Inherited atomic.Bool
 
 	// SchemaIDs holds the schema IDs that clients may have cached.
@@ -61,7 +61,7 @@ func (h *History) Track(next func(*wire.Request)) func(*wire.Request) {
 	}
 }
 
-// Watch records the members and producers of the coordinators' shards whenever one is unloaded.
+// Watch records the members and producers of a coordinator shard whenever the shard is unloaded.
 func (h *History) Watch(node *cluster.Node, groups *groupcoord.Service, transactions *txncoord.Service) {
 	groups.Runtime().OnUnload(func(partition, leaderEpoch int32, s *groupcoord.Shard) {
 		var ended []control.EndedGroup
@@ -86,8 +86,8 @@ type Carryover struct {
 	// clusterID is kept across resets, because clients send it with ApiVersions to detect that they have reached the wrong
 	// cluster (KIP-1242).
 	clusterID string
-	// nextProducerID keeps a new producer from getting the ID of one that is still running, whose records the broker
-	// would then drop as duplicates.
+	// nextProducerID prevents a new producer from getting the same ID as an old producer that is still running. If they
+	// shared an ID, the broker would drop records as duplicates.
 	nextProducerID int64
 	// hadGroups is set if clients may have cached a group coordinator. groups lists the groups that had members.
 	hadGroups bool
@@ -105,8 +105,8 @@ type Carryover struct {
 	contents map[int32]*Contents
 }
 
-// next returns the Carryover from states that have stopped with the metadata image img. Their shards must have been
-// unloaded.
+// next builds the Carryover from the states that have just stopped. img is their final metadata image. Their
+// coordinator shards must have been unloaded.
 func (h *History) next(img *metadata.Image) *Carryover {
 	p := &Carryover{history: h, clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
 		topics: map[string]metadata.FormerTopic{}, producers: map[string]*formerProducer{}}
@@ -155,7 +155,7 @@ func (p *Carryover) inherit(before *Carryover) {
 			p.topics[name] = t
 		}
 	}
-	for _, producer := range before.producers { // the coordinator has at most an older state of these, from a snapshot
+	for _, producer := range before.producers { // the coordinator knows these at most from an older snapshot
 		p.addProducer(producer.Owner)
 	}
 }

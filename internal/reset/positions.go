@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// These delay the response to a member that must retry its fetch, to prevent a busy loop.
+// These constants delay the response to a member that must retry its fetch, to prevent a busy loop.
 const (
 	staleFetchDelay  = 50 * time.Millisecond
 	fencedFetchDelay = 5 * time.Millisecond
@@ -22,7 +22,8 @@ type logStarts struct {
 	// offsets holds each partition's log start offset, unless it is 0. It is -1 for a partition that already had records
 	// after the reset.
 	offsets map[storage.TopicPartition]int64
-	// continued holds the topics in which positions from before the reset are still valid, with their first leader epoch.
+	// continued maps each topic in which consumer positions from before the reset are still valid to the topic's first
+	// leader epoch.
 	continued map[string]int32
 }
 
@@ -67,8 +68,8 @@ func (rt *ClientHandler) adjustPositions(r *wire.Request, req *kmsg.FetchRequest
 		name := rt.topicName(t.Topic, t.TopicID)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			// Move a consumer that hadn't read to the end past the records that the reset removed. If it got OFFSET_OUT_OF_RANGE
-			// with auto.offset.reset=latest, it could also skip new records.
+			// If the consumer had not caught up before the reset, advance its position past the records that the reset removed.
+			// If it instead got OFFSET_OUT_OF_RANGE with auto.offset.reset=latest, it could also skip new records.
 			if p.FetchOffset >= 0 {
 				p.FetchOffset = max(p.FetchOffset, starts.offset(name, p.Partition))
 			}
@@ -99,8 +100,8 @@ func (rt *ClientHandler) withholdRecords(a *wire.Completion, withheld []map[stri
 }
 
 // keepPosition makes a member retry a fetch whose position is beyond the log end offset. If the member got
-// OFFSET_OUT_OF_RANGE, it would read the partition from the start. This way, it continues at the group's committed
-// offset after it has rejoined.
+// OFFSET_OUT_OF_RANGE, it would read the partition from the start. By retrying instead, it continues at the group's
+// committed offset after it has rejoined.
 func keepPosition(a *wire.Completion) {
 	outOfRange := func(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		return p.ErrorCode == kerr.OffsetOutOfRange.Code
@@ -110,7 +111,8 @@ func keepPosition(a *wire.Completion) {
 
 type partitionFilter func(*kmsg.FetchResponseTopic, *kmsg.FetchResponseTopicPartition) bool
 
-// changeFetch changes the matching partitions of a fetch response and delays it. If none matches, no records are read.
+// changeFetch modifies the matching partitions of a fetch response and delays the response. If no partition matches, no
+// records are read.
 func changeFetch(a *wire.Completion, match partitionFilter, change func(*kmsg.FetchResponseTopicPartition)) {
 	outline, _ := a.Outline(0)
 	if len(matching(outline, match)) == 0 {

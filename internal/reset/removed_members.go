@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// maxWithholdTime is how long records are withheld from a removed member that sends no heartbeat. It exceeds the
-	// default heartbeat intervals, 3 s for classic groups and 5 s for the others.
+	// maxWithholdTime is how long records are withheld from a removed member that sends no heartbeat. It is longer than
+	// the default heartbeat intervals, 3 s for classic groups and 5 s for the others.
 	maxWithholdTime = 7 * time.Second
 	// notifiedWithholdTime is how long records are still withheld after a heartbeat response has notified the member that
 	// it was removed. By then the member has stopped fetching. This limit applies to members that never fetch committed
@@ -20,8 +20,8 @@ const (
 
 // removedMembers tracks the members that a reset has removed from their groups and that haven't rejoined yet. Such a
 // member keeps fetching until its next heartbeat. Its commits would fail, so every record that it fetched during that
-// time would be delivered again. Records are therefore withheld from it. The methods take the current time as an
-// argument.
+// time would be delivered again. The broker therefore withholds records from the member until it has rejoined. The
+// methods take the current time as an argument.
 type removedMembers struct {
 	mu  sync.Mutex
 	all []*removedMember
@@ -51,7 +51,7 @@ func (rm *removedMembers) add(m removedMember, now time.Time) {
 	rm.all = append(rm.all, &m)
 }
 
-// prune is called at each reset. It drops all members except those that still haven't detected an earlier reset.
+// prune is called at each reset. It keeps only the members that still haven't detected an earlier reset.
 func (rm *removedMembers) prune(now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
@@ -80,7 +80,7 @@ func (rm *removedMembers) hasOnlyOldOffsets(group, memberID string, now time.Tim
 	})
 }
 
-// contacted records a heartbeat or join request. The response to it makes a removed member rejoin.
+// contacted records a heartbeat or join request. The response to that request makes a removed member rejoin.
 func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID string, now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 )
 
 // Reset replaces all data of the brokers: records, topics, groups, transactions, users, ACLs, quotas and dynamic
-// configs. They get r.Snapshot, or else their initial data. If the snapshot is unusable, nothing changes.
+// configs. The brokers are loaded from r.Snapshot or, without a snapshot, return to their initial data. If the snapshot
+// is unusable, nothing changes.
 func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 	shared := c.shared()
 	contents := shared.InitialContents

@@ -90,8 +90,8 @@ func (t Target) read(file []byte) (s snapshot, err error) {
 	return s, nil
 }
 
-// InitialContents returns each broker's part of the snapshot that --restore names, by node ID, or nil without that
-// flag. p may be nil.
+// InitialContents reads the snapshot given by --restore, and returns each broker's part of it by node ID. It returns
+// nil if the flag is not set. p may be nil.
 func (t Target) InitialContents(brokers []metadata.BrokerInfo, p *Carryover) (map[int32]*Contents, error) {
 	name := t.Config.Restore()
 	if name == "" {

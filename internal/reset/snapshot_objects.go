@@ -14,8 +14,9 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// A snapshot carries the objects of tiered storage, because the brokers delete theirs later. Each restore uploads them
-// under a new store ID, so that brokers which start from one snapshot never share objects.
+// A snapshot contains copies of the objects in tiered storage, because the brokers may delete the originals later. Each
+// restore uploads the copies under a new store ID, so that brokers that start from the same snapshot never share
+// objects.
 
 // objectsTimeout limits the download or upload of a snapshot's objects.
 const objectsTimeout = 5 * time.Minute
@@ -40,7 +41,7 @@ func remoteObjects(img *metadata.Image) (all []remoteObject) {
 	return all
 }
 
-// downloadObjects returns the objects that an image lists, if they have at most maxBytes.
+// downloadObjects returns the objects that a metadata image lists. It fails if their total size exceeds maxBytes.
 func downloadObjects(store objectstore.Store, img *metadata.Image, maxBytes int64) ([]dirs.StoredFile, error) {
 	objects := remoteObjects(img)
 	for _, o := range objects {
@@ -62,7 +63,8 @@ func downloadObjects(store objectstore.Store, img *metadata.Image, maxBytes int6
 	return files, nil
 }
 
-// listedObjects returns those of a snapshot's objects that its image lists, or an error if one is missing.
+// listedObjects returns the objects in a snapshot that the snapshot's metadata image refers to. It fails if one of them
+// is missing.
 func listedObjects(img *metadata.Image, files []dirs.StoredFile) (listed []dirs.StoredFile, err error) {
 	byName := map[string][]byte{}
 	for _, f := range files {
@@ -77,7 +79,8 @@ func listedObjects(img *metadata.Image, files []dirs.StoredFile) (listed []dirs.
 	return listed, nil
 }
 
-// withNewStoreID returns an image that doesn't refer to the objects of the brokers that it came from.
+// withNewStoreID returns the metadata image with a new store ID, so that it no longer refers to the original brokers'
+// objects in tiered storage.
 func withNewStoreID(img *metadata.Image) (*metadata.Image, error) {
 	if img.RemoteStoreID() == "" {
 		return img, nil
@@ -90,8 +93,8 @@ func withNewStoreID(img *metadata.Image) (*metadata.Image, error) {
 	return renewed, err
 }
 
-// Upload puts the contents' objects into tiered storage. Each broker of a cluster does that, so that none starts before
-// they exist.
+// Upload puts the contents' objects into tiered storage. Every broker of a cluster uploads them, so that no broker
+// starts before the objects exist.
 func (c *Contents) Upload(store objectstore.Store) error {
 	id := c.Image.RemoteStoreID()
 	if id == "" {

@@ -10,7 +10,8 @@ import (
 )
 
 // Stash keeps the previous contents of the data directories until a new state has replaced them. A crash leaves either
-// the old or the new contents, and Recover determines which. Each data directory can have these subdirectories:
+// the old or the new contents, and Recover determines which of the two applies. Each data directory can have these
+// subdirectories:
 //
 //	kbroker-replaced.moving   Files are being moved into it, or back. No new files exist yet.
 //	kbroker-replaced          It has all previous files. All files outside it are new.
@@ -134,7 +135,7 @@ func (s Stash) Clean() (err error) {
 	return err
 }
 
-// Recover completes or rolls back a replacement that a crash or an error interrupted.
+// Recover completes or rolls back a replacement that was interrupted by a crash or an error.
 func (s Stash) Recover() error {
 	if len(s.Dirs) == 0 {
 		return nil
@@ -144,7 +145,7 @@ func (s Stash) Recover() error {
 		return err
 	}
 	back := replaced || moving
-	for _, dir := range slices.Backward(s.Dirs) { // the first one last, since it is the commit point
+	for _, dir := range slices.Backward(s.Dirs) { // the first directory is the commit point, so it comes last
 		replaced, moving, err := s.has(dir)
 		switch {
 		case err != nil:

@@ -18,8 +18,9 @@ type unloadedShard[T any] struct {
 	contents    []T
 }
 
-// record stores a shard's contents, unless contents from a later leader epoch are already stored. If there are two
-// versions and inherit is not nil, inherit is called to copy information from the earlier version to the later one.
+// record stores a shard's contents, unless contents from a later leader epoch are already stored. If contents were
+// already stored for the partition and inherit is not nil, inherit is called to copy information from the earlier
+// contents to the later ones.
 func (u *unloaded[T]) record(partition, leaderEpoch int32, had []T, inherit func(later, earlier []T)) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -51,7 +51,7 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 
 // Shown reports whether the members that are assigned the partition and have q's client ID have all determined their
 // positions since they joined. Members with the same client ID can be told apart only by their connections, so each
-// member must have its own connection that fetches.
+// member must have its own connection that fetches, unless there is only one member.
 func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	byName, byID := q, q
 	byName.TopicID, byID.Topic = [16]byte{}, ""

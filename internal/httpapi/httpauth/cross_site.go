@@ -19,8 +19,8 @@ func (g *Guard) crossSiteReason(r *http.Request) string {
 	if !fromBrowser(r.Header) {
 		return ""
 	}
-	// Protect against DNS rebinding, in which a site points its own host name at this broker. Its pages then have the same
-	// origin as the broker, and only the Host header reveals the attack.
+	// Protect against DNS rebinding, in which a site points its own host name at this broker. That site's pages then have
+	// the same origin as the broker, and only the Host header reveals the attack.
 	host := hostOf(r.Host)
 	if !g.named(host) && !private(host) {
 		return fmt.Sprintf("unknown host name %q; if the name belongs to this broker, start the broker with --http-host %s", host, host)
@@ -63,7 +63,7 @@ func fromBrowser(h http.Header) bool {
 		strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell")
 }
 
-// hostOf returns the host of HOST[:PORT] in lower case, without brackets or a dot at its end.
+// hostOf returns the host of HOST[:PORT] in lower case, without brackets or a trailing dot.
 func hostOf(address string) string {
 	return strings.TrimSuffix(strings.ToLower((&url.URL{Host: address}).Hostname()), ".")
 }

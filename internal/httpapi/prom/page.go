@@ -40,7 +40,8 @@ func New(name, help string, labels ...string) *Metric {
 type Page struct {
 	families map[*Metric]*family
 
-	// Formatted labels are long, and often the same for several consecutive metrics, so the last ones are cached.
+	// Formatted labels are long, and often the same for several consecutive metrics, so the most recently formatted labels
+	// are cached.
 	lastNames, lastValues []string
 	lastLabels            string
 }

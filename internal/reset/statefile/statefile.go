@@ -1,6 +1,6 @@
 // Package statefile defines the snapshot file format, which stores all data of a cluster's brokers in one file.
 //
-// A snapshot is a tar archive, so tar lists and unpacks it, and Kafka's tools read the unpacked logs:
+// A snapshot is a tar archive, so tar can list and unpack it, and Kafka's tools can read the unpacked logs:
 //
 //	kbroker-snapshot.json    the header; always the first 1024 bytes of the file
 //	1/metadata               broker 1: the cluster's metadata, as metadata.Image.EncodeSnapshot writes it
@@ -35,7 +35,7 @@ import (
 )
 
 const (
-	// MaxBytes is the size of the largest snapshot.
+	// MaxBytes is the maximum size of a snapshot.
 	MaxBytes = 1 << 30
 	// A snapshot is written as baseVersion, which all releases can read, unless it contains tiered storage objects.
 	baseVersion, version = 1, 2
