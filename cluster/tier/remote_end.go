@@ -130,7 +130,7 @@ func (m *Manager) takeOver(ctx context.Context, p *replica.Partition) error {
 		return fmt.Errorf("partition %v: %w", p.Name(), err)
 	}
 	if v, ok := p.TieredLeader(); ok {
-		m.log.Warn("the new leader's log conflicted with tiered storage; restarted it at the end of the remote log",
+		m.log.Warn("the new leader's log conflicted with tiered storage and was reset to the end of the remote log",
 			"partition", p.Name().String(), "old_end", before, "new_end", v.Log.LogStartOffset())
 	}
 	return nil

@@ -19,7 +19,7 @@ type block struct {
 
 func parseBlock(data []byte, info blockInfo) (*block, error) {
 	if checksum(data) != info.checksum {
-		return nil, corrupt("wrong checksum of the block at byte %d", info.position)
+		return nil, corrupt("wrong checksum for the block at byte %d", info.position)
 	}
 	b := &block{data: data, bounds: []uint32{0}}
 	for position := 0; position == 0 || position < len(data); {

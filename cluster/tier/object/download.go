@@ -86,7 +86,7 @@ func (s source) state(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	if checksum(footer[:t.stateBytes]) != t.stateChecksum {
-		return nil, corrupt("wrong checksum of the state")
+		return nil, corrupt("wrong checksum for the producer state")
 	}
 	return footer[:t.stateBytes], nil
 }

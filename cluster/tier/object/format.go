@@ -101,7 +101,7 @@ func parseIndex(tail []byte, t trailer, seg metadata.RemoteSegment) (*index, err
 	end := int64(len(tail)) - trailerBytes
 	b := tail[end-int64(t.indexBytes) : end]
 	if len(b) < 4 || checksum(b) != t.indexChecksum {
-		return nil, corrupt("wrong checksum of the index")
+		return nil, corrupt("wrong checksum for the index")
 	}
 	count, b := int64(binary.BigEndian.Uint32(b)), b[4:]
 	txnBytes := int64(len(b)) - count*blockEntryBytes

@@ -43,7 +43,7 @@ func (w *Writer) Append(batches []byte) error {
 		b := batches[:h.Size()]
 		switch {
 		case !batch.ValidCRC(b):
-			return fmt.Errorf("%w: wrong checksum of the batch at offset %d", storage.ErrCorruptMessage, h.BaseOffset)
+			return fmt.Errorf("%w: wrong checksum for the batch at offset %d", storage.ErrCorruptMessage, h.BaseOffset)
 		case h.BaseOffset < w.nextOffset():
 			return fmt.Errorf("%w: offset %d follows offset %d", storage.ErrCorruptMessage, h.BaseOffset, w.nextOffset()-1)
 		}
