@@ -12,16 +12,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Fetch, v4 to v18, and v0 to v3 under --kafka-version before 4.0 (fetch_legacy.go).
+// Fetch, v4 to v18, and v0 to v3 if --kafka-version is older than 4.0 (fetch_legacy.go).
 //
 // The partitions are read immediately, in order, within the request's size limits. The first partition with data
 // returns at least one batch, regardless of its size. If fewer than min_bytes are available and no partition has an
 // error, the fetch is parked for up to max_wait (fetch_parked.go). A parked fetch uses no goroutine; it is woken when
 // one of its partitions changes. Records are sent as they are stored (fetch_response.go).
 //
-// A partition returns no records while they are being downloaded from tiered storage. Unless the other partitions
-// satisfy min_bytes, the fetch waits for the download, for up to remote.fetch.max.wait.ms instead of max_wait
-// (FETCH-36).
+// A partition returns nothing while its records are being downloaded from tiered storage. Unless the other partitions
+// satisfy min_bytes, the fetch waits for the download, for up to remote.fetch.max.wait.ms instead of max_wait (rule
+// FETCH-36 in kafka-rules.md).
 //
 //	v7   sessions (KIP-227, fetch_session.go)   v11  rack ID
 //	v12  flexible; diverging epochs             v13  topic IDs
@@ -51,7 +51,7 @@ type fetchRow struct {
 	hasPreferred bool  // the preferred field is set
 
 	wasRead    bool  // the partition has been read at least once without an error
-	endSegment int64 // the segment that contained the last readable offset at that first read
+	endSegment int64 // the segment that held the last readable offset when the partition was first read
 }
 
 // hasRecords reports whether the entry has records.
@@ -127,7 +127,7 @@ func (f *fetchCall) resolve(requested []fetchPartition, img *metadata.Image) {
 		at   int32
 		code int16
 	}
-	var unknownIDs, unknown []missing // unknown also has the unauthorized partitions
+	var unknownIDs, unknown []missing // unknown also includes the unauthorized partitions
 	permissions := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
 	isReplica := f.replicaID >= 0
 	unauthorizedReplica := isReplica && !f.h.mayCluster(f.r, kmsg.ACLOperationClusterAction)
@@ -335,7 +335,7 @@ func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 }
 
 // respond sends the records that were read. If the fetch has a session, partitions without changes are omitted, and the
-// request fails if the session has received a newer one.
+// request fails if a newer request has arrived for the same session.
 func (f *fetchCall) respond() {
 	if f.throttled() {
 		return
