@@ -14,11 +14,11 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// A copy of a data directory has the same store ID as the original, so its retention would delete objects that the
-// original still lists. To detect this, each sweeper claims the store: it commits a random token to the metadata, and
-// then writes an object named after the token. A sweeper that finds a token which is not in its metadata stops deleting
-// and writes a new token, which stops the other cluster's sweeper too. A new sweeper waits for such a response before
-// its first deletion.
+// A copy of a data directory has the same store ID as the original, so retention in the copy would delete objects that
+// the original still lists. To detect this, each sweeper (the broker that deletes a cluster's objects) claims the
+// store: it commits a random token to the metadata, and then writes an object named after the token. A sweeper that
+// finds a token which is not in its metadata stops deleting and writes a new token, which stops the other cluster's
+// sweeper too. A new sweeper allows time for such a response before its first deletion.
 //
 // This protects an original that is running, or that has been restarted since it was copied. If the original has been
 // down ever since, the copy is indistinguishable from a data directory that was moved.
@@ -36,7 +36,7 @@ var ErrSharedStore = errors.New("a copy of this cluster uses the same objects in
 type claim struct {
 	// busy is a lock that is held while the claims are checked. It guards the other fields.
 	busy chan struct{}
-	// token is the latest token of this process. written is set once its object exists.
+	// token is the latest token of this process. written is set once the token's object exists.
 	token   string
 	written bool
 	// responded is set if the token was written after another cluster's token was found.

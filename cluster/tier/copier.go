@@ -40,7 +40,7 @@ const (
 type copier struct {
 	// done is closed when the copier's goroutine exits. It is nil if no goroutine is running.
 	done chan struct{}
-	// again is set if another segment may have become due since the goroutine last checked.
+	// again is set if another segment may have become due for copying since the goroutine last checked.
 	again bool
 	// err is the error of the last attempt, and failedAt its time.
 	err      error
@@ -59,7 +59,7 @@ func (m *Manager) CopyUrgently() {
 	})
 }
 
-// Healthy reports whether the store is the cluster's and the last upload succeeded.
+// Healthy reports whether this broker's object store is the one that the cluster uses, and the last upload succeeded.
 func (m *Manager) Healthy() bool { return m.Verified() && m.counts.copyFailure.get() == nil }
 
 // urgent reports whether disk space is low on this broker or on the broker of another replica.
@@ -92,7 +92,7 @@ func (m *Manager) failedRecently(p *replica.Partition) bool {
 	return c != nil && c.err != nil && time.Since(c.failedAt) < retryInterval
 }
 
-// startCopier starts copying a partition's due segments in the background, and reports whether there are any.
+// startCopier starts copying a partition's eligible segments in the background, and reports whether there are any.
 func (m *Manager) startCopier(p *replica.Partition) bool {
 	_, s, due := leaderSnapshot(p)
 	if due {
@@ -123,8 +123,8 @@ func (m *Manager) startCopier(p *replica.Partition) bool {
 	return true
 }
 
-// runCopier copies segments until none is due or an attempt fails. It acquires an upload slot for each segment
-// separately, so that a long backlog doesn't delay other partitions.
+// runCopier copies segments until no eligible segment is left or an attempt fails. It acquires an upload slot for each
+// segment separately, so that a long backlog doesn't delay other partitions.
 func (m *Manager) runCopier(p *replica.Partition, c *copier) {
 	for {
 		copied, err := false, m.stopped.Err()
@@ -181,8 +181,8 @@ func (m *Manager) failingCopier() error {
 	return nil
 }
 
-// removeIdleCopiers removes the copiers that aren't running, except those that hold the error of a tiered partition
-// that this broker still hosts.
+// removeIdleCopiers removes the copiers that aren't running. It keeps a copier that holds an error if this broker still
+// hosts the partition and the partition is still tiered.
 func (m *Manager) removeIdleCopiers() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -242,7 +242,7 @@ type upload struct {
 	segment storage.SegmentInfo
 	// sent lists the objects whose upload was started, and which may therefore exist in the store.
 	sent []metadata.RemoteSegment
-	// object holds the object that is being built or uploaded, and scratch one read from the log.
+	// object holds the object that is being built or uploaded. scratch is the buffer for one read from the log.
 	object  *object.Buffer
 	scratch []byte
 }
@@ -277,7 +277,7 @@ func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bo
 // send uploads the segment as one or more objects. The last object includes the producer state and the leader epochs.
 func (u *upload) send(ctx context.Context) error {
 	// Without the sync, a power failure could leave the local log shorter than the remote log, and the partition could
-	// then not be started without the store.
+	// then start only if the object store is reachable.
 	if err := u.leader.Log.SyncClosed(); err != nil {
 		return err
 	}
@@ -298,19 +298,20 @@ func (u *upload) send(ctx context.Context) error {
 		}
 		base, left = s.End, left-s.Bytes
 	}
-	// Uploads also succeed to an unmounted directory or an emptied bucket, so check that this is still the cluster's
-	// store.
+	// Uploads succeed even if the directory was unmounted or the bucket was emptied, so check that this is still the
+	// cluster's store.
 	return u.m.checkMarker(ctx, u.storeID)
 }
 
-// build reads about limit bytes, starting at offset base, into an object. left is the segment's size from base on.
+// build reads batches from the log into an object. It starts at the given base offset, and reads about limit bytes. The
+// parameter left is the number of bytes in the segment from the base offset on.
 func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata.RemoteSegment, data []byte,
 	err error) {
 	l, w := u.leader.Log, object.NewWriter(u.object.Bytes)
 	s = metadata.RemoteSegment{Base: base, End: base, LeaderEpoch: u.leader.LeaderEpoch, Version: u.leader.Remote.Version,
 		Nonce: rand.Uint64(), CopiedMillis: u.m.cfg.Clock.NowMillis()}
 	// After the last expected byte, the loop continues to the segment's end offset: compaction may have left a gap there,
-	// which only an empty read shows.
+	// which can only be detected by a read that returns nothing.
 	for s.End < u.segment.End && (s.Bytes < limit || s.Bytes >= left) {
 		if err := u.awaitQuota(ctx); err != nil {
 			return s, nil, err
@@ -398,7 +399,8 @@ func (u *upload) key(s metadata.RemoteSegment) string {
 	return s.Key(u.storeID, u.p.TopicID(), u.p.Name().Partition)
 }
 
-// put uploads an object. All attempts send the same bytes, so a failed attempt that arrives late does no harm.
+// put uploads an object. All attempts send the same bytes, so it does no harm if a timed-out attempt reaches the store
+// late.
 func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte) (err error) {
 	for attempt := 1; ; attempt++ {
 		u.m.counts.copyRequests.Add(1)
@@ -417,8 +419,8 @@ func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte)
 	}
 }
 
-// discard deletes the objects of an attempt that was never sent to the controller. If that fails, the sweeper deletes
-// them.
+// discard deletes the objects of an upload that was never reported to the controller. If that fails, the sweeper
+// deletes them.
 func (u *upload) discard(ctx context.Context) {
 	for _, s := range u.sent {
 		if u.m.deleteObject(ctx, u.key(s)) != nil {

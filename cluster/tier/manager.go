@@ -19,7 +19,8 @@ import (
 const (
 	// maxUploads limits remote.log.manager.copier.thread.pool.size, because each upload holds its object in memory.
 	maxUploads = 4
-	// requestTimeout is the timeout of a small request to the store, and controllerTimeout that of a controller operation.
+	// requestTimeout is the timeout of a small request to the store. controllerTimeout is the timeout of a controller
+	// operation.
 	requestTimeout    = 30 * time.Second
 	controllerTimeout = 15 * time.Second
 	// retryInterval is the backoff for work that can't wait for the next round.
@@ -53,7 +54,7 @@ type Manager struct {
 	log      *slog.Logger
 	interval time.Duration // remote.log.manager.task.interval.ms
 	started  time.Time
-	// stopped is canceled when Run's context is. It is used by work that runs outside Run's goroutines.
+	// stopped is canceled when Run's context is canceled. It is used by work that runs outside Run's goroutines.
 	stopped context.Context //nolint:containedctx // the Manager's lifetime
 	stop    context.CancelFunc
 
@@ -64,7 +65,7 @@ type Manager struct {
 	counts  counters
 	// uploads and stateLoads are semaphores that limit concurrent uploads and downloads of producer state.
 	uploads, stateLoads chan struct{}
-	// urgentUntil is the time until which remote.copy.lag.* is ignored, as a duration since started.
+	// urgentUntil is the time until which remote.copy.lag.* is ignored, as a duration since the time in the started field.
 	urgentUntil atomic.Int64
 	// elected signals that a partition may be waiting for LeadFromRemoteEnd.
 	elected chan struct{}
@@ -95,8 +96,8 @@ func New(cfg Config) *Manager {
 // SetCopyRate sets remote.log.manager.copy.max.bytes.per.second.
 func (m *Manager) SetCopyRate(bytesPerSecond int64) { m.quota.SetRate(bytesPerSecond) }
 
-// Run runs the background tasks until ctx is done, and waits for them to exit. It calls begun once the periodic tasks
-// are registered with the clock.
+// Run runs the background tasks until ctx is done, and waits for them to exit. It calls the begun callback once the
+// periodic tasks are registered with the clock.
 func (m *Manager) Run(ctx context.Context, begun func()) {
 	defer m.close()
 	defer context.AfterFunc(ctx, m.stop)()
@@ -191,8 +192,8 @@ func (m *Manager) round(ctx context.Context) (worked bool) {
 		}
 		worked = m.retainLocal(p) || worked
 		m.rollForFullFollower(p)
-		// Failing uploads don't count as work. Otherwise an advance of the test clock would retry them in every round that it
-		// skips over.
+		// Failing uploads don't count as work. Otherwise, advancing the test clock would retry them once for every task
+		// interval that is skipped.
 		worked = m.startCopier(p) && m.counts.copyFailure.get() == nil || worked
 		return ctx.Err() == nil
 	})

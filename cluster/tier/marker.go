@@ -15,13 +15,13 @@ import (
 )
 
 // A broker that was started with a different location than the other brokers, such as a directory on its own disk, must
-// neither upload segments nor assume that it can read theirs. To detect this, a cluster writes a marker object when it
-// first needs the store, and each broker checks that it can read the marker.
+// neither upload segments nor assume that it can read the segments that they uploaded. To detect this, a cluster writes
+// a marker object when it first needs the store, and each broker checks that it can read the marker.
 
 const (
 	markerName = "marker"
 	markerText = "This directory holds the tiered storage of a kbroker cluster. Do not change or expire its objects.\n"
-	// maxMarkerBytes allows later versions to write a larger marker.
+	// maxMarkerBytes limits the size of a marker. It is generous, so that later versions can write a larger marker.
 	maxMarkerBytes = 64 << 10
 )
 
@@ -36,9 +36,9 @@ type marker struct {
 
 	// busy is a lock that is held during a check. It guards the fields below.
 	busy chan struct{}
-	// proposed is the store ID for which this process has written a marker, and settled is set once the controller has
-	// decided on it. A process proposes only one ID, so that brokers with different stores don't replace each other's IDs
-	// forever.
+	// proposed is the store ID for which this process has written a marker. settled is set once the controller has decided
+	// whether to use that ID. A process proposes only one ID, so that brokers with different stores don't replace each
+	// other's IDs forever.
 	proposed string
 	settled  bool
 }
@@ -124,7 +124,7 @@ func WriteMarker(ctx context.Context, store objectstore.Store, storeID string) e
 	return nil
 }
 
-// createMarker proposes a new store ID to replace old, and returns the ID that the controller has chosen.
+// createMarker proposes a new store ID to replace the old one, and returns the ID that the controller has chosen.
 func (m *Manager) createMarker(ctx context.Context, old string) (string, error) {
 	if m.marker.proposed == "" {
 		m.marker.proposed = NewStoreID()
@@ -137,7 +137,7 @@ func (m *Manager) createMarker(ctx context.Context, old string) (string, error) 
 	}
 	m.marker.settled = true
 	storeID := m.node.Image().RemoteStoreID()
-	if storeID != m.marker.proposed { // another broker's proposal was first
+	if storeID != m.marker.proposed { // another broker's proposal arrived first
 		_ = m.deleteObject(ctx, m.marker.proposed+"/"+markerName) // a marker that is left over is harmless
 	}
 	return storeID, m.checkMarker(ctx, storeID)

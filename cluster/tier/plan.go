@@ -5,13 +5,13 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file makes the decisions of tiered storage. Its functions are pure.
+// This file contains the pure functions that decide what tiered storage copies and deletes.
 
 // snapshot is the state of a tiered partition on its leader at one point in time.
 type snapshot struct {
 	config storage.LogConfig
 	remote *metadata.RemoteLog
-	// local describes the local segments after the end of the remote log, so no offset is in both local and remote.
+	// local describes the local segments after the end of the remote log, so no offset is counted in both tiers.
 	local                     []storage.SegmentInfo
 	highWatermark, lastStable int64
 }
@@ -57,7 +57,8 @@ func (s *snapshot) retainedStart(now int64) (start int64, segments int) {
 	return start, segments
 }
 
-// nextCopy returns the local segment to copy now. urgent overrides remote.copy.lag.*, because the disk is nearly full.
+// nextCopy returns the local segment to copy now. If urgent is set, because the disk is nearly full, remote.copy.lag.*
+// is ignored.
 func (s *snapshot) nextCopy(now int64, urgent bool) (storage.SegmentInfo, bool) {
 	if s.config.Tiering.CopyDisabled || len(s.local) == 0 || s.local[0].Active || s.local[0].End > s.lastStable {
 		return storage.SegmentInfo{}, false
@@ -79,7 +80,8 @@ func (s *snapshot) lagElapsed(now int64, segment storage.SegmentInfo, followingB
 }
 
 // copyLag returns the number and size of the closed segments that should have been copied by now. It is computed from
-// offsets alone, so it is correct while the store is down, and includes segments that an open transaction blocks.
+// offsets alone, so it is correct while the store is down. It includes segments whose copy is delayed by an open
+// transaction.
 func (s *snapshot) copyLag(now int64) (segments int, bytes int64) {
 	if s.config.Tiering.CopyDisabled {
 		return 0, 0
@@ -102,19 +104,19 @@ func (s *snapshot) copyLag(now int64) (segments int, bytes int64) {
 type objectState int8
 
 const (
-	// objectListed is part of a remote log.
+	// objectListed means that the object is part of a remote log.
 	objectListed objectState = iota
-	// objectPending may still be appended to a remote log.
+	// objectPending means that the object may still be appended to a remote log.
 	objectPending
-	// objectGarbage isn't listed and never will be.
+	// objectGarbage means that the object isn't part of a remote log and never will be.
 	objectGarbage
-	// objectForeign has a version or leader epoch that this cluster has not reached. It was written by a copy of the
-	// cluster, or before the metadata was rolled back.
+	// objectForeign means that the object has a version or leader epoch that this cluster has not reached. It was written
+	// by a copy of the cluster, or before the metadata was rolled back.
 	objectForeign
 )
 
-// classify returns the state of an object. img must include every change that was committed when the object was listed;
-// otherwise the objects of a new topic would look like those of a deleted topic.
+// classify returns the state of an object. img must include every change that was committed when the object was found
+// in a listing of the store. Otherwise the objects of a new topic would look like those of a deleted topic.
 func classify(img *metadata.Image, k metadata.RemoteKey) objectState {
 	t := img.TopicByID(k.Topic)
 	if t == nil {
@@ -140,8 +142,8 @@ func sameObject(a, b metadata.RemoteSegment) bool {
 		a.Nonce == b.Nonce
 }
 
-// removedSegments returns the segments that are in before but not in after. Segments are only ever removed from the
-// start of a remote log.
+// removedSegments returns the segments that the first remote log has and the second one doesn't. Segments are only ever
+// removed from the start of a remote log.
 func removedSegments(before, after *metadata.RemoteLog) []metadata.RemoteSegment {
 	if before.Empty() {
 		return nil

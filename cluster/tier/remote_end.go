@@ -19,7 +19,7 @@ import (
 const (
 	// maxStateLoads is how many replicas may download their producer state at the same time.
 	maxStateLoads = 16
-	// stateAttempts is how many times a missing or corrupt state is requested before it counts as lost.
+	// stateAttempts is how many times a missing or corrupt producer state is requested before it counts as lost.
 	stateAttempts = 3
 )
 

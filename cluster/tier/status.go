@@ -15,8 +15,8 @@ type Status struct {
 	// cluster's, and ErrSharedStore if a copy of the cluster is using the same objects.
 	Err error
 	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
-	// counters count requests. State requests download the producer state that a replica needs to start at the end of the
-	// remote log.
+	// counters count requests. A state request is a download of the producer state, which a replica needs in order to
+	// start at the end of the remote log.
 	CopyBytes, CopyRequests, CopyErrors int64
 	DeleteRequests, DeleteErrors        int64
 	StateRequests, StateErrors          int64
@@ -24,7 +24,7 @@ type Status struct {
 	// segments, of all partitions, that the last listing of the store didn't find. Only the sweeper sets these fields.
 	DeleteLagBytes, DeleteLagSegments int64
 	MissingSegments                   int
-	// Missing splits MissingSegments by partition, including partitions that this broker doesn't host.
+	// Missing breaks MissingSegments down by partition, including partitions that this broker doesn't host.
 	Missing map[storage.TopicPartition]int
 	// Partitions are the tiered partitions of which this broker has a replica, sorted.
 	Partitions []PartitionStatus

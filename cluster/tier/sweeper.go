@@ -107,8 +107,8 @@ func (s *sweeper) setMissing(missing []metadata.RemoteKey) (before int) {
 	return before
 }
 
-// deletionTime returns when an object of a topic that is queued now may be deleted. The delay lets reads finish that
-// started with older metadata.
+// deletionTime returns the earliest time at which a topic's object may be deleted if it is queued now. The delay gives
+// reads that started with older metadata time to finish.
 func (m *Manager) deletionTime(img *metadata.Image, topic metadata.TopicID) int64 {
 	name := ""
 	if t := img.TopicByID(topic); t != nil {
@@ -152,8 +152,8 @@ func (m *Manager) queueRemovals(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// deleteDue deletes the queued objects whose delay has elapsed, and reports whether there were any and all were
-// deleted. Objects that could not be deleted stay queued.
+// deleteDue deletes the queued objects whose delay has elapsed. It returns true if there was at least one such object
+// and all of them were deleted. Objects that could not be deleted stay queued.
 func (m *Manager) deleteDue(ctx context.Context) bool {
 	if !m.sweeper.active.Load() {
 		m.sweeper.clearGarbage() // the new sweeper lists the store; two sweepers would keep replacing each other's claim
@@ -286,7 +286,7 @@ type differences struct {
 	missing []metadata.RemoteKey
 }
 
-// compare finds the differences between a listing and the metadata. before and after are the images from before and
+// compare finds the differences between a listing and the metadata. The two images are the metadata from before and
 // after the listing.
 func compare(storeID string, objects []objectstore.Object, before, after *metadata.Image, now time.Time) differences {
 	var d differences

@@ -35,7 +35,7 @@ func parseBlock(data []byte, info blockInfo) (*block, error) {
 
 func (b *block) batchCount() int { return len(b.bounds) - 1 }
 
-// batches returns the bytes of the batches from (inclusive) to upTo (exclusive).
+// batches returns the bytes of the batches whose indexes are in the range [from, upTo).
 func (b *block) batches(from, upTo int) []byte { return b.data[b.bounds[from]:b.bounds[upTo]] }
 
 func (b *block) header(i int) *batch.Header {
@@ -43,13 +43,14 @@ func (b *block) header(i int) *batch.Header {
 	return &h
 }
 
-// find returns the index of the batch that contains offset, or else of the first batch after it. It returns batchCount
-// if there is neither.
+// find returns the index of the batch that contains the offset, or else of the first batch after the offset. It returns
+// batchCount if there is neither.
 func (b *block) find(offset int64) int {
 	return sort.Search(b.batchCount(), func(i int) bool { return b.header(i).NextOffset() > offset })
 }
 
-// fitting returns the exclusive end of the longest run of batches that starts at index first and has at most maxBytes.
+// fitting returns the exclusive end index of the longest run of batches that starts at the given index and has at most
+// maxBytes.
 func (b *block) fitting(first int, maxBytes int64) int {
 	return first + sort.Search(b.batchCount()-first, func(n int) bool {
 		return int64(len(b.batches(first, first+n+1))) > maxBytes
@@ -62,8 +63,8 @@ var (
 	errFound = errors.New("found")
 )
 
-// firstAtOrAfter returns the first record at or after offset from whose timestamp is at least timestampMillis, or
-// noRecord.
+// firstAtOrAfter returns the first record whose timestamp is at least timestampMillis, or noRecord. The from parameter
+// is the offset at which the search starts.
 func (b *block) firstAtOrAfter(timestampMillis, from int64) (storage.TimestampOffset, error) {
 	found := noRecord
 	for i := b.find(from); i < b.batchCount() && found.Offset < 0; i++ {

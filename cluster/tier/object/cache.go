@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// demandGrace is how long a newly downloaded entry can't be evicted, even for an entry that a reader is waiting for.
-	// Without it, readers of more partitions than the cache has blocks would evict each other's downloads and never get a
-	// record.
+	// demandGrace is how long a newly downloaded entry is protected from eviction, even if its space is needed for an
+	// entry that a reader is waiting for. Without this protection, when more partitions are being read than the cache has
+	// blocks, the readers would evict each other's downloads and never get a record.
 	demandGrace = time.Second
 	// aheadIdle is how long an entry must have been unused before read-ahead may evict it.
 	aheadIdle = 5 * time.Second
@@ -63,8 +63,8 @@ type entry struct {
 	// demanded is set once a reader needs the entry. Until then, the entry is only being read ahead.
 	demanded bool
 	waiters  []Waiter
-	// window is how many blocks are read ahead of this one. It quadruples if stalled is set, which means that a reader had
-	// to wait for the entry.
+	// window is how many blocks are read ahead of this one. It quadruples if a reader had to wait for the entry, in which
+	// case stalled is set.
 	window  int
 	stalled bool
 	// consumed is set if the most recent reader has read the entry to its end.

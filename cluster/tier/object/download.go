@@ -30,7 +30,7 @@ func (s source) tail(ctx context.Context, bytes int64) ([]byte, error) {
 	return tail, s.store.ReadAt(ctx, s.key, tail, s.seg.ObjectBytes-bytes)
 }
 
-// named adds the object's name to ErrCorrupt. Errors of the store already include the name.
+// named adds the object's name to an ErrCorrupt error. Errors from the store already include the name.
 func (s source) named(err error) error {
 	if errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("%s: %w", s.key, err)
@@ -55,7 +55,7 @@ func (s source) index(ctx context.Context) (*index, error) {
 	return parseIndex(tail, t, s.seg)
 }
 
-// block downloads a block into buf, which must have at least its size.
+// block downloads a block into buf, which must be at least as large as the block.
 func (s source) block(ctx context.Context, info blockInfo, buf []byte) (*block, error) {
 	data := buf[:info.bytes]
 	if err := s.store.ReadAt(ctx, s.key, data, info.position); err != nil {
@@ -64,7 +64,7 @@ func (s source) block(ctx context.Context, info blockInfo, buf []byte) (*block, 
 	return parseBlock(data, info)
 }
 
-// pooledBlock downloads a block into a buffer of pool. The caller must release the block's buffer.
+// pooledBlock downloads a block into a buffer from the pool. The caller must release the block's buffer.
 func (s source) pooledBlock(ctx context.Context, info blockInfo, pool bufferPool) (*block, error) {
 	buffer := pool.get(info.bytes)
 	b, err := s.block(ctx, info, buffer.Bytes)

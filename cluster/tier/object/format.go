@@ -62,7 +62,7 @@ func appendInt64s(b []byte, numbers ...int64) []byte {
 
 func int64At(b []byte, position int) int64 { return int64(binary.BigEndian.Uint64(b[position:])) }
 
-// abortedWithin appends the aborted transactions that overlap the offsets from (inclusive) to upTo (exclusive).
+// abortedWithin appends the aborted transactions that overlap the offset range [from, upTo).
 func (x *index) abortedWithin(found []storage.AbortedTxn, from, upTo int64) []storage.AbortedTxn {
 	for _, t := range x.aborted {
 		if t.LastOffset >= from && t.FirstOffset < upTo {
@@ -96,7 +96,7 @@ func parseTrailer(tail []byte, seg metadata.RemoteSegment) (trailer, error) {
 	return t, nil
 }
 
-// parseIndex parses the index from the last bytes of a segment's object, which must include all of it.
+// parseIndex parses the index from the last bytes of a segment's object. Those bytes must include the whole index.
 func parseIndex(tail []byte, t trailer, seg metadata.RemoteSegment) (*index, error) {
 	end := int64(len(tail)) - trailerBytes
 	b := tail[end-int64(t.indexBytes) : end]

@@ -35,14 +35,14 @@ func (l *Log) from(offset int64) []metadata.RemoteSegment {
 	return (&metadata.RemoteLog{Segments: l.Segments}).From(offset)
 }
 
-// blockOf returns the number of the block that contains offset, or else of the first block after it. It returns
-// len(x.blocks) if there is neither.
+// blockOf returns the number of the block that contains the offset, or else of the first block after the offset. It
+// returns len(x.blocks) if there is neither.
 func (x *index) blockOf(offset int64) int {
 	return sort.Search(len(x.blocks), func(i int) bool { return x.blocks[i].nextOffset > offset })
 }
 
-// Read returns batches of one segment, starting with the batch that contains the offset, or else the first batch after
-// it. The errors are ErrPending, ErrUnavailable and storage.ErrClosed.
+// Read returns batches of one segment, starting with the batch that contains the offset, or else with the first batch
+// after the offset. The errors are ErrPending, ErrUnavailable and storage.ErrClosed.
 func (r *Reader) Read(l *Log, q Request) (Result, error) {
 	result := Result{Records: storage.Records{Next: q.Offset, Release: func() {}}}
 	if q.Offset >= q.UpTo || q.MaxBytes <= 0 && !q.AtLeastOne {
@@ -58,7 +58,7 @@ func (r *Reader) Read(l *Log, q Request) (Result, error) {
 	return result, err
 }
 
-// read fills in records, and returns the index of their segment.
+// read fills in the records, and returns the index section of the segment that they come from.
 func (r *Reader) read(l *Log, q Request, records *storage.Records) (*index, error) {
 	for segments := l.from(q.Offset); len(segments) > 0; segments = segments[1:] {
 		if !q.Unmetered && r.quota.exceeded(r.cfg.Now(), &r.settings) {
@@ -115,8 +115,8 @@ func (r *Reader) takeBlocks(l *Log, segments []metadata.RemoteSegment, x *index,
 	r.readAhead(l, segments, e.key.part+1, max(window, min(1, r.maxWindow())))
 }
 
-// take appends as many batches of a block as the request's limits allow, and adds the block's buffer to held. It
-// reports whether the batches reach the end of the block.
+// take appends as many batches of a block as the request's limits allow, and adds the block's buffer to the held
+// references. It reports whether the batches reach the end of the block.
 func take(b *block, q Request, records *storage.Records, held *references) bool {
 	first := b.find(records.Next)
 	end := b.fitting(first, q.MaxBytes-records.Bytes)
@@ -138,8 +138,9 @@ func take(b *block, q Request, records *storage.Records, held *references) bool 
 	return end == b.batchCount()
 }
 
-// readAhead starts downloading the next window blocks, starting at block n of segments[0]. A block can be downloaded
-// only after its segment's index, so indexes are requested twice as far ahead.
+// readAhead starts downloading the next blocks, beginning with block n of segments[0]. The window parameter is the
+// number of blocks. A block can be downloaded only after its segment's index, so indexes are requested twice as far
+// ahead.
 func (r *Reader) readAhead(l *Log, segments []metadata.RemoteSegment, n, window int) {
 	for ahead := 0; len(segments) > 0 && ahead < 2*window; segments, n = segments[1:], 0 {
 		e := r.prefetch(part{log: l, seg: segments[0], number: indexPart})
@@ -161,8 +162,9 @@ func (r *Reader) readAhead(l *Log, segments []metadata.RemoteSegment, n, window 
 	}
 }
 
-// OffsetForTimestamp returns the first record at or after offset from whose timestamp is at least timestampMillis. The
-// result's Offset is -1 if there is none. The errors are those of Read.
+// OffsetForTimestamp returns the first record whose timestamp is at least timestampMillis. The from parameter is the
+// offset at which the search starts. The result's Offset is -1 if there is no such record. The errors are those of
+// Read.
 func (r *Reader) OffsetForTimestamp(l *Log, timestampMillis, from int64) (storage.TimestampOffset, error) {
 	for {
 		e, err := r.blockForTimestamp(l, timestampMillis, from)
@@ -185,8 +187,8 @@ func (r *Reader) OffsetForTimestamp(l *Log, timestampMillis, from int64) (storag
 	}
 }
 
-// blockForTimestamp returns the first block at or after offset from that has a timestamp of at least timestampMillis,
-// or nil. The caller must release the block's buffer.
+// blockForTimestamp returns the first block that has a timestamp of at least timestampMillis, or nil. The from
+// parameter is the offset at which the search starts. The caller must release the block's buffer.
 func (r *Reader) blockForTimestamp(l *Log, timestampMillis, from int64) (*entry, error) {
 	for _, seg := range l.from(from) {
 		if seg.MaxTimestamp < timestampMillis {

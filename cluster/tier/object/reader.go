@@ -27,11 +27,12 @@ var (
 const (
 	// downloadTimeout is the timeout of one download.
 	downloadTimeout = time.Minute
-	// failureBackoff is how long reads get the error of a failed download before the download is retried.
+	// failureBackoff is the backoff before a failed download is retried. During that time, reads return the download's
+	// error.
 	failureBackoff = time.Second
 	// retryInterval is the backoff for reads that are waiting for the quota, or for space in the queue or the cache.
 	retryInterval = 50 * time.Millisecond
-	// indexShare divides Config.CacheBytes to give the size of the index cache.
+	// The size of the index cache is Config.CacheBytes/indexShare.
 	indexShare = 8
 )
 
@@ -58,7 +59,7 @@ type Config struct {
 	// CacheBytes limits the memory of cached blocks and indexes, including running downloads.
 	CacheBytes int64
 	Log        *slog.Logger
-	// Now is a monotonic clock that starts at zero or above. AfterFunc is its timer.
+	// Now is a monotonic clock whose values are never negative. AfterFunc starts a timer on the same clock.
 	Now       func() time.Duration
 	AfterFunc func(d time.Duration, f func()) (stop func() bool)
 	// Go runs a download in the background.
@@ -67,9 +68,10 @@ type Config struct {
 
 // Settings are Kafka's settings for reads from the tier. All must be positive.
 type Settings struct {
-	// Downloads is how many blocks, and how many indexes, are downloaded at the same time. MaxQueued more may wait.
+	// Downloads is the maximum number of concurrent block downloads, and also of concurrent index downloads. MaxQueued is
+	// how many further downloads may be queued.
 	Downloads, MaxQueued int
-	// BytesPerSecond is the fetch quota, measured over QuotaSamples periods of QuotaSample.
+	// BytesPerSecond is the fetch quota. Usage is measured over QuotaSamples samples, each of duration QuotaSample.
 	BytesPerSecond int64
 	QuotaSamples   int
 	QuotaSample    time.Duration

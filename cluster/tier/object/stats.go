@@ -16,7 +16,8 @@ const maxUnreadable = 1000
 type Stats struct {
 	// Downloads counts the blocks and indexes that were requested from the store, and Errors those that failed.
 	Downloads, Errors int64
-	// DownloadedBytes counts the batches that came from the store, and FetchedBytes those that were returned to fetches.
+	// DownloadedBytes counts the bytes of batches that came from the store. FetchedBytes counts the bytes that were
+	// returned to fetches.
 	DownloadedBytes, FetchedBytes int64
 	// Queued is the number of downloads that haven't started yet.
 	Queued     int
@@ -30,7 +31,7 @@ type Unreadable struct {
 	Partition storage.TopicPartition
 	TopicID   metadata.TopicID
 	Segment   metadata.RemoteSegment
-	// Missing is false if the object is corrupt.
+	// Missing is true if the object is missing, and false if it is corrupt.
 	Missing bool
 	Err     error
 

@@ -65,9 +65,9 @@ func (w *Writer) nextOffset() int64 {
 	return w.blocks[len(w.blocks)-1].nextOffset
 }
 
-// Finish returns the object. aborted must list every aborted transaction that overlaps the batches, in the order of the
-// abort markers, even if the marker is in a later segment. ReadState returns state. The Writer can't be used
-// afterwards.
+// Finish returns the object. The aborted parameter must list every aborted transaction that overlaps the batches, in
+// the order of the abort markers, even if the marker is in a later segment. The state parameter is stored as it is, and
+// can be read with ReadState. The Writer can't be used afterwards.
 func (w *Writer) Finish(aborted []storage.AbortedTxn, state []byte) ([]byte, Summary) {
 	s := Summary{Bytes: w.Bytes(), MaxTimestamp: batch.NoTimestamp}
 	for i := range w.blocks {
