@@ -78,7 +78,7 @@ func TestRebalance_and_decommission_while_a_client_writes(t *testing.T) {
 	clusterCommand(t, first, false, "only 2 nodes would remain", "decommission", "3")
 	c.Add(t, "--node-id", "4").Restart(t)
 	awaitWell(t, c)
-	clusterCommand(t, first, false, "Add a broker to the rack", "decommission", "3")
+	clusterCommand(t, first, false, "add a broker to the rack", "decommission", "3")
 	clusterCommand(t, first, false, "there is no broker 9", "decommission", "9")
 	clusterCommand(t, first, true, "Plan: move 6 replicas", "rebalance", "--dry-run")
 	if s, err := first.Status(t.Context()); err != nil || node(s, 4).Replicas > 0 {
