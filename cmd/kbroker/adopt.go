@@ -95,7 +95,7 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 	}
 	for _, dir := range f.from {
 		if dir, err = config.Path(dir); err != nil {
-			return usageError{fmt.Errorf("from: %w", err)}
+			return usageError{fmt.Errorf("--from: %w", err)}
 		}
 		o.From = append(o.From, filepath.ToSlash(dir))
 	}

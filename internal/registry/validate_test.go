@@ -71,7 +71,7 @@ func TestValidation(t *testing.T) {
 		{"an unknown ID", "ids", record{Value: withID(99, 2)}, "ID 99, which is not registered under subject ids-value"},
 		{"another subject's ID", "ids", record{Value: withID(2, 2)}, "ID 2, which is not registered under subject ids-value"},
 		{"a GUID in a header", "ids", record{Value: []byte{2}, Headers: guidHeader(1)}, ""},
-		{"a header overrides the prefix", "ids", record{Value: withID(1, 2), Headers: guidHeader(2)}, "schema GUID"},
+		{"a header overrides the prefix", "ids", record{Value: withID(1, 2), Headers: guidHeader(2)}, "with GUID"},
 		{"any value if keys are checked", "keys", record{Key: withID(1, 2), Value: []byte("text")}, ""},
 		{"a key without an ID", "keys", record{Key: []byte("k")}, "The key has no schema ID"},
 		{"a truncated payload", "payloads", record{Value: withID(1)}, "does not match the schema with ID 1: at /a"},
